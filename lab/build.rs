@@ -3,7 +3,8 @@
 //! Contract:
 //! - the agent has its own target folder, because the outer cargo locks the workspace's;
 //! - the outer build's flags and wrappers (clippy, coverage) do not apply to it;
-//! - the build is offline: the agent's dependencies are a subset of this crate's.
+//! - in this workspace it needs no network: the agent's dependencies are a subset of this crate's. A program that
+//!   depends on the harness resolves other versions, so there the locked ones are downloaded.
 
 use std::{
     env,
@@ -55,7 +56,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut cargo = Command::new(env::var("CARGO")?);
     cargo
         .current_dir(workspace)
-        .args(["build", "--quiet", "--offline", "-p", "harness-agent"])
+        .args(["build", "--quiet", "-p", "harness-agent"])
         .args(["--profile", PROFILE, "--target", &target])
         .arg("--target-dir")
         .arg(&agent_dir);
@@ -66,6 +67,20 @@ fn main() -> Result<(), Box<dyn Error>> {
         cargo.env_remove(name);
     }
     cargo.env("RUSTFLAGS", "-C target-feature=+crt-static");
+    // This fails if a dependency is not downloaded.
+    let mut tree = Command::new(cargo.get_program());
+    tree.args([
+        "tree",
+        "--offline",
+        "--locked",
+        "--target",
+        &target,
+        "-p",
+        "harness-agent",
+    ]);
+    if tree.current_dir(workspace).output()?.status.success() {
+        cargo.arg("--offline");
+    }
     let status = cargo.status()?;
     if !status.success() {
         return Err(format!("building harness-agent for {target} gave {status}").into());

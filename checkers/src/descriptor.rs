@@ -53,7 +53,11 @@ impl Alias {
 impl CheckerInfo {
     /// A checker of another crate, without verifier or selftest. `make` takes the name and the options; set
     /// [`Self::options`] if it has any.
-    pub const fn new(name: &'static str, about: &'static str, make: fn(&'static str, &Value) -> MakeResult) -> Self {
+    pub const fn new(
+        name: &'static str,
+        about: &'static str,
+        make: fn(&'static str, &Value) -> MakeResult,
+    ) -> Self {
         Self {
             name,
             about,

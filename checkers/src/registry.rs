@@ -2,7 +2,10 @@
 //!
 //! Options are JSON objects, as `--options` gives them. An unknown option is an error.
 
-use harness_core::{registered::Registered, verdict::{CheckInput, CheckResult, Checker}};
+use harness_core::{
+    registered::Registered,
+    verdict::{CheckInput, CheckResult, Checker},
+};
 use serde_json::Value;
 use thiserror::Error;
 
@@ -44,8 +47,7 @@ pub fn info(name: &str) -> Option<&'static CheckerInfo> {
 }
 
 fn find(name: &str) -> Option<(&'static CheckerInfo, &'static str)> {
-    all()
-        .find_map(|info| Some((info, info.result_names().find(|own| *own == name)?)))
+    all().find_map(|info| Some((info, info.result_names().find(|own| *own == name)?)))
 }
 
 /// Turns a name that a user typed into one that [`checker`] takes, and the model if the name implies one.

@@ -53,7 +53,8 @@ pub fn name_dependent_faults(checks: &mut [Check]) {
                 .iter()
                 .any(|feature| feature.name() == check.name)
         };
-        let names: Vec<&str> = faults::FAULTS.all()
+        let names: Vec<&str> = faults::FAULTS
+            .all()
             .iter()
             .filter(depends)
             .map(|fault| fault.name)

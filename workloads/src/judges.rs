@@ -89,7 +89,11 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     if !meta.replicas.is_empty() {
         all.push((replicas::NAME, Value::Null));
     }
-    all.extend(system.into_iter().flat_map(|system| (system.checkers)(meta)));
+    all.extend(
+        system
+            .into_iter()
+            .flat_map(|system| (system.checkers)(meta)),
+    );
     all
 }
 

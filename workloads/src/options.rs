@@ -64,11 +64,39 @@ impl OptionSpec {
         self
     }
 
+    /// The value with this option's type, from that type or from the text that follows its flag.
+    pub fn typed(&self, given: &Value) -> Result<Value, OptionError> {
+        let text = unquoted(given);
+        let (typed, wanted) = match self.value {
+            Type::Text(_) | Type::List => return Ok(text.into()),
+            Type::Count(_) => (
+                text.parse::<usize>().ok().map(Value::from),
+                "a whole number of at least 0",
+            ),
+            // JSON has null for infinity and NaN, which the option's owner refuses.
+            Type::Number(_) if given.is_null() => return Ok(Value::Null),
+            Type::Number(_) => (text.parse::<f64>().ok().map(Value::from), "a number"),
+            Type::Switch => (switch_of(&text).map(Value::from), "true or false"),
+            Type::Path(_) | Type::Paths(_) | Type::File => {
+                ((!text.is_empty()).then(|| text.as_str().into()), "a path")
+            }
+        };
+        typed.ok_or_else(|| OptionError::new(self.name, format!("{text:?} is not {wanted}")))
+    }
+
     fn default_value(&self) -> Option<Value> {
         match self.value {
             Type::Count(_) | Type::Number(_) | Type::Switch => self.default?.parse().ok(),
             _ => self.default.map(Value::from),
         }
+    }
+}
+
+fn switch_of(text: &str) -> Option<bool> {
+    match text.to_lowercase().as_str() {
+        "true" | "t" | "yes" | "y" | "on" | "1" => Some(true),
+        "false" | "f" | "no" | "n" | "off" | "0" => Some(false),
+        _ => None,
     }
 }
 

@@ -45,7 +45,8 @@ const FOLLOWING_LINES: usize = 3;
 /// Maximum locations in a note.
 const LOCATIONS_SHOWN: usize = 5;
 
-static BUILT_IN: LazyLock<Result<LogSearch, String>> = LazyLock::new(|| LogSearch::new(Options::default()));
+static BUILT_IN: LazyLock<Result<LogSearch, String>> =
+    LazyLock::new(|| LogSearch::new(Options::default()));
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -1,13 +1,24 @@
-//! Command-line syntax. [`crate::options`] validates the options of a run.
+//! Command-line syntax. [`harness_engine::options`] validates the options of a run.
 
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use harness_core::format::Format;
+use harness_engine::{
+    failure::Failure,
+    lab::Afterwards,
+    options::{
+        CHECK_MEMORY_MIB, declared, default_system,
+        file::{ConfigFile, NO_FILE},
+    },
+    registry::Registry,
+    request::RunRequest,
+};
 use harness_lab::patience::SCALE_MAX;
 use harness_run::interpreter::CONCURRENCY_LIMIT;
+use harness_workloads::options::OptionOrigin;
 
-use crate::options::{CHECK_MEMORY_MIB, RunOptions, SystemOptions, default_system, hide_foreign};
+use crate::args::flags::{RunOptions, SystemOptions, hide_foreign};
 
 pub mod campaign;
 mod checkers;
@@ -16,6 +27,7 @@ pub mod consent;
 mod errors;
 pub mod explain;
 pub mod export;
+pub mod flags;
 pub mod issue;
 mod lab;
 mod list;
@@ -29,10 +41,9 @@ pub mod shrink;
 mod sweep;
 mod trace;
 
-pub const TIMEOUT_SCALE_VARIABLE: &str = "HARNESS_TIMEOUT_SCALE";
 const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
 
-pub use lab::{ImageCommand, LabArgs, LabChoice, LabCommand};
+pub use lab::{ImageCommand, LabArgs, LabCommand, LabFlags};
 pub use list::ListArgs;
 pub use sweep::SweepArgs;
 pub use trace::TraceArgs;
@@ -59,7 +70,7 @@ pub struct Cli {
     #[arg(
         long,
         global = true,
-        env = TIMEOUT_SCALE_VARIABLE,
+        env = "HARNESS_TIMEOUT_SCALE",
         default_value_t = 1,
         value_parser = clap::value_parser!(u32).range(1..=i64::from(SCALE_MAX)),
         value_name = "N",
@@ -89,6 +100,30 @@ impl Cli {
             .map_err(|error| errors::clarify(error, &command))?;
         Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
     }
+}
+
+/// Refuses an added option with the name of a flag that a command has beside the options of a run.
+pub fn require_free_flags(registry: &Registry) -> Result<(), Failure> {
+    let new = registry
+        .options()
+        .filter(|own| declared::all().all(|known| known.name != own.name));
+    for option in new {
+        let mut all = Cli::command();
+        all.build();
+        let with_options =
+            ["run", "sweep", "trace", "points", "doctor"].map(|name| all.find_subcommand(name));
+        let mut flags = with_options
+            .into_iter()
+            .flatten()
+            .flat_map(clap::Command::get_arguments);
+        if flags.any(|flag| flag.get_long() == Some(option.name) || flag.get_id() == option.name) {
+            return Err(Failure::usage(format!(
+                "the option {:?} is a flag of the harness; give yours another name",
+                option.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -179,6 +214,32 @@ pub struct RunArgs {
     /// Print results as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+impl RunArgs {
+    pub fn request(&self) -> RunRequest {
+        let mut request = RunRequest {
+            config: match &self.config {
+                None => ConfigFile::IfThere,
+                Some(path) if path.as_os_str() == NO_FILE => ConfigFile::None,
+                Some(path) => ConfigFile::Named(path.clone()),
+            },
+            afterwards: match (self.down, self.leave_running) {
+                (true, _) => Afterwards::Down,
+                (_, true) => Afterwards::Keep,
+                _ => Afterwards::Reuse,
+            },
+            ..RunRequest::default()
+        };
+        let values = &self.options.0;
+        for (name, origin) in values.origins() {
+            request = request.with(name, values.get(name).cloned());
+            if *origin == OptionOrigin::Variable {
+                request.from_variables.insert(name.to_owned());
+            }
+        }
+        request
+    }
 }
 
 #[derive(Args, Debug)]

@@ -4,19 +4,21 @@ mod screen;
 
 use std::{
     io::IsTerminal,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
 use harness_core::text::escape_controls;
+use harness_engine::observer::Observer;
 use harness_lab::{image, provider::LabProgress};
 use harness_run::live::{LiveProgress, ProgressSnapshot};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use tokio::task::JoinHandle;
 
 use crate::terminal;
 
 /// The least time between two lines of one phase where there is no terminal.
-pub const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
+const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the live line changes on a terminal.
 const TICK: Duration = Duration::from_millis(120);
 
@@ -29,16 +31,64 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Window over which rates are averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(3);
 
-/// The progress display of one task.
-pub struct ProgressDisplay {
+/// The display of the task that is going on. It exists from the first status until it is cleared.
+static DISPLAY: Mutex<Option<Arc<ProgressDisplay>>> = Mutex::new(None);
+
+fn current() -> MutexGuard<'static, Option<Arc<ProgressDisplay>>> {
+    DISPLAY.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn display() -> Arc<ProgressDisplay> {
+    Arc::clone(current().get_or_insert_with(|| Arc::new(ProgressDisplay::new())))
+}
+
+/// Removes the live line while `print` runs.
+pub fn above_status(print: impl FnOnce()) {
+    let bar = current().as_ref().and_then(|display| display.bar.clone());
+    match bar {
+        Some(bar) => bar.suspend(print),
+        None => print(),
+    }
+}
+
+/// Shows the engine's messages and progress on standard error.
+pub struct OnStderr;
+
+impl Observer for OnStderr {
+    fn note(&self, text: &str) {
+        above_status(|| terminal::eprint(text));
+    }
+
+    fn status(&self, text: &str) {
+        display().set_status(text);
+    }
+
+    fn lab_step(&self, step: &LabProgress) {
+        match step {
+            LabProgress::Image(step) => show_image_step(step),
+            LabProgress::Node { node, step } => self.status(&format!("lab: {node} {step}")),
+        }
+    }
+
+    fn watch_run(&self, live: Arc<LiveProgress>, time_limit: Duration) -> Option<JoinHandle<()>> {
+        Some(watch_run(live, time_limit))
+    }
+
+    fn clear(&self) {
+        if let Some(bar) = current().take().and_then(|display| display.bar.clone()) {
+            bar.finish_and_clear();
+        }
+    }
+}
+
+struct ProgressDisplay {
     bar: Option<ProgressBar>,
     last: Mutex<Option<(Instant, String)>>,
 }
 
 impl ProgressDisplay {
     /// A live line if standard error is a terminal.
-    #[must_use]
-    pub fn new() -> Self {
+    fn new() -> Self {
         let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         let bar = (std::io::stderr().is_terminal() && !is_dumb).then(|| {
             let row = Box::new(screen::StatusRow::default());
@@ -64,7 +114,7 @@ impl ProgressDisplay {
     }
 
     /// Sets the status. In a pipe it is printed when its first word changes, or another one after `PLAIN_INTERVAL`.
-    pub fn set_status(&self, text: &str) {
+    fn set_status(&self, text: &str) {
         if let Some(bar) = &self.bar {
             bar.set_message(escape_controls(text).into_owned());
             return;
@@ -80,14 +130,6 @@ impl ProgressDisplay {
         }
     }
 
-    /// Prints a permanent line.
-    pub fn line(&self, text: &str) {
-        match &self.bar {
-            Some(bar) => bar.suspend(|| terminal::eprint(text)),
-            None => terminal::eprint(text),
-        }
-    }
-
     /// The width of a bar; 0 in a pipe.
     fn bar_cells(&self) -> usize {
         match self.bar {
@@ -95,31 +137,16 @@ impl ProgressDisplay {
             None => 0,
         }
     }
+}
 
-    /// Removes the live line.
-    pub fn clear(&self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
-    }
-
-    /// Shows a step of an image build, with a bar if the number of steps is known.
-    pub fn image(&self, step: &image::BuildProgress) {
-        let phase = format!("{:?}", step.phase).to_lowercase();
-        let total = step.total.filter(|total| *total > 0);
-        let count = total.map_or_else(String::new, |total| {
-            gauge(step.done as u64, total as u64, self.bar_cells())
-        });
-        self.set_status(&format!("image: {phase}{count}  {}", step.detail));
-    }
-
-    /// Shows a step of bringing a lab up.
-    pub fn lab(&self, step: &LabProgress) {
-        match step {
-            LabProgress::Image(step) => self.image(step),
-            LabProgress::Node { node, step } => self.set_status(&format!("lab: {node} {step}")),
-        }
-    }
+/// Shows a step of an image build, with a bar if the number of steps is known.
+pub fn show_image_step(step: &image::BuildProgress) {
+    let (display, phase) = (display(), format!("{:?}", step.phase).to_lowercase());
+    let total = step.total.filter(|total| *total > 0);
+    let count = total.map_or_else(String::new, |total| {
+        gauge(step.done as u64, total as u64, display.bar_cells())
+    });
+    display.set_status(&format!("image: {phase}{count}  {}", step.detail));
 }
 
 /// Formats progress as ` [##------] 15/60`, without the bar if `cells` is 0.
@@ -132,11 +159,8 @@ fn gauge(done: u64, total: u64, cells: usize) -> String {
 }
 
 /// Updates the live line and prints a line for each finished phase, until the handle is aborted.
-pub fn watch_run(
-    bars: Arc<ProgressDisplay>,
-    live: Arc<LiveProgress>,
-    time_limit: Duration,
-) -> tokio::task::JoinHandle<()> {
+fn watch_run(live: Arc<LiveProgress>, time_limit: Duration) -> JoinHandle<()> {
+    let display = display();
     tokio::spawn(async move {
         let mut last = live.snapshot();
         let mut window = (Instant::now(), last.clone());
@@ -145,14 +169,14 @@ pub fn watch_run(
             tokio::time::sleep(POLL_INTERVAL).await;
             let now = live.snapshot();
             for line in reachability_changes(&last, &now) {
-                bars.line(&line);
+                OnStderr.note(&line);
             }
             if now.phase != last.phase {
-                print_phase_summary(&bars, &last, phase_started);
+                print_phase_summary(&last, phase_started);
                 phase_started = Instant::now();
                 window = (Instant::now(), now.clone());
             }
-            bars.set_status(&line(&window, &now, time_limit, bars.bar_cells()));
+            display.set_status(&line(&window, &now, time_limit, display.bar_cells()));
             if window.0.elapsed() >= RATE_WINDOW {
                 window = (Instant::now(), now.clone());
             }
@@ -177,9 +201,9 @@ fn reachability_changes(last: &ProgressSnapshot, now: &ProgressSnapshot) -> Vec<
 }
 
 /// Prints the summary of a finished phase.
-fn print_phase_summary(bars: &ProgressDisplay, moment: &ProgressSnapshot, started: Instant) {
+fn print_phase_summary(moment: &ProgressSnapshot, started: Instant) {
     if !moment.phase.is_empty() {
-        bars.line(&format!(
+        OnStderr.note(&format!(
             "{} done in {:.1} s{}",
             moment.phase,
             started.elapsed().as_secs_f64(),

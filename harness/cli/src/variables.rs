@@ -7,9 +7,10 @@ use clap::{
     error::{ContextKind, ContextValue},
 };
 use harness_core::suggest::nearest;
+use harness_engine::options::file::CONFIG_FILE;
 use harness_workloads::options::variable;
 
-use crate::{args::Cli, options::file::CONFIG_FILE};
+use crate::args::Cli;
 
 const PREFIX: &str = "HARNESS_";
 /// Variables of the binary, tests and scripts that do not belong to an option.

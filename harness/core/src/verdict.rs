@@ -102,7 +102,7 @@ pub struct Edge {
 }
 
 /// A small proof of a violation.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Witness {
     /// A stable identifier, such as `stale-read`; part of the anchor in the report.
     pub kind: String,

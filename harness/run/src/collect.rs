@@ -304,7 +304,7 @@ impl NodeCollector {
             .read(NodeData::CoreDumps, system.core_dumps(&node))
             .await;
         self.gathered.core_dumps = dumps.unwrap_or_default();
-        let log_files = system.handles().log_files;
+        let log_files = system.capabilities().log_files;
         for path in log_files.map_or_else(Vec::new, |files| files.log_files(&node)) {
             self.fetch(&path).await;
         }

@@ -69,7 +69,7 @@ pub struct Heartbeat {
 #[derive(Debug)]
 struct HeartbeatState {
     clock: RunClock,
-    pace: HeartbeatTiming,
+    timing: HeartbeatTiming,
     nodes: Vec<MonitoredNode>,
     faults: OnceLock<Arc<Faults>>,
 }
@@ -96,7 +96,7 @@ struct NodeLiveness {
 impl Heartbeat {
     /// Starts polling. All nodes initially count as responsive.
     #[must_use]
-    pub fn start(nodes: &[Node], clock: RunClock, pace: HeartbeatTiming) -> Self {
+    pub fn start(nodes: &[Node], clock: RunClock, timing: HeartbeatTiming) -> Self {
         let pulse = |node: &Node| MonitoredNode {
             name: node.name.to_string(),
             liveness: Mutex::new(NodeLiveness {
@@ -109,7 +109,7 @@ impl Heartbeat {
         };
         let shared = Arc::new(HeartbeatState {
             clock,
-            pace,
+            timing,
             nodes: nodes.iter().map(pulse).collect(),
             faults: OnceLock::new(),
         });
@@ -133,7 +133,7 @@ impl Heartbeat {
     /// Nodes that are silent now, and for how long.
     #[must_use]
     pub fn silent(&self) -> Vec<(String, Duration)> {
-        let silent_after = self.shared.pace.silent_after;
+        let silent_after = self.shared.timing.silent_after;
         let nodes = self.shared.nodes.iter();
         nodes
             .map(|node| (node.name.clone(), node.lock().silence))
@@ -145,7 +145,7 @@ impl Heartbeat {
     #[must_use]
     pub fn is_lost(&self, node: &str) -> bool {
         let pulse = self.shared.nodes.iter().find(|pulse| pulse.name == node);
-        pulse.is_some_and(|pulse| pulse.lock().silence >= self.shared.pace.lost_after)
+        pulse.is_some_and(|pulse| pulse.lock().silence >= self.shared.timing.lost_after)
     }
 
     /// Awaits `work`, but gives up when the node is lost.
@@ -175,7 +175,7 @@ impl Heartbeat {
         let of = |node: &MonitoredNode| {
             let liveness = node.lock();
             let mut outages = liveness.outages.clone();
-            if liveness.silence >= self.shared.pace.silent_after {
+            if liveness.silence >= self.shared.timing.silent_after {
                 outages.push(Outage {
                     from_ns: liveness.last_ns,
                     until_ns: None,
@@ -222,7 +222,7 @@ impl HeartbeatState {
         let mut liveness = self.nodes[at].lock();
         let is_other = boot.is_some() && liveness.boot.is_some() && boot != liveness.boot;
         let restarted = is_other && !liveness.is_rebooted;
-        if restarted || liveness.silence >= self.pace.silent_after {
+        if restarted || liveness.silence >= self.timing.silent_after {
             let outage = Outage {
                 from_ns: liveness.last_ns,
                 until_ns: Some(now_ns),
@@ -253,7 +253,7 @@ async fn count_silence(shared: Arc<HeartbeatState>) {
 }
 
 async fn poll_node(shared: Arc<HeartbeatState>, at: usize, node: Node) {
-    let mut turn = interval(shared.pace.every);
+    let mut turn = interval(shared.timing.every);
     turn.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         turn.tick().await;

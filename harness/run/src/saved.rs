@@ -62,7 +62,7 @@ impl SavedCluster<'_> {
         wipe(self.system, self.nodes).await?;
         let (members, others) = self.nodes.split_at(self.members.min(self.nodes.len()));
         self.system.form(members).await?;
-        if let Some(membership) = self.system.handles().membership {
+        if let Some(membership) = self.system.capabilities().membership {
             on_each(others, |node| {
                 let membership = Arc::clone(&membership);
                 async move { Ok(membership.stand_by(&node).await.map(drop)?) }
@@ -87,7 +87,7 @@ impl SavedCluster<'_> {
         .await?;
         let members = &self.nodes[..self.members.min(self.nodes.len())];
         self.copies.ready(members).await?;
-        let (Some(leadership), Some(first)) = (self.system.handles().leader, members.first())
+        let (Some(leadership), Some(first)) = (self.system.capabilities().leader, members.first())
         else {
             return Ok(());
         };

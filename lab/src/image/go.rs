@@ -66,6 +66,8 @@ fn run(
         "GOROOT",
         "GOTOOLCHAIN=local",
         "GOWORK=off",
+        // The compiler collects its garbage less often.
+        "GOGC=400",
     ];
     words.extend(variables.iter().map(String::as_str));
     words.push(&go);
@@ -126,6 +128,7 @@ impl GoProgram {
             "-mod=readonly",
             "-buildvcs=false",
             "-ldflags=-w",
+            "-gcflags=all=-dwarf=false",
             &tags,
             &output,
         ];

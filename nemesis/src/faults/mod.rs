@@ -68,7 +68,11 @@ static BUILT_IN: &[&Fault] = &[
 
 #[must_use]
 pub fn named(name: &str) -> Option<&'static Fault> {
-    FAULTS.all().iter().copied().find(|fault| fault.name == name)
+    FAULTS
+        .all()
+        .iter()
+        .copied()
+        .find(|fault| fault.name == name)
 }
 
 #[cfg(test)]

@@ -28,7 +28,8 @@ fn options(fault: &Fault, given: &[&str]) -> FaultOptions {
 }
 
 fn scripted() -> impl Iterator<Item = &'static Fault> {
-    faults::FAULTS.all()
+    faults::FAULTS
+        .all()
         .iter()
         .copied()
         .filter(|fault| fault.scripted().is_some())

@@ -238,7 +238,8 @@ fn check_entry(kind: &'static Fault, target: &Target, part: &str) -> Result<(), 
         })
     };
     if let AtFunction::Refused(why) = kind.at_function {
-        let usable = faults::FAULTS.all()
+        let usable = faults::FAULTS
+            .all()
             .iter()
             .filter(|other| !matches!(other.at_function, AtFunction::Refused(_)));
         let names: Vec<&str> = usable.map(|other| other.name).collect();

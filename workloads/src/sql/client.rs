@@ -225,7 +225,10 @@ impl SqlClient {
             connection,
             deadline,
         };
-        let sql = self.workload.sql().ok_or_else(|| SqlError::malformed(invocation))?;
+        let sql = self
+            .workload
+            .sql()
+            .ok_or_else(|| SqlError::malformed(invocation))?;
         sql.execute(session, invocation).await
     }
 }

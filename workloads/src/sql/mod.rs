@@ -20,5 +20,9 @@ pub trait SqlWorkload: Sync {
     fn schema(&self) -> Vec<String>;
 
     /// One attempt at an operation; returns the value of its `ok`.
-    async fn execute(&self, session: SqlSession<'_>, invocation: &Invocation<'_>) -> Result<Value, SqlError>;
+    async fn execute(
+        &self,
+        session: SqlSession<'_>,
+        invocation: &Invocation<'_>,
+    ) -> Result<Value, SqlError>;
 }

@@ -7,16 +7,14 @@
 //! - a missing capability is `None`, and a fault that needs it is refused before the run starts;
 //! - data is wiped only after the process is confirmed gone.
 
-use std::{
-    collections::BTreeMap,
-    path::PathBuf,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_checkers::membership::RestRule;
-use harness_core::{meta::{Meta, ProcessExit}, registered::Registered};
+use harness_core::{
+    meta::{Meta, ProcessExit},
+    registered::Registered,
+};
 use harness_lab::{
     Node,
     capability::{Capabilities, CapabilityError},
@@ -69,10 +67,16 @@ static BUILT_IN: &[&SystemDescriptor] = &[
 
 /// The system that `NAME` or `NAME@VERSION` means.
 pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
-    let found = SYSTEMS.all().iter()
+    let found = SYSTEMS
+        .all()
+        .iter()
         .find(|system| system.names().any(|known| known == name));
     found.copied().ok_or_else(|| {
-        let names: Vec<&str> = SYSTEMS.all().iter().flat_map(|system| system.names()).collect();
+        let names: Vec<&str> = SYSTEMS
+            .all()
+            .iter()
+            .flat_map(|system| system.names())
+            .collect();
         let names = names.join(", ");
         OptionError::new(
             "system",
@@ -151,7 +155,7 @@ pub trait System: Send + Sync {
     }
 
     /// The capabilities available to the nemesis.
-    fn handles(&self) -> Capabilities;
+    fn capabilities(&self) -> Capabilities;
 
     /// Whether a crash at this function during a join or remove may leave partial state. `file` is the
     /// function's source file according to the program's symbol table.

@@ -16,7 +16,10 @@ use serde_json::{Value, json};
 use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    sql::{SqlWorkload, session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction}},
+    sql::{
+        SqlWorkload,
+        session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction},
+    },
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {

@@ -20,7 +20,10 @@ use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     options::{OptionSpec, Type},
-    sql::{SqlWorkload, session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction, integer}},
+    sql::{
+        SqlWorkload,
+        session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction, integer},
+    },
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {

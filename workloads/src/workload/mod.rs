@@ -64,11 +64,17 @@ pub struct WorkloadDescriptor {
 
 /// The workload of that name.
 pub fn named(name: &str) -> Result<&'static WorkloadDescriptor, OptionError> {
-    let found = WORKLOADS.all().iter().find(|workload| workload.name == name);
+    let found = WORKLOADS
+        .all()
+        .iter()
+        .find(|workload| workload.name == name);
     found.copied().ok_or_else(|| {
         OptionError::new(
             "workload",
-            format!("there is no workload {name:?}; there are {}", names(WORKLOADS.all())),
+            format!(
+                "there is no workload {name:?}; there are {}",
+                names(WORKLOADS.all())
+            ),
         )
     })
 }

@@ -27,7 +27,10 @@ use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     options::{OptionSpec, Type},
-    sql::{SqlWorkload, session::{BeginMode, Row, Sql, SqlError, SqlSession, integer}},
+    sql::{
+        SqlWorkload,
+        session::{BeginMode, Row, Sql, SqlError, SqlSession, integer},
+    },
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {

@@ -18,7 +18,10 @@ use serde_json::{Value, json};
 use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    sql::{SqlWorkload, session::{Sql, SqlError, SqlSession, integer}},
+    sql::{
+        SqlWorkload,
+        session::{Sql, SqlError, SqlSession, integer},
+    },
 };
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {

@@ -53,6 +53,36 @@ fn logs_of(text: &[u8]) -> CheckResult {
 }
 
 #[test]
+fn a_systems_own_lines_are_errors_only_with_its_option() {
+    use harness_checkers::{registry, verify::Finding};
+    let bytes = b"started\nE0042 wal is corrupt\n";
+    assert_eq!(logs_of(bytes).verdict, Verdict::Valid);
+    let (history, meta) = (History::default(), Meta::default());
+    let logs = [LogText {
+        node: "n1",
+        path: "app.log",
+        bytes,
+    }];
+    let input = CheckInput {
+        logs: &logs,
+        ..CheckInput::of_history(&history, &meta)
+    };
+    let options = json!({"errors": {"bad-wal": "^E[0-9]+ wal"}});
+    let result = registry::checker("logs", &options)
+        .unwrap()
+        .check(&input, &Unlimited);
+    assert_eq!(
+        (result.verdict, &*result.witnesses[0].kind),
+        (Verdict::Invalid, "bad-wal")
+    );
+    assert!(matches!(
+        registry::verify(&options, &input, &result)[..],
+        [Finding::Confirmed]
+    ));
+    assert!(registry::checker("logs", &json!({"errors": {"open": "("}})).is_err());
+}
+
+#[test]
 fn logs() {
     let bad: [(&str, &str); 16] = [
         (

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum, builder::RangedU64ValueParser};
 use harness_core::seed::Seed;
+use harness_engine::{campaign::Judgement, pool::MAX_JOBS};
 use harness_report::campaign::Shard;
-
-use crate::pool::MAX_JOBS;
 
 const EXAMPLES: &str = "\
 A campaign's file; each option of `harness run` can be an axis:
@@ -110,6 +109,16 @@ pub struct CampaignOutput {
     /// Print results as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+impl CampaignOutput {
+    pub fn judgement(&self) -> Judgement {
+        Judgement {
+            known: self.known.clone(),
+            fail_on_known: self.fail_on.map(|which| which == FailOn::Any),
+            history: self.history.clone(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use harness_engine::{lab::LabChoice, options::default_system};
 use harness_lab::image::{Software, Suite};
 use harness_workloads::systems;
-
-use crate::options::default_system;
 
 #[derive(Args, Debug)]
 pub struct LabArgs {
@@ -15,7 +14,7 @@ pub struct LabArgs {
 }
 
 #[derive(Args, Debug, Clone, Default)]
-pub struct LabChoice {
+pub struct LabFlags {
     /// The lab: a lab.yaml; without it, the built-in lab of containers
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
@@ -35,6 +34,18 @@ pub struct LabChoice {
     pub with_file: Vec<PathBuf>,
 }
 
+impl From<LabFlags> for LabChoice {
+    fn from(flags: LabFlags) -> Self {
+        Self {
+            lab: flags.lab,
+            nodes: flags.nodes,
+            suite: flags.suite,
+            with_file: flags.with_file,
+            ignores_running: false,
+        }
+    }
+}
+
 #[derive(Subcommand, Debug)]
 pub enum LabCommand {
     /// Manage the root file system images of nodes
@@ -42,7 +53,7 @@ pub enum LabCommand {
     /// Bring the nodes up
     Up {
         #[command(flatten)]
-        choice: LabChoice,
+        choice: LabFlags,
         /// Systems to install in the nodes' image: a comma list of NAME or NAME@VERSION [default: dqlite]
         #[arg(long, value_delimiter = ',', value_name = "SYSTEMS")]
         with: Vec<String>,
@@ -135,7 +146,10 @@ pub enum ImageCommand {
 
 /// For each value of `--with` that the default suite lacks, the suite to take instead.
 fn default_suites() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    let names = systems::SYSTEMS.all().iter().flat_map(|system| system.names());
+    let names = systems::SYSTEMS
+        .all()
+        .iter()
+        .flat_map(|system| system.names());
     names.filter_map(|name| {
         let software = Software::named(name, systems::catalog()).ok()?;
         let lacking = software.packages_in(Suite::default()).is_none();

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use harness_engine::recorded::RecordedRunChoice;
+
 use super::consent::ConsentArgs;
 
 /// A stored run, and where to run it again.
@@ -32,6 +34,18 @@ pub struct RecordedRunArgs {
     /// Print results as JSON
     #[arg(long)]
     pub json: bool,
+}
+
+impl RecordedRunArgs {
+    pub fn choice(&self) -> RecordedRunChoice {
+        RecordedRunChoice {
+            run: self.run.clone(),
+            results: self.results.clone(),
+            lab: self.lab.clone(),
+            suite: self.suite.clone(),
+            with_file: self.with_file.clone(),
+        }
+    }
 }
 
 #[derive(clap::Args, Debug)]

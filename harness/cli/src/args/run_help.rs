@@ -3,7 +3,7 @@
 use clap::Command;
 use harness_workloads::{systems, workload};
 
-use crate::options::choices_help;
+use super::flags::choices_help;
 
 /// Headings with their options. The options of the workload and the system follow under their own headings.
 const GROUPS: [(&str, &[&str]); 5] = [
@@ -104,7 +104,7 @@ fn summary(id: &str) -> Option<String> {
         "results" => "Folder that contains runs/",
         _ => return None,
     };
-    Some(match crate::options::common_default(id) {
+    Some(match harness_engine::options::common_default(id) {
         Some(default) => format!("{text} [default: {default}]"),
         None => text.to_owned(),
     })

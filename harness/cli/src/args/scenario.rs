@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
+use harness_engine::tries::TryOptions;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -91,7 +92,7 @@ pub struct TryArgs {
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
     /// Number of tries at once, each in a lab of its own
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u8).range(1..=crate::pool::MAX_JOBS as i64))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u8).range(1..=harness_engine::pool::MAX_JOBS as i64))]
     pub jobs: u8,
     /// Folder that contains runs/
     #[arg(
@@ -104,4 +105,16 @@ pub struct TryArgs {
     /// Validate, print what would run, and exit
     #[arg(long)]
     pub dry_run: bool,
+}
+
+impl TryArgs {
+    pub fn options(&self) -> TryOptions {
+        TryOptions {
+            suites: self.suite.clone(),
+            with_file: self.with_file.clone(),
+            lab: self.lab.clone(),
+            jobs: self.jobs.into(),
+            results: self.results.clone(),
+        }
+    }
 }

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use harness_engine::options::default_restorable_system;
 
-use super::LabChoice;
-use crate::options::{SystemOptions, default_restorable_system};
+use super::{LabFlags, flags::SystemOptions};
 
 #[derive(Args, Debug)]
 pub struct SweepArgs {
@@ -42,6 +42,9 @@ pub struct SweepArgs {
     /// Clusters to run in parallel, on separate nodes [default: as many as fit in the lab]
     #[arg(long, value_name = "N")]
     pub parallel: Option<usize>,
+    /// The same as --parallel; without --nodes or --lab, the built-in lab gets the nodes for them
+    #[arg(long, short, value_name = "N", conflicts_with = "parallel")]
+    pub jobs: Option<usize>,
     /// Only the first N points of the trace
     #[arg(long, value_name = "N", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     pub first: Option<usize>,
@@ -69,7 +72,7 @@ pub struct SweepArgs {
     #[arg(long)]
     pub minimal: bool,
     #[command(flatten)]
-    pub choice: LabChoice,
+    pub choice: LabFlags,
     /// Folder that contains sweeps/
     #[arg(
         long,

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::{LabChoice, PointChoice};
+use super::{LabFlags, PointChoice};
 
 #[derive(Args, Debug)]
 pub struct TraceArgs {
@@ -28,7 +28,7 @@ pub struct TraceArgs {
     #[arg(long, value_name = "TIME", requires = "op")]
     pub op_timeout: Option<String>,
     #[command(flatten)]
-    pub lab: LabChoice,
+    pub lab: LabFlags,
     /// Print JSON; with --op, one line for the operation and one for each function
     #[arg(long)]
     pub json: bool,

@@ -9,6 +9,7 @@ use harness_core::{
     meta::{self, Meta, NodeMeta, Plan},
     verdict::{CheckInput, VerdictFile},
 };
+use harness_engine::failure::{Failure, chain};
 use harness_report::{Model, ReportInput, html};
 use harness_run::{
     bench::{BenchSpec, interpreter},
@@ -20,7 +21,6 @@ use serde_json::json;
 use super::{bench_checkers, bench_simultaneity, convert};
 use crate::{
     args::{BenchArgs, BenchCommand},
-    failure::{Failure, chain},
     terminal,
 };
 
@@ -38,7 +38,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
             let temporary = tempfile::tempdir()
                 .map_err(|error| Failure::because("cannot create a temporary folder", &error))?;
             let folder = folder.unwrap_or_else(|| temporary.path().to_owned());
-            let figures = super::runtime()?
+            let figures = harness_engine::lab::runtime()?
                 .block_on(interpreter(
                     BenchSpec {
                         ops: operations,

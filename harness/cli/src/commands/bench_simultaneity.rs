@@ -11,17 +11,17 @@ use harness_core::{
     exit::Exit,
     frame::signal::{SignalName, SignalRequest},
 };
+use harness_engine::{
+    failure::{Failure, chain},
+    lab,
+};
 use harness_lab::{ClockOffset, Daemon, Exec, Node, TransportError, lab::Lab};
 use harness_nemesis::instant::Instants;
 use serde::Serialize;
 use serde_json::json;
 use tokio::{process::Command, task::JoinSet};
 
-use super::lab;
-use crate::{
-    failure::{Failure, chain},
-    terminal,
-};
+use crate::terminal;
 
 /// Lead time of the scheduled instant, as for faults. On a busy machine a request can take 100 ms to arrive.
 const LEAD_TIME: Duration = Duration::from_millis(250);
@@ -92,7 +92,7 @@ pub fn simultaneity(rounds: u32, json: bool) -> Result<Exit, Failure> {
     let _lock = lab::lock(&state, "bench simultaneity")?;
     let sockets = tempfile::tempdir()
         .map_err(|e| Failure::because("cannot create a temporary folder", &e))?;
-    super::runtime()?.block_on(async {
+    harness_engine::lab::runtime()?.block_on(async {
         let lab = Lab::load(&state).map_err(|error| lab::failure(&error))?;
         lab.connect().await.map_err(|error| lab::failure(&error))?;
         let ssh = OpenSshClient {

@@ -1,18 +1,21 @@
 //! `harness campaign`: many runs from one file, with their failures grouped by signature.
 
-mod execute;
-mod file;
-pub mod known;
-mod merge;
-mod plan;
-mod stored;
-
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 use harness_core::{exit::Exit, length, seed::Seed};
+use harness_engine::{
+    campaign::{
+        absolute, execute,
+        file::CampaignFile,
+        merge, milliseconds,
+        plan::{self, PlanOptions},
+        stored::{self, StoredCampaign},
+    },
+    effects::StoredEffects,
+    failure::Failure,
+    pool::{Labs, Pool},
+    results::{PAGE, display_path, known::KnownSignatures, origin},
+};
 use harness_report::{
     campaign::{CampaignPlan, CampaignState, text},
     number::counted,
@@ -22,25 +25,18 @@ use harness_run::clock;
 use harness_workloads::options::positive_time;
 use serde_json::json;
 
-use super::{
-    consent::{StoredEffects, origin},
-    results::{PAGE, display_path},
-};
+use super::consent;
 use crate::{
-    args::campaign::{CampaignArgs, CampaignCommand, CampaignOutput, FailOn},
-    failure::Failure,
-    pool::{Labs, Pool},
+    args::campaign::{CampaignArgs, CampaignCommand, CampaignOutput},
     terminal,
 };
-use file::CampaignFile;
-use known::KnownSignatures;
-use stored::StoredCampaign;
 
 pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
     match (&args.command, &args.resume, &args.file) {
-        (Some(CampaignCommand::Merge { shards, output }), ..) => {
-            conclude(&merge::merge(shards, output)?, output)
-        }
+        (Some(CampaignCommand::Merge { shards, output }), ..) => conclude(
+            &merge::merge(shards, &output.judgement(), &output.results)?,
+            output,
+        ),
         (Some(CampaignCommand::Report { campaign, output }), ..) => {
             let mut campaign = open(campaign, output)?;
             campaign.reread_runs();
@@ -61,11 +57,19 @@ fn start(path: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
             "write the options after the subcommand: harness campaign report --results DIR",
         ));
     }
-    let file = CampaignFile::read(path).map_err(plan::usage)?;
+    let file = CampaignFile::read(path)?;
     // A mistake in the lab's file must not be blamed on a combination of the matrix.
     Labs::of(false, args.lab.as_deref())?;
-    let mut plan = plan::plan(&file, args)?;
-    apply(&args.output, &mut plan, &args.output.results)?;
+    let options = PlanOptions {
+        max_runs: args.max_runs,
+        first_seed: args.first_seed,
+        shard: args.shard,
+        lab: args.lab.as_deref(),
+    };
+    let mut plan = plan::plan(&file, &options)?;
+    args.output
+        .judgement()
+        .apply(&mut plan, &args.output.results)?;
     let known = plan
         .known
         .as_deref()
@@ -92,11 +96,11 @@ fn resume(which: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
     let labs = allot(args, &mut campaign.plan)?;
     let mut effects = StoredEffects::of(&campaign.folder);
     for configuration in &campaign.plan.configurations {
-        let arguments = plan::arguments(configuration, 0, campaign.plan.lab.as_deref());
+        let request = plan::request(configuration, 0, campaign.plan.lab.as_deref());
         let has_given_lab = args.lab.is_some() && !configuration.simulated;
-        effects.add_run(&arguments, has_given_lab.then_some("lab").as_slice());
+        effects.add_run(&request, has_given_lab.then_some("lab").as_slice());
     }
-    effects.confirm(args.consent)?;
+    consent::confirm(&effects, args.consent)?;
     let pool = Pool::open(labs, campaign.plan.jobs)?;
     campaign.plan.state = CampaignState::Unfinished;
     campaign.plan.missing_shards.clear();
@@ -108,23 +112,8 @@ fn open(which: &Path, output: &CampaignOutput) -> Result<StoredCampaign, Failure
     let folder = stored::find(which, &output.results)?;
     let mut campaign = StoredCampaign::open(&folder, output.known.as_deref())?;
     let results = campaign.results().to_owned();
-    apply(output, &mut campaign.plan, &results)?;
+    output.judgement().apply(&mut campaign.plan, &results)?;
     Ok(campaign)
-}
-
-/// Puts the flags into the plan, and refuses a damaged history before any work is done.
-fn apply(output: &CampaignOutput, plan: &mut CampaignPlan, results: &Path) -> Result<(), Failure> {
-    plan.known = output.known.as_deref().map(absolute).or(plan.known.take());
-    // A path from the machine that ran the campaign means nothing on another.
-    let stored_history = plan
-        .history
-        .take()
-        .filter(|path| path.with_file_name("").is_dir());
-    plan.history = output.history.as_deref().map(absolute).or(stored_history);
-    plan.fail_on_known = output
-        .fail_on
-        .map_or(plan.fail_on_known, |which| which == FailOn::Any);
-    stored::read_history(plan, results).map(drop)
 }
 
 /// Settles time budget, lab and the number of runs at once.
@@ -201,7 +190,7 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
     }
     campaign.add_to_history(&summary)?;
     if campaign.results() != campaign.folder {
-        crate::catalog::refresh_index(campaign.results());
+        harness_engine::results::catalog::refresh_index(campaign.results());
     }
     Ok(summary.exit(campaign.plan.fail_on_known))
 }
@@ -243,13 +232,4 @@ fn print_plan(plan: &CampaignPlan, as_json: bool) {
         terminal::print(&format!("{number:4}  {label} · seed {}", Seed(run.seed)));
     }
     terminal::print(&outline(plan));
-}
-
-fn absolute(path: &Path) -> PathBuf {
-    let resolved = std::fs::canonicalize(path).or_else(|_| std::path::absolute(path));
-    resolved.unwrap_or_else(|_| path.to_owned())
-}
-
-fn milliseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -7,18 +7,17 @@ use harness_core::{
     exit::Exit,
     verdict::{Verdict, VerdictFile, Witness},
 };
+use harness_engine::{
+    failure::{Failure, chain},
+    results,
+};
 use harness_run::{
     judge::{JudgedRun, Judging, STDIN},
     store::{RunStore, StoreError},
 };
 use serde_json::{Value, json};
 
-use super::results;
-use crate::{
-    args::CheckArgs,
-    failure::{Failure, chain},
-    terminal,
-};
+use crate::{args::CheckArgs, terminal};
 
 /// Printed instead of a verdict for a target that could not be checked.
 const ERROR: &str = "✗ error";
@@ -108,7 +107,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
             .targets
             .iter()
             .filter_map(|target| command.store.open(target).ok());
-        crate::catalog::refresh_indexes_of(runs);
+        harness_engine::results::catalog::refresh_indexes_of(runs);
     }
     if args.json {
         let all = if command.many {
@@ -154,7 +153,7 @@ impl CheckCommand<'_> {
         }
         let (verdict, findings) = (judged.verdict, judged.findings);
         if let Some((page, history)) = page.zip(judged.history) {
-            results::write_page(page, target, &history, &verdict, &self.judging)?;
+            super::results::write_page(page, target, &history, &verdict, &self.judging)?;
         }
         if !self.args.json {
             print_file(target, &verdict, self.many);
@@ -199,7 +198,8 @@ impl CheckCommand<'_> {
             findings,
             ..
         } = judged;
-        let write_error = results::with_model(&run, &verdict, |model| {
+        let write_error = {
+            let model = &mut results::model(&run, &verdict);
             let kept = match should_store {
                 true => results::write_results(&run, Some(&verdict), model),
                 false => Ok(()),
@@ -212,10 +212,10 @@ impl CheckCommand<'_> {
                 };
                 print_file(&format!("{target}{mark}"), &verdict, self.many);
             } else if !self.args.json {
-                results::print_results(model, false);
+                super::results::print_results(model, false);
             }
             kept.err()
-        });
+        };
         Ok(CheckedTarget {
             exit: results::exit(&run.meta, &verdict),
             verdict,

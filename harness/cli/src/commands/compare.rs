@@ -1,10 +1,11 @@
 //! `harness compare`: what differs between two stored runs.
 
 use harness_core::exit::Exit;
+use harness_engine::{failure::Failure, options::CHECK_MEMORY_MIB, results};
 use harness_report::runs::compare::{ComparedRun, RunComparison};
 
-use super::{export::write_for_user, results};
-use crate::{args::compare::CompareArgs, failure::Failure, options::CHECK_MEMORY_MIB, terminal};
+use super::export::write_for_user;
+use crate::{args::compare::CompareArgs, terminal};
 
 /// Exits with 0 whatever differs, because it checks nothing.
 pub fn compare(args: CompareArgs) -> Result<Exit, Failure> {
@@ -13,9 +14,7 @@ pub fn compare(args: CompareArgs) -> Result<Exit, Failure> {
     let side = |which: &str| -> Result<ComparedRun, Failure> {
         let run = results::load(&store, which, CHECK_MEMORY_MIB, "harness compare")?;
         let verdict = results::stored_verdict(&run)?;
-        Ok(results::with_model(&run, &verdict, |model| {
-            ComparedRun::new(model, &run.meta)
-        }))
+        Ok(ComparedRun::new(&results::model(&run, &verdict), &run.meta))
     };
     let comparison = RunComparison::new(side(&args.a)?, side(&args.b)?);
     if let Some(path) = &args.output {

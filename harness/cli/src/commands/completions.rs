@@ -9,10 +9,10 @@ use clap::CommandFactory;
 use clap_complete::Shell;
 use harness_checkers::{generate, registry};
 use harness_core::exit::Exit;
+use harness_engine::results;
 use harness_nemesis::faults;
 use harness_workloads::{systems, workload};
 
-use super::results;
 use crate::{
     args::{Cli, CompletionsArgs},
     terminal,
@@ -116,7 +116,8 @@ fn complete(line: &str) -> Exit {
     };
     match (command.get_name(), flag.and_then(clap::Arg::get_long)) {
         _ if value.starts_with(['-', '@']) => return Exit::Unknown,
-        (_, Some("system")) => systems::SYSTEMS.all()
+        (_, Some("system")) => systems::SYSTEMS
+            .all()
             .iter()
             .flat_map(|it| it.names())
             .for_each(offer),
@@ -124,7 +125,10 @@ fn complete(line: &str) -> Exit {
         ("generate", Some("workload")) => generate::GeneratedWorkload::ALL
             .iter()
             .for_each(|(_, name)| offer(name)),
-        (_, Some("workload")) => workload::WORKLOADS.all().iter().for_each(|it| offer(it.name)),
+        (_, Some("workload")) => workload::WORKLOADS
+            .all()
+            .iter()
+            .for_each(|it| offer(it.name)),
         ("explain", None) => super::explain::topics()
             .iter()
             .for_each(|it| offer(&it.name)),
@@ -134,7 +138,7 @@ fn complete(line: &str) -> Exit {
             if flag == Some("scenario")
                 || (flag.is_none() && name != "scenario" && words.contains(&"scenario")) =>
         {
-            crate::options::scenario::BUILT_IN
+            harness_engine::options::scenario::BUILT_IN
                 .iter()
                 .for_each(|(name, _)| offer(name));
             return Exit::Unknown;

@@ -1,230 +1,51 @@
 //! Shows what a stored folder would make the harness execute and delete, and asks before that happens.
-//!
-//! A run, campaign or sweep may be someone else's, and what it names is used as root. So each command that takes
-//! its inputs from such a folder collects its [`StoredEffects`], and confirms them before it calls sudo or touches a
-//! node. What the user gave on the command line is not listed.
-
-pub mod origin;
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, IsTerminal as _, Write as _},
-    path::{Path, PathBuf},
 };
 
-use harness_core::fault::{self, LedgerHeader};
-use harness_lab::{inventory, provider::LabSpec};
-use harness_run::scenario::{Scenario, file::WrittenStep};
-use harness_workloads::{
-    options::{Values, unquoted},
-    systems::{self, catalog},
-};
-use serde_json::Value;
+use harness_engine::{effects::StoredEffects, elevate, failure::Failure};
 
-use super::{results::display_path, scenario::parse_run};
-use crate::{
-    args::consent::ConsentArgs,
-    elevate,
-    failure::{Failure, chain},
-    options::{self, RunConfig, scenario::BUILT_IN},
-    terminal,
-};
+use crate::{args::consent::ConsentArgs, terminal};
 
-const PRIVILEGED: &str = "whose root is the root of this machine";
-
-pub struct StoredEffects {
-    folder: PathBuf,
-    is_recorded_here: bool,
-    effects: Vec<String>,
-    /// The nodes, in words.
-    place: String,
+/// Prints the effects, and refuses them under `--untrusted`. Enough for a dry run.
+pub fn show(stored: &StoredEffects, args: ConsentArgs) -> Result<(), Failure> {
+    // The process that called sudo has done this.
+    if stored.effects.is_empty() || elevate::was_elevated() {
+        return Ok(());
+    }
+    let folder = stored.folder.display();
+    let origin = match stored.is_recorded_here {
+        true => "was recorded here",
+        false => "was not recorded here",
+    };
+    terminal::eprint(&format!(
+        "{folder} {origin}. As root on {}, it",
+        stored.place
+    ));
+    for effect in &stored.effects {
+        terminal::eprint(&format!("- {effect}"));
+    }
+    match args.untrusted {
+        true => Err(Failure::usage(format!(
+            "untrusted: nothing was run, because {folder} does what is listed above; if you accept that, leave out --untrusted"
+        ))),
+        false => Ok(()),
+    }
 }
 
-impl StoredEffects {
-    pub fn of(folder: &Path) -> Self {
-        Self {
-            folder: display_path(folder),
-            is_recorded_here: origin::is_here(folder),
-            effects: Vec::new(),
-            place: "the nodes of the lab".to_owned(),
-        }
+/// As [`show`]; on a terminal it also asks, unless the folder was recorded here.
+pub fn confirm(stored: &StoredEffects, args: ConsentArgs) -> Result<(), Failure> {
+    show(stored, args)?;
+    let is_settled =
+        stored.effects.is_empty() || stored.is_recorded_here || args.yes || elevate::was_elevated();
+    if is_settled || !io::stdin().is_terminal() || is_accepted() {
+        return Ok(());
     }
-
-    fn add(&mut self, effect: String) {
-        if !self.effects.contains(&effect) {
-            self.effects.push(effect);
-        }
-    }
-
-    /// Adds the effects of a child `harness run`, except those of the options that the user has `given`.
-    pub fn add_run(&mut self, arguments: &[String], given: &[&str]) {
-        // What this user cannot read may still be readable for root.
-        if let Err(failure) = self.examine_run(arguments, given) {
-            self.add(format!("has inputs that cannot be examined: {failure}"));
-        }
-    }
-
-    fn examine_run(&mut self, arguments: &[String], given: &[&str]) -> Result<(), Failure> {
-        let mut values = parse_run(arguments)?.options.0;
-        let flags = values.clone();
-        if let Some(named) = options::scenario::merge(&mut values, &flags)?
-            && BUILT_IN.iter().all(|(name, _)| *name != named.source)
-        {
-            self.add_scenario(&named.scenario);
-        }
-        let config = RunConfig::new(values.clone())?;
-        for option in config.values.documents().keys() {
-            values.remove(option);
-        }
-        let without_files = RunConfig::new(values)?.configured.stored;
-        self.add_system(&config.configured.stored, &without_files);
-        // With "none" given, a scenario can still name a build.
-        if let Some(builds) = config.values.text("with-file")
-            && !(given.contains(&"with-file") && flags.get("with-file").is_some())
-        {
-            self.add(format!("installs and runs the build {builds}"));
-        }
-        let Some(file) = &config.lab else {
-            if !config.system.simulated {
-                self.place = format!("the built-in lab's containers, {PRIVILEGED}");
-            }
-            return Ok(());
-        };
-        let spec =
-            inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
-        self.place = match spec {
-            LabSpec::Lxc(_) => format!("{}, {PRIVILEGED}", spec.summary()),
-            _ => spec.summary(),
-        };
-        if !given.contains(&"lab") {
-            self.add(format!(
-                "takes over this lab, and deletes the system's data in it:\n{}",
-                inventory::write(&spec).trim_end()
-            ));
-        }
-        Ok(())
-    }
-
-    fn add_scenario(&mut self, scenario: &Scenario) {
-        let (file, variant) = (&scenario.file, scenario.variant());
-        let steps = variant.and_then(|variant| variant.steps.as_ref());
-        if !self.add_steps(steps.unwrap_or(&file.steps)) {
-            return;
-        }
-        // Which of them applies depends on the lab's suite.
-        let of_suites = file.suites.values().map(|suite| &suite.constants);
-        let layers = of_suites.chain(variant.map(|variant| &variant.constants));
-        for (name, text) in file.constants.iter().chain(layers.flatten()) {
-            self.add(format!("may replace ${name} in those commands by: {text}"));
-        }
-    }
-
-    /// Returns whether a command may use a constant.
-    fn add_steps(&mut self, steps: &[WrittenStep]) -> bool {
-        let mut uses_constants = false;
-        for step in steps {
-            if let Some(command) = &step.shell {
-                let nodes = step.via.as_deref().unwrap_or_default();
-                self.add(format!("runs on {nodes}: {}", command.trim_end()));
-                uses_constants |= command.contains('$');
-            }
-            uses_constants |= self.add_steps(&step.steps);
-        }
-        uses_constants
-    }
-
-    /// Adds each text in a system's `stored` configuration that differs from `usual`. Numbers execute nothing.
-    pub fn add_system(&mut self, stored: &Value, usual: &Value) {
-        for (field, value) in stored.as_object().into_iter().flatten() {
-            let text = unquoted(value);
-            let effect = match (field.as_str(), value) {
-                _ if *value == usual[field] => continue,
-                (_, Value::Null | Value::Bool(_) | Value::Number(_)) => continue,
-                ("state_folder", _) => format!("deletes the folder {text}"),
-                (_, Value::Object(_)) if !matches!(&**field, "environment" | "init_config") => {
-                    self.add_system(value, &usual[field]);
-                    continue;
-                }
-                // Anything but a path can hold the user's own secrets, which do not belong in the log of a CI job.
-                _ if self.is_recorded_here && text.contains([':', '[', '{']) => {
-                    format!("runs the system with its own {field}")
-                }
-                _ => format!("runs the system with {field}: {text}"),
-            };
-            self.add(effect);
-        }
-    }
-
-    /// Adds what healing the folder's ledger executes. The scripts of a run that was recorded here are the
-    /// harness's own.
-    pub fn add_ledger(&mut self) {
-        if self.is_recorded_here {
-            return;
-        }
-        let read = fs::read(self.folder.join("ledger.jsonl")).map_err(|error| chain(&error));
-        let decoded = read.and_then(|bytes| {
-            let lines = fault::decode(&bytes).map_err(|error| chain(&error))?;
-            Ok((fault::fold(&lines), LedgerHeader::of(&bytes).config))
-        });
-        let (mut open, config) = match decoded {
-            Ok(decoded) => decoded,
-            Err(why) => return self.add(format!("has a ledger that cannot be examined: {why}")),
-        };
-        open.retain(fault::FaultRecord::needs_heal);
-        for record in &open {
-            self.add(format!("heals {}", record.label));
-            for heal in &record.heals {
-                self.add(format!("runs on {}: {}", heal.node, heal.script.trim_end()));
-            }
-        }
-        // Healing can wipe a node and start the system on it.
-        if !open.is_empty()
-            && let Ok(system) = systems::named(config["system"].as_str().unwrap_or_default())
-            && let Some(restored) = (system.restore)(&config)
-        {
-            let usual = system.with_options(&mut Values::default());
-            self.add_system(
-                &restored.stored,
-                &usual.map_or(Value::Null, |usual| usual.stored),
-            );
-        }
-    }
-
-    /// Prints the effects, and refuses them under `--untrusted`. Enough for a dry run.
-    pub fn show(&self, args: ConsentArgs) -> Result<(), Failure> {
-        // The process that called sudo has done this.
-        if self.effects.is_empty() || elevate::was_elevated() {
-            return Ok(());
-        }
-        let folder = self.folder.display();
-        let origin = match self.is_recorded_here {
-            true => "was recorded here",
-            false => "was not recorded here",
-        };
-        terminal::eprint(&format!("{folder} {origin}. As root on {}, it", self.place));
-        for effect in &self.effects {
-            terminal::eprint(&format!("- {effect}"));
-        }
-        match args.untrusted {
-            true => Err(Failure::usage(format!(
-                "untrusted: nothing was run, because {folder} does what is listed above; if you accept that, leave out --untrusted"
-            ))),
-            false => Ok(()),
-        }
-    }
-
-    /// As [`Self::show`]; on a terminal it also asks, unless the folder was recorded here.
-    pub fn confirm(&self, args: ConsentArgs) -> Result<(), Failure> {
-        self.show(args)?;
-        let is_settled =
-            self.effects.is_empty() || self.is_recorded_here || args.yes || elevate::was_elevated();
-        if is_settled || !io::stdin().is_terminal() || is_accepted() {
-            return Ok(());
-        }
-        Err(Failure::usage(
-            "nothing was run; to accept what is listed above, answer y or add --yes",
-        ))
-    }
+    Err(Failure::usage(
+        "nothing was run; to accept what is listed above, answer y or add --yes",
+    ))
 }
 
 /// Asks on the terminal, also if standard error is redirected.

@@ -14,11 +14,11 @@ use harness_core::{
     format::{self, Format},
     history,
 };
+use harness_engine::failure::{Failure, chain, write_remedy};
 use tempfile::NamedTempFile;
 
 use crate::{
     args::{ConvertArgs, GenerateArgs},
-    failure::{Failure, chain, write_remedy},
     terminal,
 };
 
@@ -43,7 +43,7 @@ impl OutputSink {
                 .map(|file| Self::Device(BufWriter::new(file)))
                 .map_err(failed);
         }
-        super::stored_files::refuse_to_replace(path, &[])?;
+        harness_engine::results::stored_files::refuse_to_replace(path, &[])?;
         // Replace the target of a symlink, not the link.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let folder = path

@@ -1,6 +1,7 @@
 //! `harness doctor`: checks the requirements of this machine and of the machines in a lab.yaml.
 
 use harness_core::exit::Exit;
+use harness_engine::failure::{Failure, chain};
 use harness_lab::{
     doctor::{self, Check, CheckStatus, Subject},
     provider::{DEFAULT_BRIDGE, LabSpec},
@@ -9,17 +10,13 @@ use harness_lab::{
 };
 use serde_json::json;
 
-use crate::{
-    args::DoctorArgs,
-    failure::{Failure, chain},
-    terminal,
-};
+use crate::{args::DoctorArgs, terminal};
 
 /// Changes nothing. Exits with 2 if a check fails, else 0.
 pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
     let state =
         StateFolder::locate_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
-    let lab = super::lab::spec_to_inspect(args.lab.as_deref())?;
+    let lab = harness_engine::lab::spec_to_inspect(args.lab.as_deref())?;
     let (subnet, bridge) = match &lab {
         LabSpec::Lxc(spec) => (spec.subnet, spec.bridge.as_str()),
         LabSpec::Lxd(spec) => (spec.subnet, spec.network_of_nodes()),

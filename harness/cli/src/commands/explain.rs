@@ -5,6 +5,13 @@ use std::{collections::BTreeMap, path::Path};
 
 use harness_checkers::{logs::patterns::PATTERNS, registry, txn};
 use harness_core::{exit::Exit, membership::invariants::INVARIANTS, suggest, verdict::Severity};
+use harness_engine::{
+    failure::Failure,
+    results::{
+        catalog::Catalog,
+        known::{KnownSignature, KnownSignatures},
+    },
+};
 use harness_nemesis::{catalog, faults};
 use harness_report::{
     glossary::{self, FINDINGS},
@@ -13,11 +20,8 @@ use harness_report::{
 };
 use serde_json::{Value, json};
 
-use super::{
-    campaign::known::{KnownSignature, KnownSignatures},
-    faults::{PIPE_COLUMNS, row},
-};
-use crate::{args::explain::ExplainArgs, catalog::Catalog, failure::Failure, terminal};
+use super::faults::{PIPE_COLUMNS, row};
+use crate::{args::explain::ExplainArgs, terminal};
 
 /// Maximum number of names suggested for an unknown one.
 const SUGGESTION_LIMIT: usize = 6;
@@ -170,7 +174,8 @@ fn look_up<'a>(all: &'a [Topic], typed: &str) -> Result<Vec<&'a Topic>, Failure>
 
 /// `None` unless this is the id of a known defect or of a stored run's signature.
 fn signature(id: &str, results: &Path) -> Option<Topic> {
-    let id = Some(id.to_lowercase()).filter(|id| id.len() == ID_DIGITS)?;
+    let id = Some(id.to_lowercase())
+        .filter(|id| id.len() == ID_DIGITS && id.bytes().all(|digit| digit.is_ascii_hexdigit()))?;
     let runs = Catalog::open(results).runs().unwrap_or_default();
     let stored = runs.iter().flat_map(|run| &run.signatures);
     let seen: Vec<_> = stored.filter(|signature| signature.id == id).collect();

@@ -3,6 +3,11 @@
 use std::collections::BTreeMap;
 
 use harness_core::exit::Exit;
+use harness_engine::{
+    failure::{Failure, chain},
+    lab::{elevate_to_read, failure as lab_failure},
+    options::faults::lacking_option,
+};
 use harness_lab::{lab::Lab, provider::LabError, state::StateFolder};
 use harness_nemesis::{
     catalog,
@@ -12,16 +17,8 @@ use harness_nemesis::{
 use harness_workloads::systems;
 use serde_json::{Value, json};
 
-use super::{
-    lab::{elevate_to_read, failure as lab_failure},
-    points::system_handles,
-    requested_faults::lacking_option,
-};
-use crate::{
-    args::FaultsArgs,
-    failure::{Failure, chain},
-    terminal,
-};
+use super::points::system_capabilities;
+use crate::{args::FaultsArgs, terminal};
 
 /// Text width when stdout is not a terminal.
 pub(super) const PIPE_COLUMNS: usize = 110;
@@ -41,7 +38,7 @@ enum LabSupport {
 pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
     let wanted = select_faults(&args.only)?;
     // Reject a bad system name even if no lab is up.
-    system_handles(&args.system, &[])?;
+    system_capabilities(&args.system, &[])?;
     elevate_to_read()?;
     let state =
         StateFolder::locate_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
@@ -53,7 +50,9 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
     let up = lab.is_some();
     let support = match lab {
         None => BTreeMap::new(),
-        Some(lab) => super::runtime()?.block_on(query_support(&lab, &args.system, &wanted))?,
+        Some(lab) => {
+            harness_engine::lab::runtime()?.block_on(query_support(&lab, &args.system, &wanted))?
+        }
     };
     let support = |name: &str| support.get(name).unwrap_or(&LabSupport::NoLab);
     if args.json {
@@ -114,7 +113,7 @@ async fn query_support(
     system: &str,
     wanted: &[&'static Fault],
 ) -> Result<BTreeMap<&'static str, LabSupport>, Failure> {
-    let can = system_handles(system, &lab.nodes)?;
+    let can = system_capabilities(system, &lab.nodes)?;
     let mut all = BTreeMap::new();
     // Otherwise each fault would wait for the same dead node.
     if let Err(error) = lab.connect().await {

@@ -1,9 +1,9 @@
 //! `harness issue`: the text of a bug report, without secrets.
 
 use harness_core::exit::Exit;
+use harness_engine::{export::SharedCopy, failure::Failure};
 
-use super::export::SharedCopy;
-use crate::{args::issue::IssueArgs, failure::Failure, terminal};
+use crate::{args::issue::IssueArgs, terminal};
 
 pub fn issue(args: IssueArgs) -> Result<Exit, Failure> {
     let issue = SharedCopy::new(&args.results, &args.run, &args.redact)?.issue;

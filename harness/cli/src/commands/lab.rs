@@ -1,35 +1,31 @@
 //! `harness lab`: images and nodes.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::path::PathBuf;
 
-use harness_core::{exit::Exit, fault};
+use harness_core::exit::Exit;
+use harness_engine::{
+    elevate,
+    failure::{Failure, chain},
+    lab::{
+        LabChoice, block_on, bring_up, complete, elevate_for, elevate_to_change, elevate_to_read,
+        failure, heal::unhealed_fault, lock, open_faults, own_builds, recipe, spec_with_only,
+        state, take_down, up_options,
+    },
+    options::parse_time,
+    pool::slots,
+};
 use harness_lab::{
-    Exec, ExitStatus, Node, TransportError,
-    image::{BuildOptions, ImageError, ImageStore},
-    lab::{self, Lab, UpAction, UpOptions},
-    provider::{DownOutcome, LabError, LabPhase, LabSpec, NodeState, ProgressFn},
-    state::{RunLock, StateFolder},
+    Exec, ExitStatus, Node,
+    image::{BuildOptions, ImageStore},
+    lab::{self, Lab, UpOptions},
+    provider::{DownOutcome, LabSpec, NodeState},
+    state::StateFolder,
 };
 use harness_workloads::systems::catalog;
 
-mod choice;
-mod session;
-
-use choice::{own_builds, recipe, spec_with_only};
-pub use choice::{spec_to_inspect, spec_with};
-pub use session::{Afterwards, LabRequest, interruptible, with_lab};
-
 use crate::{
-    args::{ImageCommand, LabArgs, LabChoice, LabCommand},
-    elevate,
-    failure::{Failure, chain},
-    options::parse_time,
-    pool::slots,
-    progress::ProgressDisplay,
-    terminal,
+    args::{ImageCommand, LabArgs, LabCommand},
+    progress, terminal,
 };
 
 pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
@@ -40,7 +36,7 @@ pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
             with,
             adopt,
             recreate,
-        } => up(&choice, &with, adopt, recreate),
+        } => up(&choice.into(), &with, adopt, recreate),
         LabCommand::Status { json } => status(json),
         LabCommand::Exec {
             node,
@@ -53,76 +49,6 @@ pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
             consent,
         } => heal(run, purge, consent),
         LabCommand::Down { forget } => down(forget),
-    }
-}
-
-/// Options for bringing a lab up, with the mirror from the environment. `inventory` is the lab.yaml, if any.
-fn up_options(inventory: Option<&Path>) -> UpOptions {
-    let mirror = std::env::var("HARNESS_MIRROR").ok();
-    UpOptions {
-        build: BuildOptions {
-            mirror: mirror.filter(|mirror| !mirror.is_empty()),
-            catalog: catalog(),
-        },
-        inventory: inventory.map(Path::to_owned),
-        ..UpOptions::default()
-    }
-}
-
-pub fn elevate_for(spec: &LabSpec) -> Result<(), Failure> {
-    if spec.kind().needs_root() {
-        return elevate::require_root("managing the lab's containers");
-    }
-    Ok(())
-}
-
-/// Opens the state folder. An unusable folder is a configuration error.
-pub fn state() -> Result<StateFolder, Failure> {
-    StateFolder::from_environment().map_err(|error| Failure::usage(chain(&error)))
-}
-
-/// Becomes root if the recorded lab needs it or the record is unreadable.
-pub fn elevate_to_read() -> Result<(), Failure> {
-    match StateFolder::locate_from_environment().map(|state| state.read_lab()) {
-        Ok(Ok(None)) => Ok(()),
-        Ok(Ok(Some(record))) => elevate_for(&record.spec),
-        Ok(Err(_)) | Err(_) => elevate::require_root("the state folder of the lab"),
-    }
-}
-
-/// Becomes root unless the recorded lab works without it. Without a record, leftovers may still need root.
-fn elevate_to_change() -> Result<(), Failure> {
-    match StateFolder::locate_from_environment().map(|state| state.read_lab()) {
-        Ok(Ok(Some(record))) => elevate_for(&record.spec),
-        _ => elevate::require_root("managing the lab's containers"),
-    }
-}
-
-/// Locks the lab. The error names the current holder.
-pub fn lock(state: &StateFolder, purpose: &str) -> Result<RunLock, Failure> {
-    state
-        .lock(purpose)
-        .map_err(|error| Failure::usage(chain(&error)))
-}
-
-/// Maps configuration errors to exit code 254 and all others to 255.
-pub fn failure(error: &LabError) -> Failure {
-    match error {
-        LabError::Different { .. }
-        | LabError::NoLab
-        | LabError::Image(ImageError::OwnBuild(_))
-        | LabError::Spec(_)
-        | LabError::Subnet(_)
-        | LabError::Collision { .. }
-        | LabError::Firewall { .. }
-        | LabError::NotAdopted { .. }
-        | LabError::OtherLab { .. }
-        | LabError::Lacks { .. }
-        | LabError::SameMachine { .. }
-        | LabError::Transport(
-            TransportError::Authentication { .. } | TransportError::HostKey { .. },
-        ) => Failure::usage(chain(error)),
-        _ => Failure::harness(chain(error)),
     }
 }
 
@@ -144,11 +70,9 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                 )));
             }
             let recipe = recipe(&suite, &with, &packages)?.with_own_builds(own_builds(&with_file)?);
-            let recipe = choice::complete(&recipe)?;
+            let recipe = complete(&recipe)?;
             elevate::require_root("building an image")?;
             let state = state()?;
-            let bars = ProgressDisplay::new();
-            let mut on_progress = |step: &harness_lab::image::BuildProgress| bars.image(step);
             let built = store(&state)
                 .build(
                     &recipe,
@@ -156,10 +80,10 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                         mirror,
                         catalog: catalog(),
                     },
-                    &mut on_progress,
+                    &mut progress::show_image_step,
                 )
                 .map_err(|error| failure(&error.into()));
-            bars.clear();
+            harness_engine::observer::clear();
             let built = built?;
             terminal::print(&format!(
                 "{}  {} MB, built in {:.1} s\n",
@@ -202,84 +126,6 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-/// Brings the lab up with a progress bar, replacing another lab if necessary.
-async fn bring_up(
-    state: &StateFolder,
-    lock: &RunLock,
-    spec: &LabSpec,
-    options: &UpOptions,
-) -> Result<Lab, Failure> {
-    let bars = Arc::new(ProgressDisplay::new());
-    let shown = Arc::clone(&bars);
-    let progress: ProgressFn = Arc::new(move |step| shown.lab(step));
-    let made = async {
-        remove_replaced_lab(state, lock, spec, options, &progress).await?;
-        lab::up(state, lock, spec, options, &progress)
-            .await
-            .map_err(|error| failure(&error))
-    };
-    let made = made.await;
-    bars.clear();
-    if let Some(times) = made.as_ref().ok().and_then(|lab| lab.record.slowness) {
-        terminal::eprint(&format!(
-            "the lab is slow: the harness waits {times} times as long for its own steps"
-        ));
-    }
-    made
-}
-
-/// Takes down a recorded lab that must be replaced. Refuses if it has an unhealed fault.
-async fn remove_replaced_lab(
-    state: &StateFolder,
-    lock: &RunLock,
-    spec: &LabSpec,
-    options: &UpOptions,
-    progress: &ProgressFn,
-) -> Result<(), Failure> {
-    let record = state.read_lab().map_err(|error| failure(&error.into()))?;
-    let Some(record) = record.filter(|it| lab::next(it, spec, options) == UpAction::Replace) else {
-        return Ok(());
-    };
-    // Removing containers also removes their faults, but discarding that state requires `--recreate`.
-    let discards_faults = options.recreate && !matches!(record.spec, LabSpec::Ssh(_));
-    if !discards_faults && let Some(fault) = crate::heal::unhealed_fault(state)? {
-        return Err(Failure::usage(format!(
-            "the lab that is up ({}) must be replaced, but a fault is left on it ({fault}) (remedy: harness lab heal, then this command again)",
-            record.spec.summary()
-        )));
-    }
-    lab::make_image(state, spec, options, progress)
-        .await
-        .map_err(|error| failure(&error))?;
-    let was = match record.phase {
-        LabPhase::Up => "the lab that was up",
-        LabPhase::ComingUp => "a lab that never came up",
-        LabPhase::GoingDown => "a lab that was going down",
-    };
-    terminal::eprint(&format!(
-        "lab: {} in place of {was}, {}",
-        spec.summary(),
-        record.spec.summary()
-    ));
-    take_down(state, lock, false).await.map(drop)
-}
-
-/// Takes the lab down, deletes its ledgers, and reports what could not be removed.
-async fn take_down(
-    state: &StateFolder,
-    lock: &RunLock,
-    forget: bool,
-) -> Result<DownOutcome, Failure> {
-    let gone = lab::take_down(state, lock, forget)
-        .await
-        .map_err(|error| failure(&error))?;
-    crate::heal::forget_ledgers(state)?;
-    for what in &gone.left {
-        terminal::eprint(&format!("left as it is: {what}"));
-    }
-    Ok(gone)
-}
-
 fn up(choice: &LabChoice, with: &[String], adopt: bool, recreate: bool) -> Result<Exit, Failure> {
     let inventory = choice.lab.as_deref();
     let spec = spec_with_only(choice, with)?;
@@ -292,7 +138,7 @@ fn up(choice: &LabChoice, with: &[String], adopt: bool, recreate: bool) -> Resul
         ..up_options(inventory)
     };
     let started = std::time::Instant::now();
-    runtime_block(async {
+    block_on(async {
         let lab = bring_up(&state, &lock, &spec, &options).await?;
         terminal::eprint(&format!(
             "{} nodes up in {:.1} s",
@@ -310,7 +156,7 @@ fn up(choice: &LabChoice, with: &[String], adopt: bool, recreate: bool) -> Resul
 fn status(json: bool) -> Result<Exit, Failure> {
     elevate_to_read()?;
     let state = state()?;
-    runtime_block(async {
+    block_on(async {
         let status = lab::status(&state).await.map_err(|error| failure(&error))?;
         if let count @ 1.. = slots::existing(&state).len() {
             terminal::eprint(&format!(
@@ -362,27 +208,11 @@ fn status(json: bool) -> Result<Exit, Failure> {
     })
 }
 
-/// Unhealed faults in the active ledger.
-fn open_faults(state: &StateFolder) -> Vec<fault::FaultRecord> {
-    let Ok(Some(path)) = state.active_ledger() else {
-        return Vec::new();
-    };
-    let Ok(bytes) = std::fs::read(path) else {
-        return Vec::new();
-    };
-    let Ok(lines) = fault::decode(&bytes) else {
-        return Vec::new();
-    };
-    let mut records = fault::fold(&lines);
-    records.retain(fault::FaultRecord::needs_heal);
-    records
-}
-
 fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure> {
     let timeout = parse_time("timeout", timeout)?;
     elevate_to_read()?;
     let state = state()?;
-    runtime_block(async {
+    block_on(async {
         let lab = Lab::load(&state).map_err(|error| failure(&error))?;
         let chosen: Vec<Node> = if name == "all" {
             lab.nodes.clone()
@@ -453,13 +283,13 @@ fn down(forget: bool) -> Result<Exit, Failure> {
         matches!(state.read_lab(), Ok(Some(record)) if matches!(record.spec, LabSpec::Ssh(_)));
     if is_ssh
         && !forget
-        && let Some(fault) = crate::heal::unhealed_fault(&state)?
+        && let Some(fault) = unhealed_fault(&state)?
     {
         return Err(Failure::usage(format!(
             "a fault is left on machines that stay when the lab is down ({fault}) (remedy: harness lab heal, then harness lab down; if a machine is gone for good, harness lab down --forget)"
         )));
     }
-    runtime_block(async {
+    block_on(async {
         let gone = take_down(&state, &lock, forget).await?;
         for what in &gone.removed {
             terminal::eprint(&format!("removed {what}"));
@@ -486,19 +316,15 @@ fn heal(
         )));
     }
     if let Some(run) = &run {
-        let mut effects = super::consent::StoredEffects::of(run);
+        let mut effects = harness_engine::effects::StoredEffects::of(run);
         effects.add_ledger();
-        effects.confirm(consent)?;
+        super::consent::confirm(&effects, consent)?;
     }
     elevate_to_change()?;
     let state = state()?;
     let lock = lock(&state, "lab heal")?;
-    runtime_block(async {
+    block_on(async {
         let lab = Lab::load(&state).map_err(|error| failure(&error))?;
-        crate::heal::heal(&state, &lock, lab, run.as_deref(), purge).await
+        harness_engine::lab::heal::heal(&state, &lock, lab, run.as_deref(), purge).await
     })
-}
-
-fn runtime_block<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    super::runtime()?.block_on(future)
 }

@@ -3,6 +3,14 @@
 use std::time::Duration;
 
 use harness_core::{exit::Exit, length, verdict::Verdict};
+use harness_engine::{
+    failure::Failure,
+    options::CHECK_MEMORY_MIB,
+    results::{
+        self,
+        catalog::{self, Catalog},
+    },
+};
 use harness_report::{
     number::{self, NS_PER_S},
     runs::index::IndexedRun,
@@ -12,12 +20,8 @@ use harness_run::clock;
 use harness_workloads::{systems, workload};
 use serde_json::{Value, json};
 
-use super::results;
 use crate::{
     args::{ListArgs, ShowArgs},
-    catalog::{self, Catalog},
-    failure::Failure,
-    options::CHECK_MEMORY_MIB,
     terminal,
 };
 
@@ -96,8 +100,16 @@ fn parse_since(text: &str, now_s: u64) -> Result<u64, Failure> {
 
 /// Rejects a misspelt system or workload, whose empty list would read as "nothing failed".
 fn check_names(args: &ListArgs, runs: &[IndexedRun]) -> Result<(), Failure> {
-    let mut systems: Vec<&str> = systems::SYSTEMS.all().iter().map(|system| system.name).collect();
-    let mut workloads: Vec<&str> = workload::WORKLOADS.all().iter().map(|workload| workload.name).collect();
+    let mut systems: Vec<&str> = systems::SYSTEMS
+        .all()
+        .iter()
+        .map(|system| system.name)
+        .collect();
+    let mut workloads: Vec<&str> = workload::WORKLOADS
+        .all()
+        .iter()
+        .map(|workload| workload.name)
+        .collect();
     systems.extend(runs.iter().filter_map(|run| run.system.as_deref()));
     workloads.extend(runs.iter().filter_map(|run| run.workload.as_deref()));
     for (option, given, mut names) in [
@@ -217,8 +229,6 @@ pub fn show(args: ShowArgs) -> Result<Exit, Failure> {
         "harness show",
     )?;
     let verdict = results::stored_verdict(&run)?;
-    results::with_model(&run, &verdict, |model| {
-        results::print_results(model, args.json);
-    });
+    super::results::print_results(&results::model(&run, &verdict), args.json);
     Ok(Exit::Valid)
 }

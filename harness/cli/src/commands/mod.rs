@@ -1,9 +1,9 @@
-//! One module per command. Each passes validated arguments to the libraries and prints the results.
+//! One module per command. Each passes validated arguments to the engine and prints the results.
 
 mod bench;
 mod bench_checkers;
 mod bench_simultaneity;
-pub mod campaign;
+mod campaign;
 mod check;
 mod compare;
 mod completions;
@@ -20,23 +20,19 @@ mod points;
 mod prune;
 mod replay;
 mod report;
-mod requested_faults;
 mod results;
 mod run;
 mod scenario;
 mod selftest;
 mod serve;
 mod shrink;
-mod stored_files;
 mod sweep;
 mod trace_op;
 
 use harness_core::exit::Exit;
+use harness_engine::failure::Failure;
 
-use crate::{
-    args::{Cli, Command},
-    failure::Failure,
-};
+use crate::args::{Cli, Command};
 
 pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     match cli.command {
@@ -76,11 +72,4 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
                 ))
             }),
     }
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::because("the runtime cannot be started", &error))
 }

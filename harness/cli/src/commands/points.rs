@@ -3,6 +3,11 @@
 use std::{future::Future, path::PathBuf};
 
 use harness_core::exit::Exit;
+use harness_engine::{
+    failure::{Failure, chain},
+    lab::{elevate_to_read, failure as lab_failure, state},
+    options::{default_system, parse_time},
+};
 use harness_lab::{Node, capability::Capabilities, lab::Lab};
 use harness_nemesis::{
     points::{PointError, ProgramFile, Programs},
@@ -11,11 +16,8 @@ use harness_nemesis::{
 use regex::Regex;
 use serde_json::json;
 
-use super::lab::{elevate_to_read, failure as lab_failure, state};
 use crate::{
-    args::{PointChoice, PointsArgs, TraceArgs},
-    failure::{Failure, chain},
-    options::{SystemOptions, default_system, parse_time},
+    args::{PointChoice, PointsArgs, TraceArgs, flags::SystemOptions},
     terminal,
 };
 
@@ -131,7 +133,7 @@ where
         .map_err(|error| Failure::usage(format!("match: {}", chain(&error))))?;
     elevate_to_read()?;
     let state = state()?;
-    super::runtime()?.block_on(async {
+    harness_engine::lab::runtime()?.block_on(async {
         let lab = Lab::load(&state).map_err(|error| lab_failure(&error))?;
         let node = match &choice.node {
             None => lab.nodes.first(),
@@ -163,13 +165,13 @@ fn program(choice: &PointChoice) -> Result<PathBuf, Failure> {
         return Ok(binary.clone());
     }
     let system = choice.system.as_deref().unwrap_or(default_system());
-    let handles = choice
+    let capabilities = choice
         .system_options
         .configure(system)?
         .configured
         .on(&[])
-        .handles();
-    let program = handles.program.map(|system| system.program());
+        .capabilities();
+    let program = capabilities.program.map(|system| system.program());
     program.ok_or_else(|| {
         Failure::usage(format!(
             "system: {system} has no binary; --binary takes any path on the node"
@@ -178,7 +180,7 @@ fn program(choice: &PointChoice) -> Result<PathBuf, Failure> {
 }
 
 /// The capabilities of a real system on these nodes, with default options.
-pub(super) fn system_handles(system: &str, nodes: &[Node]) -> Result<Capabilities, Failure> {
+pub(super) fn system_capabilities(system: &str, nodes: &[Node]) -> Result<Capabilities, Failure> {
     let chosen = SystemOptions::default().configure(system)?;
     if chosen.descriptor.simulated {
         return Err(Failure::usage(format!(
@@ -186,7 +188,7 @@ pub(super) fn system_handles(system: &str, nodes: &[Node]) -> Result<Capabilitie
             default_system()
         )));
     }
-    Ok(chosen.configured.on(nodes).handles())
+    Ok(chosen.configured.on(nodes).capabilities())
 }
 
 /// Maps a bad request to exit code 254 and a node's failure to 255.

@@ -9,6 +9,14 @@ mod mounts;
 use std::{collections::BTreeSet, fs, io, path::Path, time::Duration};
 
 use harness_core::{exit::Exit, fault::FaultRecord, length, verdict::Verdict};
+use harness_engine::{
+    failure::{Failure, chain, write_remedy},
+    results::{
+        self,
+        catalog::{self, Catalog},
+        origin, stored_files,
+    },
+};
 use harness_report::{number, runs::index::IndexedRun, text::shell_word};
 use harness_run::{
     clock, files,
@@ -18,13 +26,7 @@ use harness_run::{
 };
 use serde_json::json;
 
-use super::{consent::origin, results, stored_files};
-use crate::{
-    args::prune::PruneArgs,
-    catalog::{self, Catalog},
-    failure::{Failure, chain, write_remedy},
-    terminal,
-};
+use crate::{args::prune::PruneArgs, terminal};
 
 enum KeepRule {
     Newest(usize),

@@ -3,57 +3,43 @@
 
 use std::collections::BTreeSet;
 
-use clap::FromArgMatches as _;
 use harness_core::{exit::Exit, rate::Rate, verdict::VerdictFile};
+use harness_engine::{
+    failure::Failure,
+    observer,
+    pool::{Finished, Pool},
+    recorded::{JudgedTry, RecordedRun, version_differences},
+    results::signatures::Signature,
+    tries::outcome_of,
+};
 use harness_run::{scenario::outcome::Reproduction, shrink::search::Recurrence};
 use serde_json::{Value, json};
 
-pub mod recorded;
-
-use crate::{
-    args::{Cli, replay::ReplayArgs},
-    failure::Failure,
-    pool::{Finished, Pool},
-    progress::ProgressDisplay,
-    signatures::Signature,
-    terminal,
-};
-use recorded::{JudgedTry, RecordedRun, scratch_folder, version_differences};
+use super::{consent, run::dry};
+use crate::{args::replay::ReplayArgs, terminal};
 
 pub fn replay(args: ReplayArgs) -> Result<Exit, Failure> {
-    let recorded = RecordedRun::open(&args.recorded)?;
+    let choice = args.recorded.choice();
+    let recorded = RecordedRun::open(&choice)?;
     let labs = recorded.labs()?;
-    let effects = recorded.effects(&args.recorded)?;
+    let effects = recorded.effects(&choice)?;
+    let request = recorded.request(
+        recorded.options.clone(),
+        &recorded.run.plan.faults,
+        &choice.results,
+    );
     if args.dry_run {
-        effects.show(args.recorded.consent)?;
-    } else {
-        effects.confirm(args.recorded.consent)?;
-        labs.elevate()?;
+        consent::show(&effects, args.recorded.consent)?;
+        return dry::in_pool(request, args.recorded.json);
     }
-    let scratch = scratch_folder()?;
-    let faults = &recorded.run.plan.faults;
-    let command = recorded.arguments(
-        &recorded.options,
-        faults,
-        &scratch.path().join("lanes.yaml"),
-        &args.recorded.results,
-    )?;
-    if args.dry_run {
-        return dry_run(&command, args.recorded.json);
-    }
+    consent::confirm(&effects, args.recorded.consent)?;
+    labs.elevate()?;
     let verdict = recorded.verdict()?;
     let count = usize::from(args.repeat);
     let pool = Pool::open(labs, args.jobs.min(count))?;
-    let display = ProgressDisplay::new();
     let mut done = 0;
-    let show_status = |done| {
-        display.set_status(&format!(
-            "replay {}: {done} of {count} tries done",
-            recorded.run.meta.id
-        ))
-    };
-    show_status(done);
-    let ends = pool.run_all(&vec![command; count], |_, end| {
+    let title = format!("replay {}", recorded.run.meta.id);
+    let ends = pool.run_all(&title, &vec![request; count], &mut |_, end| {
         if end.exit == Exit::Usage {
             return pool.stop();
         }
@@ -63,17 +49,14 @@ pub fn replay(args: ReplayArgs) -> Result<Exit, Failure> {
             |judged| judged.summary(),
         );
         let folder = end.folder.clone().unwrap_or_default();
-        display.line(&format!(
+        observer::note(&format!(
             "try {done}: {outcome} ({} s)  {}",
             end.elapsed.as_secs(),
             folder.display()
         ));
-        show_status(done);
-    });
-    display.clear();
-    let ends = ends?;
+    })?;
     if let Some(refused) = ends.iter().find(|end| end.exit == Exit::Usage) {
-        return Err(Failure::usage(refused.error()));
+        return Err(Failure::usage(refused.error.clone()));
     }
     print_summary(&recorded, &verdict, &ends, args.recorded.json);
     let least = if pool.is_interrupted() {
@@ -85,26 +68,10 @@ pub fn replay(args: ReplayArgs) -> Result<Exit, Failure> {
     Ok(ends.iter().fold(least, |worst, end| worst.worst(end.exit)))
 }
 
-/// Like the tries, this ignores the options in the environment.
-fn dry_run(command: &[String], as_json: bool) -> Result<Exit, Failure> {
-    let words = command
-        .iter()
-        .map(String::as_str)
-        .filter(|word| as_json || *word != "--json");
-    let cli = Cli::grouped()
-        .mut_subcommand("run", |run| run.mut_args(|flag| flag.env(None)))
-        .try_get_matches_from(["harness"].into_iter().chain(words).chain(["--dry-run"]))
-        .and_then(|matches| Cli::from_arg_matches(&matches))
-        .map_err(|error| Failure::usage(error.to_string()))?;
-    super::dispatch(cli)
-}
-
 /// A scenario has conditions of its own, which can hold in a valid run.
 fn scenario_rate(ends: &[Finished]) -> Rate {
     let folders = ends.iter().filter_map(|end| end.folder.as_deref());
-    let outcomes: Vec<_> = folders
-        .map(|folder| super::scenario::outcome_of(folder).outcome)
-        .collect();
+    let outcomes: Vec<_> = folders.map(|folder| outcome_of(folder).outcome).collect();
     let count = |wanted| {
         outcomes
             .iter()

@@ -1,23 +1,32 @@
 //! `harness scenario`: lists, shows and tries known failures.
 
 mod matrix;
-mod tries;
 
 use std::collections::BTreeSet;
 
+use clap::{Args as _, FromArgMatches as _};
 use harness_core::exit::Exit;
-use harness_report::text::one_line;
-use serde_json::{Value, json};
-
-use self::tries::{TryCommand, TryCounts};
-pub use self::tries::{outcome_of, parse_run};
-use super::run;
-use crate::{
-    args::scenario::{ScenarioArgs, ScenarioCommand, ScenarioRunArgs},
+use harness_engine::{
     failure::Failure,
     options::scenario::{BUILT_IN, NamedScenario},
-    terminal,
+    request::RunRequest,
+    run::PreparedRun,
+    tries::{self, EndedTry, ScenarioTries, TryCounts, TryOptions},
 };
+use harness_report::text::{clip, one_line};
+use serde_json::{Value, json};
+
+use super::run::dry;
+use crate::{
+    args::{
+        RunArgs,
+        scenario::{ScenarioArgs, ScenarioCommand, ScenarioRunArgs},
+    },
+    progress, terminal,
+};
+
+/// How much of a try's reason is printed; `--json` has all of it.
+const REASON_CHARS: usize = 400;
 
 pub fn scenario(args: ScenarioArgs) -> Result<Exit, Failure> {
     match &args.command {
@@ -77,7 +86,7 @@ fn list(given: &[String], as_json: bool) -> Result<Exit, Failure> {
 fn show(given: &str, as_json: bool) -> Result<Exit, Failure> {
     let named = NamedScenario::find(given)?;
     for one in named.clone().with_variants() {
-        run::plan_try(tries::parse_run(&tries::run_arguments(&one))?)?;
+        PreparedRun::new(&RunRequest::default().with("scenario", one.name()))?;
     }
     match as_json {
         true => crate::json::print(json!({"name": named.name(), "file": *named.scenario.file})),
@@ -86,42 +95,124 @@ fn show(given: &str, as_json: bool) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
+/// The options after `--`, and the first seed. Variables do not apply to tries.
+fn overrides(args: &ScenarioRunArgs, named: &NamedScenario) -> Result<RunRequest, Failure> {
+    let refused = |problem: &str| {
+        Failure::usage(format!(
+            "{problem}; after -- come only options of `harness run --help` that `harness scenario run` lacks"
+        ))
+    };
+    let command = RunArgs::augment_args(clap::Command::new("run"))
+        .no_binary_name(true)
+        .disable_help_flag(true)
+        .mut_args(|flag| flag.env(None));
+    let parsed = command.try_get_matches_from(&args.overrides);
+    let run = parsed
+        .and_then(|matches| RunArgs::from_arg_matches(&matches))
+        .map_err(|error| {
+            let message = error.to_string();
+            refused(
+                message
+                    .lines()
+                    .next()
+                    .unwrap_or_default()
+                    .trim_start_matches("error: "),
+            )
+        })?;
+    let is_given = |option: &&str| run.options.0.get(option).is_some();
+    let has_suite = !args.tries.suite.is_empty();
+    let own = ["scenario", "results", "seed"]
+        .into_iter()
+        .chain(has_suite.then_some("suite"));
+    if let Some(option) = own
+        .filter(is_given)
+        .chain(run.config.as_ref().map(|_| "config"))
+        .next()
+    {
+        return Err(refused(&format!("--{option} is set for each try")));
+    }
+    if run.repeat > 1 || run.dry_run || run.json || is_given(&"lab") {
+        return Err(Failure::usage(
+            "write --repeat, --dry-run, --json and --lab before the --",
+        ));
+    }
+    if run.leave_running {
+        return Err(Failure::usage(format!(
+            "leave-running: the labs of tries are taken down; use harness run --scenario {} --leave-running",
+            named.name()
+        )));
+    }
+    let mut request = RunRequest {
+        config: Default::default(),
+        ..run.request()
+    };
+    request.options.extend(
+        args.seed
+            .as_deref()
+            .map(|seed| ("seed".to_owned(), seed.into())),
+    );
+    Ok(request)
+}
+
+fn run_tries(
+    planned: &[(&ScenarioTries, u64)],
+    options: &TryOptions,
+    print: fn(&str),
+) -> Result<(Vec<EndedTry>, Option<Exit>), Failure> {
+    let mut number = 0;
+    tries::run_all(planned, options, &mut |scenario, one, took| {
+        number += 1;
+        progress::above_status(|| {
+            print(&format!(
+                "try {number} of {}: {}  ({} on {}, seed {}, {} s)",
+                planned.len(),
+                one.end.outcome,
+                scenario.name,
+                one.column,
+                one.seed,
+                took.as_secs()
+            ));
+            print(&format!(
+                "  {}",
+                clip(&one_line(&one.end.why), REASON_CHARS)
+            ));
+            if let Some(folder) = &one.folder {
+                print(&format!("  {}", folder.display()));
+            }
+        });
+    })
+}
+
 fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> {
     let named = NamedScenario::find(&args.scenario)?;
-    let mut commands = Vec::new();
-    for suite in tries::suites(&args.tries)? {
-        commands.push(TryCommand::new(
+    let (options, overrides) = (args.tries.options(), overrides(args, &named)?);
+    let mut on_suites = Vec::new();
+    for suite in tries::suites(&options)? {
+        on_suites.push(ScenarioTries::new(
             &named,
             suite,
-            &args.tries,
-            args.seed.as_deref(),
-            &args.overrides,
+            &options,
+            overrides.clone(),
         )?);
     }
     if args.tries.dry_run {
-        for command in &commands {
-            let mut dry = tries::parse_run(&command.arguments(0))?;
-            (dry.dry_run, dry.json) = (true, as_json);
-            run::run(dry)?;
+        for scenario in &on_suites {
+            dry::in_pool(scenario.request(0), as_json)?;
         }
         return Ok(Exit::Valid);
     }
     let rounds = 0..u64::from(args.repeat);
     let planned: Vec<_> = rounds
-        .flat_map(|round| commands.iter().map(move |command| (command, round)))
+        .flat_map(|round| on_suites.iter().map(move |scenario| (scenario, round)))
         .collect();
-    let (ended, trouble) = tries::run_all(
-        &planned,
-        &args.tries,
-        if as_json {
-            terminal::eprint
-        } else {
-            terminal::print
-        },
-    )?;
+    let print = if as_json {
+        terminal::eprint
+    } else {
+        terminal::print
+    };
+    let (ended, trouble) = run_tries(&planned, &options, print)?;
     let mut exit = Exit::Valid;
-    for command in &commands {
-        let column = &command.planned.column;
+    for ScenarioTries { column, .. } in &on_suites {
         let own: Vec<_> = ended.iter().filter(|one| one.column == *column).collect();
         let counts = TryCounts::of(&own);
         exit = exit.worst(counts.exit());

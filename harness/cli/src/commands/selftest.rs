@@ -2,9 +2,10 @@
 
 use harness_checkers::selftest::{self, SelftestCell, SelftestLine};
 use harness_core::exit::Exit;
+use harness_engine::failure::Failure;
 use serde_json::json;
 
-use crate::{args::SelftestArgs, failure::Failure, terminal};
+use crate::{args::SelftestArgs, terminal};
 
 /// Width of the columns of families and bugs, in characters.
 const FAMILY_WIDTH: usize = 15;

@@ -20,6 +20,14 @@ use std::{
 };
 
 use harness_core::exit::Exit;
+use harness_engine::{
+    failure::{Failure, chain},
+    options::CHECK_MEMORY_MIB,
+    results::{
+        self,
+        catalog::{self, Catalog},
+    },
+};
 use harness_report::{html, model::headline::Alarm, runs::reloading, text};
 use harness_run::{
     check::{LimitedBudget, Limits, merge},
@@ -43,14 +51,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use super::results;
-use crate::{
-    args::serve::ServeArgs,
-    catalog::{self, Catalog},
-    failure::{Failure, chain},
-    options::CHECK_MEMORY_MIB,
-    terminal,
-};
+use crate::{args::serve::ServeArgs, terminal};
 
 /// Well below the usual limit of 1,024 open files.
 const CONNECTIONS_MAX: usize = 256;
@@ -88,7 +89,7 @@ pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
         root,
         answering: Semaphore::new(ANSWERS_MAX),
     });
-    super::runtime()?.block_on(async {
+    harness_engine::lab::runtime()?.block_on(async {
         let refused = |error: io::Error| Failure::usage(format!("port: cannot listen on {}: {error}; --port 0 takes a free one", args.port));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(refused)?;
         let url = format!("http://{}/", listener.local_addr().map_err(refused)?);
@@ -320,7 +321,8 @@ fn report_so_far(folder: RunFolder) -> anyhow::Result<Reply> {
     });
     let run = LoadedRun::load_within(folder, &budget)?;
     let verdict = run.verdict.clone().unwrap_or_else(|| merge(Vec::new()));
-    let page = results::with_model(&run, &verdict, |model| {
+    let page = {
+        let model = &mut results::model(&run, &verdict);
         if running {
             let phase = run.meta.phases.last().map_or("form", |phase| &phase.name);
             // This sentence suggests `harness check`, which refuses a running run.
@@ -334,7 +336,7 @@ fn report_so_far(folder: RunFolder) -> anyhow::Result<Reply> {
             });
         }
         html::render(model)
-    })?;
+    }?;
     let page = if running {
         reloading(&page, RELOAD_S)
     } else {

@@ -12,8 +12,14 @@ use std::{
 use harness_core::{
     exit::Exit,
     meta::{self, Meta},
-    sweep::{self, SweepHead, SweepOp},
+    sweep::{self, SweepHead},
     verdict::Verdict,
+};
+use harness_engine::{
+    failure::{Failure, chain, write_remedy},
+    lab::{self, heal},
+    observer,
+    options::{ChosenSystem, parse_time},
 };
 use harness_lab::{lab::Lab, state::StateFolder};
 use harness_nemesis::points::Programs;
@@ -33,13 +39,8 @@ use harness_run::{
 use arguments::{ValidatedSweepArgs, cluster_count, validate};
 pub(super) use arguments::{fail_by, members, op, points};
 
-use super::lab;
 use crate::{
-    args::{LabChoice, SweepArgs},
-    failure::{Failure, chain, write_remedy},
-    heal,
-    options::{ChosenSystem, parse_time},
-    progress::ProgressDisplay,
+    args::{LabFlags, SweepArgs},
     terminal,
 };
 
@@ -51,7 +52,7 @@ pub(super) const UNCHANGED_MARGIN: Duration = Duration::from_millis(500);
 pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
     let options = validate(args)?;
-    let choice = options.args.choice.clone();
+    let choice = options.lab_choice();
     let spec = lab::spec_with(&choice, options.system.configured.software)?;
     let cells = cluster_count(&options, spec.node_names().len())?;
     lab::elevate_for(&spec)?;
@@ -76,6 +77,7 @@ async fn on_lab(
     cells: usize,
     cancel: &Cancel,
 ) -> Result<Exit, Failure> {
+    let size = options.nodes_per_cluster();
     let probe = options.system.configured.on(&[]);
     let heartbeat = probe
         .timing()
@@ -87,11 +89,6 @@ async fn on_lab(
             (folder, journal)
         }
         None => create_sweep(&options, up, unchanged).await?,
-    };
-    let (members, op) = (options.members, options.op);
-    let size = match op {
-        SweepOp::Join | SweepOp::FailedJoin => members + 1,
-        SweepOp::Remove => members,
     };
     let mut made = Vec::new();
     for (number, nodes) in up.nodes.chunks_exact(size).take(cells).enumerate() {
@@ -118,22 +115,20 @@ async fn on_lab(
         meta: meta(&options.system, &head, up),
         head,
     };
-    let bars = Arc::new(ProgressDisplay::new());
-    bars.line(&format!(
+    observer::note(&format!(
         "sweep {}",
-        super::results::display_path(&folder).display()
+        harness_engine::results::display_path(&folder).display()
     ));
-    let progress_bars = Arc::clone(&bars);
     let works = SweepContext {
         request: parameters,
         runs: RunStore::new(&folder, FileOwner::from_sudo()),
         folder: folder.clone(),
         programs: Arc::new(Programs::default()),
-        on_progress: Arc::new(move |update| show_progress(&progress_bars, update)),
+        on_progress: Arc::new(show_progress),
         cancel: cancel.clone(),
     };
     let swept = harness_run::sweep::sweep(works, made, journal).await;
-    bars.clear();
+    observer::clear();
     let swept = match swept {
         Ok(swept) => swept,
         Err(SweepError::Interrupted) => return Ok(Exit::Interrupted),
@@ -201,13 +196,13 @@ async fn create_sweep(
     };
     let folder = made()
         .map_err(|error| Failure::usage(format!("results: {}: {error}", folder.display())))?;
-    super::consent::origin::mark(&folder);
+    harness_engine::results::origin::mark(&folder);
     let journal = Journal::create(&folder, head).map_err(|error| Failure::usage(chain(&error)))?;
     Ok((folder, journal))
 }
 
 /// The options that chose the system's build. Crash points are specific to it, so their commands repeat them.
-fn image_arguments(choice: &LabChoice) -> Vec<String> {
+fn image_arguments(choice: &LabFlags) -> Vec<String> {
     let suite = choice.suite.iter().map(|suite| ("--suite", suite.clone()));
     let builds = choice.with_file.iter();
     let builds = builds.map(|path| ("--with-file", path.display().to_string()));
@@ -253,7 +248,7 @@ pub(super) fn meta(system: &ChosenSystem, head: &SweepHead, up: &Lab) -> Meta {
     Meta {
         format_version: meta::FORMAT_VERSION,
         harness_version: env!("CARGO_PKG_VERSION").to_owned(),
-        git_commit: option_env!("HARNESS_GIT_COMMIT").map(ToOwned::to_owned),
+        git_commit: harness_engine::GIT_COMMIT.map(ToOwned::to_owned),
         system: head.system.clone(),
         config: system.configured.stored.clone(),
         known_behaviour: Some((system.descriptor.known_behaviour)()),
@@ -265,9 +260,9 @@ pub(super) fn meta(system: &ChosenSystem, head: &SweepHead, up: &Lab) -> Meta {
     }
 }
 
-fn show_progress(bars: &ProgressDisplay, update: SweepProgress) {
+fn show_progress(update: SweepProgress) {
     match update {
-        SweepProgress::Status(text) => bars.set_status(&text),
+        SweepProgress::Status(text) => observer::status(&text),
         SweepProgress::Finished {
             result,
             done,
@@ -279,20 +274,20 @@ fn show_progress(bars: &ProgressDisplay, update: SweepProgress) {
                 true => summary.left,
                 false => format!("not injected: {}", result.evidence),
             };
-            bars.line(&format!(
+            observer::note(&format!(
                 "{done}/{total}  {}  {}  {left_in}  ({:.0} s, {} min left)",
                 harness_report::text::function(&result.point.function),
                 summary.outcome,
                 Duration::from_millis(result.took_ms).as_secs_f64(),
                 left.as_secs().div_ceil(60)
             ));
-            bars.set_status(&format!(
+            observer::status(&format!(
                 "sweep {done} of {total} points, about {} min left",
                 left.as_secs().div_ceil(60)
             ));
         }
         SweepProgress::Unfinished { point, why } => {
-            bars.line(&format!("unfinished: {}: {why}", point.function))
+            observer::note(&format!("unfinished: {}: {why}", point.function))
         }
     }
 }
@@ -304,7 +299,7 @@ fn write(folder: &Path, swept: &SweepOutcome) -> Result<(), Failure> {
             "{name} was not written: {}; {}, then harness sweep --resume {}",
             chain(error),
             write_remedy(error),
-            super::results::display_path(folder).display()
+            harness_engine::results::display_path(folder).display()
         ))
     };
     files::write_json(&folder.join("sweep.json"), &swept.sweep, owner)
@@ -333,7 +328,7 @@ fn print(args: &SweepArgs, folder: &Path, swept: &SweepOutcome, has_page: bool) 
     } else {
         terminal::print_lines(&shown::table(&swept.sweep));
     }
-    let folder = super::results::display_path(folder);
+    let folder = harness_engine::results::display_path(folder);
     if has_page {
         terminal::eprint(&format!("report  {}", folder.join("report.html").display()));
     }

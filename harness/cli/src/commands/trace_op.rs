@@ -7,6 +7,12 @@ use harness_core::{
     exit::Exit,
     sweep::{self, OpEnd, SweepFault, SweepHead, SweepOp, Victim},
 };
+use harness_engine::{
+    failure::{Failure, chain},
+    lab::{self, heal},
+    observer,
+    options::{ChosenSystem, default_restorable_system, parse_time},
+};
 use harness_lab::lab::Lab;
 use harness_nemesis::points::Programs;
 use harness_run::{
@@ -21,21 +27,11 @@ use harness_run::{
 };
 use serde_json::json;
 
-use super::{
-    lab,
-    sweep::{
-        RECOVERY_TIMEOUT, UNCHANGED_HEARTBEATS, UNCHANGED_MARGIN, fail_by, members, meta, op,
-        points, versions,
-    },
+use super::sweep::{
+    RECOVERY_TIMEOUT, UNCHANGED_HEARTBEATS, UNCHANGED_MARGIN, fail_by, members, meta, op, points,
+    versions,
 };
-use crate::{
-    args::TraceArgs,
-    failure::{Failure, chain},
-    heal,
-    options::{ChosenSystem, default_restorable_system, parse_time},
-    progress::ProgressDisplay,
-    terminal,
-};
+use crate::{args::TraceArgs, terminal};
 
 const DEFAULT_OP_TIMEOUT: &str = "45s";
 /// Maximum wait for the membership sources to be stable after the operation.
@@ -55,7 +51,7 @@ struct ValidatedTraceArgs {
 
 pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
     let options = validate(&args)?;
-    let choice = &args.lab;
+    let choice = &lab::LabChoice::from(args.lab.clone());
     let software = options.system.configured.software;
     let spec = lab::spec_with(choice, software)?;
     let (needed, has) = (nodes_needed(&options.head), spec.node_names().len());
@@ -140,8 +136,6 @@ async fn on_lab(
     options.head.system_versions = versions(&options.system, up).await?;
     let folder = tempfile::tempdir()
         .map_err(|error| Failure::because("a temporary folder cannot be made", &error))?;
-    let bars = Arc::new(ProgressDisplay::new());
-    let progress_bars = Arc::clone(&bars);
     let works = SweepContext {
         request: SweepRequest {
             points: options.points,
@@ -161,7 +155,7 @@ async fn on_lab(
         programs: Arc::new(Programs::default()),
         on_progress: Arc::new(move |update| {
             if let SweepProgress::Status(text) = update {
-                progress_bars.set_status(&text);
+                observer::status(&text);
             }
         }),
         cancel: cancel.clone(),
@@ -174,7 +168,7 @@ async fn on_lab(
         shown: Vec::new(),
     };
     let traced = watch(works, cell, options.keep_idle).await;
-    bars.clear();
+    observer::clear();
     let traced = match traced {
         Ok(traced) => traced,
         Err(SweepError::Interrupted) => return Ok(Exit::Interrupted),

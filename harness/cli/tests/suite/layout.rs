@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command};
 use serde_json::Value;
 
 /// Each workspace crate with the workspace crates it may depend on.
-const ALLOWED: [(&str, &[&str]); 11] = [
+const ALLOWED: [(&str, &[&str]); 12] = [
     ("harness-core", &[]),
     ("dqlite-wire", &[]),
     ("harness-test-runner", &[]),
@@ -35,8 +35,21 @@ const ALLOWED: [(&str, &[&str]); 11] = [
         ],
     ),
     (
+        "harness-engine",
+        &[
+            "harness-core",
+            "harness-run",
+            "harness-report",
+            "harness-workloads",
+            "harness-nemesis",
+            "harness-checkers",
+            "harness-lab",
+        ],
+    ),
+    (
         "harness",
         &[
+            "harness-engine",
             "harness-core",
             "harness-run",
             "harness-report",

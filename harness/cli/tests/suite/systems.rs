@@ -13,10 +13,12 @@ use serde_json::Value;
 
 #[test]
 fn help_shows_the_common_options_and_those_of_the_chosen_system_and_workload() {
-    let of_systems = systems::SYSTEMS.all()
+    let of_systems = systems::SYSTEMS
+        .all()
         .iter()
         .map(|it| (it.name, it.description, it.options));
-    let of_workloads = workload::WORKLOADS.all()
+    let of_workloads = workload::WORKLOADS
+        .all()
         .iter()
         .map(|it| (it.name, it.description, it.options));
     for (flag, all) in [
@@ -44,10 +46,12 @@ fn help_shows_the_common_options_and_those_of_the_chosen_system_and_workload() {
 fn every_system_takes_its_workloads_and_is_restored_from_what_a_run_stores() {
     let folder = Folder::new();
     for system in systems::SYSTEMS.all() {
-        for (name, workload) in system
-            .names()
-            .flat_map(|name| workload::WORKLOADS.all().iter().map(move |it| (name, it.name)))
-        {
+        for (name, workload) in system.names().flat_map(|name| {
+            workload::WORKLOADS
+                .all()
+                .iter()
+                .map(move |it| (name, it.name))
+        }) {
             let output = harness()
                 .args(["run", "--dry-run", "--json"])
                 .args(["--system", name, "--workload", workload])
@@ -99,9 +103,9 @@ const EXEMPT: &[(&str, &str)] = &[
     ("lab/src/provider/lxd/", "incus"),
     // The released default of lab.yaml, and a released key of --json.
     ("lab/src/", "const DEFAULT_SYSTEM"),
-    ("harness/cli/src/commands/run/dry.rs", "\"lxd\": null"),
+    ("harness/engine/src/run/meta.rs", "\"lxd\": null"),
     // Nodes without a lab, for any simulation, and the label of a synthetic history.
-    ("harness/cli/src/commands/run.rs", "sim::nodes("),
+    ("harness/engine/src/run.rs", "sim::nodes("),
     ("harness/cli/src/commands/bench.rs", "system: \"sim\""),
 ];
 

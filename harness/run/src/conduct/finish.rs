@@ -62,14 +62,14 @@ impl Generator for WithoutLost {
 impl ActiveRun<'_> {
     /// Retries a write on every definite member until it succeeds.
     pub(super) async fn recover(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let limit = self.setting.recovery_timeout;
+        let limit = self.setup.recovery_timeout;
         self.begin_phase("recover", Some(limit))?;
         let members = self.certain_members(recorder)?;
         if members.is_empty() {
             tracing::warn!("no node is definitely a member; skipping the recovery probes");
             return Ok(());
         }
-        let seed = self.setting.seed;
+        let seed = self.setup.seed;
         let generator = each_thread(move |thread| {
             repeat(OpSpec::new("availability", ()))
                 .stagger(PROBE_INTERVAL, seed.stream(&format!("recover/{thread}")))
@@ -79,7 +79,7 @@ impl ActiveRun<'_> {
         // Probe beyond the limit, so that the history can prove that recovery exceeded it.
         .time_limit(limit + PROBE_TIMEOUT)
         .boxed();
-        let probes = self.setting.system.probes(&members);
+        let probes = self.setup.system.probes(&members);
         self.interpret(InterpreterCall {
             generator: self.without_lost(generator, &*probes, members.len()),
             clients: probes,
@@ -113,12 +113,12 @@ impl ActiveRun<'_> {
     }
 
     pub(super) async fn final_reads(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let Some(generator) = self.setting.workload.final_reads(&self.load_parameters()) else {
+        let Some(generator) = self.setup.workload.final_reads(&self.load_parameters()) else {
             return Ok(());
         };
         self.begin_phase("final-reads", None)?;
         let (clients, deadlines) = (self.clients(), self.deadlines());
-        let concurrency = self.setting.concurrency;
+        let concurrency = self.setup.concurrency;
         self.interpret(InterpreterCall {
             generator: self.without_lost(generator, &*clients, concurrency),
             clients,
@@ -132,8 +132,8 @@ impl ActiveRun<'_> {
 
     /// Digests each node's copy of the database. A point of a sweep is judged by its membership alone.
     pub(super) async fn dump_replicas(&mut self) {
-        if let (Some(database), None) = (self.setting.system.replicas(), &self.setting.point) {
-            let nodes = self.setting.nodes.iter();
+        if let (Some(database), None) = (self.setup.system.replicas(), &self.setup.point) {
+            let nodes = self.setup.nodes.iter();
             let names: Vec<String> = nodes.map(|node| node.name.to_string()).collect();
             self.meta.replicas = replicas::collect(database, &names).await;
         }
@@ -142,11 +142,11 @@ impl ActiveRun<'_> {
     /// Kills the system's processes. The data is no longer needed, and a graceful stop of all nodes would
     /// have no node to hand leadership to.
     pub(super) async fn end_system(&mut self) {
-        let Some(kill) = self.setting.system.handles().kill else {
+        let Some(kill) = self.setup.system.capabilities().kill else {
             return;
         };
         let mut ending = JoinSet::new();
-        for node in self.setting.nodes.clone() {
+        for node in self.setup.nodes.clone() {
             let (kill, heartbeat) = (Arc::clone(&kill), self.heartbeat.clone());
             ending.spawn(async move {
                 let name = node.name.as_str();
@@ -169,7 +169,7 @@ impl ActiveRun<'_> {
 
     /// The faults in the ledger so far.
     pub(super) fn recorded_faults(&self) -> Vec<fault::FaultRecord> {
-        let ledger = std::fs::read(self.setting.folder.path("ledger.jsonl")).unwrap_or_default();
+        let ledger = std::fs::read(self.setup.folder.path("ledger.jsonl")).unwrap_or_default();
         fault::decode(&ledger)
             .map(|lines| fault::fold(&lines))
             .unwrap_or_default()
@@ -179,9 +179,9 @@ impl ActiveRun<'_> {
         let faults = self.recorded_faults();
         let began_wall_ns = self.began_wall_ns();
         let collecting = collect::RunCollector {
-            nodes: &self.setting.nodes,
-            system: &self.setting.system,
-            run: &self.setting.folder,
+            nodes: &self.setup.nodes,
+            system: &self.setup.system,
+            run: &self.setup.folder,
             heartbeat: self.heartbeat.as_ref(),
         };
         let causes = collect::ExitCauses {

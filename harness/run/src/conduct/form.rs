@@ -17,7 +17,7 @@ const HEARTBEATS_BEFORE_SAVING: u32 = 2;
 impl ActiveRun<'_> {
     /// Wipes the nodes, forms or restores the cluster and creates the workload's data.
     pub(super) async fn form(&mut self) -> Result<(), ConductError> {
-        let (system, nodes) = (&self.setting.system, &self.setting.nodes);
+        let (system, nodes) = (&self.setup.system, &self.setup.nodes);
         let members = self
             .membership
             .as_ref()
@@ -29,7 +29,7 @@ impl ActiveRun<'_> {
             // Fails with a clearer error than the later steps would.
             system.versions(node).await?;
         }
-        let (metas, remarks) = match (&self.setting.saved_cluster, system.save_restore()) {
+        let (metas, remarks) = match (&self.setup.saved_cluster, system.save_restore()) {
             (Some(settings), Some(copies)) => {
                 let described = collect::describe(nodes, system).await;
                 let saved = SavedCluster {
@@ -64,7 +64,7 @@ impl ActiveRun<'_> {
         for remark in remarks {
             tracing::warn!("{remark}");
         }
-        system.prepare(members, &self.setting.workload).await?;
+        system.prepare(members, &self.setup.workload).await?;
         Ok(())
     }
 }

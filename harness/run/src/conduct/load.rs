@@ -25,34 +25,34 @@ impl ActiveRun<'_> {
         clock: RunClock,
     ) -> Result<(), ConductError> {
         let ledger = self
-            .setting
+            .setup
             .folder
-            .ledger(self.setting.active_ledger.as_deref(), &self.meta.config)?;
+            .ledger(self.setup.active_ledger.as_deref(), &self.meta.config)?;
         let of_steps = self
-            .setting
+            .setup
             .script
-            .example_faults(self.setting.seed, self.setting.nodes.len());
-        if self.setting.plan.faults.is_empty() && of_steps.is_empty() {
+            .example_faults(self.setup.seed, self.setup.nodes.len());
+        if self.setup.plan.faults.is_empty() && of_steps.is_empty() {
             return Ok(());
         }
         let setup = Setup {
-            nodes: self.setting.nodes.clone(),
-            capabilities: self.setting.system.handles(),
+            nodes: self.setup.nodes.clone(),
+            capabilities: self.setup.system.capabilities(),
             members: self.membership.as_ref().map(MembershipRun::members),
             ledger: Arc::new(ledger),
             log: Arc::new(recorder.clone()),
             clock: Arc::new(clock),
             phases: Some(Arc::new(recorder.clone())),
-            functions: match &self.setting.functions {
+            functions: match &self.setup.functions {
                 Some(functions) => Arc::clone(functions),
                 None => Arc::new(Programs::default()),
             },
             guard: Some(GuardSetting {
                 run: self.meta.id.clone(),
-                lease: self.setting.agent_heals_after,
+                lease: self.setup.agent_heals_after,
             }),
         };
-        let executor = Arc::new(Executor::prepare_with(setup, &self.setting.plan, of_steps).await?);
+        let executor = Arc::new(Executor::prepare_with(setup, &self.setup.plan, of_steps).await?);
         self.live.show_faults(executor.live());
         if let Some(heartbeat) = &self.heartbeat {
             heartbeat.explain_by(executor.live());
@@ -62,13 +62,13 @@ impl ActiveRun<'_> {
     }
 
     pub(super) fn load_parameters(&self) -> Load {
-        let names = self.setting.nodes.iter();
+        let names = self.setup.nodes.iter();
         Load {
-            seed: self.setting.seed,
-            concurrency: self.setting.concurrency,
+            seed: self.setup.seed,
+            concurrency: self.setup.concurrency,
             names: names.map(|node| node.name.as_str().into()).collect(),
-            rate: self.setting.rate,
-            time_limit: self.setting.time_limit,
+            rate: self.setup.rate,
+            time_limit: self.setup.time_limit,
         }
     }
 
@@ -77,23 +77,23 @@ impl ActiveRun<'_> {
         match &self.membership {
             Some(membership_run) => membership_run.clients(),
             None => self
-                .setting
+                .setup
                 .system
-                .clients(&self.setting.nodes, &self.setting.workload),
+                .clients(&self.setup.nodes, &self.setup.workload),
         }
     }
 
     pub(super) fn deadlines(&self) -> Deadlines {
         match &self.membership {
-            Some(membership_run) => membership_run.deadlines(self.setting.op_timeout),
-            None => self.setting.op_timeout.into(),
+            Some(membership_run) => membership_run.deadlines(self.setup.op_timeout),
+            None => self.setup.op_timeout.into(),
         }
     }
 
     /// Runs clients and faults concurrently, starting at the same time.
     pub(super) async fn load(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let is_timed = self.setting.script.steps.is_empty();
-        self.begin_phase("load", is_timed.then_some(self.setting.time_limit))?;
+        let is_timed = self.setup.script.steps.is_empty();
+        self.begin_phase("load", is_timed.then_some(self.setup.time_limit))?;
         let (load_ended, faults_end) = watch::channel(false);
         let faults = self
             .executor
@@ -108,18 +108,18 @@ impl ActiveRun<'_> {
                 executor.interrupt();
             });
         }
-        if self.setting.point.is_some() {
+        if self.setup.point.is_some() {
             self.wait_until_armed().await?;
         }
         let watching = self.watch_leader();
         let (clients, deadlines) = (self.clients(), self.deadlines());
         let call = InterpreterCall {
             generator: super::skip::without(
-                self.setting.workload.load(&self.load_parameters()),
-                &self.setting.skipped_operations,
+                self.setup.workload.load(&self.load_parameters()),
+                &self.setup.skipped_operations,
             ),
             clients,
-            concurrency: self.setting.concurrency,
+            concurrency: self.setup.concurrency,
             deadlines,
             recorder: recorder.clone(),
             cancel: self.cancel.clone(),
@@ -151,10 +151,12 @@ impl ActiveRun<'_> {
     }
 
     fn watch_leader(&self) -> tokio::task::AbortHandle {
-        let (nodes, handles) = (self.setting.nodes.clone(), self.setting.system.handles());
+        let (nodes, capabilities) = (self.setup.nodes.clone(), self.setup.system.capabilities());
         let shared = self.live.leader();
         tokio::spawn(async move {
-            let Some(leader) = handles.leader else { return };
+            let Some(leader) = capabilities.leader else {
+                return;
+            };
             loop {
                 let now = leader.leader(&nodes).await;
                 *shared.lock().unwrap_or_else(PoisonError::into_inner) =

@@ -49,11 +49,11 @@ pub(super) struct MembershipRun {
 
 impl MembershipRun {
     /// None if the workload leaves the membership alone.
-    pub(super) fn new(setting: &RunSetup) -> Result<Option<Self>, ConductError> {
-        let Some(parameters) = setting.workload.membership() else {
+    pub(super) fn new(setup: &RunSetup) -> Result<Option<Self>, ConductError> {
+        let Some(parameters) = setup.workload.membership() else {
             return Ok(None);
         };
-        let names: Vec<Arc<str>> = setting
+        let names: Vec<Arc<str>> = setup
             .nodes
             .iter()
             .map(|node| node.name.as_str().into())
@@ -61,31 +61,34 @@ impl MembershipRun {
         let cast = parameters
             .assign_nodes(&names)
             .map_err(ConductError::Membership)?;
-        let handles = setting.system.handles();
-        let Some(membership) = handles.membership else {
+        let capabilities = setup.system.capabilities();
+        let Some(membership) = capabilities.membership else {
             return Err(ConductError::Membership(format!(
                 "{} offers no joining and removing of members; choose another --workload",
-                setting.system.name()
+                setup.system.name()
             )));
         };
-        let places = handles.sources.iter().flat_map(|sources| sources.stores());
+        let places = capabilities
+            .sources
+            .iter()
+            .flat_map(|sources| sources.stores());
         let mut sources: Vec<Source> = places.map(|place| place.source).collect();
         sources.sort_unstable();
         sources.dedup();
-        let group = Arc::new(MemberTracker::new(&setting.nodes, cast.initial.len()));
+        let group = Arc::new(MemberTracker::new(&setup.nodes, cast.initial.len()));
         let data = set::workload();
         let needs = ClientCapabilities {
             membership: Arc::clone(&membership),
-            leader: handles.leader,
-            start: handles.start,
-            data: setting.system.clients(&setting.nodes, &data),
+            leader: capabilities.leader,
+            start: capabilities.start,
+            data: setup.system.clients(&setup.nodes, &data),
         };
         Ok(Some(Self {
-            clients: MembershipClients::new(&setting.nodes, Arc::clone(&group), parameters, needs),
+            clients: MembershipClients::new(&setup.nodes, Arc::clone(&group), parameters, needs),
             cast,
             parameters: parameters.clone(),
             membership,
-            timing: setting.system.timing().unwrap_or(SystemTiming {
+            timing: setup.system.timing().unwrap_or(SystemTiming {
                 settle: SETTLE,
                 max_voters: None,
                 heartbeat: SETTLE / 2,
@@ -97,18 +100,18 @@ impl MembershipRun {
     }
 
     /// Adds what the checkers need to `workload_options`.
-    pub(super) fn record_facts(&self, setting: &RunSetup, options: &mut Value) {
+    pub(super) fn record_facts(&self, setup: &RunSetup, options: &mut Value) {
         let settle_ms = self.timing.settle.as_nanos().div_ceil(1_000_000);
         options["initial_members"] = json!(self.cast.initial);
         options["settle_ms"] = json!(u64::try_from(settle_ms).unwrap_or(u64::MAX));
-        if let Some(point) = &setting.point {
+        if let Some(point) = &setup.point {
             options["settle_ms"] = json!(point.unchanged_ms());
         } else if let Some(rest) = self.timing.rest {
             options["rest"] = json!(rest);
         }
         options["canary"] = json!(self.cast.canary);
         options["floor"] = json!(self.cast.floor);
-        if setting.system.handles().sources.is_some() {
+        if setup.system.capabilities().sources.is_some() {
             options["sources"] = json!(self.sources);
         }
         if let Some(max_voters) = self.timing.max_voters {
@@ -181,17 +184,17 @@ impl Members for KnownMembers {
 impl ActiveRun<'_> {
     /// Starts the sampler if the workload changes membership and the system has readable sources.
     pub(super) fn start_sampler(&mut self, clock: RunClock) -> Result<(), ConductError> {
-        let sources = self.setting.system.handles().sources;
+        let sources = self.setup.system.capabilities().sources;
         if let (Some(_), Some(sources)) = (&self.membership, sources) {
             let sampling = Sampling {
-                nodes: self.setting.nodes.clone(),
+                nodes: self.setup.nodes.clone(),
                 sources,
-                interval: self.setting.sample_interval,
+                interval: self.setup.sample_interval,
                 read_timeout: READ_TIMEOUT,
                 clock,
                 heartbeat: self.heartbeat.clone(),
             };
-            let path = self.setting.folder.path("views.jsonl");
+            let path = self.setup.folder.path("views.jsonl");
             let sampler = Sampler::start(&path, sampling)?;
             self.live.show_members(sampler.latest());
             self.sampler = Some(sampler);
@@ -215,10 +218,10 @@ impl ActiveRun<'_> {
     /// The definite members: all nodes, unless the workload changes membership.
     pub(super) fn certain_members(&self, recorder: &Recorder) -> Result<Vec<Node>, ConductError> {
         let Some(membership_run) = &self.membership else {
-            return Ok(self.setting.nodes.clone());
+            return Ok(self.setup.nodes.clone());
         };
         let certain = membership_run.aftermath(recorder)?.certain;
-        let mut nodes = self.setting.nodes.clone();
+        let mut nodes = self.setup.nodes.clone();
         nodes.retain(|node| certain.contains(&node.name.to_string()));
         Ok(nodes)
     }
@@ -248,8 +251,8 @@ impl ActiveRun<'_> {
             joins.clear();
         }
         let probes = FinalProbes::new(&membership_run.cast.canary, in_doubt, removed)
-            .with_unwiped_retries(&joins, self.setting.sample_interval * REJOIN_WAIT_INTERVALS)
-            .with_settle_pause(membership_run.settle_limit(self.setting.sample_interval));
+            .with_unwiped_retries(&joins, self.setup.sample_interval * REJOIN_WAIT_INTERVALS)
+            .with_settle_pause(membership_run.settle_limit(self.setup.sample_interval));
         self.begin_phase("probes", None)?;
         self.interpret(InterpreterCall {
             generator: probes.boxed(),

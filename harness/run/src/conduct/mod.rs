@@ -99,8 +99,7 @@ pub struct RunSetup {
     pub sample_interval: Duration,
     /// How long a node may be without contact before it heals its own faults.
     pub agent_heals_after: Duration,
-    /// Heartbeat timing.
-    pub pace: HeartbeatTiming,
+    pub heartbeat: HeartbeatTiming,
     /// Leave the system running.
     pub leave_running: bool,
     /// The initial content of `meta.json`, completed during the run.
@@ -162,19 +161,19 @@ pub struct CompletedRun {
 /// # Errors
 /// If the cluster cannot be formed or the harness fails. Faults are still healed.
 pub fn conduct<'a>(
-    setting: RunSetup,
+    setup: RunSetup,
     live: &'a LiveProgress,
     cancel: &'a Cancel,
 ) -> BoxFuture<'a, Result<CompletedRun, ConductError>> {
-    Box::pin(conduct_run(setting, live, cancel))
+    Box::pin(conduct_run(setup, live, cancel))
 }
 
 async fn conduct_run(
-    setting: RunSetup,
+    setup: RunSetup,
     live: &LiveProgress,
     cancel: &Cancel,
 ) -> Result<CompletedRun, ConductError> {
-    let mut run = ActiveRun::new(setting, live, cancel.clone());
+    let mut run = ActiveRun::new(setup, live, cancel.clone());
     let ended = tokio::select! {
         ended = run.run_phases() => ended,
         () = cancel.reached(CancelLevel::Leave) => Err(ConductError::Abandoned),
@@ -184,7 +183,7 @@ async fn conduct_run(
     let failure = match ended {
         Ok(heal) => {
             // After a failure, the files may still be growing.
-            run.meta.files = integrity::lengths(&run.setting.folder)?;
+            run.meta.files = integrity::lengths(&run.setup.folder)?;
             run.save()?;
             return Ok(CompletedRun {
                 meta: run.meta,
@@ -227,7 +226,7 @@ struct InterpreterCall {
 
 /// A run in progress.
 struct ActiveRun<'a> {
-    setting: RunSetup,
+    setup: RunSetup,
     live: &'a LiveProgress,
     cancel: Cancel,
     meta: Meta,
@@ -246,10 +245,10 @@ struct ActiveRun<'a> {
 }
 
 impl<'a> ActiveRun<'a> {
-    fn new(setting: RunSetup, live: &'a LiveProgress, cancel: Cancel) -> Self {
+    fn new(setup: RunSetup, live: &'a LiveProgress, cancel: Cancel) -> Self {
         Self {
-            meta: setting.meta.clone(),
-            setting,
+            meta: setup.meta.clone(),
+            setup,
             live,
             cancel,
             began: Instant::now(),
@@ -293,11 +292,11 @@ impl<'a> ActiveRun<'a> {
                 node.outages = outages;
             }
         }
-        self.setting.folder.write_meta(&self.meta)
+        self.setup.folder.write_meta(&self.meta)
     }
 
     fn start_heartbeat(&mut self, clock: RunClock) {
-        let heartbeat = Heartbeat::start(&self.setting.nodes, clock, self.setting.pace);
+        let heartbeat = Heartbeat::start(&self.setup.nodes, clock, self.setup.heartbeat);
         let heartbeat = Arc::new(heartbeat);
         self.live.show_heartbeat(&heartbeat);
         self.heartbeat = Some(heartbeat);
@@ -343,11 +342,11 @@ impl<'a> ActiveRun<'a> {
 
     async fn run_phases(&mut self) -> Result<HealReport, ConductError> {
         self.begin_phase("form", None)?;
-        self.membership = MembershipRun::new(&self.setting)?;
+        self.membership = MembershipRun::new(&self.setup)?;
         if let Some(membership_run) = &self.membership {
-            membership_run.record_facts(&self.setting, &mut self.meta.workload_options);
+            membership_run.record_facts(&self.setup, &mut self.meta.workload_options);
         }
-        match self.setting.point.clone() {
+        match self.setup.point.clone() {
             Some(point) => self.point(point).await,
             None => self.run_full().await,
         }
@@ -356,11 +355,9 @@ impl<'a> ActiveRun<'a> {
     /// Runs the load and heal phases on a formed cluster.
     async fn load_and_heal(&mut self) -> Result<(Recorder, HealReport), ConductError> {
         self.end_phase();
-        self.setting
-            .folder
-            .write_plan(&self.setting.plan.to_plan())?;
+        self.setup.folder.write_plan(&self.setup.plan.to_plan())?;
         let clock = self.set_origin();
-        let recorder = self.setting.folder.recorder(clock)?;
+        let recorder = self.setup.folder.recorder(clock)?;
         self.start_heartbeat(clock);
         self.start_sampler(clock)?;
         self.prepare_nemesis(&recorder, clock).await?;
@@ -377,7 +374,7 @@ impl<'a> ActiveRun<'a> {
     async fn run_full(&mut self) -> Result<HealReport, ConductError> {
         self.form().await?;
         let (recorder, heal) = self.load_and_heal().await?;
-        let skipped = self.setting.script.skip.clone();
+        let skipped = self.setup.script.skip.clone();
         let has = |phase| !skipped.contains(&phase);
         if has(FinalPhase::Recover) {
             self.recover(&recorder).await?;
@@ -410,7 +407,7 @@ impl<'a> ActiveRun<'a> {
         tracing::debug!(events = recorded.events, "the history is written");
         self.dump_replicas().await;
         let ended_wall_ns = clock::wall_ns();
-        if !self.setting.leave_running {
+        if !self.setup.leave_running {
             self.end_system().await;
         }
         self.collect(ended_wall_ns).await;

@@ -52,7 +52,7 @@ pub struct SettleOutcome {
 
 impl ActiveRun<'_> {
     pub(super) async fn point(&mut self, setup: PointSetup) -> Result<HealReport, ConductError> {
-        form::record_versions(&mut self.meta, &*self.setting.system, &setup.nodes);
+        form::record_versions(&mut self.meta, &*self.setup.system, &setup.nodes);
         self.meta.nodes.clone_from(&setup.nodes);
         let (recorder, heal) = self.load_and_heal().await?;
         if !self.cancel.is_raised() {
@@ -69,7 +69,7 @@ impl ActiveRun<'_> {
             return Ok(());
         };
         let (live, until) = (executor.live(), Instant::now() + scaled(ARM_LIMIT));
-        let waits = self.setting.plan.faults.len();
+        let waits = self.setup.plan.faults.len();
         while Instant::now() < until && !self.cancel.is_raised() {
             let started = live.snapshot();
             let ready = |stage: Stage| stage != Stage::Injecting;

@@ -28,7 +28,7 @@ impl ActiveRun<'_> {
         let Some(membership_run) = &self.membership else {
             return Ok(());
         };
-        let limit = membership_run.settle_limit(self.setting.sample_interval);
+        let limit = membership_run.settle_limit(self.setup.sample_interval);
         let rule = membership_run.rest_rule();
         self.begin_phase("settle", Some(limit))?;
         let until = Instant::now() + limit;
@@ -76,7 +76,7 @@ impl ActiveRun<'_> {
             .map_err(|error| ConductError::Membership(error.to_string()))?;
         let (faults, meta) = (self.recorded_faults(), self.meta.clone());
         let needed = Duration::from_millis(rule.hold_ms)
-            + (self.setting.sample_interval + READ_TIMEOUT) * KEPT_ROUNDS;
+            + (self.setup.sample_interval + READ_TIMEOUT) * KEPT_ROUNDS;
         let rest = || {
             let now = Duration::from_nanos(recorder.clock().now_ns());
             watched

@@ -21,13 +21,13 @@ impl ActiveRun<'_> {
         mut call: InterpreterCall,
         recorder: &Recorder,
     ) -> Result<(), ConductError> {
-        let script = self.setting.script.clone();
+        let script = self.setup.script.clone();
         let (switch, stop) = (Arc::new(LoadSwitch::default()), Cancel::new());
         switch.set_paused(script.starts_idle());
-        let inner = match self.setting.workload.membership() {
+        let inner = match self.setup.workload.membership() {
             Some(parameters) => super::skip::without(
                 parameters.load_without_changes(&self.load_parameters()),
-                &self.setting.skipped_operations,
+                &self.setup.skipped_operations,
             ),
             None => call.generator,
         };
@@ -37,8 +37,8 @@ impl ActiveRun<'_> {
         }
         .boxed();
         let cluster = StepCluster {
-            nodes: self.setting.nodes.clone(),
-            system: Arc::clone(&self.setting.system),
+            nodes: self.setup.nodes.clone(),
+            system: Arc::clone(&self.setup.system),
             clients: self.clients(),
             members: self.membership.as_ref().map(MembershipRun::members),
             deadlines: self.deadlines(),
@@ -47,8 +47,8 @@ impl ActiveRun<'_> {
             next_process: recorder.claim_processes(script.processes(), 1).into(),
             stop: stop.clone(),
         };
-        let driver = StepDriver::new(cluster, self.executor.clone(), switch, self.setting.seed);
-        let (began, limit) = (Instant::now(), self.setting.time_limit);
+        let driver = StepDriver::new(cluster, self.executor.clone(), switch, self.setup.seed);
+        let (began, limit) = (Instant::now(), self.setup.time_limit);
         let load = async {
             let loaded = self.interpret(call).await;
             stop.raise(CancelLevel::Stop);
@@ -73,7 +73,7 @@ impl ActiveRun<'_> {
         if self.membership.is_some() && !shell_steps.is_empty() {
             self.meta.workload_options[shell::OPTION] = serde_json::json!(shell_steps);
         }
-        log.write(&self.setting.folder)?;
+        log.write(&self.setup.folder)?;
         loaded
     }
 }

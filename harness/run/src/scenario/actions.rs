@@ -158,7 +158,7 @@ impl StepCluster {
                 }
             }
             if let (Pick::Follower | Pick::NonVoter, Some(system)) =
-                (pick, self.system.handles().leader)
+                (pick, self.system.capabilities().leader)
             {
                 voters = system.voters(&self.current_members()).await;
             }
@@ -245,7 +245,7 @@ impl StepCluster {
             StepRequest::Transfer { to } => {
                 let system = self
                     .system
-                    .handles()
+                    .capabilities()
                     .transfer
                     .ok_or("the system cannot transfer leadership")?;
                 let to = &self.nodes[self.index_of(&expand(to))?];
@@ -283,7 +283,7 @@ impl StepCluster {
     async fn assign(&self, via: &Node, member: &Node, role: Role, within: Duration) -> StepResult {
         let system = self
             .system
-            .handles()
+            .capabilities()
             .membership
             .ok_or("the system has no roles")?;
         match system.assign(via, member, role, within).await {

@@ -24,7 +24,7 @@ impl StepCluster {
     pub(super) async fn leader(&self, asked: &[Node]) -> StepResult {
         let system = self
             .system
-            .handles()
+            .capabilities()
             .leader
             .ok_or("the system does not name its leader")?;
         let Some(named) = system.leader(asked).await else {
@@ -65,7 +65,7 @@ impl StepCluster {
     /// A node's current copies of a source. A node outside the cluster has none.
     async fn read(&self, node: &Node, source: Source) -> Result<Vec<Vec<Member>>, String> {
         let lacking = || format!("the system has no source {source}");
-        let sources = self.system.handles().sources.ok_or_else(lacking)?;
+        let sources = self.system.capabilities().sources.ok_or_else(lacking)?;
         let stores = cheap_locations(sources.stores(), source);
         if stores.is_empty() {
             return Err(lacking());
@@ -117,7 +117,7 @@ impl StepCluster {
 
     /// Whether most voters are among the nodes that answer, in the configuration of each voter that answers.
     pub(super) async fn quorum(&self, asked: &[Node]) -> StepResult {
-        let start = self.system.handles().start;
+        let start = self.system.capabilities().start;
         let mut copies = Vec::new();
         for node in asked {
             if let Some(start) = &start

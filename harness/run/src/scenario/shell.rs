@@ -47,7 +47,7 @@ pub(super) async fn run(
 }
 
 fn variables(system: &dyn System, node: &Node) -> Vec<(String, String)> {
-    let data = system.handles().data.map(|it| it.files_folder(node));
+    let data = system.capabilities().data.map(|it| it.files_folder(node));
     let own = [
         ("HARNESS_NODE", Some(node.name.to_string())),
         ("HARNESS_ADDRESS", Some(node.address.to_string())),

@@ -53,7 +53,7 @@ impl Cell {
     }
 
     pub(super) async fn leader(&self, request: &SweepRequest) -> Result<Node, SweepError> {
-        let leadership = needed("leader", &*self.system, self.system.handles().leader)?;
+        let leadership = needed("leader", &*self.system, self.system.capabilities().leader)?;
         let leader = leadership.leader(self.members(request)).await;
         leader.ok_or_else(|| SweepError::Refused("the fresh cluster has no leader".to_owned()))
     }
@@ -65,7 +65,7 @@ impl Cell {
         if matches!(victim, Victim::Joiner | Victim::Removed) {
             return Ok(subject.clone());
         }
-        let leadership = needed("leader", system, system.handles().leader)?;
+        let leadership = needed("leader", system, system.capabilities().leader)?;
         let missing = |what: &str| SweepError::Refused(format!("the fresh cluster has no {what}"));
         let leader = self.leader(request).await?;
         if victim == Victim::Leader {
@@ -167,7 +167,7 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
     needed(
         "membership",
         &*cell.system,
-        cell.system.handles().membership,
+        cell.system.capabilities().membership,
     )?;
     let (described, remarks) = collect::describe(&cell.nodes, &cell.system).await;
     for remark in remarks {

@@ -81,7 +81,7 @@ pub(super) async fn until_agreed(
     cell: &Cell,
     limit: Duration,
 ) -> Result<Remains, SweepError> {
-    let sources = needed("sources", &*cell.system, cell.system.handles().sources)?;
+    let sources = needed("sources", &*cell.system, cell.system.capabilities().sources)?;
     let until = tokio::time::Instant::now() + limit;
     loop {
         let now = left(request, cell, &views(&cell.nodes, &sources).await?);

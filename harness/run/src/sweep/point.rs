@@ -132,7 +132,7 @@ pub(super) async fn conduct(
     meta.workload_options = kind.options();
     let recovery_ms = u64::try_from(request.recovery_timeout.as_millis()).unwrap_or(u64::MAX);
     meta.workload_options["recovery_timeout_ms"] = json!(recovery_ms);
-    let setting = RunSetup {
+    let setup = RunSetup {
         script: Default::default(),
         system: Arc::clone(&cell.system),
         nodes: cell.nodes.clone(),
@@ -152,7 +152,7 @@ pub(super) async fn conduct(
         folder: folder.clone(),
         active_ledger: cell.active_ledger.clone(),
         agent_heals_after: harness_nemesis::exec::DEFAULT_LEASE,
-        pace: HeartbeatTiming::default(),
+        heartbeat: HeartbeatTiming::default(),
         point: Some(PointSetup {
             nodes: cell.described.clone(),
             unchanged: request.unchanged,
@@ -160,7 +160,7 @@ pub(super) async fn conduct(
         }),
         functions: Some(Arc::clone(&context.programs) as _),
     };
-    let conducted = conduct::conduct(setting, &LiveProgress::default(), &context.cancel).await?;
+    let conducted = conduct::conduct(setup, &LiveProgress::default(), &context.cancel).await?;
     if context.cancel.level() > CancelLevel::Run {
         return Err(SweepError::Interrupted);
     }

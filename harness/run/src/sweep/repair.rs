@@ -112,7 +112,7 @@ async fn change(
     kind: RepairKind,
 ) -> Result<Result<(), ChangeError>, SweepError> {
     let system = &*cell.system;
-    let membership = needed("membership", system, system.handles().membership)?;
+    let membership = needed("membership", system, system.capabilities().membership)?;
     let subject = subject(request, &cell.nodes);
     let via = answering(request, cell, &membership).await;
     let removes = request.head.op == SweepOp::Remove;

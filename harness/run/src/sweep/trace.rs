@@ -182,7 +182,7 @@ impl<'a> Tracer<'a> {
         let daemon = needed(
             "program with functions to watch",
             system,
-            system.handles().program,
+            system.capabilities().program,
         )?;
         context.report_status("trace: reading the program");
         let program = context
@@ -233,8 +233,8 @@ impl<'a> Tracer<'a> {
 
     async fn learn_idle(&mut self, nodes: &[Node]) -> Result<(), SweepError> {
         let (request, system) = (&self.context.request, &*self.cell.system);
-        let sources = needed("sources", system, system.handles().sources)?;
-        let membership = needed("membership", system, system.handles().membership)?;
+        let sources = needed("sources", system, system.capabilities().sources)?;
+        let membership = needed("membership", system, system.capabilities().membership)?;
         let mut watches = Vec::new();
         for node in nodes {
             watches.push(self.watch(node, 1).await?);

@@ -165,7 +165,7 @@ impl System for OnMachines {
         "sim"
     }
 
-    fn handles(&self) -> harness_lab::capability::Capabilities {
+    fn capabilities(&self) -> harness_lab::capability::Capabilities {
         harness_lab::capability::Capabilities {
             log_files: Some(Arc::new(self.clone())),
             ..harness_lab::capability::Capabilities::default()
@@ -305,7 +305,7 @@ impl Bench {
             recovery_timeout: RECOVERY,
             sample_interval: Duration::from_secs(1),
             agent_heals_after: Duration::from_secs(30),
-            pace: PACE,
+            heartbeat: PACE,
             leave_running: false,
             folder: folder.clone(),
             active_ledger: None,

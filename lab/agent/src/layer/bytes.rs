@@ -58,7 +58,7 @@ pub struct RolledBackFile {
 
 impl Layer {
     fn file(&self, number: u64) -> Result<Arc<FuseHandle>, Errno> {
-        self.handles().get(number)
+        self.capabilities().get(number)
     }
 
     pub(super) fn open(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
@@ -66,7 +66,7 @@ impl Layer {
         let flags = OFlags::from_bits_retain(request.u32()?);
         // Drop `O_APPEND` and `O_DIRECT`: the kernel supplies offsets. Saving old bytes needs read access.
         let fd = inode.open(flags.intersects(OFlags::WRONLY | OFlags::RDWR))?;
-        let handle = self.handles().add(FuseHandle::file(inode, fd, flags));
+        let handle = self.capabilities().add(FuseHandle::file(inode, fd, flags));
         Ok(FuseReply::default().open(handle))
     }
 
@@ -76,12 +76,12 @@ impl Layer {
             inode,
             entries: std::sync::Mutex::default(),
         };
-        Ok(FuseReply::default().open(self.handles().add(handle)))
+        Ok(FuseReply::default().open(self.capabilities().add(handle)))
     }
 
     pub(super) fn release(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let handle = request.u64()?;
-        self.handles().remove(handle);
+        self.capabilities().remove(handle);
         Ok(FuseReply::default())
     }
 
@@ -329,7 +329,7 @@ impl Layer {
         let give_up = Instant::now() + WRITERS_LIMIT;
         loop {
             // A process that has ended closes its files a moment later.
-            let Some(inode) = self.handles().written() else {
+            let Some(inode) = self.capabilities().written() else {
                 return Ok(());
             };
             if Instant::now() >= give_up {

@@ -89,7 +89,7 @@ impl Layer {
     }
 
     /// Hold this lock only briefly.
-    fn handles(&self) -> MutexGuard<'_, Handles> {
+    fn capabilities(&self) -> MutexGuard<'_, Handles> {
         self.handles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -218,7 +218,7 @@ impl Layer {
         let named = openat(CWD, link, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
         let (node, stat) = self.enter(name, named)?;
         let inode = self.table().get(node)?;
-        let handle = self.handles().add(FuseHandle::file(inode, fd, flags));
+        let handle = self.capabilities().add(FuseHandle::file(inode, fd, flags));
         Ok(FuseReply::entry(node, &stat).open(handle))
     }
 

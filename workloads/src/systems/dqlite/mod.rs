@@ -186,7 +186,7 @@ impl System for Dqlite {
         DESCRIPTOR.name
     }
 
-    fn handles(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         Capabilities::all(&Arc::new(self.clone()), paths::DB_PORT)
     }
 

@@ -70,7 +70,7 @@ impl<F: Flavor> System for Cluster<F> {
         F::NAME
     }
 
-    fn handles(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         Capabilities::all(&Arc::new(self.clone()), self.options.port)
     }
 

@@ -228,7 +228,7 @@ impl System for Microcluster {
         DESCRIPTOR.name
     }
 
-    fn handles(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         Capabilities::all(&Arc::new(self.clone()), self.options.port())
     }
 

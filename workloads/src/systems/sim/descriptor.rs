@@ -15,7 +15,11 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     simulated: true,
     options: OPTIONS,
     workloads: workload::BUILT_IN,
-    ..SystemDescriptor::new("sim", "a SIMULATION that needs no lab, for testing the harness", configure)
+    ..SystemDescriptor::new(
+        "sim",
+        "a SIMULATION that needs no lab, for testing the harness",
+        configure,
+    )
 };
 
 const OPTIONS: &[OptionSpec] = &[OptionSpec::new(

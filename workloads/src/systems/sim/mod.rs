@@ -15,14 +15,14 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_core::{event::OpError, format::MISMATCH, meta::ProcessExit, seed::Seed};
+use harness_core::{event::OpError, format::MISMATCH, seed::Seed};
 use harness_lab::{Node, capability::Capabilities};
 use rand::Rng;
 use serde_json::{Value, json};
 
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
-    systems::{CoreDump, System, SystemError, SystemTiming},
+    systems::{System, SystemError, SystemTiming},
     workload::{Workload, append::Append, bank, register},
 };
 
@@ -130,7 +130,9 @@ impl SimDataType {
             Some(bank) => Self::Bank(bank.clone()),
             None if any.is::<register::RegisterParameters>() => Self::Register,
             None if any.is::<Append>() => Self::Append,
-            None if any.is::<crate::workload::set::Set>() || workload.membership().is_some() => Self::Set,
+            None if any.is::<crate::workload::set::Set>() || workload.membership().is_some() => {
+                Self::Set
+            }
             None => return None,
         })
     }
@@ -176,7 +178,7 @@ impl System for Sim {
         true
     }
 
-    fn handles(&self) -> Capabilities {
+    fn capabilities(&self) -> Capabilities {
         Capabilities {
             membership: Some(self.cluster.clone()),
             sources: Some(self.cluster.clone()),
@@ -210,7 +212,10 @@ impl System for Sim {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         *state = SimData::default();
         let data_type = SimDataType::of(&**workload).ok_or_else(|| SystemError::NotPrepared {
-            detail: format!("the simulation does not model the workload {}", workload.name()),
+            detail: format!(
+                "the simulation does not model the workload {}",
+                workload.name()
+            ),
         })?;
         if let SimDataType::Bank(parameters) = data_type {
             state.accounts = parameters.initial().collect();

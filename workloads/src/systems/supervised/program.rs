@@ -25,7 +25,10 @@ type Command = dyn Fn(&Node) -> Vec<String> + Send + Sync;
 
 impl SupervisedProgram {
     /// `command` gives the program and its arguments for a node. Its data belong below [`Supervised::base`].
-    pub fn new(process: Supervised, command: impl Fn(&Node) -> Vec<String> + Send + Sync + 'static) -> Self {
+    pub fn new(
+        process: Supervised,
+        command: impl Fn(&Node) -> Vec<String> + Send + Sync + 'static,
+    ) -> Self {
         Self {
             process,
             command: Arc::new(command),
@@ -68,11 +71,18 @@ impl SupervisedProgram {
 #[async_trait]
 impl Start for SupervisedProgram {
     async fn start(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.start(node, (self.command)(node), Vec::new()).await
+        self.process
+            .start(node, (self.command)(node), Vec::new())
+            .await
     }
 
     fn start_script(&self, node: &Node) -> String {
-        let Supervised { base, log, stop_wait_s, .. } = self.process;
+        let Supervised {
+            base,
+            log,
+            stop_wait_s,
+            ..
+        } = self.process;
         scripts::start(base, log, &[], &(self.command)(node), ":", stop_wait_s)
     }
 
@@ -83,8 +93,14 @@ impl Start for SupervisedProgram {
 
 #[async_trait]
 impl Stop for SupervisedProgram {
-    async fn stop(&self, node: &Node, at_ns: Option<i64>) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.stop(node, "SIGTERM", scripts::TERM, at_ns).await
+    async fn stop(
+        &self,
+        node: &Node,
+        at_ns: Option<i64>,
+    ) -> Result<ProcessEvidence, CapabilityError> {
+        self.process
+            .stop(node, "SIGTERM", scripts::TERM, at_ns)
+            .await
     }
 }
 

@@ -4,10 +4,11 @@ use std::path::Path;
 
 use harness_checkers::generate::{GeneratedWorkload, Parameters, Plant};
 use harness_core::{format::Format, seed::Seed, verdict::Verdict};
+use harness_engine::failure::Failure;
 use serde_json::json;
 
 use super::CheckerBenchmark;
-use crate::{commands::convert, failure::Failure};
+use crate::commands::convert;
 
 /// Number of etcd logs that ship with Porcupine.
 const LOGS: u64 = 102;

@@ -16,16 +16,16 @@ use harness_core::{
     exit::Exit,
     verdict::{Verdict, VerdictFile},
 };
+use harness_engine::{
+    failure::{Failure, chain},
+    results,
+};
 use harness_run::{judge::Judging, memory::peak_bytes};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::results;
-use crate::{
-    failure::{Failure, chain},
-    terminal,
-};
+use crate::terminal;
 
 const ROW_TIMEOUT: &str = "600s";
 const ROW_MEMORY_MIB: u64 = 16 * 1024;

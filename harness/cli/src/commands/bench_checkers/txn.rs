@@ -4,10 +4,11 @@ use std::path::Path;
 
 use harness_checkers::generate::{GeneratedWorkload, Parameters, Plant};
 use harness_core::{format::Format, verdict::Verdict};
+use harness_engine::failure::Failure;
 use serde_json::json;
 
 use super::CheckerBenchmark;
-use crate::{commands::convert, failure::Failure};
+use crate::commands::convert;
 
 /// Transactions of a row that is not large.
 const TRANSACTIONS: u64 = 1_000_000;

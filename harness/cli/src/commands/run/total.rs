@@ -8,16 +8,40 @@
 
 use std::collections::BTreeMap;
 
-use harness_core::{exit::Exit, verdict::Verdict};
-
-use super::end::RunEnd;
+use harness_core::{exit::Exit, seed::Seed, verdict::Verdict};
+use harness_engine::run::RunEnd;
 
 /// Maximum number of checkers listed per verdict.
 const CHECKERS_MAX: usize = 5;
 const SEEDS_MAX: usize = 50;
 
+/// What is kept of a run for the summary.
+pub struct CountedRun {
+    seed: Seed,
+    exit: Exit,
+    /// The merged verdict, and the checkers that returned it. `None` if the run was not judged.
+    decided: Option<(Verdict, Vec<String>)>,
+}
+
+impl CountedRun {
+    pub fn of(end: &RunEnd) -> Self {
+        let checkers = end
+            .checkers_with(end.verdict())
+            .into_iter()
+            .map(str::to_owned);
+        Self {
+            seed: end.seed,
+            exit: end.exit,
+            decided: end
+                .report
+                .as_ref()
+                .map(|report| (report.verdict, checkers.collect())),
+        }
+    }
+}
+
 /// The summary lines; empty for a single run.
-pub fn lines(ends: &[RunEnd], requested: u32) -> Vec<String> {
+pub fn lines(ends: &[CountedRun], requested: u32) -> Vec<String> {
     if requested < 2 || ends.is_empty() {
         return Vec::new();
     }
@@ -27,8 +51,8 @@ pub fn lines(ends: &[RunEnd], requested: u32) -> Vec<String> {
         let mut by_checker: BTreeMap<&str, usize> = BTreeMap::new();
         let mut matching_seeds = Vec::new();
         for end in ends {
-            if let Some((found, checkers)) = end.deciding_checkers()
-                && found == verdict
+            if let Some((found, checkers)) = &end.decided
+                && *found == verdict
             {
                 matching_seeds.push(end.seed.to_string());
                 for checker in checkers {
@@ -90,20 +114,13 @@ fn join_first(all: Vec<String>, most: usize, between: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use harness_core::{seed::Seed, verdict::CheckResult};
-    use harness_run::check::merge;
-
     use super::*;
 
-    fn end(seed: u64, results: &[(&str, Verdict)]) -> RunEnd {
-        let results = results
-            .iter()
-            .map(|(checker, verdict)| CheckResult::new(*checker, *verdict, ""));
-        let verdict = merge(results.collect());
-        RunEnd {
+    fn end(seed: u64, verdict: Verdict, checkers: &[&str]) -> CountedRun {
+        CountedRun {
             seed: Seed(seed),
-            exit: verdict.verdict.into(),
-            verdict: Some(verdict),
+            exit: verdict.into(),
+            decided: Some((verdict, checkers.iter().map(ToString::to_string).collect())),
         }
     }
 
@@ -111,10 +128,10 @@ mod tests {
     fn runs_are_counted_by_verdict_and_checker_and_failing_seeds_come_last() {
         use Verdict::{Invalid, Unknown, Valid};
         let ends = [
-            end(1, &[("set-full", Valid), ("stats", Valid)]),
-            end(2, &[("set-full", Invalid), ("stats", Unknown)]),
-            end(3, &[("set-full", Invalid), ("logs", Invalid)]),
-            end(4, &[("set-full", Valid), ("faults", Unknown)]),
+            end(1, Valid, &["set-full", "stats"]),
+            end(2, Invalid, &["set-full"]),
+            end(3, Invalid, &["set-full", "logs"]),
+            end(4, Unknown, &["faults"]),
         ];
         assert_eq!(
             lines(&ends, 4),
@@ -130,10 +147,10 @@ mod tests {
 
     #[test]
     fn a_run_that_was_left_without_a_verdict_is_counted() {
-        let left = RunEnd {
+        let left = CountedRun {
             seed: Seed(9),
             exit: Exit::Interrupted,
-            verdict: None,
+            decided: None,
         };
         assert_eq!(lines(&[left], 5), ["1 of 5 runs: 1 interrupted"]);
     }

@@ -3,16 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use harness_core::sweep::{FailBy, SweepFault, SweepOp, Victim};
+use harness_engine::{
+    effects::StoredEffects,
+    failure::{Failure, chain},
+    lab::LabChoice,
+    options::ChosenSystem,
+};
 use harness_lab::yaml::read_text;
 use harness_run::sweep::{Journal, PointSelection};
 use regex::Regex;
 
-use crate::{
-    args::SweepArgs,
-    commands::consent::StoredEffects,
-    failure::{Failure, chain},
-    options::ChosenSystem,
-};
+use crate::{args::SweepArgs, commands::consent};
 
 /// Default initial cluster size for a join.
 const MEMBERS_JOIN: usize = 3;
@@ -72,7 +73,7 @@ pub(super) fn validate(args: SweepArgs) -> Result<ValidatedSweepArgs, Failure> {
         if let Some(stored) = (system.descriptor.restore)(&head.system_config) {
             let mut effects = StoredEffects::of(&folder);
             effects.add_system(&stored.stored, &system.configured.stored);
-            effects.confirm(args.consent)?;
+            consent::confirm(&effects, args.consent)?;
             system.configured = stored;
         }
         return Ok(ValidatedSweepArgs {
@@ -218,23 +219,41 @@ fn resume_folder(results: &Path, given: &Path) -> Result<PathBuf, Failure> {
     })
 }
 
+impl ValidatedSweepArgs {
+    pub fn nodes_per_cluster(&self) -> usize {
+        match self.op {
+            SweepOp::Join | SweepOp::FailedJoin => self.members + 1,
+            SweepOp::Remove => self.members,
+        }
+    }
+
+    pub fn lab_choice(&self) -> LabChoice {
+        let mut choice = LabChoice::from(self.args.choice.clone());
+        if let (Some(jobs @ 1..), None, None) = (self.args.jobs, choice.nodes, &choice.lab) {
+            choice.nodes = Some(jobs.saturating_mul(self.nodes_per_cluster()));
+        }
+        choice
+    }
+}
+
 /// The number of clusters to run in parallel.
 pub(super) fn cluster_count(options: &ValidatedSweepArgs, nodes: usize) -> Result<usize, Failure> {
-    let needed = match options.op {
-        SweepOp::Join | SweepOp::FailedJoin => options.members + 1,
-        SweepOp::Remove => options.members,
+    let needed = options.nodes_per_cluster();
+    let (flag, given) = match options.args.jobs {
+        Some(jobs) => ("jobs", Some(jobs)),
+        None => ("parallel", options.args.parallel),
     };
     let room = nodes / needed;
-    let cells = options.args.parallel.unwrap_or(room.max(1));
+    let cells = given.unwrap_or(room.max(1));
     if cells == 0 {
-        return Err(Failure::usage(
-            "parallel: 0 is too few; use at least 1, or leave it out".to_owned(),
-        ));
+        return Err(Failure::usage(format!(
+            "{flag}: 0 is too few; use at least 1, or leave it out"
+        )));
     }
     if cells > room {
         return Err(Failure::usage(format!(
             "nodes: a sweep of {} with {} members, {cells} at once, needs {} nodes ({needed} for each cluster), and the lab has {nodes}; \
-             use a larger lab, a smaller --parallel, or fewer --members",
+             use a larger lab, a smaller --{flag}, or fewer --members",
             options.op,
             options.members,
             needed.saturating_mul(cells)

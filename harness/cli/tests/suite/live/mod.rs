@@ -8,6 +8,7 @@ mod incus;
 mod joiner;
 mod lab;
 mod labs;
+mod library;
 mod lxd;
 mod machines;
 mod matrix;

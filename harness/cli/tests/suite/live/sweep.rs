@@ -305,6 +305,10 @@ fn bad_sweeps_are_refused_with_a_remedy() {
             vec!["--system", "dqlite", "--op", "join", "--victim", "joiner"],
             "use --system lxd",
         ),
+        (
+            vec!["--op=join", "--victim=joiner", "--jobs=2", "--nodes=7"],
+            "needs 8 nodes (4 for each cluster), and the lab has 7",
+        ),
         (vec!["--resume", "/nowhere/at/all"], "/nowhere/at/all"),
         (vec!["--resume", "nothing"], "sweeps), or latest"),
     ] {

@@ -337,7 +337,7 @@ async fn stopped_reads(lxd: &Lxd, nodes: &[Node], node: &Node, members: &[&Node]
 }
 
 async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
-    let handles = lxd.handles();
+    let handles = lxd.capabilities();
     let (start, stop) = (handles.start.unwrap(), handles.stop.unwrap());
     let (kill, pause) = (handles.kill.unwrap(), handles.pause.unwrap());
     let leader = handles.leader.unwrap();
@@ -408,7 +408,7 @@ async fn stops_and_kills(lxd: &Lxd, nodes: &[Node]) {
 
 /// Waits for a stable leader. A paused leader steps down when it resumes, and changes time out meanwhile.
 async fn steady(lxd: &Lxd, nodes: &[Node]) {
-    let leader = lxd.handles().leader.unwrap();
+    let leader = lxd.capabilities().leader.unwrap();
     let started = Instant::now();
     let (mut led, mut since) = (None, started);
     while led.is_none() || since.elapsed() < STEADY {
@@ -431,8 +431,8 @@ async fn removed_alive(lxd: &Lxd, nodes: &[Node]) {
     lxd.remove(n1, n4, true, CHANGE).await.unwrap();
     agree(lxd, nodes, &[n1, n2, n3], "the forced removal of a live n4").await;
     assert!(lxd.can_access_data(n4, READ).await.unwrap());
-    lxd.handles().kill.unwrap().kill(n4).await.unwrap();
-    lxd.handles().start.unwrap().start(n4).await.unwrap();
+    lxd.capabilities().kill.unwrap().kill(n4).await.unwrap();
+    lxd.capabilities().start.unwrap().start(n4).await.unwrap();
     let started = Instant::now();
     assert!(!lxd.can_access_data(n4, READ * 3).await.unwrap());
     eprintln!("out after its restart: {:?}", started.elapsed());
@@ -489,7 +489,7 @@ async fn joins_removes_and_faults_show_in_every_source() {
     stops_and_kills(&lxd, nodes).await;
 
     // Dead, then out by force. It may have been the leader.
-    lxd.handles().kill.unwrap().kill(n4).await.unwrap();
+    lxd.capabilities().kill.unwrap().kill(n4).await.unwrap();
     steady(&lxd, &nodes[..3]).await;
     let started = Instant::now();
     lxd.remove(n1, n4, true, CHANGE).await.unwrap();

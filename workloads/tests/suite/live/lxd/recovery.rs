@@ -45,10 +45,10 @@ pub async fn taken_out_of_raft(lxd: &Lxd, nodes: &[Node]) {
     lxd.stand_by(n4).await.unwrap();
     join(lxd, n1, n4).await;
     agree(lxd, nodes, &[n1, n2, n3, n4], "the fourth join of n4").await;
-    lxd.handles().kill.unwrap().kill(n4).await.unwrap();
+    lxd.capabilities().kill.unwrap().kill(n4).await.unwrap();
     let address = lxd.address(n4);
     let members = [n1, n2, n3];
-    let led = lxd.handles().leader.unwrap().leader(nodes).await;
+    let led = lxd.capabilities().leader.unwrap().leader(nodes).await;
     let led = led.expect("a leader");
     let follower = members.iter().find(|node| node.name != led.name).unwrap();
     let refused = lxd.remove_raft_node(follower, &address).await;
@@ -77,7 +77,7 @@ pub async fn taken_out_of_raft(lxd: &Lxd, nodes: &[Node]) {
 /// are removed by force.
 pub async fn quorum_lost(lxd: &Lxd, nodes: &[Node]) {
     let [n1, n2, n3, ..] = nodes else { panic!() };
-    let handles = lxd.handles();
+    let handles = lxd.capabilities();
     let kill = handles.kill.unwrap();
     kill.kill(n1).await.unwrap();
     kill.kill(n2).await.unwrap();

@@ -1,0 +1,471 @@
+//! Reads a campaign's file, and expands its matrix into configurations. `workloads/campaigns/README.md` has the
+//! format.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use harness_core::seed::Seed;
+use harness_lab::yaml::{Document, YamlError, YamlStep};
+use harness_report::text::{VALUE_CHARS, one_line, slug};
+use harness_workloads::options::{Type, positive_time};
+use serde::Deserialize;
+use serde_yaml::{Mapping, Value};
+
+use crate::{options::declared, request::unknown_option};
+
+const MAX_CONFIGURATIONS: usize = 2_000;
+const MAX_RUNS: usize = 100_000;
+/// Combinations of values that all entries of `exclude` stand for.
+const MAX_EXCLUDED: usize = 10_000;
+/// Limit on the values of all combinations together, also in `exclude`.
+const MAX_TEXT_BYTES: usize = 16 << 20;
+/// Keys of a block that are not options of `run`.
+const BLOCK_KEYS: [&str; 3] = ["seeds", "priority", "settings"];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawCampaign {
+    name: Option<String>,
+    #[serde(default)]
+    budget: RawBudget,
+    seeds: Option<Value>,
+    known: Option<PathBuf>,
+    #[serde(default)]
+    options: Mapping,
+    matrix: Value,
+    #[serde(default)]
+    exclude: Vec<Mapping>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawBudget {
+    time: Option<String>,
+    runs: Option<usize>,
+}
+
+type Field<'a> = Vec<YamlStep<'a>>;
+
+/// An option's value, and where it was written. `None` leaves the option at its default.
+#[derive(Clone)]
+struct AxisValue<'a> {
+    text: Option<String>,
+    field: Field<'a>,
+}
+
+type Assignment<'a> = BTreeMap<&'a str, AxisValue<'a>>;
+
+/// One combination of a block's axes.
+pub struct Combination<'a> {
+    pub block: usize,
+    pub priority: i64,
+    pub seeds: Vec<u64>,
+    field: Field<'a>,
+    values: Assignment<'a>,
+}
+
+impl Combination<'_> {
+    pub fn options(&self) -> BTreeMap<String, String> {
+        let values = self.values.iter();
+        values
+            .filter_map(|(name, value)| Some(((*name).to_owned(), value.text.clone()?)))
+            .collect()
+    }
+
+    /// Whether its block sets this option, and not the file's common `options`.
+    pub fn is_of_block(&self, option: &str) -> bool {
+        let value = self.values.get(option);
+        value.is_some_and(|value| value.field.starts_with(&self.field))
+    }
+}
+
+pub struct CampaignFile {
+    document: Document,
+    raw: RawCampaign,
+}
+
+fn below<'a>(field: &[YamlStep<'a>], step: impl Into<YamlStep<'a>>) -> Field<'a> {
+    [field, &[step.into()]].concat()
+}
+
+fn text_bytes(assignments: &[Assignment<'_>]) -> usize {
+    let values = assignments.iter().flat_map(BTreeMap::values);
+    values.flat_map(|value| &value.text).map(String::len).sum()
+}
+
+fn scalar(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(number) => Some(number.to_string()),
+        Value::Bool(switch) => Some(switch.to_string()),
+        _ => None,
+    }
+}
+
+impl CampaignFile {
+    pub fn read(path: &Path) -> Result<Self, YamlError> {
+        let document = Document::read(path)?;
+        Ok(Self {
+            raw: document.parse()?,
+            document,
+        })
+    }
+
+    pub fn text(&self) -> &str {
+        self.document.text()
+    }
+
+    /// Histories hold plain names as slugs. Any other name stays as written, because its slug would lose letters.
+    pub fn name(&self) -> String {
+        let stem = self.document.file().file_stem().unwrap_or_default();
+        let stem = stem.to_string_lossy();
+        let name = self.raw.name.as_deref().unwrap_or(&stem);
+        let is_plain = name.is_ascii()
+            && name.len() <= VALUE_CHARS
+            && name.contains(|letter: char| letter.is_ascii_alphanumeric());
+        match is_plain || name.trim().is_empty() {
+            true => slug(name),
+            false => one_line(name.trim()),
+        }
+    }
+
+    pub fn time_budget(&self) -> Result<Option<Duration>, YamlError> {
+        let time = self
+            .raw
+            .budget
+            .time
+            .as_ref()
+            .map(|text| positive_time("time", text));
+        time.transpose()
+            .map_err(|error| self.error(&["budget".into(), "time".into()], error.message))
+    }
+
+    pub fn run_budget(&self) -> Result<Option<usize>, YamlError> {
+        match self.raw.budget.runs {
+            Some(0) => Err(self.error(
+                &["budget".into(), "runs".into()],
+                "must be at least 1; leave it out for no limit",
+            )),
+            runs => Ok(runs),
+        }
+    }
+
+    pub fn known(&self) -> Option<PathBuf> {
+        self.raw.known.as_ref().map(|path| self.beside(path))
+    }
+
+    fn beside(&self, path: &Path) -> PathBuf {
+        super::absolute(&self.document.file().with_file_name("").join(path))
+    }
+
+    /// The value with absolute paths, if it names files.
+    pub fn resolved(&self, option: &str, value: &str) -> Option<String> {
+        let absolute = |path: &str| self.beside(Path::new(path)).display().to_string();
+        match declared::all().find(|known| known.name == option)?.value {
+            _ if option == "nemesis" => Some(format!("@{}", absolute(value.strip_prefix('@')?))),
+            _ if option == "scenario" && !value.contains(['.', '/']) => None,
+            Type::Paths(_) => Some(value.split(',').map(absolute).collect::<Vec<_>>().join(",")),
+            Type::Path(_) | Type::File => Some(absolute(value)),
+            _ => None,
+        }
+    }
+
+    fn error(&self, field: &[YamlStep<'_>], message: impl Display) -> YamlError {
+        self.document.error(field, message)
+    }
+
+    /// Places the message with which `run` refused a combination at the option that it names.
+    pub fn refusal(&self, combination: &Combination<'_>, message: &str) -> YamlError {
+        let named = combination.values.iter().find_map(|(name, value)| {
+            Some((&value.field, message.strip_prefix(&format!("{name}: "))?))
+        });
+        let (field, message) = named.unwrap_or((&combination.field, message));
+        let options: Vec<_> = combination
+            .options()
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}"))
+            .collect();
+        self.error(
+            field,
+            format!(
+                "{message}\nin the combination {{ {} }}; correct it, or list it under exclude",
+                options.join(", ")
+            ),
+        )
+    }
+
+    /// All combinations that are not excluded, in the file's order.
+    pub fn combinations(&self, first_seed: u64) -> Result<Vec<Combination<'_>>, YamlError> {
+        let matrix = ["matrix".into()];
+        let common_seeds = match &self.raw.seeds {
+            Some(seeds) => self.seeds(seeds, &["seeds".into()], first_seed)?,
+            None => vec![first_seed],
+        };
+        let mut all = Vec::new();
+        let (mut runs, mut bytes) = (0, 0);
+        for (block, (value, field)) in self
+            .alternatives(&self.raw.matrix, &matrix)?
+            .into_iter()
+            .enumerate()
+        {
+            let own = self.mapping(value, &field)?;
+            let seeds = match own.get("seeds") {
+                Some(seeds) => self.seeds(seeds, &below(&field, "seeds"), first_seed)?,
+                None => common_seeds.clone(),
+            };
+            let priority = own
+                .get("priority")
+                .map_or(Some(0), Value::as_i64)
+                .ok_or_else(|| {
+                    self.error(
+                        &below(&field, "priority"),
+                        "write a whole number; higher ones run first",
+                    )
+                })?;
+            let common = self
+                .raw
+                .options
+                .iter()
+                .filter(|(key, _)| !own.contains_key(key));
+            let common = self.expand(
+                vec![Assignment::new()],
+                common.collect(),
+                &["options".into()],
+            )?;
+            let axes = own
+                .iter()
+                .filter(|(key, _)| !matches!(key.as_str(), Some("seeds" | "priority")));
+            let combinations = self.expand(common, axes.collect(), &field)?;
+            bytes += text_bytes(&combinations);
+            self.limit_text(bytes, &field)?;
+            for values in combinations {
+                runs += seeds.len();
+                if runs > MAX_RUNS || all.len() == MAX_CONFIGURATIONS {
+                    return Err(self.too_large(&field));
+                }
+                all.push(Combination {
+                    block,
+                    priority,
+                    seeds: seeds.clone(),
+                    field: field.clone(),
+                    values,
+                });
+            }
+        }
+        self.without_excluded(all)
+    }
+
+    fn too_large(&self, field: &[YamlStep<'_>]) -> YamlError {
+        self.error(field, format!("a campaign has at most {MAX_CONFIGURATIONS} configurations and {MAX_RUNS} runs; use fewer values or seeds"))
+    }
+
+    fn limit_text(&self, bytes: usize, field: &[YamlStep<'_>]) -> Result<(), YamlError> {
+        if bytes <= MAX_TEXT_BYTES {
+            return Ok(());
+        }
+        Err(self.error(field, format!("the values of all combinations have more than {} MiB of text; use fewer or shorter ones", MAX_TEXT_BYTES >> 20)))
+    }
+
+    /// The combinations of values that each entry of `exclude` stands for.
+    fn exclusions(&self) -> Result<Vec<Vec<Assignment<'_>>>, YamlError> {
+        let mut all = Vec::new();
+        let (mut count, mut bytes) = (0, 0);
+        for (index, entry) in self.raw.exclude.iter().enumerate() {
+            let field = ["exclude".into(), index.into()];
+            let patterns = self.expand(vec![Assignment::new()], entry.iter().collect(), &field)?;
+            count += patterns.len();
+            bytes += text_bytes(&patterns);
+            self.limit_text(bytes, &field)?;
+            if count > MAX_EXCLUDED {
+                return Err(self.error(&field, format!("exclude names at most {MAX_EXCLUDED} combinations; leave options out of its entries, so that each matches more")));
+            }
+            all.push(patterns);
+        }
+        Ok(all)
+    }
+
+    fn without_excluded<'a>(
+        &self,
+        mut all: Vec<Combination<'a>>,
+    ) -> Result<Vec<Combination<'a>>, YamlError> {
+        let exclusions = self.exclusions()?;
+        // For each value in `exclude`, the combinations that have it.
+        let mut having: BTreeMap<(&str, &Option<String>), BTreeSet<usize>> = BTreeMap::new();
+        for (name, value) in exclusions.iter().flatten().flatten() {
+            having.entry((*name, &value.text)).or_default();
+        }
+        let names: BTreeSet<&str> = having.keys().map(|(name, _)| *name).collect();
+        let default = None;
+        for (at, combination) in all.iter().enumerate() {
+            for name in &names {
+                let text = combination.values.get(name).map_or(&default, |it| &it.text);
+                having.entry((*name, text)).or_default().insert(at);
+            }
+        }
+        let everything: BTreeSet<usize> = (0..all.len()).collect();
+        let mut is_excluded = vec![false; all.len()];
+        for (index, patterns) in exclusions.iter().enumerate() {
+            let mut has_matched = false;
+            for pattern in patterns {
+                let sets = pattern.iter().map(|(name, it)| &having[&(*name, &it.text)]);
+                let sets: Vec<_> = sets.collect();
+                let rarest = sets.iter().copied().min_by_key(|set| set.len());
+                for at in rarest.unwrap_or(&everything) {
+                    if !(has_matched && is_excluded[*at]) && sets.iter().all(|set| set.contains(at))
+                    {
+                        (has_matched, is_excluded[*at]) = (true, true);
+                    }
+                }
+            }
+            if !has_matched {
+                return Err(self.error(
+                    &["exclude".into(), index.into()],
+                    "matches no combination; write the values as the matrix does, or remove it",
+                ));
+            }
+        }
+        let mut is_excluded = is_excluded.into_iter();
+        all.retain(|_| is_excluded.next() == Some(false));
+        if all.is_empty() {
+            return Err(self.error(&["exclude".into()], "leaves nothing to run; exclude less"));
+        }
+        Ok(all)
+    }
+
+    /// The product of `so_far` and the axes. Each value of `settings` sets several options together.
+    fn expand<'a>(
+        &self,
+        mut so_far: Vec<Assignment<'a>>,
+        mut axes: Vec<(&'a Value, &'a Value)>,
+        parent: &[YamlStep<'a>],
+    ) -> Result<Vec<Assignment<'a>>, YamlError> {
+        // Last, so that it overrides the options beside it.
+        axes.sort_by_key(|(key, _)| key.as_str() == Some("settings"));
+        for (key, values) in axes {
+            let name = self.axis_name(key, parent)?;
+            let mut choices = Vec::new();
+            let (bytes_so_far, mut choice_bytes) = (text_bytes(&so_far), 0);
+            for (value, field) in self.alternatives(values, &below(parent, name))? {
+                let before = choices.len();
+                if name == "settings" {
+                    let inner = self.mapping(value, &field)?.iter().collect();
+                    choices.extend(self.expand(vec![Assignment::new()], inner, &field)?);
+                } else {
+                    let text = self.option_text(value, &field)?;
+                    choices.push(Assignment::from([(name, AxisValue { text, field })]));
+                }
+                if so_far.len() * choices.len() > MAX_CONFIGURATIONS {
+                    return Err(self.too_large(&below(parent, name)));
+                }
+                choice_bytes += text_bytes(&choices[before..]);
+                let bytes = bytes_so_far * choices.len() + choice_bytes * so_far.len();
+                self.limit_text(bytes, &below(parent, name))?;
+            }
+            let products = so_far.iter().flat_map(|before| {
+                choices
+                    .iter()
+                    .map(|choice| before.clone().into_iter().chain(choice.clone()).collect())
+            });
+            so_far = products.collect();
+        }
+        Ok(so_far)
+    }
+
+    fn axis_name<'a>(&self, key: &'a Value, parent: &[YamlStep<'a>]) -> Result<&'a str, YamlError> {
+        let name = key.as_str().unwrap_or_default();
+        let problem = match name {
+            "seed" => "write seeds: a count such as 5, or a list such as [7, 0x5eed42]".to_owned(),
+            "seeds" | "priority" => "move it to a block of the matrix".to_owned(),
+            "exclude" => "move it to the top level, beside matrix".to_owned(),
+            "lab" | "results" => format!("is the same for all runs; give it as --{name}"),
+            _ if name == "settings" || declared::all().any(|option| option.name == name) => {
+                return Ok(name);
+            }
+            _ => unknown_option(name, BLOCK_KEYS),
+        };
+        Err(self.error(&below(parent, name), problem))
+    }
+
+    /// The items of a list, or a single value.
+    fn alternatives<'a>(
+        &self,
+        value: &'a Value,
+        field: &[YamlStep<'a>],
+    ) -> Result<Vec<(&'a Value, Field<'a>)>, YamlError> {
+        match value.as_sequence() {
+            None => Ok(vec![(value, field.to_vec())]),
+            Some(items) if items.is_empty() => {
+                Err(self.error(field, "is empty; list at least one value"))
+            }
+            Some(items) => Ok(items
+                .iter()
+                .enumerate()
+                .map(|(index, item)| (item, below(field, index)))
+                .collect()),
+        }
+    }
+
+    fn mapping<'a>(
+        &self,
+        value: &'a Value,
+        field: &[YamlStep<'_>],
+    ) -> Result<&'a Mapping, YamlError> {
+        value.as_mapping().ok_or_else(|| {
+            self.error(
+                field,
+                "expected options, such as { nodes: [5, 7] }; {} has only defaults",
+            )
+        })
+    }
+
+    /// A list inside an axis is one value, which flags write with commas.
+    fn option_text(
+        &self,
+        value: &Value,
+        field: &[YamlStep<'_>],
+    ) -> Result<Option<String>, YamlError> {
+        if value.is_null() {
+            return Ok(None);
+        }
+        let words = self.alternatives(value, field)?.into_iter().map(|(word, field)| {
+            let text = scalar(word).filter(|text| !text.contains('\0'));
+            text.ok_or_else(|| self.error(&field, "expected text or a number; write kill:leader without a space after the colon"))
+        });
+        Ok(Some(words.collect::<Result<Vec<_>, _>>()?.join(",")))
+    }
+
+    fn seeds(
+        &self,
+        value: &Value,
+        field: &[YamlStep<'_>],
+        first: u64,
+    ) -> Result<Vec<u64>, YamlError> {
+        if value.is_sequence() {
+            let seeds = self
+                .alternatives(value, field)?
+                .into_iter()
+                .map(|(seed, field)| {
+                    let parsed = scalar(seed).unwrap_or_default().parse();
+                    parsed
+                        .map(|Seed(seed)| seed)
+                        .map_err(|error| self.error(&field, error))
+                });
+            return seeds.collect();
+        }
+        match scalar(value).and_then(|text| text.parse().ok()) {
+            Some(count @ 1..=MAX_RUNS) => {
+                Ok((0..count as u64).map(|n| first.wrapping_add(n)).collect())
+            }
+            _ => Err(self.error(
+                field,
+                format!(
+                    "write a count from 1 to {MAX_RUNS}, or a list of seeds such as [7, 0x5eed42]"
+                ),
+            )),
+        }
+    }
+}

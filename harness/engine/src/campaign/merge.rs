@@ -1,0 +1,114 @@
+//! Joins the shards of a campaign. The shards are only read.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use harness_report::campaign::{CampaignPlan, CampaignState, Shard};
+use harness_run::files::{FileOwner, make_folder};
+
+use super::{
+    Judgement,
+    stored::{self, SOURCE, StoredCampaign, unwritable},
+};
+use crate::failure::Failure;
+
+pub fn merge(
+    named: &[PathBuf],
+    judgement: &Judgement,
+    results: &Path,
+) -> Result<StoredCampaign, Failure> {
+    let folders = named.iter().map(|which| stored::find(which, results));
+    let folders: BTreeSet<PathBuf> = folders.collect::<Result<_, _>>()?;
+    let shards = folders
+        .iter()
+        .map(|folder| StoredCampaign::open(folder, judgement.known.as_deref()));
+    let shards: Vec<StoredCampaign> = shards.collect::<Result<_, _>>()?;
+    let first = shards
+        .first()
+        .ok_or_else(|| Failure::usage("name the shards to merge"))?;
+    let mut plan = merged_plan(first, &shards)?;
+    judgement.apply(&mut plan, results)?;
+    let mut merged = StoredCampaign::create(results, plan, first.known.clone())?;
+    if let Ok(source) = fs::read_to_string(first.folder.join(SOURCE)) {
+        merged.write(SOURCE, &source)?;
+    }
+    for shard in &shards {
+        for folder in shard.runs.values().filter_map(|run| run.folder.as_ref()) {
+            let (from, to) = (shard.results().join(folder), merged.results().join(folder));
+            if from.is_dir() {
+                copy_missing(&from, &to).map_err(unwritable(&to))?;
+            }
+        }
+        merged.runs.extend(shard.runs.clone());
+    }
+    merged.observe_runs();
+    Ok(merged)
+}
+
+fn merged_plan(first: &StoredCampaign, shards: &[StoredCampaign]) -> Result<CampaignPlan, Failure> {
+    let of = first.plan.shard.map_or(0, |shard| shard.of);
+    let mut plan = CampaignPlan {
+        shard: None,
+        history: None,
+        jobs: 0,
+        ..first.plan.clone()
+    };
+    let mut given = BTreeMap::new();
+    for campaign in shards {
+        let refuse = |why: String| {
+            Err(Failure::usage(format!(
+                "{} {why}",
+                campaign.folder.display()
+            )))
+        };
+        let Some(shard) = campaign.plan.shard else {
+            return refuse("is a whole campaign; name only those that ran with --shard".to_owned());
+        };
+        if shard.of != of || !campaign.plan.has_runs_of(&plan) {
+            return refuse(format!(
+                "has another plan than {}; give all shards the same file, --first-seed, --max-runs and number of shards",
+                first.folder.display()
+            ));
+        }
+        if let Some(other) = given.insert(shard.number, &campaign.folder) {
+            return refuse(format!(
+                "and {} are both shard {shard}; leave one out",
+                other.display()
+            ));
+        }
+        plan.started_wall_ns = plan.started_wall_ns.min(campaign.plan.started_wall_ns);
+        plan.spent_ms = plan.spent_ms.max(campaign.spent_ms());
+        plan.state = plan.state.max(campaign.plan.state);
+        plan.jobs += campaign.plan.jobs;
+    }
+    for number in (1..=of).filter(|number| !given.contains_key(number)) {
+        plan.missing_shards.push(Shard { number, of });
+        plan.state = CampaignState::Unfinished;
+    }
+    Ok(plan)
+}
+
+/// Copies folders and regular files. Hard links are safe, because a finished run's files are only ever replaced.
+fn copy_missing(from: &Path, to: &Path) -> io::Result<()> {
+    let owner = FileOwner::from_sudo();
+    make_folder(to, owner)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (kind, target) = (entry.file_type()?, to.join(entry.file_name()));
+        if kind.is_dir() {
+            copy_missing(&entry.path(), &target)?;
+        } else if kind.is_file()
+            && !target.exists()
+            && fs::hard_link(entry.path(), &target).is_err()
+        {
+            let partial = to.join(".partial");
+            fs::copy(entry.path(), &partial)?;
+            owner.map_or(Ok(()), |owner| owner.chown(&partial))?;
+            fs::rename(&partial, &target)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,187 @@
+//! What a stored folder would make the harness execute and delete.
+//!
+//! A run, campaign or sweep may be someone else's, and what it names is used as root. So each command that takes
+//! its inputs from such a folder collects its [`StoredEffects`], and has them confirmed before it calls sudo or touches
+//! a node. What the user gave on the command line is not listed.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use harness_core::fault::{self, LedgerHeader};
+use harness_lab::{inventory, provider::LabSpec};
+use harness_run::scenario::{Scenario, file::WrittenStep};
+use harness_workloads::{
+    options::{Values, unquoted},
+    systems::{self, catalog},
+};
+use serde_json::Value;
+
+use crate::{
+    failure::{Failure, chain},
+    options::{self, RunConfig, scenario::BUILT_IN},
+    request::RunRequest,
+    results::{display_path, origin},
+};
+
+const PRIVILEGED: &str = "whose root is the root of this machine";
+
+pub struct StoredEffects {
+    pub folder: PathBuf,
+    pub is_recorded_here: bool,
+    pub effects: Vec<String>,
+    /// The nodes, in words.
+    pub place: String,
+}
+
+impl StoredEffects {
+    pub fn of(folder: &Path) -> Self {
+        Self {
+            folder: display_path(folder),
+            is_recorded_here: origin::is_here(folder),
+            effects: Vec::new(),
+            place: "the nodes of the lab".to_owned(),
+        }
+    }
+
+    fn add(&mut self, effect: String) {
+        if !self.effects.contains(&effect) {
+            self.effects.push(effect);
+        }
+    }
+
+    /// Adds the effects of a run, except those of the options that the user has `given`.
+    pub fn add_run(&mut self, request: &RunRequest, given: &[&str]) {
+        // What this user cannot read may still be readable for root.
+        if let Err(failure) = self.examine_run(request, given) {
+            self.add(format!("has inputs that cannot be examined: {failure}"));
+        }
+    }
+
+    fn examine_run(&mut self, request: &RunRequest, given: &[&str]) -> Result<(), Failure> {
+        let mut values = request.values()?;
+        let flags = values.clone();
+        if let Some(named) = options::scenario::merge(&mut values, &flags)?
+            && BUILT_IN.iter().all(|(name, _)| *name != named.source)
+        {
+            self.add_scenario(&named.scenario);
+        }
+        let config = RunConfig::new(values.clone())?;
+        for option in config.values.documents().keys() {
+            values.remove(option);
+        }
+        let without_files = RunConfig::new(values)?.configured.stored;
+        self.add_system(&config.configured.stored, &without_files);
+        // With "none" given, a scenario can still name a build.
+        if let Some(builds) = config.values.text("with-file")
+            && !(given.contains(&"with-file") && flags.get("with-file").is_some())
+        {
+            self.add(format!("installs and runs the build {builds}"));
+        }
+        let Some(file) = &config.lab else {
+            if !config.system.simulated {
+                self.place = format!("the built-in lab's containers, {PRIVILEGED}");
+            }
+            return Ok(());
+        };
+        let spec =
+            inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
+        self.place = match spec {
+            LabSpec::Lxc(_) => format!("{}, {PRIVILEGED}", spec.summary()),
+            _ => spec.summary(),
+        };
+        if !given.contains(&"lab") {
+            self.add(format!(
+                "takes over this lab, and deletes the system's data in it:\n{}",
+                inventory::write(&spec).trim_end()
+            ));
+        }
+        Ok(())
+    }
+
+    fn add_scenario(&mut self, scenario: &Scenario) {
+        let (file, variant) = (&scenario.file, scenario.variant());
+        let steps = variant.and_then(|variant| variant.steps.as_ref());
+        if !self.add_steps(steps.unwrap_or(&file.steps)) {
+            return;
+        }
+        // Which of them applies depends on the lab's suite.
+        let of_suites = file.suites.values().map(|suite| &suite.constants);
+        let layers = of_suites.chain(variant.map(|variant| &variant.constants));
+        for (name, text) in file.constants.iter().chain(layers.flatten()) {
+            self.add(format!("may replace ${name} in those commands by: {text}"));
+        }
+    }
+
+    /// Returns whether a command may use a constant.
+    fn add_steps(&mut self, steps: &[WrittenStep]) -> bool {
+        let mut uses_constants = false;
+        for step in steps {
+            if let Some(command) = &step.shell {
+                let nodes = step.via.as_deref().unwrap_or_default();
+                self.add(format!("runs on {nodes}: {}", command.trim_end()));
+                uses_constants |= command.contains('$');
+            }
+            uses_constants |= self.add_steps(&step.steps);
+        }
+        uses_constants
+    }
+
+    /// Adds each text in a system's `stored` configuration that differs from `usual`. Numbers execute nothing.
+    pub fn add_system(&mut self, stored: &Value, usual: &Value) {
+        for (field, value) in stored.as_object().into_iter().flatten() {
+            let text = unquoted(value);
+            let effect = match (field.as_str(), value) {
+                _ if *value == usual[field] => continue,
+                (_, Value::Null | Value::Bool(_) | Value::Number(_)) => continue,
+                ("state_folder", _) => format!("deletes the folder {text}"),
+                (_, Value::Object(_)) if !matches!(&**field, "environment" | "init_config") => {
+                    self.add_system(value, &usual[field]);
+                    continue;
+                }
+                // Anything but a path can hold the user's own secrets, which do not belong in the log of a CI job.
+                _ if self.is_recorded_here && text.contains([':', '[', '{']) => {
+                    format!("runs the system with its own {field}")
+                }
+                _ => format!("runs the system with {field}: {text}"),
+            };
+            self.add(effect);
+        }
+    }
+
+    /// Adds what healing the folder's ledger executes. The scripts of a run that was recorded here are the
+    /// harness's own.
+    pub fn add_ledger(&mut self) {
+        if self.is_recorded_here {
+            return;
+        }
+        let read = fs::read(self.folder.join("ledger.jsonl")).map_err(|error| chain(&error));
+        let decoded = read.and_then(|bytes| {
+            let lines = fault::decode(&bytes).map_err(|error| chain(&error))?;
+            Ok((fault::fold(&lines), LedgerHeader::of(&bytes).config))
+        });
+        let (mut open, config) = match decoded {
+            Ok(decoded) => decoded,
+            Err(why) => return self.add(format!("has a ledger that cannot be examined: {why}")),
+        };
+        open.retain(fault::FaultRecord::needs_heal);
+        for record in &open {
+            self.add(format!("heals {}", record.label));
+            for heal in &record.heals {
+                self.add(format!("runs on {}: {}", heal.node, heal.script.trim_end()));
+            }
+        }
+        // Healing can wipe a node and start the system on it.
+        if !open.is_empty()
+            && let Ok(system) = systems::named(config["system"].as_str().unwrap_or_default())
+            && let Some(restored) = (system.restore)(&config)
+        {
+            let usual = system.with_options(&mut Values::default());
+            self.add_system(
+                &restored.stored,
+                &usual.map_or(Value::Null, |usual| usual.stored),
+            );
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The error type of the engine and the command line: a message and an exit code.
+
+use std::{error::Error, fmt, io};
+
+use harness_core::exit::Exit;
+use harness_lab::yaml::YamlError;
+use harness_workloads::options::OptionError;
+
+#[derive(Debug)]
+pub struct Failure {
+    pub exit: Exit,
+    /// The problem, followed by the remedy if there is one.
+    pub message: String,
+}
+
+impl Failure {
+    /// Bad usage or configuration: exit 254.
+    pub fn usage(message: impl Into<String>) -> Self {
+        Self {
+            exit: Exit::Usage,
+            message: message.into(),
+        }
+    }
+
+    /// The harness itself failed: exit 255.
+    pub fn harness(message: impl Into<String>) -> Self {
+        Self {
+            exit: Exit::HarnessFailure,
+            message: message.into(),
+        }
+    }
+
+    /// A harness failure whose message includes the chain of `error`.
+    pub fn because(what: &str, error: &dyn std::error::Error) -> Self {
+        Self::harness(format!("{what}: {}", chain(error)))
+    }
+}
+
+/// The first step of the remedy for a write error, chosen by its I/O error kind.
+#[must_use]
+pub fn write_remedy(error: &(dyn Error + 'static)) -> &'static str {
+    let mut next = Some(error);
+    while let Some(cause) = next {
+        if let Some(io_error) = cause.downcast_ref::<io::Error>() {
+            return match io_error.kind() {
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "make room there",
+                io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied => {
+                    "make that folder writable"
+                }
+                _ => break,
+            };
+        }
+        next = cause.source();
+    }
+    "fix that"
+}
+
+/// Whether the error means a full disk or an unwritable folder.
+#[must_use]
+pub fn is_unwritable(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull
+            | io::ErrorKind::QuotaExceeded
+            | io::ErrorKind::ReadOnlyFilesystem
+            | io::ErrorKind::PermissionDenied
+    )
+}
+
+/// Formats an error and its sources without repetition, with the remedy last.
+#[must_use]
+pub fn chain(error: &dyn std::error::Error) -> String {
+    harness_lab::remedy::chain(error)
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+impl From<YamlError> for Failure {
+    fn from(error: YamlError) -> Self {
+        Self::usage(error.to_string())
+    }
+}
+
+impl From<OptionError> for Failure {
+    fn from(error: OptionError) -> Self {
+        Self::usage(error.to_string())
+    }
+}

@@ -1,0 +1,279 @@
+//! Selects the lab: from a file, the running one, or the built-in one.
+
+use std::path::{Path, PathBuf};
+
+use harness_lab::{
+    image::{OwnBuild, Recipe, Software, Suite},
+    inventory,
+    provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec},
+    state::StateFolder,
+};
+use harness_workloads::systems::catalog;
+
+use crate::failure::{Failure, chain};
+
+/// What a command says about its lab.
+#[derive(Clone, Debug, Default)]
+pub struct LabChoice {
+    /// A lab.yaml.
+    pub lab: Option<PathBuf>,
+    pub nodes: Option<usize>,
+    pub suite: Option<String>,
+    pub with_file: Vec<PathBuf>,
+    /// Whether the lab that is up has no say in what is left open.
+    pub ignores_running: bool,
+}
+
+/// The lab in the file `lab`; else the running lab if it matches `nodes` and `suite`; else the built-in one.
+fn select_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
+    let (lab, nodes, suite) = (&choice.lab, choice.nodes, choice.suite.as_deref());
+    if let Some(file) = lab {
+        let file =
+            inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
+        return spec(file, nodes, suite);
+    }
+    let record = StateFolder::locate_from_environment().map(|state| state.read_lab());
+    let up = match record {
+        _ if choice.ignores_running => None,
+        Ok(Ok(Some(mut record))) if is_default_lab(&record) => {
+            // One command's --with-file must not decide what the next command tests.
+            if record.on_demand
+                && let Some(image) = built_image(&mut record.spec)
+            {
+                *image = without_own_builds(image);
+            }
+            Some(record.spec)
+        }
+        _ => None,
+    };
+    match up {
+        Some(up) if nodes.is_none() && suite.is_none() => Ok(up),
+        up => {
+            let requested = spec(LabSpec::default(), nodes, suite)?;
+            Ok(up
+                .filter(|up| satisfies(up, &requested))
+                .unwrap_or(requested))
+        }
+    }
+}
+
+/// The recipe without its own builds, and without the systems that only those provide.
+fn without_own_builds(image: &Recipe) -> Recipe {
+    let is_packaged = |name: &&String| {
+        Software::named(name, catalog()).is_ok_and(|it| it.runs_in(image.suite(), false))
+    };
+    let systems = image.systems().iter().filter(is_packaged).cloned();
+    image.with_systems(systems).with_own_builds(Vec::new())
+}
+
+fn chosen_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
+    let mut spec = select_spec(choice)?;
+    if !choice.with_file.is_empty() {
+        let image = built_image(&mut spec).ok_or_else(|| Failure::usage("with-file: the harness does not build this lab's image; leave it out, and install your build on the machines"))?;
+        *image = image.with_own_builds(own_builds(&choice.with_file)?);
+    }
+    Ok(spec)
+}
+
+pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
+    let builds: Result<_, _> = paths.iter().map(|path| OwnBuild::read(path)).collect();
+    builds.map_err(|error| Failure::usage(format!("with-file: {}", chain(&error))))
+}
+
+/// Selects the lab for inspection only, so files that the lab.yaml refers to may be missing.
+pub fn spec_to_inspect(lab: Option<&Path>) -> Result<LabSpec, Failure> {
+    match lab {
+        None => select_spec(&LabChoice::default()),
+        Some(file) => inventory::read_without_files(file, catalog())
+            .map_err(|error| Failure::usage(chain(&error))),
+    }
+}
+
+/// Whether a command without `--lab` uses the recorded lab. An SSH or LXD lab that never came up is skipped,
+/// because its file may be wrong.
+fn is_default_lab(record: &LabRecord) -> bool {
+    match record.phase {
+        LabPhase::Up => true,
+        LabPhase::ComingUp => matches!(record.spec, LabSpec::Lxc(_)),
+        LabPhase::GoingDown => false,
+    }
+}
+
+/// Whether the running containers have the requested count, suite and systems. Their network and extra
+/// software are ignored, because a run's repeat command specifies neither.
+fn satisfies(up: &LabSpec, requested: &LabSpec) -> bool {
+    match (up, requested) {
+        (LabSpec::Lxc(up), LabSpec::Lxc(requested)) => {
+            up.nodes == requested.nodes
+                && up.image.suite() == requested.image.suite()
+                && up.image.systems().is_superset(requested.image.systems())
+        }
+        _ => false,
+    }
+}
+
+/// The chosen lab, with this software added to the image if the harness builds one.
+pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabSpec, Failure> {
+    let mut spec = chosen_spec(choice)?;
+    if let (Some(software), Some(image)) = (software, built_image(&mut spec)) {
+        if let Some(suite) = other_suite(choice, image, software) {
+            // That suite may lack the other systems of the lab that is up.
+            *image = image
+                .on_suite(suite)
+                .with_systems([DEFAULT_SYSTEM.to_owned()]);
+        }
+        // Compiling takes minutes, so use the image that `lab image build --with NAME` makes.
+        if software.program.is_some()
+            && choice.lab.is_none()
+            && !image.systems().contains(software.name)
+        {
+            *image = image.with_systems([]);
+        }
+        *image = complete_for(choice, &image.with_system(software.name))?;
+    }
+    Ok(spec)
+}
+
+/// The chosen lab with the systems of `--with`, and no others, in its image.
+pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Failure> {
+    let mut spec = chosen_spec(choice)?;
+    if with.is_empty() {
+        if let Some(image) = built_image(&mut spec) {
+            complete_for(choice, image)?;
+        }
+        return Ok(spec);
+    }
+    let Some(image) = built_image(&mut spec) else {
+        return Err(Failure::usage(
+            "with: the harness does not build this lab's image; leave it out",
+        ));
+    };
+    let suite = with
+        .iter()
+        .find_map(|name| other_suite(choice, image, Software::named(name, catalog()).ok()?));
+    let suite = suite.unwrap_or(image.suite());
+    *image = complete_for(choice, &image.on_suite(suite).with_systems(systems(with)))?;
+    Ok(spec)
+}
+
+/// The software's default suite, if the image's suite lacks it and neither `--suite` nor a file chose that.
+fn other_suite(choice: &LabChoice, image: &Recipe, software: &Software) -> Option<Suite> {
+    let is_chosen = choice.lab.is_some() || choice.suite.is_some();
+    let runs = software.runs_in(image.suite(), !image.own_builds().is_empty());
+    (!is_chosen && !runs).then(|| software.default_suite())
+}
+
+/// None if the nodes are not made from an image that the harness builds.
+fn built_image(spec: &mut LabSpec) -> Option<&mut Recipe> {
+    spec.recipe()?;
+    spec.made_mut().map(|(_, image)| image)
+}
+
+fn resolved(recipe: &Recipe) -> Result<Recipe, Failure> {
+    match recipe.resolve(catalog()) {
+        Ok(contents) => Ok(contents.recipe),
+        Err(error) => Err(Failure::usage(chain(&error))),
+    }
+}
+
+/// Like [`resolved`], for a recipe to which no own build will be added.
+pub fn complete(recipe: &Recipe) -> Result<Recipe, Failure> {
+    let checked = recipe
+        .resolve(catalog())
+        .and_then(|contents| contents.require_programs().map(|()| contents.recipe));
+    checked.map_err(|error| Failure::usage(chain(&error)))
+}
+
+/// Like [`complete`]; the error names the lab.yaml if the suite comes from there.
+fn complete_for(choice: &LabChoice, recipe: &Recipe) -> Result<Recipe, Failure> {
+    complete(recipe).map_err(|failure| match (&choice.lab, &choice.suite) {
+        (Some(file), None) => Failure::usage(format!("{}: {}", file.display(), failure.message)),
+        _ => failure,
+    })
+}
+
+/// Applies `--nodes` and `--suite` to a lab and validates the result.
+fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<LabSpec, Failure> {
+    if suite.is_some() && spec.recipe().is_none() {
+        return Err(Failure::usage(
+            "suite: the harness does not build this lab's image; leave it out",
+        ));
+    }
+    match spec.made_mut() {
+        Some((count, image)) => {
+            *count = nodes.unwrap_or(*count);
+            if let Some(suite) = suite {
+                let suite = suite
+                    .parse::<Suite>()
+                    .map_err(|error| Failure::usage(chain(&error)))?;
+                *image = resolved(&image.on_suite(suite))?;
+            }
+        }
+        None => {
+            let listed = spec.node_names().len();
+            if nodes.is_some_and(|nodes| nodes != listed) {
+                return Err(Failure::usage(format!(
+                    "nodes: lab.yaml lists {listed}; leave it out, or list more or fewer there"
+                )));
+            }
+        }
+    }
+    spec.check()
+        .map_err(|error| Failure::usage(chain(&error)))?;
+    Ok(spec)
+}
+
+pub fn recipe(suite: &str, with: &[String], packages: &[String]) -> Result<Recipe, Failure> {
+    let usage = |error: &dyn std::error::Error| Failure::usage(chain(error));
+    let suite = suite.parse().map_err(|error| usage(&error))?;
+    resolved(&Recipe::new(suite, systems(with), packages.to_vec()).map_err(|error| usage(&error))?)
+}
+
+fn systems(names: &[String]) -> impl Iterator<Item = String> {
+    names.iter().filter(|name| !name.is_empty()).cloned()
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_lab::provider::LxcSpec;
+
+    use super::*;
+
+    fn up(systems: &[&str]) -> LabSpec {
+        let systems: Vec<String> = systems.iter().map(ToString::to_string).collect();
+        LabSpec::Lxc(LxcSpec {
+            nodes: 3,
+            image: recipe("trixie", &systems, &[]).unwrap(),
+            bridge: "other0".to_owned(),
+            ..LxcSpec::default()
+        })
+    }
+
+    #[test]
+    fn a_system_that_only_an_own_build_provides_leaves_with_it() {
+        let bare = recipe("forky", &["dqlite".to_owned(), "lxd".to_owned()], &[]).unwrap();
+        let refused = complete(&bare).unwrap_err().to_string();
+        assert!(
+            refused.contains("or give your own build with --with-file"),
+            "{refused}"
+        );
+        let built = bare.with_own_builds(vec![OwnBuild {
+            path: "/builds/lxd".into(),
+            sha256: "ab".to_owned(),
+        }]);
+        assert_eq!(complete(&built).unwrap(), built);
+        assert_eq!(without_own_builds(&built).to_string(), "forky+dqlite");
+    }
+
+    #[test]
+    fn a_running_lab_is_reused_if_nodes_and_suite_match() {
+        let requested = |nodes, suite: Suite| {
+            spec(LabSpec::default(), Some(nodes), Some(suite.name())).unwrap()
+        };
+        let both = up(&["dqlite", "lxd"]);
+        assert!(satisfies(&both, &requested(3, Suite::Trixie)));
+        assert!(!satisfies(&both, &requested(4, Suite::Trixie)));
+        assert!(!satisfies(&both, &requested(3, Suite::Bookworm)));
+        assert!(!satisfies(&up(&["lxd"]), &requested(3, Suite::Trixie)));
+    }
+}

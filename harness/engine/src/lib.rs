@@ -1,0 +1,33 @@
+//! The engine: everything between a request for a run and its stored verdict.
+//!
+//! ```text
+//! flags, harness.yaml, scenario, campaign, stored run ──► RunRequest ──► PreparedRun ──► RunEnd
+//!                                                            ▲ Series::next               │ Series::record
+//!                                                            └─────────── Pool ◄──────────┘
+//! ```
+//!
+//! - A [`RunRequest`](request::RunRequest) describes one run, and [`run::PreparedRun`] validates and makes it.
+//! - A [`Pool`](pool::Pool) makes the runs of a [`Series`](pool::Series) side by side: a [`campaign`], the [`tries`] of
+//!   a scenario or of a [`recorded`] run, or a search for a smaller run ([`shrink`]).
+//! - The engine knows no flags and prints nothing. Results are values, and progress goes to the [`observer`].
+
+pub mod campaign;
+pub mod effects;
+pub mod elevate;
+pub mod export;
+pub mod failure;
+pub mod lab;
+pub mod matrix;
+pub mod observer;
+pub mod options;
+pub mod pool;
+pub mod recorded;
+pub mod registry;
+pub mod request;
+pub mod results;
+pub mod run;
+pub mod shrink;
+pub mod tries;
+
+/// The commit that this was built from, with `-dirty` if there were changes.
+pub const GIT_COMMIT: Option<&str> = option_env!("HARNESS_GIT_COMMIT");

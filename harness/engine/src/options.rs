@@ -1,0 +1,328 @@
+//! Validates the configuration of a run. Flags override variables, which override `harness.yaml`.
+//!
+//! Every error starts with the option's name and ends with the remedy.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use harness_core::seed::Seed;
+use harness_lab::provider::LabSpec;
+use harness_nemesis::exec::MIN_LEASE;
+use harness_workloads::{
+    options::{self, OptionError, OptionOrigin, Values, positive_time},
+    systems::{Configured, SystemDescriptor},
+    workload::{self, Workload},
+};
+use serde_json::Value;
+
+use crate::failure::Failure;
+
+pub mod conditions;
+pub mod declared;
+pub mod faults;
+pub mod file;
+pub mod scenario;
+mod system;
+
+pub use declared::common_default;
+pub use system::{ChosenSystem, default_restorable_system, default_system};
+
+const TIME_LIMIT_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+const NODES_MAX: usize = harness_lab::provider::MAX_NODES;
+const CONCURRENCY_MAX: usize = 4096;
+/// Default memory limit for checking and reporting.
+pub const CHECK_MEMORY_MIB: u64 = 4096;
+/// With a shorter interval, sampling itself would dominate the load.
+const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(50);
+
+/// A run's options, parsed. `declared::COMMON` describes them.
+pub struct RunConfig {
+    pub system: &'static SystemDescriptor,
+    pub configured: Configured,
+    pub workload: Arc<dyn Workload>,
+    pub nemesis: String,
+    pub nodes: Option<usize>,
+    pub time_limit: Duration,
+    pub seed: Option<Seed>,
+    /// None for as many operations as possible.
+    pub rate: Option<f64>,
+    pub concurrency: Concurrency,
+    pub skipped_operations: Vec<String>,
+    pub op_timeout: Duration,
+    pub recovery_timeout: Duration,
+    pub fault_on: Duration,
+    pub fault_off: Duration,
+    pub agent_heals_after: Duration,
+    sample_interval: Option<Duration>,
+    pub lab: Option<PathBuf>,
+    pub results: PathBuf,
+    pub check_timeout: Duration,
+    pub check_memory_bytes: u64,
+    /// Every effective option as written, including defaults.
+    pub values: Values,
+}
+
+impl RunConfig {
+    /// Fills in defaults and validates all values.
+    pub fn new(mut values: Values) -> Result<Self, Failure> {
+        values.set_defaults(declared::COMMON);
+        values.set_default("system", default_system());
+        values.set_default("check-memory", CHECK_MEMORY_MIB);
+        let system = system::find_system(values.text("system").unwrap_or_default())?;
+        let workload = configure_workload(system, &mut values)?;
+        let configured = system::configure(system, &mut values)?;
+        if system.simulated {
+            refuse_lab(&mut values)?;
+        }
+        if values.switch("saved-cluster") && configured.on(&[]).save_restore().is_none() {
+            return Err(Failure::usage(format!(
+                "saved-cluster: a cluster of {} cannot be saved and restored; leave it out",
+                system.name
+            )));
+        }
+        let text = |name| values.text(name).unwrap_or_default();
+        let time = |name| positive_time(name, text(name));
+        let (fault_on, fault_off) = parse_interval(text("interval"))?;
+        let check_memory_mib = values.positive_count("check-memory")?.unwrap_or_default() as u64;
+        Ok(Self {
+            system,
+            configured,
+            skipped_operations: skipped_operations(text("skip-operations"), &*workload)?,
+            workload,
+            nemesis: text("nemesis").to_owned(),
+            nodes: nodes(&values)?,
+            time_limit: time_limit(text("time-limit"))?,
+            seed: values.parse("seed")?,
+            rate: rate(&values)?,
+            concurrency: parse_concurrency(text("concurrency"))?,
+            op_timeout: time("op-timeout")?,
+            recovery_timeout: time("recovery-timeout")?,
+            fault_on,
+            fault_off,
+            agent_heals_after: lease(text("agent-heals-after"))?,
+            sample_interval: sample_interval(&values)?,
+            lab: values.text("lab").map(PathBuf::from),
+            results: text("results").into(),
+            check_timeout: time("check-timeout")?,
+            check_memory_bytes: check_memory_mib.saturating_mul(1024 * 1024),
+            values,
+        })
+    }
+
+    /// `--sample-interval`, or the system's default for this number of nodes.
+    #[must_use]
+    pub fn sample_interval(&self, nodes: usize) -> Duration {
+        self.sample_interval
+            .unwrap_or_else(|| self.system.sample_interval(nodes))
+    }
+
+    /// Whether the system's clusters can be saved and restored.
+    #[must_use]
+    pub fn can_restore(&self) -> bool {
+        self.configured.on(&[]).save_restore().is_some()
+    }
+
+    /// With `--saved-cluster`, the settings that the saved cluster must have.
+    #[must_use]
+    pub fn saved_cluster(&self) -> Option<String> {
+        self.values
+            .switch("saved-cluster")
+            .then(|| self.configured.stored.to_string())
+    }
+
+    /// Appends how to add nodes to an error about too few of them.
+    fn with_remedy(&self, problem: String, lab: Option<&LabSpec>) -> String {
+        if !problem.starts_with("nodes:") {
+            return problem;
+        }
+        let more = match (&self.lab, lab) {
+            (Some(file), _) => format!("list more nodes in {}", file.display()),
+            (None, Some(LabSpec::Ssh(_))) => {
+                "list more machines in the lab.yaml of the lab that is up, and name it with --lab"
+                    .to_owned()
+            }
+            _ => "add more with --nodes".to_owned(),
+        };
+        format!("{problem}; {more}, or choose another --workload")
+    }
+
+    /// Rejects a membership workload with too few nodes or clients.
+    pub fn check_nodes(&self, names: &[String], lab: Option<&LabSpec>) -> Result<(), Failure> {
+        let Some(parameters) = self.workload.membership() else {
+            return Ok(());
+        };
+        let names: Vec<Arc<str>> = names.iter().map(|name| name.as_str().into()).collect();
+        parameters
+            .assign_nodes(&names)
+            .map_err(|problem| Failure::usage(self.with_remedy(problem, lab)))?;
+        let clients = self.concurrency.clients(names.len());
+        let needed = parameters.clients_needed();
+        if clients < needed {
+            return Err(Failure::usage(format!(
+                "concurrency: {clients} clients are too few; the membership workload needs {needed} here: {} to join, and one each to remove, to list and for data",
+                parameters.parallel_join
+            )));
+        }
+        Ok(())
+    }
+}
+
+fn configure_workload(
+    system: &SystemDescriptor,
+    values: &mut Values,
+) -> Result<Arc<dyn Workload>, OptionError> {
+    let offered = system.offered_workloads();
+    values.set_default("workload", offered.first().map(|first| first.name));
+    let chosen = system::find_workload(values.text("workload").unwrap_or_default())?;
+    if offered.iter().all(|offered| offered.name != chosen.name) {
+        let message = format!(
+            "{} does not offer {}; it has {}",
+            system.name,
+            chosen.name,
+            workload::names(&offered)
+        );
+        return Err(OptionError::new("workload", message));
+    }
+    let all = declared::of_workloads();
+    system::refuse_foreign(values, "workload", chosen.name, chosen.options, all)?;
+    if let Some(given) = values.text("fail-by") {
+        system.join_failure(Some(given))?;
+    }
+    values.set_default("rate", chosen.rate);
+    values.set_defaults(chosen.options);
+    (chosen.configure)(values)
+}
+
+/// A simulation has no lab. Variables that name one are ignored: they are meant for other runs.
+fn refuse_lab(values: &mut Values) -> Result<(), OptionError> {
+    for name in ["lab", "suite", "with-file"] {
+        if !matches!(values.origin(name), None | Some(OptionOrigin::Variable)) {
+            let message = "the simulated system has no lab, only --nodes; leave it out";
+            return Err(OptionError::new(name, message));
+        }
+        values.remove(name);
+    }
+    Ok(())
+}
+
+fn nodes(values: &Values) -> Result<Option<usize>, Failure> {
+    match values.count("nodes") {
+        Some(count) if !(1..=NODES_MAX).contains(&count) => Err(Failure::usage(format!(
+            "nodes: {count} is not between 1 and {NODES_MAX}"
+        ))),
+        nodes => Ok(nodes),
+    }
+}
+
+fn skipped_operations(list: &str, workload: &dyn Workload) -> Result<Vec<String>, OptionError> {
+    let offered = workload.descriptor().operations;
+    let kinds: Vec<&str> = list.split_terminator(',').map(str::trim).collect();
+    let problem = match kinds.iter().find(|kind| !offered.contains(kind)) {
+        Some(kind) => format!(
+            "the workload {} has no operation {kind:?}; it has",
+            workload.name()
+        ),
+        None if offered.iter().all(|kind| kinds.contains(kind)) => {
+            "no operation is left; keep one of".to_owned()
+        }
+        None => return Ok(kinds.into_iter().map(str::to_owned).collect()),
+    };
+    Err(OptionError::new(
+        "skip-operations",
+        format!("{problem} {}", offered.join(", ")),
+    ))
+}
+
+fn time_limit(text: &str) -> Result<Duration, Failure> {
+    match positive_time("time-limit", text)? {
+        limit if limit > TIME_LIMIT_MAX => Err(Failure::usage("time-limit: at most 168h (a week)")),
+        limit => Ok(limit),
+    }
+}
+
+fn rate(values: &Values) -> Result<Option<f64>, Failure> {
+    // Infinity and NaN are stored as null.
+    match values
+        .get("rate")
+        .and_then(Value::as_f64)
+        .unwrap_or(f64::NAN)
+    {
+        rate if rate >= 0.0 => Ok((rate > 0.0).then_some(rate)),
+        rate => Err(Failure::usage(format!(
+            "rate: {rate} is not a valid number of operations per second; 0 means as many as possible"
+        ))),
+    }
+}
+
+fn sample_interval(values: &Values) -> Result<Option<Duration>, Failure> {
+    match values.time("sample-interval")? {
+        Some(interval) if interval < SAMPLE_INTERVAL_MIN => Err(Failure::usage(format!(
+            "sample-interval: {interval:?} is too short; it must be at least {SAMPLE_INTERVAL_MIN:?}"
+        ))),
+        interval => Ok(interval),
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Concurrency {
+    Fixed(usize),
+    PerNode(usize),
+}
+
+impl Concurrency {
+    #[must_use]
+    pub fn clients(self, nodes: usize) -> usize {
+        match self {
+            Self::Fixed(count) => count,
+            Self::PerNode(count) => count * nodes.max(1),
+        }
+    }
+}
+
+fn parse_concurrency(text: &str) -> Result<Concurrency, Failure> {
+    let (number, per_node) = match text.strip_suffix('n') {
+        Some("") => ("1", true),
+        Some(number) => (number, true),
+        None => (text, false),
+    };
+    let count: usize = number
+        .parse()
+        .ok()
+        .filter(|count| (1..=CONCURRENCY_MAX).contains(count))
+        .ok_or_else(|| {
+            Failure::usage(format!(
+                "concurrency: {text:?} is not a valid number of clients; write 1 to {CONCURRENCY_MAX}, or a multiple of the nodes such as 2n"
+            ))
+        })?;
+    Ok(if per_node {
+        Concurrency::PerNode(count)
+    } else {
+        Concurrency::Fixed(count)
+    })
+}
+
+fn parse_interval(text: &str) -> Result<(Duration, Duration), Failure> {
+    let (on, off) = text.split_once('/').unwrap_or((text, text));
+    Ok((
+        positive_time("interval", on)?,
+        positive_time("interval", off)?,
+    ))
+}
+
+fn lease(text: &str) -> Result<Duration, Failure> {
+    let lease = positive_time("agent-heals-after", text)?;
+    if lease < MIN_LEASE {
+        return Err(Failure::usage(format!(
+            "agent-heals-after: {text} is too short, as a busy node would heal its faults early; use at least {} s",
+            MIN_LEASE.as_secs()
+        )));
+    }
+    Ok(lease)
+}
+
+/// Parses a duration: `60`, `60s`, `1.5m`, `200ms`, `2h`, `1h30`.
+pub fn parse_time(option: &str, text: &str) -> Result<Duration, Failure> {
+    Ok(options::parse_time(option, text)?)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,155 @@
+//! The options that every run has, and the list of all options with those of systems and workloads.
+
+use harness_workloads::{
+    options::{OptionSpec, Type},
+    systems, workload,
+};
+
+pub const COMMON: &[OptionSpec] = &[
+    OptionSpec::new(
+        "system",
+        Type::Text("NAME"),
+        "System under test; --system NAME --help shows its options",
+    ),
+    OptionSpec::new(
+        "workload",
+        Type::Text("NAME"),
+        "Workload; --workload NAME --help shows its options",
+    ),
+    OptionSpec::new(
+        "nemesis",
+        Type::List,
+        "Faults, such as partition,kill:leader; @FILE reads lanes from a YAML file",
+    )
+    .default("none"),
+    OptionSpec::new(
+        "scenario",
+        Type::Path("NAME|FILE"),
+        "Take options, lanes and steps from a scenario; see `harness scenario`",
+    ),
+    OptionSpec::new("variant", Type::Text("NAME"), "Variant of the scenario"),
+    OptionSpec::new(
+        "nodes",
+        Type::Count("N"),
+        "Number of nodes in the built-in lab [default: as running, else 5]",
+    ),
+    OptionSpec::new(
+        "time-limit",
+        Type::Text("TIME"),
+        "Duration of the load, such as 90s, 10min or 1m30s",
+    )
+    .default("60s"),
+    OptionSpec::new(
+        "seed",
+        Type::Text("SEED"),
+        "Random seed, such as 7 or 0x5eed42; it determines the fault plan and the operations [default: random]",
+    ),
+    OptionSpec::new(
+        "rate",
+        Type::Number("PER_SECOND"),
+        "Data operations per second, over all clients; 0 is unlimited [default: 100, or 10 for membership]",
+    ),
+    OptionSpec::new(
+        "concurrency",
+        Type::Text("N"),
+        "Number of clients; 2n means two per node",
+    )
+    .default("2n"),
+    OptionSpec::new(
+        "skip-operations",
+        Type::List,
+        "Kinds of operations that the load leaves out, such as read,remove",
+    ),
+    OptionSpec::new(
+        "saved-cluster",
+        Type::Switch,
+        "Restore the cluster from copies on the nodes instead of forming it; the first run saves them",
+    ),
+    OptionSpec::new(
+        "op-timeout",
+        Type::Text("TIME"),
+        "Timeout for each operation",
+    )
+    .default("5s"),
+    OptionSpec::new(
+        "recovery-timeout",
+        Type::Text("TIME"),
+        "How soon after healing every live node must accept a write",
+    )
+    .default("60s"),
+    OptionSpec::new(
+        "interval",
+        Type::Text("TIME"),
+        "Time each fault is on, then off; one duration for both, or ON/OFF such as 10s/5s",
+    )
+    .default("10s"),
+    OptionSpec::new(
+        "agent-heals-after",
+        Type::Text("TIME"),
+        "A node heals its own faults after this long without contact to the harness; at least 5s",
+    )
+    .default("30s"),
+    OptionSpec::new(
+        "lab",
+        Type::Path("FILE"),
+        "A lab.yaml that describes the nodes; without it, the running lab or else the built-in containers",
+    ),
+    OptionSpec::new(
+        "suite",
+        Type::Text("SUITE"),
+        "Debian suite of the built-in lab's nodes: bookworm, trixie or forky [default: bookworm, or the first that has the system]",
+    ),
+    OptionSpec::new(
+        "with-file",
+        Type::Paths("DEB-OR-FOLDER"),
+        "Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable",
+    ),
+    OptionSpec::new("results", Type::Path("DIR"), "Folder that contains runs/").default("results"),
+    OptionSpec::new(
+        "trace",
+        Type::Switch,
+        "Turn on the system's own traces (large logs)",
+    )
+    .default("false"),
+    OptionSpec::new(
+        "check-timeout",
+        Type::Text("TIME"),
+        "Timeout for each checker",
+    )
+    .default("120s"),
+    OptionSpec::new(
+        "check-memory",
+        Type::Count("MIB"),
+        "Memory limit for checking and reporting, in MiB; a check that needs more is unknown [default: 4096]",
+    ),
+];
+
+pub fn common_default(name: &str) -> Option<&'static str> {
+    COMMON.iter().find(|option| option.name == name)?.default
+}
+
+/// An option with the name of the system or workload that declares it.
+pub type OwnedOption = (&'static str, &'static OptionSpec);
+
+pub fn of_systems() -> impl Iterator<Item = OwnedOption> {
+    systems::SYSTEMS
+        .all()
+        .iter()
+        .flat_map(|system| system.options.iter().map(|option| (system.name, option)))
+}
+
+pub fn of_workloads() -> impl Iterator<Item = OwnedOption> {
+    workload::WORKLOADS.all().iter().flat_map(|workload| {
+        workload
+            .options
+            .iter()
+            .map(|option| (workload.name, option))
+    })
+}
+
+/// Every declaration; a name that several systems have comes once for each.
+pub fn all() -> impl Iterator<Item = &'static OptionSpec> {
+    COMMON
+        .iter()
+        .chain(of_workloads().chain(of_systems()).map(|(_, option)| option))
+}

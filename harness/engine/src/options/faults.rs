@@ -1,0 +1,212 @@
+//! The value of `--nemesis`: a comma list of faults, or `@FILE` with separately scheduled lanes.
+
+use std::path::Path;
+
+use harness_core::{membership, seed::Seed};
+use harness_lab::yaml::{Document, YamlError};
+use harness_nemesis::{
+    exec::PrepareError,
+    fault::Fault,
+    faults,
+    plan::{self, FaultTiming, Lane, LaneFile, Schedule, TriggerSpec},
+    target::Selector,
+};
+use harness_workloads::{
+    systems::{self, SystemDescriptor},
+    workload::Workload,
+};
+use serde_json::Value;
+
+use super::RunConfig;
+use crate::failure::{Failure, chain};
+
+pub struct RequestedFaults {
+    pub lanes: Vec<Lane>,
+    /// The lanes file, which also holds the schedules.
+    file: Option<LaneFile>,
+}
+
+/// The reason and the remedy, if a fault needs an option that the system does not have.
+pub fn lacking_option(system: &SystemDescriptor, fault: &Fault) -> Option<(String, String)> {
+    let needed = fault.needs.option?;
+    let has_it = |system: &SystemDescriptor| system.options.iter().any(|it| it.name == needed.name);
+    if has_it(system) {
+        return None;
+    }
+    let others = systems::SYSTEMS.all().iter().filter(|other| has_it(other));
+    let others: Vec<&str> = others.map(|other| other.name).collect();
+    Some((
+        format!(
+            "it needs --{}, which {} does not have",
+            needed.name, system.name
+        ),
+        format!(
+            "leave the fault out, or use {} with --system {}",
+            needed.example,
+            others.join(" or --system ")
+        ),
+    ))
+}
+
+impl RequestedFaults {
+    /// Reads the value of `--nemesis`, and the file that it names.
+    pub fn read(nemesis: &str) -> Result<Self, Failure> {
+        let Some(path) = nemesis.strip_prefix('@') else {
+            let lanes = plan::parse(nemesis)
+                .map_err(|error| Failure::usage(format!("nemesis: {}", chain(&error))))?;
+            return Ok(Self { lanes, file: None });
+        };
+        Self::of_document(Document::read(Path::new(path)))
+    }
+
+    /// The lanes of a [`RunRequest`](crate::request::RunRequest).
+    pub fn of_text(lanes: &str) -> Result<Self, Failure> {
+        Self::of_document(Document::from_text("lanes.yaml", lanes))
+    }
+
+    fn of_document(document: Result<Document, YamlError>) -> Result<Self, Failure> {
+        let file = document.and_then(plan::parse_lanes);
+        file.map(Self::of_file)
+            .map_err(|error| Failure::usage(format!("nemesis: {error}")))
+    }
+
+    fn of_file(file: LaneFile) -> Self {
+        Self {
+            lanes: file
+                .lanes()
+                .iter()
+                .map(|named| named.lane.clone())
+                .collect(),
+            file: Some(file),
+        }
+    }
+
+    pub fn of_lanes(lanes: Vec<Lane>) -> Self {
+        Self { lanes, file: None }
+    }
+
+    /// The `lanes` of a scenario file.
+    pub fn of_scenario(document: &Document) -> Result<Self, Failure> {
+        let file = plan::lanes::parse_embedded_lanes(document.clone());
+        file.map(Self::of_file)
+            .map_err(|error| Failure::usage(error.to_string()))
+    }
+
+    /// The file of lanes, if one was named.
+    pub fn file(&self) -> Option<&Document> {
+        self.file.as_ref().map(LaneFile::document)
+    }
+
+    /// Refuses faults that conflict with the workload, or that wait for an operation it never runs.
+    pub fn check_workload(&self, workload: &dyn Workload) -> Result<(), Failure> {
+        let operations = workload.descriptor().operations;
+        let name = workload.name();
+        for lane in &self.lanes {
+            if lane.kind.changes_membership && workload.membership().is_some() {
+                let error = PrepareError::WipeAmongChanges {
+                    kind: lane.kind.name,
+                };
+                return Err(Failure::usage(format!("nemesis: {error}")));
+            }
+            let Some((trigger, phase)) = lane
+                .trigger
+                .as_ref()
+                .and_then(|trigger| Some((trigger, trigger.phase()?)))
+            else {
+                continue;
+            };
+            let f = phase.f.as_str();
+            if !operations.contains(&f) {
+                return Err(Failure::usage(format!(
+                    "nemesis: {lane}: the workload {name} has no operation {f:?} that a fault could wait for; it has {}",
+                    operations.join(", ")
+                )));
+            }
+            // For a watch trigger, the subject is the node on which it fired.
+            let watched = matches!(trigger, TriggerSpec::Watch(_));
+            let subject = lane.target.selector() == Some(&Selector::Subject);
+            if subject && !watched && membership::change(f).is_none() {
+                return Err(Failure::usage(format!(
+                    "nemesis: {lane}: the operation {f:?} does not act on a node, so it has no subject; name nodes, as in {}:one@{f}",
+                    lane.kind
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses faults that need an option which the run lacks.
+    pub fn check_options(&self, config: &RunConfig) -> Result<(), Failure> {
+        let is_set = |name| !matches!(config.values.get(name), None | Some(Value::Bool(false)));
+        for kind in self.lanes.iter().map(|lane| lane.kind) {
+            let Some(needed) = kind.needs.option.filter(|needed| !is_set(needed.name)) else {
+                continue;
+            };
+            // All such options provide the data folder, so a run can have only one of them.
+            let mut options = faults::FAULTS
+                .all()
+                .iter()
+                .filter_map(|other| other.needs.option);
+            let (reason, remedy) = match (
+                lacking_option(config.system, kind),
+                options.find(|other| is_set(other.name)),
+            ) {
+                (Some(lack), _) => lack,
+                (None, Some(other)) => (
+                    format!(
+                        "it needs --{}, which excludes --{}",
+                        needed.name, other.name
+                    ),
+                    format!("test it in a separate run, with only {}", needed.example),
+                ),
+                (None, None) => (
+                    format!("it needs --{}", needed.name),
+                    format!("give the run {}", needed.example),
+                ),
+            };
+            return Err(Failure::usage(format!(
+                "nemesis: {kind} is not supported here: {reason}; {remedy}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Draws the plan of one run.
+    pub fn plan(
+        &self,
+        seed: Seed,
+        names: &[&str],
+        timing: FaultTiming,
+    ) -> Result<Schedule, Failure> {
+        if self.lanes.is_empty() {
+            return Ok(Schedule::new(seed, Vec::new()));
+        }
+        match &self.file {
+            Some(file) => plan::schedule_lanes(seed, file, names, timing.load_ms)
+                .map_err(|error| Failure::usage(format!("nemesis: {error}"))),
+            None => plan::schedule(seed, &self.lanes, names, timing)
+                .map_err(|error| Failure::usage(format!("nemesis: {}", chain(&error)))),
+        }
+    }
+
+    /// The distinct fault names in order of first use, or `none`.
+    pub fn kinds(&self) -> Vec<String> {
+        let mut kinds: Vec<String> = Vec::new();
+        for lane in &self.lanes {
+            let kind = lane.kind.name.to_owned();
+            if !kinds.contains(&kind) {
+                kinds.push(kind);
+            }
+        }
+        if kinds.is_empty() {
+            kinds.push("none".to_owned());
+        }
+        kinds
+    }
+
+    /// The name that the lanes file gives to a lane.
+    pub fn name(&self, lane: u32) -> Option<&str> {
+        let file = self.file.as_ref()?;
+        Some(file.lanes().get(lane as usize)?.name.as_str())
+    }
+}

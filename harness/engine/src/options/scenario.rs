@@ -1,0 +1,201 @@
+//! `--scenario`: finds the file, and merges its options below flags and variables.
+
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{Arc, Mutex, OnceLock, PoisonError},
+};
+
+use harness_core::text::Position;
+use harness_lab::yaml::{Document, YamlError, YamlStep};
+use harness_run::scenario::{Scenario, unknown};
+use harness_workloads::{
+    options::{OptionOrigin, Values},
+    systems,
+};
+use serde::Deserialize;
+
+use super::{conditions, default_system, file::ConfigEntries};
+use crate::failure::Failure;
+
+/// Name and text of each file in `workloads/scenarios`.
+pub const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+/// The default `time-limit` of a scenario with steps, whose load ends with the last one.
+const STEPS_TIME_LIMIT: &str = "10m";
+/// Options that only the command line may give.
+const NOT_IN_FILES: [&str; 4] = ["scenario", "variant", "results", "lab"];
+
+#[derive(Clone)]
+pub struct NamedScenario {
+    /// A built-in name or a path.
+    pub source: String,
+    pub scenario: Scenario,
+    layers: Arc<OnceLock<Result<OptionLayers, YamlError>>>,
+}
+
+/// The options of a file, of a suite or of a variant, read with their declared types.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct OptionLayers {
+    options: Option<ConfigEntries>,
+    suites: BTreeMap<String, OptionLayers>,
+    variants: Vec<OptionLayers>,
+}
+
+impl NamedScenario {
+    /// Reads `NAME`, `PATH`, or either with `:VARIANT`.
+    pub fn find(given: &str) -> Result<Self, Failure> {
+        let (source, variant) = match given.rsplit_once(':') {
+            Some((source, variant)) if !Path::new(given).exists() && !variant.contains('/') => {
+                (source, Some(variant))
+            }
+            _ => (given, None),
+        };
+        let mut named = Self::read_once(source)?;
+        named.scenario = named.scenario.select(variant)?;
+        Ok(named)
+    }
+
+    /// Commands validate each variant as a run of its own, and must not parse the file for each.
+    fn read_once(source: &str) -> Result<Self, Failure> {
+        static READ: Mutex<BTreeMap<String, NamedScenario>> = Mutex::new(BTreeMap::new());
+        let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(named) = read.get(source) {
+            return Ok(named.clone());
+        }
+        let named = Self::read(source)?;
+        read.insert(source.to_owned(), named.clone());
+        Ok(named)
+    }
+
+    fn read(source: &str) -> Result<Self, Failure> {
+        let document = match BUILT_IN.iter().find(|(name, _)| *name == source) {
+            Some((name, text)) => Document::from_text(&format!("{name}.yaml"), text),
+            None if source.contains(['/', '.']) || Path::new(source).exists() => {
+                Document::read(Path::new(source))
+            }
+            None => {
+                return Err(Failure::usage(unknown(
+                    "scenario",
+                    source,
+                    BUILT_IN.iter().map(|(name, _)| *name),
+                )));
+            }
+        };
+        let scenario = document.and_then(Scenario::parse)?;
+        for one in scenario.with_variants() {
+            conditions::check_names(&one)?;
+        }
+        Ok(Self {
+            source: source.to_owned(),
+            scenario,
+            layers: Arc::default(),
+        })
+    }
+
+    /// What [`Self::find`] takes.
+    pub fn name(&self) -> String {
+        match self.scenario.variant() {
+            Some(variant) => format!("{}:{}", self.source, variant.name),
+            None => self.source.clone(),
+        }
+    }
+
+    /// Only itself if a variant is selected.
+    pub fn with_variants(self) -> Vec<Self> {
+        if self.scenario.variant().is_some() {
+            return vec![self];
+        }
+        let named = |scenario| Self {
+            scenario,
+            ..self.clone()
+        };
+        self.scenario.with_variants().map(named).collect()
+    }
+
+    /// Adds the options of the variant, then those of the suite, then those of the file.
+    fn add_options(&self, values: &mut Values, suite: &str) -> Result<(), YamlError> {
+        let document = &self.scenario.document;
+        let file = self.layers.get_or_init(|| document.parse());
+        let file = file.as_ref().map_err(Clone::clone)?;
+        let variant = self.scenario.variant_index();
+        let layers: [Option<(Vec<YamlStep<'_>>, _)>; 3] = [
+            variant.map(|index| (vec!["variants".into(), index.into()], &file.variants[index])),
+            file.suites
+                .get(suite)
+                .map(|layer| (vec!["suites".into(), suite.into()], layer)),
+            Some((Vec::new(), file)),
+        ];
+        for (path, layer) in layers.into_iter().flatten() {
+            for (name, value) in layer.options.iter().flat_map(|entries| &entries.0) {
+                let path = [&path[..], &["options".into(), (*name).into()]].concat();
+                if NOT_IN_FILES.contains(name) {
+                    return Err(document.error(
+                        &path,
+                        format!("is not part of a scenario; give --{name} to the command"),
+                    ));
+                }
+                let at = document
+                    .position(&path)
+                    .unwrap_or(Position { line: 1, column: 1 });
+                values.add(
+                    name,
+                    value.clone(),
+                    OptionOrigin::File(document.file().to_owned(), at),
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds the options of the scenario that `configured` names, if any. `configured` is `values` with `harness.yaml`,
+/// which the scenario overrides.
+pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedScenario>, Failure> {
+    let variant = configured.text("variant");
+    let Some(given) = configured.text("scenario") else {
+        return match variant {
+            Some(_) => Err(Failure::usage(
+                "variant: only a scenario has variants; add --scenario NAME",
+            )),
+            None => Ok(None),
+        };
+    };
+    let mut named = NamedScenario::find(given)?;
+    named.scenario = named.scenario.select(variant)?;
+    if let Some(variant) = named.scenario.variant() {
+        values.set("variant", variant.name.as_str());
+    }
+    let mut general = values.clone();
+    named.add_options(&mut general, "")?;
+    let mut suite = general.text("suite").or(configured.text("suite"));
+    let mut default_suite = None;
+    if suite.is_none() {
+        suite = match configured.text("lab") {
+            // The run reports a file that cannot be read.
+            Some(lab) => harness_lab::inventory::read(Path::new(lab), systems::catalog())
+                .ok()
+                .and_then(|spec| Some(spec.recipe()?.suite().name())),
+            None => {
+                let system = general
+                    .text("system")
+                    .or(configured.text("system"))
+                    .unwrap_or(default_system());
+                let software = systems::named(system)
+                    .ok()
+                    .and_then(|system| system.software_for(&general));
+                default_suite = software.map(|software| software.default_suite().name());
+                default_suite
+            }
+        };
+    }
+    named.add_options(values, suite.unwrap_or_default())?;
+    if let Some(suite) = default_suite {
+        // Otherwise a lab that is up would decide, and the options might be those of another suite.
+        values.set_default("suite", suite);
+    }
+    if named.scenario.has_steps() {
+        values.set_default("time-limit", STEPS_TIME_LIMIT);
+    }
+    Ok(Some(named))
+}

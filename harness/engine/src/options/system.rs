@@ -1,0 +1,140 @@
+//! Choosing the system of a command, and refusing options that belong to another.
+
+use harness_core::suggest::nearest;
+use harness_workloads::{
+    options::{OptionError, OptionOrigin, OptionSpec, Values},
+    systems::{self, Configured, SystemDescriptor},
+    workload,
+};
+use serde_json::Value;
+
+use super::{
+    declared::{self, OwnedOption},
+    file,
+};
+use crate::failure::Failure;
+
+/// The system of a command other than `run`.
+#[derive(Clone)]
+pub struct ChosenSystem {
+    pub descriptor: &'static SystemDescriptor,
+    pub configured: Configured,
+    /// The flags that reproduce this choice, including `--system`.
+    pub arguments: Vec<String>,
+}
+
+impl ChosenSystem {
+    /// Configures the named system. Variables of other systems are ignored: they are set for other commands.
+    pub fn new(name: &str, given: &Values) -> Result<Self, Failure> {
+        let descriptor = find_system(name)?;
+        let mut values = given.clone();
+        values.set("system", name);
+        for (option, origin) in given.origins() {
+            if *origin == OptionOrigin::Variable && !declares(descriptor.options, option) {
+                values.remove(option);
+            }
+        }
+        let arguments = values.arguments();
+        let configured = configure(descriptor, &mut values)
+            .map_err(|error| file::with_origin(&values, error.into()))?;
+        Ok(Self {
+            descriptor,
+            configured,
+            arguments,
+        })
+    }
+
+    /// Whether its clusters can be saved and restored, as `sweep` and `trace --op` need.
+    fn can_restore(&self) -> bool {
+        self.configured.on(&[]).save_restore().is_some()
+    }
+
+    /// Refuses a system whose clusters cannot be restored; `command` is what needs that.
+    pub fn restorable(self, command: &str) -> Result<Self, Failure> {
+        if self.can_restore() {
+            return Ok(self);
+        }
+        let others: Vec<&str> = restorable_systems().collect();
+        Err(Failure::usage(format!(
+            "system: a cluster of {} cannot be saved and restored, which {command} needs; use --system {}",
+            self.descriptor.name,
+            others.join(" or --system ")
+        )))
+    }
+}
+
+fn restorable_systems() -> impl Iterator<Item = &'static str> {
+    let names = systems::SYSTEMS.all().iter().map(|system| system.name);
+    names.filter(|name| {
+        ChosenSystem::new(name, &Values::default()).is_ok_and(|system| system.can_restore())
+    })
+}
+
+pub(super) fn find_system(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
+    let names = systems::SYSTEMS
+        .all()
+        .iter()
+        .flat_map(|system| system.names());
+    systems::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
+}
+
+pub(super) fn find_workload(
+    name: &str,
+) -> Result<&'static workload::WorkloadDescriptor, OptionError> {
+    let names = workload::WORKLOADS
+        .all()
+        .iter()
+        .map(|workload| workload.name);
+    workload::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
+}
+
+fn with_suggestion(mut error: OptionError, suggestion: Option<&str>) -> OptionError {
+    if let Some(name) = suggestion {
+        error.message += &format!("; did you mean {name}?");
+    }
+    error
+}
+
+pub fn default_system() -> &'static str {
+    systems::SYSTEMS.all()[0].name
+}
+
+/// The default of `sweep` and `trace --op`.
+pub fn default_restorable_system() -> &'static str {
+    restorable_systems().next().unwrap_or(default_system())
+}
+
+/// Reads a system's options, and refuses those of other systems.
+pub(super) fn configure(
+    system: &SystemDescriptor,
+    values: &mut Values,
+) -> Result<Configured, OptionError> {
+    // Another system's switch is accepted if it is off.
+    let enabled = declared::of_systems()
+        .filter(|(_, option)| values.get(option.name) != Some(&Value::Bool(false)));
+    refuse_foreign(values, "system", system.name, system.options, enabled)?;
+    system.with_options(values)
+}
+
+/// Refuses a value for any of `all` that is not among the `own` options of the chosen system or workload.
+pub(super) fn refuse_foreign(
+    values: &Values,
+    flag: &str,
+    chosen: &str,
+    own: &[OptionSpec],
+    mut all: impl Iterator<Item = OwnedOption>,
+) -> Result<(), OptionError> {
+    match all.find(|(_, option)| values.get(option.name).is_some() && !declares(own, option.name)) {
+        Some((owner, option)) => Err(OptionError::new(
+            option.name,
+            format!(
+                "the {flag} {chosen} has no such option; leave it out, or use --{flag} {owner}"
+            ),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn declares(options: &[OptionSpec], name: &str) -> bool {
+    options.iter().any(|option| option.name == name)
+}

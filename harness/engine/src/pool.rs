@@ -1,0 +1,212 @@
+//! Many runs side by side, each in a [child] process and a slot with its own state folder and network.
+//!
+//! ```text
+//! let pool = Pool::open(Labs::of(simulated, lab_file)?, jobs)?;      // may start again under sudo
+//! pool.drive(&mut series, budget)?;
+//! pool.close()?;
+//! ```
+//!
+//! Contract:
+//! - a request never names its slot, so the repeat command of a run works anywhere;
+//! - a slot keeps its lab between runs that need the same one, unless one failed or left a fault;
+//! - signals reach the children through the pool only: the first ends their load, the second their checks;
+//! - children of a killed pool heal and exit; the next pool or `harness lab down` removes their labs.
+
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+};
+
+use harness_lab::{inventory, provider::LabSpec, state::StateFolder};
+use harness_run::{
+    cancel::{Cancel, CancelLevel},
+    signals::{self, Signals},
+};
+use harness_workloads::systems::catalog;
+
+pub mod child;
+mod series;
+pub mod slots;
+
+use crate::{
+    elevate,
+    failure::{Failure, chain},
+    observer,
+};
+pub use child::Finished;
+pub use series::Series;
+use slots::Claim;
+
+pub const MAX_JOBS: usize = 64;
+/// A membership run mostly waits for timers; `results/figures.md` has its measured cost.
+const LABS_PER_TWO_PROCESSORS: usize = 5;
+const MEMORY_PER_LAB_KIB: usize = 1024 * 1024;
+
+/// The labs that the runs of a pool need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Labs {
+    /// Simulations need neither a lab nor root.
+    None,
+    /// Each slot makes its own.
+    PerSlot,
+    /// Existing machines or an existing network: one run at a time, in the state folder itself.
+    Single { needs_root: bool },
+}
+
+impl Labs {
+    /// `lab` is the file that the runs get as `--lab`; without one they use the built-in lab.
+    pub fn of(simulated: bool, lab: Option<&Path>) -> Result<Self, Failure> {
+        if simulated {
+            return Ok(Self::None);
+        }
+        let spec = lab.map(|file| inventory::read(file, catalog())).transpose();
+        Ok(match spec.map_err(|error| Failure::usage(chain(&error)))? {
+            Some(LabSpec::Ssh(_)) => Self::Single { needs_root: false },
+            Some(LabSpec::Lxd(spec)) if spec.attach.is_some() => Self::Single { needs_root: true },
+            _ => Self::PerSlot,
+        })
+    }
+
+    /// Starts the command again under sudo if these labs need it. Call it before writing or printing anything.
+    pub fn elevate(self) -> Result<(), Failure> {
+        match self {
+            Self::None | Self::Single { needs_root: false } => Ok(()),
+            _ => elevate::require_root("managing the labs' containers"),
+        }
+    }
+
+    /// How many runs this machine can run at once.
+    #[must_use]
+    pub fn default_jobs(self) -> usize {
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let jobs = match self {
+            Self::None => processors,
+            Self::Single { .. } => 1,
+            Self::PerSlot => (processors * LABS_PER_TWO_PROCESSORS / 2)
+                .min(available_memory_kib().unwrap_or(usize::MAX) / MEMORY_PER_LAB_KIB),
+        };
+        jobs.clamp(1, MAX_JOBS)
+    }
+}
+
+fn available_memory_kib() -> Option<usize> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let (_, rest) = text.split_once("MemAvailable:")?;
+    rest.split_whitespace().next()?.parse().ok()
+}
+
+pub struct Pool {
+    /// `None` for a slot without a lab of its own.
+    slots: Vec<Option<Claim>>,
+    cancel: Cancel,
+    interrupted: Arc<AtomicBool>,
+    _signals: Signals,
+    _runtime: tokio::runtime::Runtime,
+}
+
+impl Pool {
+    /// Becomes root if needed, removes the labs of killed pools, and claims `jobs` slots. Catches signals from
+    /// here on. Must not be called inside an async runtime.
+    pub fn open(labs: Labs, jobs: usize) -> Result<Self, Failure> {
+        if !(1..=MAX_JOBS).contains(&jobs) {
+            return Err(Failure::usage(format!(
+                "jobs: {jobs} is not between 1 and {MAX_JOBS}"
+            )));
+        }
+        if matches!(labs, Labs::Single { .. }) && jobs > 1 {
+            return Err(Failure::usage(
+                "jobs: a lab of existing machines or on an attached network takes one run at a time; use --jobs 1",
+            ));
+        }
+        labs.elevate()?;
+        let slots = match labs {
+            Labs::PerSlot => {
+                let state = StateFolder::from_environment()
+                    .map_err(|error| Failure::usage(chain(&error)))?;
+                slots::remove_abandoned(&state, false)?;
+                slots::claim(&state, jobs)?.into_iter().map(Some).collect()
+            }
+            _ => (0..jobs).map(|_| None).collect(),
+        };
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .map_err(|error| Failure::because("the runtime cannot be started", &error))?;
+        let (cancel, interrupted) = (Cancel::new(), Arc::new(AtomicBool::new(false)));
+        let flag = Arc::clone(&interrupted);
+        let on_signal = move |_, level| {
+            flag.store(true, Ordering::SeqCst);
+            observer::note(match level {
+                CancelLevel::Leave => "harness: healing, then exiting",
+                _ => {
+                    "harness: interrupted; the runs stop and heal (Ctrl-C again skips their checks)"
+                }
+            });
+        };
+        let signals = runtime
+            .block_on(async { signals::listen(cancel.clone(), on_signal) })
+            .map_err(|error| Failure::because("signals cannot be caught", &error))?;
+        Ok(Self {
+            slots,
+            cancel,
+            interrupted,
+            _signals: signals,
+            _runtime: runtime,
+        })
+    }
+
+    /// How many runs it makes at once.
+    #[must_use]
+    pub fn jobs(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Whether a signal arrived.
+    #[must_use]
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupted.load(Ordering::SeqCst)
+    }
+
+    /// Whether a signal arrived or [`Pool::stop`] was called. No run starts afterwards.
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        self.cancel.is_raised()
+    }
+
+    /// Makes all children heal and exit without a verdict.
+    pub fn stop(&self) {
+        self.cancel.raise(CancelLevel::Leave);
+    }
+
+    /// Takes the slots' labs down. Dropping the pool does so too, but can only print a failure.
+    pub fn close(mut self) -> Result<(), Failure> {
+        self.take_down()
+    }
+
+    fn take_down(&mut self) -> Result<(), Failure> {
+        let claims: Vec<Claim> = self.slots.drain(..).flatten().collect();
+        let started: Vec<_> = claims
+            .iter()
+            .map(|claim| claim.start_removal(false))
+            .collect();
+        // Wait for all, also after an error.
+        let ends = claims
+            .iter()
+            .zip(started)
+            .map(|(claim, child)| claim.wait_for_removal(child?));
+        ends.fold(Ok(()), Result::and)
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        if let Err(failure) = self.take_down() {
+            observer::note(&format!("harness: {failure}"));
+        }
+    }
+}

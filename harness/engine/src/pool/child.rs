@@ -1,0 +1,300 @@
+//! The child process of a pool, from both sides. It is the same program, so it knows the same systems.
+//!
+//! Its standard input is a file with its task, and its standard output one with a JSON message on each line. A pipe
+//! would break when the pool is killed, and would stay open in any daemon that the child starts.
+
+use std::{
+    fs::File,
+    io::{self, Write as _},
+    os::unix::{fs::FileExt as _, process::CommandExt as _},
+    path::PathBuf,
+    process::{self, Command, ExitStatus},
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use harness_core::exit::Exit;
+use harness_lab::{
+    patience,
+    provider::LabProgress,
+    state::{IMAGES_VARIABLE, STATE_VARIABLE},
+};
+use harness_run::cancel::CancelLevel;
+use rustix::process::{Pid, Signal, kill_process};
+use serde::{Deserialize, Serialize};
+
+use super::slots::{Claim, SLOT_VARIABLE};
+use crate::{
+    failure::Failure,
+    lab,
+    observer::{self, Observer},
+    request::RunRequest,
+    results::display_path,
+    run::PreparedRun,
+};
+
+pub(super) const POLL: Duration = Duration::from_millis(10);
+/// How long a child may take to heal after the second signal, before it is killed.
+pub(super) const HEAL_TIMEOUT: Duration = Duration::from_secs(120);
+/// The only argument of a child.
+const ARGUMENT: &str = "--child-of-pool";
+/// The `HARNESS_*` variables that children inherit.
+const INHERITED: [&str; 3] = ["HARNESS_MIRROR", STATE_VARIABLE, IMAGES_VARIABLE];
+const IMAGE_MESSAGE_INTERVAL: Duration = Duration::from_secs(5);
+/// How much of the end of its standard error explains a child that gave no answer.
+const STDERR_TAIL_BYTES: u64 = 1024;
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Work {
+    Run(RunRequest),
+    RemoveLab { forget: bool },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Task {
+    work: Work,
+    timeout_scale: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Message {
+    /// A step of an image's build, which takes minutes in which the pool would seem to hang.
+    Image(String),
+    Answer(Answer),
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Answer {
+    folder: Option<PathBuf>,
+    error: Option<String>,
+}
+
+/// How a child ended.
+#[derive(Clone, Debug)]
+pub struct Finished {
+    pub exit: Exit,
+    /// The run's folder, if it was judged.
+    pub folder: Option<PathBuf>,
+    /// One line on why the exit code is no verdict.
+    pub error: String,
+    pub elapsed: Duration,
+    /// The pool interrupted it, because of a signal, a failure or the end of the budget.
+    pub was_cut: bool,
+}
+
+impl Finished {
+    /// Whether the exit code is a verdict.
+    #[must_use]
+    pub fn is_judged(&self) -> bool {
+        matches!(self.exit, Exit::Valid | Exit::Invalid | Exit::Unknown)
+    }
+}
+
+pub(super) struct Child {
+    process: process::Child,
+    stdout: File,
+    stdout_read_bytes: u64,
+    stderr: File,
+    answer: Option<Answer>,
+    started: Instant,
+    /// The level that signals have raised, and when.
+    signalled: (CancelLevel, Instant),
+}
+
+impl Child {
+    pub(super) fn start(work: Work, claim: Option<&Claim>) -> Result<Self, Failure> {
+        let start = || {
+            let task = Task {
+                work,
+                timeout_scale: patience::scale(),
+            };
+            let [stdin, stdout, stderr] = [(); 3].map(|()| tempfile::tempfile());
+            let (stdin, stdout, stderr) = (stdin?, stdout?, stderr?);
+            stdin.write_all_at(&serde_json::to_vec(&task)?, 0)?;
+            let mut command = command();
+            if let Some(claim) = claim {
+                claim.configure(&mut command);
+            }
+            command
+                .stdin(stdin)
+                .stdout(stdout.try_clone()?)
+                .stderr(stderr.try_clone()?);
+            io::Result::Ok(Self {
+                process: command.spawn()?,
+                stdout,
+                stdout_read_bytes: 0,
+                stderr,
+                answer: None,
+                started: Instant::now(),
+                signalled: (CancelLevel::Run, Instant::now()),
+            })
+        };
+        start().map_err(|error| Failure::because("a child process cannot be run", &error))
+    }
+
+    /// Returns its end, or else sends it one signal for each rise of `level`.
+    pub(super) fn poll(&mut self, level: CancelLevel) -> Option<Finished> {
+        let status = self.process.try_wait().transpose();
+        self.read_messages();
+        if let Some(status) = status {
+            return Some(self.finished(status));
+        }
+        let (sent, sent_at) = self.signalled;
+        // Signals to a child that was not waited for do not fail.
+        if level > sent {
+            // Two different signals, because the kernel merges equal ones that are pending.
+            let (signal, reached) = match sent {
+                CancelLevel::Run => (Signal::INT, CancelLevel::Stop),
+                _ => (Signal::TERM, CancelLevel::Leave),
+            };
+            let _ = kill_process(Pid::from_child(&self.process), signal);
+            self.signalled = (reached, Instant::now());
+        } else if sent == CancelLevel::Leave && sent_at.elapsed() > patience::scaled(HEAL_TIMEOUT) {
+            let _ = self.process.kill();
+        }
+        None
+    }
+
+    fn read_messages(&mut self) {
+        let bytes = read_from(&self.stdout, self.stdout_read_bytes);
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        for line in lines.filter(|line| line.ends_with(b"\n")) {
+            self.stdout_read_bytes += line.len() as u64;
+            match serde_json::from_slice(line) {
+                Ok(Message::Image(step)) => observer::note(&step),
+                Ok(Message::Answer(answer)) => self.answer = Some(answer),
+                // The code of an added system may print.
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn finished(&mut self, status: io::Result<ExitStatus>) -> Finished {
+        let is_signalled = self.signalled.0 > CancelLevel::Run;
+        let exit = match status.as_ref().ok().and_then(exit_of) {
+            None | Some(Exit::HarnessFailure) if is_signalled => Exit::Interrupted,
+            // Without an answer, a code such as 1 is no verdict.
+            Some(exit) if self.answer.is_some() => exit,
+            _ => Exit::HarnessFailure,
+        };
+        let Answer { folder, error } = self.answer.take().unwrap_or_default();
+        let error = error.unwrap_or_else(|| match (exit, status) {
+            (Exit::Interrupted, _) => "the run was interrupted".to_owned(),
+            (_, Ok(status)) => format!("the process ended with {status}{}", self.stderr_tail()),
+            (_, Err(error)) => format!("the process is lost: {error}"),
+        });
+        Finished {
+            exit,
+            folder,
+            error: error.lines().next().unwrap_or_default().to_owned(),
+            elapsed: self.started.elapsed(),
+            was_cut: is_signalled && exit == Exit::Interrupted,
+        }
+    }
+
+    fn stderr_tail(&self) -> String {
+        let size = self.stderr.metadata().map_or(0, |file| file.len());
+        let tail = read_from(&self.stderr, size.saturating_sub(STDERR_TAIL_BYTES));
+        let tail = String::from_utf8_lossy(&tail);
+        tail.lines().flat_map(|line| ["; ", line]).collect()
+    }
+}
+
+/// Leaves the file's offset alone, which the child shares.
+fn read_from(file: &File, offset: u64) -> Vec<u8> {
+    let (mut bytes, mut buffer) = (Vec::new(), [0; 8192]);
+    while let Ok(count @ 1..) = file.read_at(&mut buffer, offset + bytes.len() as u64) {
+        bytes.extend_from_slice(&buffer[..count]);
+    }
+    bytes
+}
+
+/// This program, without the options in its environment.
+fn command() -> Command {
+    // The link still works after a build or an upgrade has replaced the file.
+    let program = std::env::current_exe().ok().filter(|path| path.is_file());
+    let mut command = Command::new(program.unwrap_or_else(|| "/proc/self/exe".into()));
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("HARNESS_") && !INHERITED.contains(&text.as_ref()) {
+            command.env_remove(&name);
+        }
+    }
+    command.arg0(std::env::args_os().next().unwrap_or_default());
+    command
+        .arg(ARGUMENT)
+        .env(SLOT_VARIABLE, "none")
+        .process_group(0);
+    command
+}
+
+fn exit_of(status: &ExitStatus) -> Option<Exit> {
+    [
+        Exit::Valid,
+        Exit::Invalid,
+        Exit::Unknown,
+        Exit::LabDirty,
+        Exit::Usage,
+        Exit::HarnessFailure,
+        Exit::Interrupted,
+    ]
+    .into_iter()
+    .find(|exit| status.code() == Some(exit.code().into()))
+}
+
+/// If a pool started this process, does its task and returns the exit code.
+#[must_use]
+pub fn serve() -> Option<Exit> {
+    std::env::var_os(SLOT_VARIABLE)?;
+    std::env::args_os()
+        .nth(1)
+        .filter(|first| first == ARGUMENT)?;
+    observer::set(ImageMessages::default());
+    let mut answer = Answer::default();
+    let exit = work(&mut answer).unwrap_or_else(|failure| {
+        answer.error = Some(failure.message);
+        failure.exit
+    });
+    send(&Message::Answer(answer));
+    Some(exit)
+}
+
+fn work(answer: &mut Answer) -> Result<Exit, Failure> {
+    let task: Task = serde_json::from_reader(io::stdin().lock())
+        .map_err(|error| Failure::because("the pool's task cannot be read", &error))?;
+    patience::set_scale(task.timeout_scale);
+    match task.work {
+        Work::Run(request) => PreparedRun::new(&request)?.execute(1, &mut |mut end| {
+            answer.folder = end.report.map(|_| display_path(end.folder.folder()));
+            answer.error = end.problems.pop();
+        }),
+        Work::RemoveLab { forget } => {
+            let state = lab::state()?;
+            let lock = lab::lock(&state, "lab down")?;
+            lab::block_on(lab::take_down(&state, &lock, forget)).map(|_| Exit::Valid)
+        }
+    }
+}
+
+/// A message that cannot be written leaves the pool without an answer, which it reports.
+fn send(message: &Message) {
+    let line = serde_json::to_string(message).unwrap_or_default();
+    let _ = writeln!(io::stdout().lock(), "\n{line}");
+}
+
+/// Holds the time of the last message.
+#[derive(Default)]
+struct ImageMessages(Mutex<Option<Instant>>);
+
+impl Observer for ImageMessages {
+    fn lab_step(&self, step: &LabProgress) {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let LabProgress::Image(step) = step
+            && last.is_none_or(|at| at.elapsed() >= IMAGE_MESSAGE_INTERVAL)
+        {
+            *last = Some(Instant::now());
+            let phase = format!("{:?}", step.phase).to_lowercase();
+            send(&Message::Image(format!("image: {phase}  {}", step.detail)));
+        }
+    }
+}

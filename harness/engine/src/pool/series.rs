@@ -1,0 +1,219 @@
+//! The one loop that makes many runs: it keeps the slots busy, watches the time budget and shows progress.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use harness_core::exit::Exit;
+use harness_run::cancel::CancelLevel;
+
+use super::{
+    Pool,
+    child::{Child, Finished, POLL, Work},
+    slots::Claim,
+};
+use crate::{failure::Failure, observer, request::RunRequest};
+
+/// Between the first runs of two labs, because forming a cluster is the busiest part of a run.
+const STAGGER: Duration = Duration::from_secs(2);
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What differs between the commands that make many runs. An error stops the pool.
+pub trait Series {
+    /// Identifies a run while it is being made.
+    type Key;
+
+    /// The run to start beside these. After `None` it is asked again when one of them has ended.
+    fn next(&mut self, running: &[&Self::Key]) -> Option<(Self::Key, RunRequest)>;
+
+    /// Is called once for each run that was started, also if it was cut short.
+    fn record(&mut self, key: Self::Key, end: Finished) -> Result<(), Failure>;
+
+    fn status(&self, running: &[&Self::Key]) -> String;
+}
+
+enum Activity<K> {
+    /// Free from this time on.
+    Idle(Instant),
+    Running(K, Child),
+    RemovingLab(Child),
+}
+
+struct Slot<'a, K> {
+    claim: Option<&'a Claim>,
+    activity: Activity<K>,
+}
+
+impl<K> Slot<'_, K> {
+    /// Moves on if its child has exited, and returns whether it has.
+    fn poll(
+        &mut self,
+        series: &mut impl Series<Key = K>,
+        level: CancelLevel,
+    ) -> Result<bool, Failure> {
+        let ended = match &mut self.activity {
+            Activity::Idle(_) => None,
+            Activity::Running(_, child) => child.poll(level),
+            Activity::RemovingLab(child) => child.poll(CancelLevel::Run),
+        };
+        let Some(end) = ended else { return Ok(false) };
+        let before = std::mem::replace(&mut self.activity, Activity::Idle(Instant::now()));
+        let Activity::Running(key, _) = before else {
+            return self
+                .claim
+                .map_or(Ok(()), |claim| claim.finish_removal(&end))
+                .map(|()| true);
+        };
+        // The exit code of an invalid run does not say that a heal failed.
+        let is_sound = |claim: &&Claim| {
+            claim.is_healed() && (end.is_judged() || end.exit == Exit::Interrupted)
+        };
+        let broken = self.claim.filter(|claim| !is_sound(claim));
+        series.record(key, end)?;
+        if let Some(claim) = broken
+            && let Some(child) = claim.start_removal(false)?
+        {
+            self.activity = Activity::RemovingLab(child);
+        }
+        Ok(true)
+    }
+}
+
+fn running<'a, K>(slots: &'a [Slot<'_, K>]) -> Vec<&'a K> {
+    let keys = slots.iter().filter_map(|slot| match &slot.activity {
+        Activity::Running(key, _) => Some(key),
+        _ => None,
+    });
+    keys.collect()
+}
+
+/// Gives each free slot a run. Returns false if the series has none now.
+fn fill<S: Series>(slots: &mut [Slot<'_, S::Key>], series: &mut S) -> Result<bool, Failure> {
+    for at in 0..slots.len() {
+        if matches!(slots[at].activity, Activity::Idle(from) if from <= Instant::now()) {
+            let Some((key, request)) = series.next(&running(slots)) else {
+                return Ok(false);
+            };
+            let request = RunRequest {
+                in_pool: true,
+                ..request
+            };
+            let child = Child::start(Work::Run(request), slots[at].claim)?;
+            slots[at].activity = Activity::Running(key, child);
+        }
+    }
+    Ok(true)
+}
+
+impl Pool {
+    /// Makes the runs of the series until it has no more, or the pool is stopped. When the budget ends, the runs heal
+    /// and exit without a verdict. No child is left when this returns.
+    pub fn drive<S: Series>(
+        &self,
+        series: &mut S,
+        budget: Option<Duration>,
+    ) -> Result<(), Failure> {
+        let began = Instant::now();
+        let slot = |(claim, number): (_, u32)| Slot {
+            claim,
+            activity: Activity::Idle(
+                began + Option::map_or(claim, Duration::ZERO, |_| STAGGER * number),
+            ),
+        };
+        let mut slots: Vec<_> = self
+            .slots
+            .iter()
+            .map(Option::as_ref)
+            .zip(0..)
+            .map(slot)
+            .collect();
+        let mut first_failure = None;
+        let mut unless_failed = |result: Result<bool, Failure>| {
+            result.unwrap_or_else(|failure| {
+                self.stop();
+                first_failure.get_or_insert(failure);
+                false
+            })
+        };
+        let level = || match budget.is_some_and(|budget| began.elapsed() >= budget) {
+            true => CancelLevel::Leave,
+            false => self.cancel.level(),
+        };
+        let (mut may_have_more, mut status_due) = (true, began);
+        loop {
+            for slot in &mut slots {
+                may_have_more |= unless_failed(slot.poll(series, level()));
+            }
+            may_have_more = may_have_more
+                && level() == CancelLevel::Run
+                && unless_failed(fill(&mut slots, series));
+            if !may_have_more
+                && slots
+                    .iter()
+                    .all(|slot| matches!(slot.activity, Activity::Idle(_)))
+            {
+                break;
+            }
+            if Instant::now() >= status_due {
+                observer::status(&series.status(&running(&slots)));
+                status_due = Instant::now() + STATUS_INTERVAL;
+            }
+            thread::sleep(POLL);
+        }
+        observer::clear();
+        first_failure.map_or(Ok(()), Err)
+    }
+
+    /// Makes these tries, and calls `on_end` with the index of each that ends. The results are in the requests' order;
+    /// those that a stopped pool did not start are missing at the end. `title` begins the status.
+    pub fn run_all(
+        &self,
+        title: &str,
+        requests: &[RunRequest],
+        on_end: &mut dyn FnMut(usize, &Finished),
+    ) -> Result<Vec<Finished>, Failure> {
+        let mut list = ListedRuns {
+            title,
+            requests,
+            on_end,
+            ends: Vec::new(),
+        };
+        self.drive(&mut list, None)?;
+        Ok(list.ends.into_iter().flatten().collect())
+    }
+}
+
+struct ListedRuns<'a> {
+    title: &'a str,
+    requests: &'a [RunRequest],
+    on_end: &'a mut dyn FnMut(usize, &Finished),
+    /// One for each run that was started.
+    ends: Vec<Option<Finished>>,
+}
+
+impl Series for ListedRuns<'_> {
+    type Key = usize;
+
+    fn next(&mut self, _running: &[&usize]) -> Option<(usize, RunRequest)> {
+        let index = self.ends.len();
+        let request = self.requests.get(index)?.clone();
+        self.ends.push(None);
+        Some((index, request))
+    }
+
+    fn record(&mut self, index: usize, end: Finished) -> Result<(), Failure> {
+        (self.on_end)(index, &end);
+        self.ends[index] = Some(end);
+        Ok(())
+    }
+
+    fn status(&self, running: &[&usize]) -> String {
+        let done = self.ends.len() - running.len();
+        format!(
+            "{}: {done} of {} tries done",
+            self.title,
+            self.requests.len()
+        )
+    }
+}

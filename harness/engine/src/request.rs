@@ -1,0 +1,139 @@
+//! The one description of a run. Flags, scenarios, campaigns and stored runs are all turned into it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use harness_core::suggest::nearest;
+use harness_workloads::options::{OptionError, OptionOrigin, Values, unquoted};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{
+    lab::Afterwards,
+    options::{
+        declared,
+        file::{ConfigFile, NO_FILE},
+    },
+};
+
+/// Options of `harness run` by name, as in `harness.yaml`. A number or a switch may also be given as text.
+pub type OptionMap = BTreeMap<String, Value>;
+
+/// The value of `nemesis` in a run whose request has the lanes themselves.
+pub(crate) const INLINE_LANES: &str = "@lanes.yaml";
+
+/// What a run is to do. The default is `harness run --config none`; the environment has no part in it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RunRequest {
+    pub options: OptionMap,
+    /// The options whose values came from `HARNESS_*` variables. Errors and `meta.json` name that origin.
+    pub from_variables: BTreeSet<String>,
+    /// Its values apply where the options and the scenario give none.
+    pub config: ConfigFile,
+    /// The text of a lanes file, in place of the option `nemesis`.
+    pub lanes: Option<String>,
+    pub afterwards: Afterwards,
+    /// A run in a pool does not depend on a lab that happens to be up.
+    pub in_pool: bool,
+}
+
+impl From<OptionMap> for RunRequest {
+    fn from(options: OptionMap) -> Self {
+        Self {
+            options,
+            ..Self::default()
+        }
+    }
+}
+
+impl RunRequest {
+    /// Sets an option of `harness run`, named without its dashes.
+    #[must_use]
+    pub fn with(mut self, option: &str, value: impl Into<Value>) -> Self {
+        self.options.insert(option.to_owned(), value.into());
+        self
+    }
+
+    /// The options with their declared types.
+    pub fn values(&self) -> Result<Values, OptionError> {
+        let mut values = Values::default();
+        if self.lanes.is_some() {
+            values.set("nemesis", INLINE_LANES);
+        }
+        for (name, given) in &self.options {
+            let option = declared::all().find(|option| option.name == name);
+            let option = option.ok_or_else(|| OptionError::new(name, unknown_option(name, [])))?;
+            let origin = match self.from_variables.contains(name) {
+                true => OptionOrigin::Variable,
+                false => OptionOrigin::Flag,
+            };
+            values.add(option.name, option.typed(given)?, origin);
+        }
+        Ok(values)
+    }
+
+    /// The arguments of the command that gives these options and reads no file.
+    #[must_use]
+    pub fn arguments(&self) -> Vec<String> {
+        let options = self.options.iter();
+        let flags = options.flat_map(|(name, value)| [format!("--{name}"), unquoted(value)]);
+        ["run", "--config", NO_FILE]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(flags)
+            .collect()
+    }
+}
+
+/// The remedy for a name that is neither an option nor one of `other_names`.
+pub(crate) fn unknown_option<const N: usize>(name: &str, other_names: [&'static str; N]) -> String {
+    let names = declared::all().map(|option| option.name);
+    match nearest(name, names.chain(other_names)) {
+        Some(near) => format!("is no option of a run; did you mean {near}?"),
+        None => "is no option of a run; harness run --help lists them".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn typed(option: &str, given: Value) -> Result<Value, String> {
+        let values = RunRequest::default().with(option, given).values();
+        let values = values.map_err(|error| error.to_string())?;
+        Ok(values.get(option).unwrap().clone())
+    }
+
+    #[test]
+    fn values_get_their_declared_types_however_they_are_given() {
+        for (option, given, expected) in [
+            ("nodes", json!("3"), json!(3)),
+            ("nodes", json!(3), json!(3)),
+            ("rate", json!(10), json!(10.0)),
+            ("time-limit", json!(60), json!("60")),
+            ("trace", json!("No"), json!(false)),
+            ("trace", json!(true), json!(true)),
+        ] {
+            assert_eq!(typed(option, given), Ok(expected), "{option}");
+        }
+    }
+
+    #[test]
+    fn a_bad_name_or_value_is_refused_with_the_option() {
+        for (option, given, expected) in [
+            ("nodes", json!(-1), "nodes: \"-1\" is not a whole number"),
+            ("nodes", json!([3]), "nodes: \"[3]\" is not a whole number"),
+            (
+                "trace",
+                json!("maybe"),
+                "trace: \"maybe\" is not true or false",
+            ),
+            ("lab", json!(""), "lab: \"\" is not a path"),
+            ("nemsis", json!("kill"), "did you mean nemesis?"),
+        ] {
+            let refusal = typed(option, given).unwrap_err();
+            assert!(refusal.contains(expected), "{refusal}");
+        }
+    }
+}

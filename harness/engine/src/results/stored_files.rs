@@ -1,0 +1,92 @@
+//! Which files make up a stored run, campaign, sweep or search.
+
+use std::{fs, path::Path};
+
+use harness_run::scenario;
+use harness_workloads::{options::Type, systems};
+
+use super::PAGE;
+use crate::failure::Failure;
+
+const RUN_FILES: [&str; 10] = [
+    "meta.json",
+    "plan.json",
+    "history.jsonl",
+    "views.jsonl",
+    "ledger.jsonl",
+    "verdict.json",
+    "steps.json",
+    "lanes.yaml",
+    "lab.yaml",
+    scenario::COPY,
+];
+/// Files that `harness report` makes from the others.
+pub const REPORTS: [&str; 3] = [PAGE, "summary.md", "junit.xml"];
+/// The files of other stored folders; the first of each identifies such a folder.
+const OTHER_FOLDERS: [&[&str]; 3] = [
+    &[
+        "runs.jsonl",
+        "plan.json",
+        "campaign.json",
+        "campaign.yaml",
+        "known.yaml",
+    ],
+    &["sweep.jsonl", "sweep.json"],
+    &["shrink.json", "shrunk.yaml"],
+];
+
+/// Whether a run records a file of this name, which is relative to its folder.
+pub fn is_recorded_by_a_run(name: &Path) -> bool {
+    if let Ok(log) = name.strip_prefix("logs") {
+        let is_hidden = log
+            .iter()
+            .any(|part| part.as_encoded_bytes().starts_with(b"."));
+        return log.iter().count() > 1 && !is_hidden;
+    }
+    let mut options = systems::SYSTEMS
+        .all()
+        .iter()
+        .flat_map(|system| system.options);
+    RUN_FILES.iter().any(|file| name == Path::new(file))
+        || options.any(|option| {
+            matches!(option.value, Type::File)
+                && name == Path::new(&format!("{}.yaml", option.name))
+        })
+}
+
+/// A user's own folder of histories may have a `meta.json` too.
+fn is_run(folder: &Path) -> bool {
+    let meta = folder.join("meta.json");
+    meta.is_file()
+        && (folder.join("ledger.jsonl").is_file()
+            || fs::read_to_string(meta).is_ok_and(|text| text.contains("\"harness_version\"")))
+}
+
+/// Refuses an output file that would replace a record of a stored folder, or one of its `reports`.
+pub fn refuse_to_replace(output: &Path, reports: &[&str]) -> Result<(), Failure> {
+    let in_real_folder = || {
+        let folder = std::path::absolute(output).ok()?.parent()?.canonicalize();
+        Some(folder.ok()?.join(output.file_name()?))
+    };
+    let Some(real) = output.canonicalize().ok().or_else(in_real_folder) else {
+        return Ok(());
+    };
+    for folder in real.ancestors().skip(1) {
+        let name = real.strip_prefix(folder).unwrap_or(&real);
+        let is_among = |files: &[&str]| files.iter().any(|file| name == Path::new(file));
+        let is_of_other = |files: &&[&str]| {
+            (is_among(files) || is_among(reports)) && folder.join(files[0]).is_file()
+        };
+        if ((is_recorded_by_a_run(name) || is_among(reports)) && is_run(folder))
+            || OTHER_FOLDERS.iter().any(is_of_other)
+        {
+            return Err(Failure::usage(format!(
+                "{}: this is {} of the results stored in {}; name another file",
+                output.display(),
+                name.display(),
+                folder.display()
+            )));
+        }
+    }
+    Ok(())
+}

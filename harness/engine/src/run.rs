@@ -1,0 +1,295 @@
+//! One run: validates its request, builds a `RunSetup` on the lab, executes it, then checks and reports.
+
+use std::{sync::Arc, time::Duration};
+
+use harness_core::{exit::Exit, seed::Seed};
+use harness_lab::{lab::Lab, provider::LabSpec, state::StateFolder};
+use harness_nemesis::{
+    exec::check_capabilities,
+    plan::{FaultTiming, Lane, Schedule},
+};
+use harness_run::{
+    cancel::{Cancel, CancelLevel},
+    clock,
+    conduct::{self, RunSetup},
+    heartbeat::HeartbeatTiming,
+    live::LiveProgress,
+    scenario::script::Script,
+};
+use harness_workloads::{options::Values, systems::sim};
+
+mod end;
+mod meta;
+pub mod offered;
+mod repeat;
+mod scenario;
+
+pub use end::RunEnd;
+pub use repeat::{relocated, relocated_as};
+pub use scenario::suite_has_system;
+
+use crate::{
+    failure::{Failure, chain},
+    lab::{self, Afterwards, LabChoice, LabRequest},
+    observer,
+    options::{self, RunConfig, faults::RequestedFaults, file, scenario::NamedScenario},
+    request::RunRequest,
+    results,
+};
+
+/// Default number of simulated nodes.
+const SIMULATED_NODES: usize = 5;
+
+/// A valid request, with everything that it names read. Nothing has been changed, and no root was needed.
+pub struct PreparedRun {
+    request: RunRequest,
+    /// Whether a configuration file was read.
+    had_file: bool,
+    pub config: RunConfig,
+    pub faults: RequestedFaults,
+    pub scenario: Option<NamedScenario>,
+    pub script: Script,
+    /// `None` for a simulation.
+    pub lab: Option<LabSpec>,
+    /// As requested, or drawn.
+    pub seed: Seed,
+}
+
+fn on_signal(name: &str, level: CancelLevel) -> &'static str {
+    match level {
+        CancelLevel::Leave => "harness: healing, then exiting without a verdict",
+        _ if name == "SIGINT" => {
+            "harness: interrupted; stopping the load, healing and checking (Ctrl-C again skips the checks)"
+        }
+        _ => "harness: terminated; stopping the load, healing and checking",
+    }
+}
+
+/// The lab that the run needs; none for a simulation.
+fn lab_of(config: &RunConfig, lanes: &[Lane], in_pool: bool) -> Result<Option<LabSpec>, Failure> {
+    if config.system.simulated {
+        if let Some(lane) = lanes.first() {
+            return Err(Failure::usage(format!(
+                "nemesis: {} needs real nodes, and the simulated system has none; use --nemesis none",
+                lane.kind.name
+            )));
+        }
+        return Ok(None);
+    }
+    let with_file = config.values.text("with-file").unwrap_or_default();
+    let choice = LabChoice {
+        lab: config.lab.clone(),
+        nodes: config.nodes,
+        suite: config.values.text("suite").map(str::to_owned),
+        with_file: with_file
+            .split_terminator(',')
+            .map(|path| path.trim().into())
+            .collect(),
+        ignores_running: in_pool,
+    };
+    lab::spec_with(&choice, config.configured.software).map(Some)
+}
+
+fn fresh_seed() -> Seed {
+    // 24 bits, so that the seed is easy to type.
+    let mixed = clock::wall_ns() ^ (u64::from(std::process::id()) << 32);
+    Seed(mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40)
+}
+
+impl PreparedRun {
+    /// Merges the options, the scenario and the configuration file, in this order of precedence, and validates them.
+    pub fn new(request: &RunRequest) -> Result<Self, Failure> {
+        let document = request.config.read()?;
+        let with_file = |mut values: Values| match &document {
+            Some(document) => file::merge(&mut values, document).map(|()| values),
+            None => Ok(values),
+        };
+        let mut values = request.values()?;
+        let configured = with_file(values.clone())?;
+        let scenario = options::scenario::merge(&mut values, &configured)?;
+        let values = with_file(values)?;
+        Self::validate(request, values.clone(), document.is_some(), scenario)
+            .map_err(|failure| file::with_origin(&values, failure))
+    }
+
+    fn validate(
+        request: &RunRequest,
+        values: Values,
+        had_file: bool,
+        scenario: Option<NamedScenario>,
+    ) -> Result<Self, Failure> {
+        let config = RunConfig::new(values)?;
+        let faults = match (
+            &request.lanes,
+            scenario.as_ref().map(|named| &named.scenario),
+        ) {
+            (Some(lanes), _) => RequestedFaults::of_text(lanes)?,
+            (_, Some(scenario)) if config.nemesis == "none" && !scenario.file.lanes.is_empty() => {
+                RequestedFaults::of_scenario(&scenario.document)?
+            }
+            _ => RequestedFaults::read(&config.nemesis)?,
+        };
+        faults.check_workload(&*config.workload)?;
+        let lab = lab_of(&config, &faults.lanes, request.in_pool)?;
+        faults.check_options(&config)?;
+        let seed = config.seed.unwrap_or_else(fresh_seed);
+        let mut run = Self {
+            request: request.clone(),
+            had_file,
+            config,
+            faults,
+            scenario,
+            script: Script::default(),
+            lab,
+            seed,
+        };
+        let names = run.node_names();
+        run.config.check_nodes(&names, run.lab.as_ref())?;
+        run.script = run.compile_steps()?;
+        let plan = run.plan(seed)?;
+        let capabilities = run.config.configured.on(&[]).capabilities();
+        let of_steps = run.script.example_faults(seed, names.len());
+        for planned in plan.faults.iter().chain(&of_steps) {
+            check_capabilities(&capabilities, planned)
+                .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
+        }
+        Ok(run)
+    }
+
+    fn node_names(&self) -> Vec<String> {
+        match &self.lab {
+            None => sim::nodes(self.config.nodes.unwrap_or(SIMULATED_NODES))
+                .iter()
+                .map(|node| node.name.to_string())
+                .collect(),
+            Some(spec) => spec.node_names(),
+        }
+    }
+
+    /// The faults that a run with this seed injects.
+    pub fn plan(&self, seed: Seed) -> Result<Schedule, Failure> {
+        let names = self.node_names();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let timing = FaultTiming {
+            on_ms: ms(self.config.fault_on),
+            off_ms: ms(self.config.fault_off),
+            load_ms: ms(self.config.time_limit),
+        };
+        self.faults.plan(seed, &names, timing)
+    }
+
+    /// Makes `repeat` runs on one lab, with consecutive seeds, and returns the worst of their exit codes. It ends early
+    /// on a signal, or if the harness fails or leaves a fault. For containers the process must be root.
+    pub fn execute(&self, repeat: u32, on_end: &mut dyn FnMut(RunEnd)) -> Result<Exit, Failure> {
+        let mut run_all = async |lab: Option<(&StateFolder, &Lab)>, cancel: &Cancel| {
+            let mut worst = Exit::Valid;
+            for number in 0..repeat {
+                let seed = Seed(self.seed.0.wrapping_add(number.into()));
+                let ended = self.run_once(seed, lab, cancel, on_end).await;
+                if self.config.results.is_dir() {
+                    results::catalog::refresh_index(&self.config.results);
+                }
+                worst = worst.worst(ended?);
+                if matches!(worst, Exit::LabDirty | Exit::HarnessFailure) || cancel.is_raised() {
+                    break;
+                }
+            }
+            Ok(worst)
+        };
+        let Some(spec) = &self.lab else {
+            return lab::interruptible(on_signal, async |cancel| run_all(None, cancel).await);
+        };
+        let request = LabRequest {
+            command: "run",
+            spec,
+            inventory: self.config.lab.as_deref(),
+            afterwards: self.request.afterwards,
+            on_signal,
+        };
+        lab::with_lab(&request, async |state, up, cancel| {
+            run_all(Some((state, up)), cancel).await
+        })
+    }
+
+    async fn run_once(
+        &self,
+        seed: Seed,
+        lab: Option<(&StateFolder, &Lab)>,
+        cancel: &Cancel,
+        on_end: &mut dyn FnMut(RunEnd),
+    ) -> Result<Exit, Failure> {
+        let nodes = match lab {
+            Some((_, lab)) => lab.nodes.clone(),
+            None => sim::nodes(self.node_names().len()),
+        };
+        let plan = self.plan(seed)?;
+        let system = (self.config.configured.make)(&nodes, seed);
+        let nemesis = self.all_faults().kinds();
+        let kind = format!(
+            "{}-{}-{}",
+            self.config.system.name,
+            self.config.workload.name(),
+            nemesis.join("+")
+        );
+        let folder = results::store(&self.config.results)
+            .create(&kind, clock::wall_ns())
+            .map_err(|error| end::folder_failure(&error))?;
+        self.store_inputs(&folder)
+            .map_err(|error| end::folder_failure(&error))?;
+        let active = lab.map(|(state, _)| state.root().join("ledger.jsonl"));
+        if let (Some((state, _)), Some(active)) = (lab, &active) {
+            state
+                .set_active_ledger(Some(active))
+                .map_err(|error| Failure::harness(chain(&error)))?;
+        }
+        observer::note(&format!("run {}  seed {seed}", folder.id()));
+        let live = Arc::new(LiveProgress::default());
+        let watching = observer::get().watch_run(Arc::clone(&live), self.config.time_limit);
+        let setup = RunSetup {
+            meta: self.meta(seed, nemesis, &folder, lab.map(|(_, lab)| lab), &nodes),
+            system,
+            sample_interval: self.config.sample_interval(nodes.len()),
+            agent_heals_after: self.config.agent_heals_after,
+            heartbeat: HeartbeatTiming::default(),
+            workload: self.config.workload.clone(),
+            script: self.script.clone(),
+            plan,
+            seed,
+            concurrency: self.config.concurrency.clients(nodes.len()),
+            rate: self.config.rate,
+            skipped_operations: self.config.skipped_operations.clone(),
+            saved_cluster: self.config.saved_cluster(),
+            time_limit: self.config.time_limit,
+            op_timeout: self.config.op_timeout,
+            recovery_timeout: self.config.recovery_timeout,
+            leave_running: self.request.afterwards == Afterwards::Keep,
+            nodes,
+            folder: folder.clone(),
+            active_ledger: active,
+            point: None,
+            functions: None,
+        };
+        let conducted = conduct::conduct(setup, &live, cancel).await;
+        if let Some(task) = watching {
+            task.abort();
+            // It must not set a status after the last one is cleared.
+            let _ = task.await;
+        }
+        let clean = conducted.as_ref().is_ok_and(|done| done.heal.is_clean());
+        if let (Some((state, _)), true) = (lab, clean) {
+            state
+                .set_active_ledger(None)
+                .map_err(|error| Failure::harness(chain(&error)))?;
+        }
+        let (end, failure) = self.end(conducted.err(), &folder, seed).await;
+        observer::clear();
+        // Under sudo, give the files to the invoking user.
+        if let Err(error) = folder.hand_over() {
+            observer::note(&format!("harness: {}", chain(&error)));
+        }
+        let exit = end.as_ref().map_or(Exit::HarnessFailure, |end| end.exit);
+        end.into_iter().for_each(on_end);
+        failure.map_or(Ok(exit), Err)
+    }
+}

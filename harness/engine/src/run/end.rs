@@ -1,0 +1,159 @@
+//! Checks, stores and reports a finished run. The verdict is returned even if the files cannot be written.
+
+use std::fmt;
+
+use harness_core::{exit::Exit, seed::Seed, verdict::Verdict};
+use harness_report::{Model, terminal};
+use harness_run::{
+    check::Limits,
+    conduct::ConductError,
+    judge::{JudgedRun, Judging},
+    store::{RunFolder, StoreError},
+};
+
+use super::PreparedRun;
+use crate::{
+    failure::{Failure, chain, is_unwritable, write_remedy},
+    observer, results,
+};
+
+/// How a run ended. It displays as the summary that `harness run` prints.
+pub struct RunEnd {
+    pub seed: Seed,
+    /// The exit code of `harness run`: the verdict, unless the harness failed, was interrupted or left a fault.
+    pub exit: Exit,
+    pub folder: RunFolder,
+    /// Everything that the report shows. `None` if the run was abandoned before checking.
+    pub report: Option<Model>,
+    /// What went wrong with the harness itself.
+    pub problems: Vec<String>,
+}
+
+impl RunEnd {
+    /// Unknown if the run was not judged.
+    #[must_use]
+    pub fn verdict(&self) -> Verdict {
+        self.report
+            .as_ref()
+            .map_or(Verdict::Unknown, |report| report.verdict)
+    }
+
+    /// The names of the checkers that returned this verdict.
+    #[must_use]
+    pub fn checkers_with(&self, verdict: Verdict) -> Vec<&str> {
+        let checks = self
+            .report
+            .iter()
+            .flat_map(|report| report.with_verdict(verdict));
+        checks.map(|check| check.name.as_str()).collect()
+    }
+}
+
+impl fmt::Display for RunEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plain = terminal::Style {
+            colour: false,
+            width: 0,
+        };
+        match &self.report {
+            Some(report) => f.write_str(&terminal::render(report, plain))?,
+            None => writeln!(f, "{} was not judged", self.folder.id())?,
+        }
+        self.problems
+            .iter()
+            .try_for_each(|problem| writeln!(f, "{problem}"))
+    }
+}
+
+/// The failure to create a run folder: exit 255 for a full or unwritable disk, 254 for a bad path.
+pub fn folder_failure(error: &StoreError) -> Failure {
+    let message = chain(error);
+    match error {
+        StoreError::Io { source, .. } if is_unwritable(source) => Failure::harness(format!(
+            "{message}; {}, or choose another folder with --results DIR",
+            write_remedy(error)
+        )),
+        _ => Failure::usage(message),
+    }
+}
+
+impl PreparedRun {
+    /// Judges the run, unless `error` leaves nothing to judge. After a write error, the partial history is checked.
+    pub(super) async fn end(
+        &self,
+        error: Option<ConductError>,
+        folder: &RunFolder,
+        seed: Seed,
+    ) -> (Option<RunEnd>, Option<Failure>) {
+        let unjudged = RunEnd {
+            seed,
+            exit: Exit::Interrupted,
+            folder: folder.clone(),
+            report: None,
+            problems: Vec::new(),
+        };
+        match error {
+            None => match self.judge(unjudged).await {
+                Ok(end) => (Some(end), None),
+                Err(failure) => (None, Some(failure)),
+            },
+            Some(ConductError::Abandoned) => (Some(unjudged), None),
+            Some(
+                error
+                @ (ConductError::Store(_) | ConductError::Record(_) | ConductError::Sample(_)),
+            ) => {
+                let failure = Failure::harness(format!(
+                    "{}; {}, or choose another folder with --results DIR, and repeat the run",
+                    chain(&error),
+                    write_remedy(&error)
+                ));
+                if !folder.path("history.jsonl").is_file() {
+                    return (None, Some(failure));
+                }
+                // An error here has the same cause.
+                (self.judge(unjudged).await.ok(), Some(failure))
+            }
+            Some(error) => (None, Some(failure_with_logs(&error, folder))),
+        }
+    }
+
+    /// Checks the run, and stores the verdict with the reports.
+    async fn judge(&self, mut end: RunEnd) -> Result<RunEnd, Failure> {
+        let limits = Limits {
+            time: self.config.check_timeout,
+            memory_bytes: self.config.check_memory_bytes,
+            memory_set_by: "--check-memory",
+        };
+        tokio::task::spawn_blocking(move || {
+            observer::status("check: running the checkers");
+            let JudgedRun { run, verdict, .. } =
+                results::judge_run(end.folder.clone(), &Judging::new(limits))?;
+            let mut report = results::model(&run, &verdict);
+            end.exit = results::exit(&run.meta, &verdict);
+            end.problems.clone_from(&run.meta.harness_failures);
+            if run.meta.lab_dirty {
+                end.problems
+                    .push("faults are left on the nodes; harness lab heal".to_owned());
+            }
+            if let Err(failure) = results::write_results(&run, Some(&verdict), &mut report) {
+                end.exit = end.exit.worst(failure.exit);
+                end.problems.push(failure.message);
+            }
+            end.report = Some(report);
+            Ok(end)
+        })
+        .await
+        .map_err(|error| Failure::because("judging panicked", &error))?
+    }
+}
+
+fn failure_with_logs(error: &ConductError, folder: &RunFolder) -> Failure {
+    let (mut message, logs) = (chain(error), folder.path("logs"));
+    if logs.is_dir() {
+        message += &format!("; logs are in {}", results::display_path(&logs).display());
+    }
+    match error {
+        ConductError::Nemesis(refused) if refused.is_refusal() => Failure::usage(message),
+        _ => Failure::harness(message),
+    }
+}

@@ -1,0 +1,235 @@
+//! The command that repeats a run, and the copies of input files that it names.
+//!
+//! The command yields the same plan on a machine without a lab, a `harness.yaml` or `HARNESS_*` variables.
+//! It lists every non-default value, the size and suite of a built-in lab, and these files of the run:
+//!
+//! | file | copy of |
+//! | --- | --- |
+//! | `lanes.yaml` | the file of `--nemesis @FILE` |
+//! | `scenario.yaml` | the scenario |
+//! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
+//! | `lab.yaml` | the lab, unless built-in; keys and certificates get absolute paths and are not copied |
+
+use std::path::Path;
+
+use harness_core::{meta::Meta, seed::Seed};
+use harness_lab::{inventory, provider::LabSpec};
+use harness_run::store::{RunFolder, StoreError};
+use harness_workloads::options::Values;
+
+use super::PreparedRun;
+use crate::{options::file::NO_FILE, results::origin};
+
+/// The copy of a file that an option names.
+struct CopiedInput {
+    option: &'static str,
+    /// Precedes the path in the option's value.
+    prefix: &'static str,
+    file: String,
+    text: String,
+}
+
+impl PreparedRun {
+    fn inputs(&self) -> Vec<CopiedInput> {
+        let input = |option, prefix, stem: &str, text: &str| CopiedInput {
+            option,
+            prefix,
+            file: format!("{stem}.yaml"),
+            text: text.to_owned(),
+        };
+        let mut inputs = Vec::new();
+        if let Some(named) = &self.scenario {
+            inputs.push(input(
+                "scenario",
+                "",
+                "scenario",
+                named.scenario.document.text(),
+            ));
+        }
+        if let Some(lanes) = self.faults.file()
+            && self.config.nemesis.starts_with('@')
+        {
+            inputs.push(input("nemesis", "@", "lanes", lanes.text()));
+        }
+        for (option, document) in self.config.values.documents() {
+            inputs.push(input(option, "", option, document.text()));
+        }
+        match &self.lab {
+            Some(LabSpec::Lxc(_)) if self.config.lab.is_none() => {}
+            Some(spec) => inputs.push(input("lab", "", "lab", &inventory::write(spec))),
+            None => {}
+        }
+        inputs
+    }
+
+    pub(super) fn store_inputs(&self, folder: &RunFolder) -> Result<(), StoreError> {
+        for input in self.inputs() {
+            folder.write(&input.file, input.text.as_bytes())?;
+        }
+        origin::mark(folder.folder());
+        Ok(())
+    }
+
+    pub(super) fn repeat_arguments(&self, folder: &RunFolder, seed: Seed) -> Vec<String> {
+        let mut values = self.config.values.clone();
+        for input in self.inputs() {
+            // Absolute, so that the line works in any folder.
+            let path = folder.path(&input.file);
+            let path = std::path::absolute(&path).unwrap_or(path);
+            values.set(input.option, format!("{}{}", input.prefix, path.display()));
+        }
+        arguments(values, self.lab.as_ref(), seed, self.had_file)
+    }
+}
+
+fn arguments(
+    mut values: Values,
+    spec: Option<&LabSpec>,
+    seed: Seed,
+    had_file: bool,
+) -> Vec<String> {
+    values.remove("results");
+    values.set("seed", seed.to_string());
+    // These two are given even if they are the defaults.
+    for name in ["nemesis", "workload"] {
+        values.set(name, values.get(name).cloned());
+    }
+    if let (None, Some(LabSpec::Lxc(containers))) = (values.get("lab"), spec) {
+        values.set("nodes", containers.nodes);
+        values.set("suite", containers.image.suite().name());
+    }
+    if let Some(recipe) = spec.and_then(LabSpec::recipe)
+        && !recipe.own_builds().is_empty()
+    {
+        let paths: Vec<_> = recipe
+            .own_builds()
+            .iter()
+            .map(|build| build.path.to_string_lossy())
+            .collect();
+        values.set("with-file", paths.join(","));
+    }
+    let mut arguments = vec!["run".to_owned()];
+    if had_file {
+        // The file's values are in the line, and it may have changed since.
+        arguments.extend(["--config".to_owned(), NO_FILE.to_owned()]);
+    }
+    arguments.extend(values.arguments());
+    arguments
+}
+
+/// The repeat arguments, with the paths of copied files moved to `folder`. Such a path is recognized by its
+/// directory, which ends with the run's id.
+pub fn relocated(meta: &Meta, folder: &Path) -> Vec<String> {
+    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    relocated_as(meta, &folder)
+}
+
+/// As [`relocated`], but a relative `folder` stays relative.
+pub fn relocated_as(meta: &Meta, folder: &Path) -> Vec<String> {
+    let relocate = |argument: &String| {
+        let (mark, path) = match argument.strip_prefix('@') {
+            Some(path) => ("@", path),
+            None => ("", argument.as_str()),
+        };
+        let copy = path
+            .rsplit_once('/')
+            .filter(|(old, _)| !meta.id.is_empty() && old.ends_with(&meta.id));
+        match copy {
+            Some((_, name)) => format!("{mark}{}", folder.join(name).display()),
+            None => argument.clone(),
+        }
+    };
+    meta.repeat.iter().map(relocate).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_lab::{
+        image::{Recipe, Suite},
+        provider::{LxcSpec, SshSpec},
+    };
+
+    use super::*;
+
+    fn line(chosen: &Values, spec: Option<&LabSpec>) -> String {
+        let config = crate::options::RunConfig::new(chosen.clone()).unwrap();
+        arguments(config.values, spec, Seed(7), false).join(" ")
+    }
+
+    fn trixie() -> LabSpec {
+        let systems = ["dqlite", "lxd"].map(str::to_owned);
+        LabSpec::Lxc(LxcSpec {
+            nodes: 7,
+            image: Recipe::new(Suite::Trixie, systems, []).unwrap(),
+            ..LxcSpec::default()
+        })
+    }
+
+    #[test]
+    fn a_built_in_lab_is_repeated_by_nodes_and_suite() {
+        let line = line(&Values::default(), Some(&trixie()));
+        for part in [
+            "--seed 0x7",
+            "--nodes 7",
+            "--suite trixie",
+            "--workload membership",
+            "--nemesis none",
+        ] {
+            assert!(line.contains(part), "{part} in {line}");
+        }
+        assert!(!line.contains("--lab"), "{line}");
+    }
+
+    #[test]
+    fn a_lab_file_is_repeated_by_path() {
+        let mut chosen = Values::default();
+        chosen.set("lab", "lab.yaml");
+        let line = line(&chosen, Some(&trixie()));
+        assert!(line.contains("--lab lab.yaml"), "{line}");
+        assert!(
+            !line.contains("--nodes") && !line.contains("--suite"),
+            "{line}"
+        );
+    }
+
+    #[test]
+    fn machines_that_exist_and_simulations_have_no_suite() {
+        let machines = LabSpec::Ssh(SshSpec { nodes: Vec::new() });
+        for spec in [Some(&machines), None] {
+            let line = line(&Values::default(), spec);
+            assert!(
+                !line.contains("--nodes") && !line.contains("--suite"),
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn paths_of_copies_follow_a_moved_folder() {
+        let meta = Meta {
+            id: "20261218T020739Z-0263".to_owned(),
+            repeat: [
+                "run",
+                "--nemesis",
+                "@results/runs/sim/20261218T020739Z-0263/lanes.yaml",
+                "--lab",
+                "/r/20261218T020739Z-0263/lab.yaml",
+                "--lxd-options",
+                "elsewhere/lxd-options.yaml",
+            ]
+            .map(ToOwned::to_owned)
+            .into(),
+            ..Meta::default()
+        };
+        assert_eq!(
+            relocated(&meta, Path::new("/mail/run 1/"))[2..],
+            [
+                "@/mail/run 1/lanes.yaml",
+                "--lab",
+                "/mail/run 1/lab.yaml",
+                "--lxd-options",
+                "elsewhere/lxd-options.yaml",
+            ]
+        );
+    }
+}

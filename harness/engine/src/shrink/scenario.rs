@@ -1,0 +1,81 @@
+//! The scenario file of the smallest failing run.
+
+use std::path::PathBuf;
+
+use harness_nemesis::plan::lanes::recorded::recorded_lanes;
+use harness_run::{
+    scenario::file::{Condition, ScenarioFile, Versions},
+    shrink::candidate::Candidate,
+};
+
+use super::{FailingRun, ShrinkJournal};
+use crate::failure::Failure;
+
+pub(super) fn write(
+    failing: &FailingRun,
+    best: &Candidate,
+    journal: &ShrinkJournal,
+) -> Result<PathBuf, Failure> {
+    let (recorded, signature) = (&failing.recorded, &failing.signature);
+    let (meta, faults) = (&recorded.run.meta, failing.faults(best));
+    let mut options = failing.options(best);
+    // A scenario names no lab; its command does.
+    options.remove("lab");
+    // Copy the files that options name, so that the scenario outlives the run's folder.
+    for (option, document) in recorded.config.values.documents() {
+        if let Some(value) = options.get_mut(*option) {
+            let copy = journal.write(&format!("{option}.yaml"), document.text())?;
+            *value = std::path::absolute(&copy)
+                .unwrap_or(copy)
+                .display()
+                .to_string()
+                .into();
+        }
+    }
+    let versions: Vec<String> = meta
+        .system_versions
+        .iter()
+        .map(|(package, version)| format!("{package} {version}"))
+        .collect();
+    let mut kinds: Vec<&str> = faults.iter().map(|fault| fault.kind.as_str()).collect();
+    kinds.sort_unstable();
+    kinds.dedup();
+    let scenario = ScenarioFile {
+        title: signature.words.clone(),
+        summary: format!(
+            "Failure {} of run {}, shrunk from {}.",
+            signature.id,
+            meta.id,
+            failing.describe(&failing.original)
+        ),
+        symptoms: [
+            std::slice::from_ref(&signature.checker),
+            &signature.symptoms,
+        ]
+        .concat()
+        .join(", "),
+        fault_type: kinds.join(", "),
+        workload: meta.workload.clone(),
+        versions: Versions {
+            affected: versions.join(", "),
+            ..Versions::default()
+        },
+        options,
+        reproduced: vec![Condition {
+            signature: Some(signature.id.clone()),
+            ..Condition::default()
+        }],
+        ..ScenarioFile::default()
+    };
+    let text = serde_yaml::to_value(scenario).and_then(|mut file| {
+        // Added as YAML, which keeps the order of their fields.
+        if !faults.is_empty() {
+            file["lanes"] = recorded_lanes(&faults, &recorded.lanes).into();
+        }
+        serde_yaml::to_string(&file)
+    });
+    journal.write(
+        "shrunk.yaml",
+        &text.map_err(|error| Failure::because("encode the scenario", &error))?,
+    )
+}
