@@ -58,7 +58,6 @@ pub struct Access {
 }
 
 impl Access {
-    #[must_use]
     pub fn target(&self, name: &str) -> SshTarget {
         SshTarget {
             name: name.to_owned(),

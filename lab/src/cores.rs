@@ -24,7 +24,6 @@ pub struct CoreLoss {
 }
 
 /// Judges the line that [`SETTINGS_SCRIPT`] printed; `None` if a dump would be found.
-#[must_use]
 pub fn loss(settings: &str) -> Option<CoreLoss> {
     let settings = settings.trim();
     let (limit, pattern) = settings.split_once(' ').unwrap_or((settings, ""));

@@ -74,9 +74,7 @@ struct RawLxc {
 }
 
 /// Reads an inventory.
-///
-/// # Errors
-/// If the file cannot be read, something in it is wrong, or a file that it names cannot be used.
+/// Fails if the file cannot be read, something in it is wrong, or a file that it names cannot be used.
 pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
     let reader = InventoryReader::new(&document, &endpoint::look_up);
@@ -88,9 +86,7 @@ pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
 }
 
 /// Like `read`, but ignores unusable key and known-hosts files, which `harness doctor` reports itself.
-///
-/// # Errors
-/// If the file cannot be read, or something in it is wrong.
+/// Fails if the file cannot be read, or something in it is wrong.
 pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
     InventoryReader::new(&document, &endpoint::look_up).resolved(catalog)
@@ -98,9 +94,7 @@ pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, Yaml
 
 /// Reads an inventory's text; `file` is for messages and for relative paths. Files and systems that it names
 /// are not looked up.
-///
-/// # Errors
-/// If something in it is wrong.
+/// Fails if something in it is wrong.
 pub fn parse(file: &Path, text: &str) -> Result<LabSpec, YamlError> {
     let document = Document::from_bytes(file, text.as_bytes())?;
     InventoryReader::new(&document, &endpoint::look_up).spec()

@@ -46,7 +46,6 @@ pub struct UpOptions {
 
 impl UpOptions {
     /// The defaults, for images of this catalog.
-    #[must_use]
     pub fn new(catalog: Catalog) -> Self {
         Self {
             build: BuildOptions {
@@ -71,7 +70,6 @@ pub enum UpAction {
 
 /// A different lab is replaced with `recreate`, if it is not fully up, or if it is an on-demand built-in lab.
 /// The caller must check that no fault is active before replacing it.
-#[must_use]
 pub fn next(recorded: &LabRecord, wanted: &LabSpec, options: &UpOptions) -> UpAction {
     let goes_down = recorded.phase == LabPhase::GoingDown;
     // Machines outlive their lab; their markers show which are not released yet.
@@ -137,7 +135,6 @@ impl Lab {
         Ok(())
     }
 
-    #[must_use]
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.name.as_str() == name)
     }
@@ -167,9 +164,7 @@ fn provider(state: &StateFolder, spec: &LabSpec, options: &UpOptions) -> Box<dyn
 }
 
 /// Brings the lab up, or verifies and repairs it if it is up already.
-///
-/// # Errors
-/// If it cannot be brought up. The partial lab stays recorded, so `down` removes it and `up` resumes.
+/// Fails if it cannot be brought up. The partial lab stays recorded, so `down` removes it and `up` resumes.
 pub fn up<'a>(
     state: &'a StateFolder,
     lock: &'a RunLock,
@@ -237,9 +232,7 @@ async fn bring_up(
 
 /// Finds or builds the lab's image and returns its name; `None` for existing machines. Call it before
 /// taking down a lab that is to be replaced; the next [`up`] finds the image cached.
-///
-/// # Errors
-/// If such a lab cannot be made, or the image cannot be built.
+/// Fails if such a lab cannot be made, or the image cannot be built.
 pub fn make_image<'a>(
     state: &'a StateFolder,
     spec: &'a LabSpec,
@@ -299,9 +292,6 @@ fn different(up: &LabSpec, asked: &LabSpec) -> LabError {
 }
 
 /// Clears `on_demand`, so that the next command does not replace the lab.
-///
-/// # Errors
-/// If the record cannot be read or written.
 pub fn keep(state: &StateFolder, lock: &RunLock) -> Result<(), LabError> {
     if let Some(mut record) = state.read_lab()?
         && record.on_demand
@@ -352,9 +342,7 @@ async fn image(
 }
 
 /// Takes the lab down, even a partial one, and lists what was removed. Succeeds if there is no lab.
-///
-/// # Errors
-/// If something cannot be removed. The lab stays recorded, and another `down` resumes.
+/// Fails if something cannot be removed. The lab stays recorded, and another `down` resumes.
 pub fn down<'a>(
     state: &'a StateFolder,
     lock: &'a RunLock,
@@ -412,9 +400,7 @@ async fn tear_down(
 }
 
 /// Returns `None` if no lab is recorded. Changes nothing.
-///
-/// # Errors
-/// If the record or a tool of the controller fails; a node that cannot be reached is a status, not an error.
+/// Fails if the record or a tool of the controller fails; a node that cannot be reached is a status, not an error.
 pub fn status(state: &StateFolder) -> BoxFuture<'_, Result<Option<LabStatus>, LabError>> {
     Box::pin(find_status(state))
 }

@@ -34,7 +34,6 @@ pub struct Marker {
 }
 
 impl Marker {
-    #[must_use]
     pub fn new(lab: &str, node: &str, provider: ProviderKind) -> Self {
         Self {
             format_version: MARKER_FORMAT_VERSION,
@@ -45,7 +44,6 @@ impl Marker {
     }
 
     /// The file's content: one line of JSON.
-    #[must_use]
     pub fn to_line(&self) -> String {
         // A struct of texts and a number always serializes.
         let json = serde_json::to_string(self).unwrap_or_default();
@@ -54,9 +52,7 @@ impl Marker {
 }
 
 /// Reads a node's marker; `None` if it is missing or malformed.
-///
-/// # Errors
-/// If the read fails for another reason.
+/// Fails if the read fails for another reason.
 pub async fn read(transport: &dyn Transport) -> Result<Option<Marker>, TransportError> {
     match transport
         .read_file(Path::new(MARKER), 0, MARKER_LIMIT_BYTES)

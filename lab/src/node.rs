@@ -17,7 +17,6 @@ impl NodeName {
         Self(Arc::from(name.as_ref()))
     }
 
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }

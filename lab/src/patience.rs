@@ -30,18 +30,15 @@ static SCALE: AtomicU32 = AtomicU32::new(1);
 static SLOWNESS: AtomicU32 = AtomicU32::new(1);
 
 /// The time to allow for a step that takes at most `limit` on an ordinary machine.
-#[must_use]
 pub fn scaled(limit: Duration) -> Duration {
     limit.saturating_mul(factor())
 }
 
-#[must_use]
 pub fn factor() -> u32 {
     scale() * slowness()
 }
 
 /// The user's part of the factor.
-#[must_use]
 pub fn scale() -> u32 {
     SCALE.load(Ordering::Relaxed)
 }
@@ -51,7 +48,6 @@ pub fn set_scale(scale: u32) {
 }
 
 /// The measured part of the factor.
-#[must_use]
 pub fn slowness() -> u32 {
     SLOWNESS.load(Ordering::Relaxed)
 }

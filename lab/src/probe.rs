@@ -121,7 +121,6 @@ pub struct Probe {
 
 impl Probe {
     /// A probe, and the end that drives it.
-    #[must_use]
     pub fn new(node: &str, armed: ProbeArmed) -> (Self, ProbeDriver) {
         let (sender, progress) = watch::channel(ProbeProgress::default());
         let stop = Arc::new(Notify::new());
@@ -139,18 +138,15 @@ impl Probe {
     }
 
     /// When and how it was armed.
-    #[must_use]
     pub fn armed(&self) -> &ProbeArmed {
         &self.armed
     }
 
     /// The hit that fired, if it has.
-    #[must_use]
     pub fn fired(&self) -> Option<ProbeHit> {
         self.progress.borrow().fired
     }
 
-    #[must_use]
     pub fn progress(&self) -> ProbeProgress {
         self.progress.borrow().clone()
     }

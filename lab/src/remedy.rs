@@ -8,7 +8,6 @@ use std::error::Error;
 const PREFIX: &str = " (remedy: ";
 
 /// Returns the message with all distinct causes, and the first remedy.
-#[must_use]
 pub fn split(error: &dyn Error) -> (String, Option<String>) {
     let (mut text, mut remedy) = split_text(&error.to_string());
     let mut source = error.source();
@@ -25,7 +24,6 @@ pub fn split(error: &dyn Error) -> (String, Option<String>) {
 }
 
 /// The same as one text, the remedy last.
-#[must_use]
 pub fn chain(error: &dyn Error) -> String {
     match split(error) {
         (text, None) => text,

@@ -168,9 +168,6 @@ impl Drop for RunLock {
 
 impl StateFolder {
     /// Opens the state folder, honouring `HARNESS_STATE` and `HARNESS_IMAGES`.
-    ///
-    /// # Errors
-    /// If the folder cannot be made or used.
     pub fn from_environment() -> Result<Self, StateError> {
         let state = Self::locate_from_environment()?;
         make_folder(&state.root, 0o755)?;
@@ -178,9 +175,6 @@ impl StateFolder {
     }
 
     /// This folder; it is made if it does not exist.
-    ///
-    /// # Errors
-    /// If the folder cannot be made or used.
     pub fn at(root: impl Into<PathBuf>) -> Result<Self, StateError> {
         let state = Self::locate(root)?;
         make_folder(&state.root, 0o755)?;
@@ -188,9 +182,7 @@ impl StateFolder {
     }
 
     /// Like [`StateFolder::from_environment`], but does not create the folder.
-    ///
-    /// # Errors
-    /// If the folder's name cannot be used.
+    /// Fails if the folder's name cannot be used.
     pub fn locate_from_environment() -> Result<Self, StateError> {
         let named = |variable| std::env::var_os(variable).filter(|value| !value.is_empty());
         let state = Self::locate(named(STATE_VARIABLE).unwrap_or_else(|| DEFAULT_STATE.into()))?;
@@ -201,9 +193,7 @@ impl StateFolder {
     }
 
     /// Refers to a state folder without creating it.
-    ///
-    /// # Errors
-    /// If the folder's name cannot be used.
+    /// Fails if the folder's name cannot be used.
     pub fn locate(root: impl Into<PathBuf>) -> Result<Self, StateError> {
         let root: PathBuf = root.into();
         let unusable = |reason| StateError::Unusable {
@@ -232,30 +222,25 @@ impl StateFolder {
         self
     }
 
-    #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
     }
 
     /// Where images are cached.
-    #[must_use]
     pub fn images(&self) -> &Path {
         &self.images
     }
 
-    #[must_use]
     pub fn keys(&self) -> PathBuf {
         self.root.join("keys")
     }
 
     /// Where containers are: LXC's `lxcpath`.
-    #[must_use]
     pub fn nodes(&self) -> PathBuf {
         self.root.join("nodes")
     }
 
     /// The configuration with which `ssh -F` reaches the nodes.
-    #[must_use]
     pub fn ssh_config(&self) -> PathBuf {
         self.root.join("ssh_config")
     }
@@ -307,9 +292,6 @@ impl StateFolder {
     }
 
     /// The current holder of the lock, if any.
-    ///
-    /// # Errors
-    /// If the lock file cannot be opened.
     pub fn holder(&self) -> Result<Option<Holder>, StateError> {
         let path = self.lock_file();
         let mut file = match File::open(&path) {
@@ -328,27 +310,20 @@ impl StateFolder {
     }
 
     /// Forgets the lab.
-    ///
-    /// # Errors
-    /// If its file cannot be removed.
+    /// Fails if its file cannot be removed.
     pub fn forget_lab(&self, _lock: &RunLock) -> Result<(), StateError> {
         remove_file(&self.lab_file())?;
         remove_file(&self.ssh_config())
     }
 
     /// The ledger whose faults may still be active.
-    ///
-    /// # Errors
-    /// If its file is there and cannot be parsed.
+    /// Fails if its file is there and cannot be parsed.
     pub fn active_ledger(&self) -> Result<Option<PathBuf>, StateError> {
         let active: Option<ActiveLedger> = read_json(&self.ledger_file())?;
         Ok(active.map(|active| active.ledger))
     }
 
     /// Records the ledger that may have active faults; `None` once all are healed.
-    ///
-    /// # Errors
-    /// If it cannot be written or removed.
     pub fn set_active_ledger(&self, ledger: Option<&Path>) -> Result<(), StateError> {
         let path = self.ledger_file();
         let Some(ledger) = ledger else {

@@ -23,7 +23,6 @@ pub enum Sudo {
 
 impl Sudo {
     /// Never prompts. sudo reveals only after a password whether the user may use it at all.
-    #[must_use]
     pub fn probe() -> Self {
         let tried = Command::new("sudo")
             .args(["-n", "true"])

@@ -112,13 +112,11 @@ pub struct Output {
 
 impl Output {
     /// Stdout as text, with what is not UTF-8 replaced.
-    #[must_use]
     pub fn stdout_text(&self) -> String {
         String::from_utf8_lossy(&self.stdout).into_owned()
     }
 
     /// Stderr as text, with what is not UTF-8 replaced.
-    #[must_use]
     pub fn stderr_text(&self) -> String {
         String::from_utf8_lossy(&self.stderr).into_owned()
     }

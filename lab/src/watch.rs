@@ -40,7 +40,6 @@ pub struct NodeWatch {
 
 impl NodeWatch {
     /// A watch and the sender of its result. The driver stops when the channel closes.
-    #[must_use]
     pub fn new(node: &str) -> (Self, oneshot::Sender<Result<WatchHit, String>>) {
         let (sender, ended) = oneshot::channel();
         let node = node.to_owned();
@@ -48,9 +47,7 @@ impl NodeWatch {
     }
 
     /// Waits for the requested occurrence, which may never come. Has no timeout.
-    ///
-    /// # Errors
-    /// If the connection or the agent was lost, and the watch with it.
+    /// Fails if the connection or the agent was lost, and the watch with it.
     pub async fn wait_hit(self) -> Result<WatchHit, WatchLost> {
         let ended = self.ended.await;
         let ended = ended.unwrap_or_else(|_| Err("its driver has stopped".to_owned()));

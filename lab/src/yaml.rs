@@ -99,9 +99,7 @@ impl From<usize> for YamlStep<'_> {
 
 impl Document {
     /// Reads a file.
-    ///
-    /// # Errors
-    /// If it cannot be read, is too long, or is not valid YAML.
+    /// Fails if it cannot be read, is too long, or is not valid YAML.
     pub fn read(file: &Path) -> Result<Self, YamlError> {
         Self::read_if_there(file)?.ok_or_else(|| missing(file))
     }
@@ -118,9 +116,7 @@ impl Document {
     }
 
     /// Takes the bytes of a file.
-    ///
-    /// # Errors
-    /// If they are too many, or not valid YAML.
+    /// Fails if they are too many, or not valid YAML.
     pub fn from_bytes(file: &Path, bytes: &[u8]) -> Result<Self, YamlError> {
         if bytes.len() as u64 > LIMIT_BYTES {
             return Err(too_long(file, LIMIT_BYTES));
@@ -143,20 +139,16 @@ impl Document {
     }
 
     /// For text that is embedded in another file or came from a node. Errors use `name` as the file name.
-    ///
-    /// # Errors
-    /// If it is too long, or not valid YAML.
+    /// Fails if it is too long, or not valid YAML.
     pub fn from_text(name: &str, text: &str) -> Result<Self, YamlError> {
         Self::from_bytes(Path::new(name), text.as_bytes())
     }
 
-    #[must_use]
     pub fn file(&self) -> &Path {
         &self.file
     }
 
     /// The text in UTF-8, without a byte order mark.
-    #[must_use]
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -182,7 +174,6 @@ impl Document {
     }
 
     /// The position of a field's key or a list item. For a missing value, that of its nearest ancestor.
-    #[must_use]
     pub fn position(&self, path: &[YamlStep<'_>]) -> Option<Position> {
         let mut ancestors = (1..=path.len()).rev().map(|length| &path[..length]);
         ancestors.find_map(|path| {
@@ -193,7 +184,6 @@ impl Document {
 
     /// The line of the first key of the mapping at this path. Unlike [`Document::position`] of a list item, it
     /// does not read the text again.
-    #[must_use]
     pub fn first_line(&self, path: &[YamlStep<'_>]) -> Option<usize> {
         self.keys().first_line(path)
     }
@@ -203,7 +193,6 @@ impl Document {
     }
 
     /// An error about the value at this path.
-    #[must_use]
     pub fn error(&self, path: &[YamlStep<'_>], message: impl fmt::Display) -> YamlError {
         YamlError {
             file: self.file.clone(),
@@ -225,7 +214,6 @@ impl Document {
 }
 
 /// A path as errors show it: `nodes[0].port`.
-#[must_use]
 pub fn field_name(path: &[YamlStep<'_>]) -> String {
     let mut field = String::new();
     for step in path {
@@ -239,9 +227,7 @@ pub fn field_name(path: &[YamlStep<'_>]) -> String {
 }
 
 /// Reads a user-written text file up to a limit, detecting its encoding.
-///
-/// # Errors
-/// If it cannot be read, is too long, or is not text.
+/// Fails if it cannot be read, is too long, or is not text.
 pub fn read_text(file: &Path, limit_bytes: u64) -> Result<String, YamlError> {
     let bytes = read_bytes(file, limit_bytes)?.ok_or_else(|| missing(file))?;
     decode(file, &bytes)

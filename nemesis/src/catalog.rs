@@ -5,7 +5,7 @@ use harness_lab::doctor::Check;
 use crate::{
     fault::Fault,
     faults,
-    target::{Selector, Target, Targets},
+    targeting::{Selector, Target, Targets},
 };
 
 /// A target as shown in help.
@@ -18,7 +18,6 @@ pub struct TargetInfo {
 }
 
 /// The targets of a fault, the default first.
-#[must_use]
 pub fn targets(fault: &Fault) -> Vec<TargetInfo> {
     let kind = fault.targets;
     let mut targets: Vec<TargetInfo> = kind

@@ -96,7 +96,6 @@ pub enum PrepareError {
 
 impl PrepareError {
     /// Whether the request is unsupported here, as opposed to nodes that are unreachable or dirty.
-    #[must_use]
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::Plan { .. }

@@ -25,7 +25,6 @@ pub struct NodeInstant {
 }
 
 /// Our own `CLOCK_MONOTONIC`, nanoseconds.
-#[must_use]
 pub fn now_ns() -> i64 {
     const NS_PER_S: i64 = 1_000_000_000;
     let now = clock_gettime(ClockId::Monotonic);

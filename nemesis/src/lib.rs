@@ -11,4 +11,4 @@ pub mod instant;
 pub mod plan;
 pub mod points;
 pub mod symbols;
-pub mod target;
+pub mod targeting;

@@ -129,7 +129,6 @@ pub struct Programs {
 
 impl PointError {
     /// Whether the request is unsupported, as opposed to a local or connection failure.
-    #[must_use]
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::Transport(error) => matches!(error, TransportError::Refused { .. }),

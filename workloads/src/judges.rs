@@ -17,15 +17,12 @@ use crate::{
 };
 
 /// The invariants of membership alone, for judging a single join or remove.
-#[must_use]
 pub fn membership_checkers() -> Vec<Box<dyn Checker>> {
     membership::checkers()
 }
 
 /// The checkers of a run, in the order in which a report shows them.
-///
-/// # Errors
-/// If a checker rejects the stored options.
+/// Fails if a checker rejects the stored options.
 pub fn checkers(meta: &Meta) -> Result<Vec<Box<dyn Checker>>, RegistryError> {
     let selected = checker_options(meta);
     selected
@@ -35,7 +32,6 @@ pub fn checkers(meta: &Meta) -> Result<Vec<Box<dyn Checker>>, RegistryError> {
 }
 
 /// What a run stores in [`Meta::checkers`].
-#[must_use]
 pub fn recorded(meta: &Meta) -> Vec<RecordedChecker> {
     let record = |(name, options): (&str, Value)| RecordedChecker {
         name: name.to_owned(),
@@ -45,7 +41,6 @@ pub fn recorded(meta: &Meta) -> Vec<RecordedChecker> {
 }
 
 /// The checkers of a stored run: those that it recorded, with their options, and any that were added since.
-#[must_use]
 pub fn of_stored_run(meta: &Meta) -> Vec<RecordedChecker> {
     let mut all = meta.checkers.clone();
     for (position, today) in recorded(meta).into_iter().enumerate() {
@@ -57,7 +52,6 @@ pub fn of_stored_run(meta: &Meta) -> Vec<RecordedChecker> {
 }
 
 /// The names of a run's checkers with the options that each gets, in the same order.
-#[must_use]
 pub fn checker_options(meta: &Meta) -> Checkers {
     let system = systems::named(&meta.system).ok();
     let explain = |symptom| (system?.explain)(meta, symptom);

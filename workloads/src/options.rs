@@ -48,7 +48,6 @@ pub struct OptionSpec {
 }
 
 impl OptionSpec {
-    #[must_use]
     pub const fn new(name: &'static str, value: Type, help: &'static str) -> Self {
         Self {
             name,
@@ -101,7 +100,6 @@ fn switch_of(text: &str) -> Option<bool> {
 }
 
 /// The environment variable of an option.
-#[must_use]
 pub fn variable(option: &str) -> String {
     format!("HARNESS_{}", option.to_ascii_uppercase().replace('-', "_"))
 }
@@ -170,12 +168,10 @@ impl Values {
         self.entries.remove(name);
     }
 
-    #[must_use]
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.entries.get(name).map(|(value, _)| value)
     }
 
-    #[must_use]
     pub fn origin(&self, name: &str) -> Option<&OptionOrigin> {
         self.entries.get(name).map(|(_, origin)| origin)
     }
@@ -186,17 +182,14 @@ impl Values {
             .map(|(name, (_, origin))| (*name, origin))
     }
 
-    #[must_use]
     pub fn text(&self, name: &str) -> Option<&str> {
         self.get(name)?.as_str()
     }
 
-    #[must_use]
     pub fn count(&self, name: &str) -> Option<usize> {
         self.get(name)?.as_u64()?.try_into().ok()
     }
 
-    #[must_use]
     pub fn switch(&self, name: &str) -> bool {
         self.get(name) == Some(&Value::Bool(true))
     }
@@ -236,13 +229,11 @@ impl Values {
     }
 
     /// The files that were read, by option.
-    #[must_use]
     pub fn documents(&self) -> &BTreeMap<&'static str, Document> {
         &self.documents
     }
 
     /// Flags that give every value which is not implied.
-    #[must_use]
     pub fn arguments(&self) -> Vec<String> {
         self.entries
             .iter()
@@ -252,7 +243,6 @@ impl Values {
     }
 
     /// All values as `meta.json` stores them.
-    #[must_use]
     pub fn settings(&self) -> BTreeMap<String, Setting> {
         let mut settings = BTreeMap::new();
         for (name, (value, origin)) in self.entries.clone() {
@@ -269,7 +259,6 @@ impl Values {
 }
 
 /// A value as it is typed after its flag.
-#[must_use]
 pub fn unquoted(value: &Value) -> String {
     value
         .as_str()

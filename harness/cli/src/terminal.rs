@@ -53,13 +53,11 @@ fn use_colour(is_terminal: bool) -> bool {
 }
 
 /// Whether results on standard output are coloured.
-#[must_use]
 pub fn colour_on_stdout() -> bool {
     use_colour(std::io::stdout().is_terminal())
 }
 
 /// Whether standard error is coloured.
-#[must_use]
 pub fn colour_on_stderr() -> bool {
     use_colour(std::io::stderr().is_terminal())
 }
@@ -110,7 +108,6 @@ fn record_write_error(written: io::Result<()>) {
 }
 
 /// The first error from writing to stdout, if any.
-#[must_use]
 pub fn stdout_error() -> Option<&'static str> {
     STDOUT_ERROR.get().map(String::as_str)
 }
@@ -208,7 +205,6 @@ pub fn stderr_columns() -> u16 {
 }
 
 /// The width of stdout, if it is a terminal.
-#[must_use]
 pub fn stdout_columns() -> Option<usize> {
     if !std::io::stdout().is_terminal() {
         return None;

@@ -24,13 +24,11 @@ const PASSED: [&str; 9] = [
     "GOSUMDB",
 ];
 
-#[must_use]
 pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
 /// Whether this process was started again by [`require_root`].
-#[must_use]
 pub fn was_elevated() -> bool {
     std::env::var_os(ELEVATED).is_some()
 }

@@ -37,7 +37,6 @@ impl Failure {
 }
 
 /// The first step of the remedy for a write error, chosen by its I/O error kind.
-#[must_use]
 pub fn write_remedy(error: &(dyn Error + 'static)) -> &'static str {
     let mut next = Some(error);
     while let Some(cause) = next {
@@ -56,7 +55,6 @@ pub fn write_remedy(error: &(dyn Error + 'static)) -> &'static str {
 }
 
 /// Whether the error means a full disk or an unwritable folder.
-#[must_use]
 pub fn is_unwritable(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -68,7 +66,6 @@ pub fn is_unwritable(error: &io::Error) -> bool {
 }
 
 /// Formats an error and its sources without repetition, with the remedy last.
-#[must_use]
 pub fn chain(error: &dyn std::error::Error) -> String {
     harness_lab::remedy::chain(error)
 }

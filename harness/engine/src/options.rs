@@ -109,20 +109,17 @@ impl RunConfig {
     }
 
     /// `--sample-interval`, or the system's default for this number of nodes.
-    #[must_use]
     pub fn sample_interval(&self, nodes: usize) -> Duration {
         self.sample_interval
             .unwrap_or_else(|| self.system.sample_interval(nodes))
     }
 
     /// Whether the system's clusters can be saved and restored.
-    #[must_use]
     pub fn can_restore(&self) -> bool {
         self.configured.on(&[]).save_restore().is_some()
     }
 
     /// With `--saved-cluster`, the settings that the saved cluster must have.
-    #[must_use]
     pub fn saved_cluster(&self) -> Option<String> {
         self.values
             .switch("saved-cluster")

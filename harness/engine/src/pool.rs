@@ -161,19 +161,16 @@ impl Pool {
     }
 
     /// How many runs it makes at once.
-    #[must_use]
     pub fn jobs(&self) -> usize {
         self.slots.len()
     }
 
     /// Whether a signal arrived.
-    #[must_use]
     pub fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::SeqCst)
     }
 
     /// Whether a signal arrived or [`Pool::stop`] was called. No run starts afterwards.
-    #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.cancel.is_raised()
     }

@@ -20,7 +20,7 @@ use harness_nemesis::{
         self,
         lanes::recorded::{RecordedLane, recorded_lanes},
     },
-    target::Target,
+    targeting::Target,
 };
 use harness_report::signature::signatures;
 use harness_run::{judge::Judging, load::LoadedRun, shrink::search::Recurrence, store::RunFolder};

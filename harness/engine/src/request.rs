@@ -72,7 +72,6 @@ impl RunRequest {
     }
 
     /// The arguments of the command that gives these options and reads no file.
-    #[must_use]
     pub fn arguments(&self) -> Vec<String> {
         let options = self.options.iter();
         let flags = options.flat_map(|(name, value)| [format!("--{name}"), unquoted(value)]);

@@ -141,7 +141,6 @@ impl ScenarioTries {
         Seed(self.first_seed.0.wrapping_add(round))
     }
 
-    #[must_use]
     pub fn request(&self, round: u64) -> RunRequest {
         self.request
             .clone()

@@ -313,7 +313,6 @@ pub const ANOMALIES: &[Term] = &[
 const ORDERS: [&str; 2] = ["-process", "-realtime"];
 
 /// Looks up a term: `stale-read` finds `stale read`, and `G0-process` finds `G0`.
-#[must_use]
 pub fn find(word: &str) -> Option<&'static Term> {
     let bare = ORDERS.iter().find_map(|order| word.strip_suffix(order));
     let word = bare.unwrap_or(word);

@@ -88,7 +88,6 @@ pub struct CheckerSummary {
 }
 
 impl RunSummary {
-    #[must_use]
     pub fn new(model: &Model) -> Self {
         let headline = &model.headline;
         let counted = |count: u64| model.history_read.then_some(count);

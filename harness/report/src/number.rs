@@ -18,7 +18,6 @@ const MINUTES_FROM_S: u64 = 120;
 const HOURS_FROM_S: u64 = 7_200;
 
 /// `8412` is `8,412`.
-#[must_use]
 pub fn count(value: u64) -> String {
     let digits = value.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -32,14 +31,12 @@ pub fn count(value: u64) -> String {
 }
 
 /// `1 node`, `2 nodes`; the word is given in the singular and takes an `s`.
-#[must_use]
 pub fn counted(value: u64, word: &str) -> String {
     let plural = if value == 1 { "" } else { "s" };
     format!("{} {word}{plural}", count(value))
 }
 
 /// Three significant digits, without an exponent, trailing zeros kept: `1.20`, `41.2`, `412`, `8,412`.
-#[must_use]
 pub fn three_digits(value: f64) -> String {
     let size = value.abs();
     if !value.is_finite() {
@@ -61,7 +58,6 @@ pub fn three_digits(value: f64) -> String {
 }
 
 /// How long: `850 ns`, `12.4 µs`, `3.21 ms`, `41.2 s`, `5 min 3 s`, `2 h 5 min`.
-#[must_use]
 pub fn duration(ns: u64) -> String {
     let seconds = ns / NS_PER_S;
     if ns == 0 {
@@ -82,7 +78,6 @@ pub fn duration(ns: u64) -> String {
 }
 
 /// Formats a duration in milliseconds; `?` if it is negative or not finite.
-#[must_use]
 pub fn duration_ms(ms: f64) -> String {
     if ms.is_finite() && ms >= 0.0 {
         duration((ms * NS_PER_MS as f64) as u64)
@@ -92,30 +87,25 @@ pub fn duration_ms(ms: f64) -> String {
 }
 
 /// A configured duration, unrounded: `60 s`, `0.5 s`.
-#[must_use]
 pub fn configured_seconds(seconds: f64) -> String {
     format!("{seconds} s")
 }
 
 /// A time since the start of the run: `12.40 s`.
-#[must_use]
 pub fn instant(ns: u64) -> String {
     format!("{:.2} s", ns as f64 / NS_PER_S as f64)
 }
 
 /// A time precise enough to compare operations: `12.403 s`.
-#[must_use]
 pub fn instant_fine(ns: u64) -> String {
     instant_to(ns, FINE_DECIMALS)
 }
 
-#[must_use]
 pub fn instant_to(ns: u64, decimals: usize) -> String {
     format!("{:.decimals$} s", ns as f64 / NS_PER_S as f64)
 }
 
 /// The number of decimals, from 3 to 6, needed to distinguish these instants.
-#[must_use]
 pub fn decimals_apart(instants_ns: &[u64]) -> usize {
     let mut instants = instants_ns.to_vec();
     instants.sort_unstable();
@@ -132,13 +122,11 @@ pub fn decimals_apart(instants_ns: &[u64]) -> usize {
 }
 
 /// A time that may precede the start of the run: `-8.21 s`.
-#[must_use]
 pub fn instant_signed(ns: i64) -> String {
     format!("{:.2} s", ns as f64 / NS_PER_S as f64)
 }
 
 /// A clock's offset with the bound of its error: `+0.31 ms ± 0.05 ms`.
-#[must_use]
 pub fn offset(offset_ns: i64, bound_ns: Option<u64>) -> String {
     let sign = if offset_ns < 0 { "−" } else { "+" };
     let size = duration(offset_ns.unsigned_abs());
@@ -149,7 +137,6 @@ pub fn offset(offset_ns: i64, bound_ns: Option<u64>) -> String {
 }
 
 /// `4.21 MB`, `812 B`.
-#[must_use]
 pub fn bytes(value: u64) -> String {
     const UNITS: [&str; 4] = ["kB", "MB", "GB", "TB"];
     if value < 1000 {
@@ -165,13 +152,11 @@ pub fn bytes(value: u64) -> String {
 }
 
 /// Events per second: `140 /s`, `0.25 /s`.
-#[must_use]
 pub fn rate(per_second: f64) -> String {
     format!("{} /s", three_digits(per_second))
 }
 
 /// A seed as on the command line: `0x5eed42`.
-#[must_use]
 pub fn seed(value: u64) -> String {
     format!("{value:#x}")
 }

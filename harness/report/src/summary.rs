@@ -18,7 +18,6 @@ const CHECKS: usize = 8;
 const FAULTS: usize = 6;
 
 /// The summary, as GitHub's Markdown.
-#[must_use]
 pub fn render(model: &Model) -> String {
     let mut lines = Vec::new();
     let mark = if model.simulated {

@@ -75,7 +75,6 @@ impl Style {
 }
 
 /// The lines, each ended by a newline.
-#[must_use]
 pub fn render(model: &Model, style: Style) -> String {
     let mut out = String::new();
     let width = style.width();

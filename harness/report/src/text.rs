@@ -17,7 +17,6 @@ pub const VALUE_CHARS: usize = 160;
 pub const ERROR_CHARS: usize = 60;
 
 /// Replaces line ends and tabs with spaces, and other control characters with `�`.
-#[must_use]
 pub fn one_line(text: &str) -> String {
     text.chars()
         .map(|character| match character {
@@ -29,7 +28,6 @@ pub fn one_line(text: &str) -> String {
 }
 
 /// One line of at most `limit_chars` characters.
-#[must_use]
 pub fn clip(text: &str, limit_chars: usize) -> String {
     let line = one_line(text.trim());
     match line.char_indices().nth(limit_chars) {
@@ -42,7 +40,6 @@ pub fn clip(text: &str, limit_chars: usize) -> String {
 }
 
 /// Shortens a chain of errors (`a: b: c`) to its last links, which name the cause.
-#[must_use]
 pub fn root_cause(message: &str, limit_chars: usize) -> String {
     let mut rest = message.trim().lines().next().unwrap_or_default();
     while rest.chars().count() > limit_chars
@@ -59,7 +56,6 @@ pub fn root_cause(message: &str, limit_chars: usize) -> String {
 }
 
 /// Shortens the error in `what happened: error` to its [`root_cause`], if the text is too long for a headline.
-#[must_use]
 pub fn brief(text: &str) -> String {
     match text.split_once(": ") {
         Some((what, error)) if text.chars().count() > VALUE_CHARS && error.contains(": ") => {
@@ -70,7 +66,6 @@ pub fn brief(text: &str) -> String {
 }
 
 /// The text with a full stop, unless it ends a sentence already.
-#[must_use]
 pub fn full_stop(text: String) -> String {
     if text.ends_with(['.', '!', '?', '…']) {
         text
@@ -80,7 +75,6 @@ pub fn full_stop(text: String) -> String {
 }
 
 /// Capitalises the first letter.
-#[must_use]
 pub fn capital(text: &str) -> String {
     let mut letters = text.chars();
     match letters.next() {
@@ -90,7 +84,6 @@ pub fn capital(text: &str) -> String {
 }
 
 /// A JSON value on one line; a plain string without its quotes, several of them with commas between.
-#[must_use]
 pub fn value(value: &Value, limit_chars: usize) -> String {
     match value {
         Value::Null => String::new(),
@@ -104,7 +97,6 @@ pub fn value(value: &Value, limit_chars: usize) -> String {
 }
 
 /// `a-z`, `0-9` and `-`; never empty.
-#[must_use]
 pub fn slug(text: &str) -> String {
     let mut slug = String::new();
     for character in text.chars().take(VALUE_CHARS) {
@@ -140,7 +132,6 @@ impl Anchors {
 }
 
 /// Quotes an argument for a POSIX shell.
-#[must_use]
 pub fn shell_word(argument: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=,@%+".contains(&byte);
     let clean = one_line(argument);
@@ -152,7 +143,6 @@ pub fn shell_word(argument: &str) -> String {
 }
 
 /// Escapes text so that GitHub's Markdown shows it literally.
-#[must_use]
 pub fn markdown(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in one_line(text).chars() {
@@ -173,7 +163,6 @@ pub fn markdown(text: &str) -> String {
 }
 
 /// Percent-encodes a path.
-#[must_use]
 pub fn in_address(path: &str) -> String {
     let encoded = path.bytes().map(|byte| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_' | b'/' => {
@@ -185,7 +174,6 @@ pub fn in_address(path: &str) -> String {
 }
 
 /// A Go function without its module's path and its type arguments, which can be hundreds of characters.
-#[must_use]
 pub fn function(name: &str) -> String {
     let name = harness_core::sweep::short_name(name);
     match (name.split_once('['), name.rsplit_once(']')) {

@@ -10,7 +10,6 @@ use crate::number::NS_PER_S;
 const STAMP_WITHIN_BYTES: usize = 80;
 
 /// `2026-11-22 04:14:11 UTC`.
-#[must_use]
 pub fn utc(wall_ns: u64) -> String {
     let time = DateTime::UNIX_EPOCH + std::time::Duration::from_nanos(wall_ns);
     time.format("%F %T UTC").to_string()
@@ -18,7 +17,6 @@ pub fn utc(wall_ns: u64) -> String {
 
 /// Finds `2026-11-22T04:14:11.123Z`, with `/` for `-`, a space for `T`, `,` for `.`, or `+01:00` for `Z`,
 /// near the beginning of a line; gives nanoseconds since 1970.
-#[must_use]
 pub fn stamp_in(line: &[u8]) -> Option<u64> {
     let head = &line[..line.len().min(STAMP_WITHIN_BYTES)];
     (0..head.len()).find_map(|start| {

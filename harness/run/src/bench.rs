@@ -90,9 +90,7 @@ impl Clients for NoOpClients {
 }
 
 /// Runs the benchmark and writes its history to `path`, which must not exist.
-///
-/// # Errors
-/// If the history cannot be written, or the concurrency is out of range.
+/// Fails if the history cannot be written, or the concurrency is out of range.
 pub fn interpreter(
     spec: BenchSpec,
     path: &Path,

@@ -31,7 +31,6 @@ impl Default for Cancel {
 
 impl Cancel {
     /// At [`CancelLevel::Run`].
-    #[must_use]
     pub fn new() -> Self {
         Self {
             level: Arc::new(watch::Sender::new(CancelLevel::Run)),
@@ -51,13 +50,11 @@ impl Cancel {
         }
     }
 
-    #[must_use]
     pub fn level(&self) -> CancelLevel {
         *self.level.borrow()
     }
 
     /// Whether cancellation was requested.
-    #[must_use]
     pub fn is_raised(&self) -> bool {
         self.level() > CancelLevel::Run
     }
@@ -69,7 +66,6 @@ impl Cancel {
     }
 
     /// A receiver that becomes true on cancellation.
-    #[must_use]
     pub fn watch(&self) -> watch::Receiver<bool> {
         self.flag.subscribe()
     }

@@ -64,7 +64,6 @@ struct MemoryMeasurement {
 
 impl LimitedBudget {
     /// Time counts from now. A time too long for the clock is no limit.
-    #[must_use]
     pub fn start(limits: Limits) -> Self {
         let start = Instant::now();
         Self {
@@ -76,7 +75,6 @@ impl LimitedBudget {
     }
 
     /// Why memory was refused, if it was.
-    #[must_use]
     pub fn refusal(&self) -> Option<MemoryRefusal> {
         self.measured().refusal
     }
@@ -184,7 +182,6 @@ fn finish(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
 }
 
 /// Runs the checkers in order, and merges their verdicts.
-#[must_use]
 pub fn judge(checkers: &[Box<dyn Checker>], input: &CheckInput<'_>, limits: Limits) -> VerdictFile {
     let results = checkers
         .iter()
@@ -193,7 +190,6 @@ pub fn judge(checkers: &[Box<dyn Checker>], input: &CheckInput<'_>, limits: Limi
 }
 
 /// Merges results into a verdict file.
-#[must_use]
 pub fn merge(results: Vec<CheckResult>) -> VerdictFile {
     VerdictFile {
         format_version: FORMAT_VERSION,

@@ -12,7 +12,6 @@ pub struct RunClock {
 
 impl RunClock {
     /// Sets time 0 to now.
-    #[must_use]
     pub fn start() -> Self {
         Self {
             origin: Instant::now(),
@@ -33,7 +32,6 @@ impl RunClock {
 }
 
 /// Nanoseconds since 1970 on this machine's wall clock; 0 if that clock is before 1970.
-#[must_use]
 pub fn wall_ns() -> u64 {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
     since_1970.map_or(0, |time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))

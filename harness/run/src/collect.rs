@@ -58,7 +58,6 @@ pub struct ChangeSpan {
 }
 
 /// The spans of recorded joins and removes.
-#[must_use]
 pub fn change_spans(events: &[Event]) -> Vec<ChangeSpan> {
     let invoked = events.iter().enumerate().filter(|(_, event)| {
         event.event_type == EventType::Invoke && membership::change(&event.f).is_some()
@@ -226,9 +225,7 @@ impl RunCollector<'_> {
 }
 
 /// Awaits `work`. With a heartbeat, gives up when the node is lost.
-///
-/// # Errors
-/// If the node is lost.
+/// Fails if the node is lost.
 pub(crate) async fn unless_lost<T>(
     heartbeat: Option<&Heartbeat>,
     node: &str,

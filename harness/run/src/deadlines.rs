@@ -24,7 +24,6 @@ impl Deadlines {
     }
 
     /// How long an operation of this kind may take.
-    #[must_use]
     pub fn of(&self, f: &str) -> Duration {
         (self.of_kind)(f).unwrap_or(self.usual)
     }

@@ -24,7 +24,6 @@ pub struct FileOwner {
 
 impl FileOwner {
     /// Reads `SUDO_UID` and `SUDO_GID`. `None` unless running as root.
-    #[must_use]
     pub fn from_sudo() -> Option<Self> {
         let number = |name| std::env::var(name).ok()?.parse().ok();
         let owner = Self {

@@ -95,7 +95,6 @@ struct NodeLiveness {
 
 impl Heartbeat {
     /// Starts polling. All nodes initially count as responsive.
-    #[must_use]
     pub fn start(nodes: &[Node], clock: RunClock, timing: HeartbeatTiming) -> Self {
         let pulse = |node: &Node| MonitoredNode {
             name: node.name.to_string(),
@@ -131,7 +130,6 @@ impl Heartbeat {
     }
 
     /// Nodes that are silent now, and for how long.
-    #[must_use]
     pub fn silent(&self) -> Vec<(String, Duration)> {
         let silent_after = self.shared.timing.silent_after;
         let nodes = self.shared.nodes.iter();
@@ -142,16 +140,13 @@ impl Heartbeat {
     }
 
     /// Whether to stop waiting for this node. A node that is not polled is never lost.
-    #[must_use]
     pub fn is_lost(&self, node: &str) -> bool {
         let pulse = self.shared.nodes.iter().find(|pulse| pulse.name == node);
         pulse.is_some_and(|pulse| pulse.lock().silence >= self.shared.timing.lost_after)
     }
 
     /// Awaits `work`, but gives up when the node is lost.
-    ///
-    /// # Errors
-    /// If the node is lost.
+    /// Fails if the node is lost.
     pub async fn unless_lost<T>(
         &self,
         node: &str,
@@ -170,7 +165,6 @@ impl Heartbeat {
     }
 
     /// Outages by node name. A currently silent node has one without an end.
-    #[must_use]
     pub fn outages(&self) -> Vec<(String, Vec<Outage>)> {
         let of = |node: &MonitoredNode| {
             let liveness = node.lock();

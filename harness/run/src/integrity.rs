@@ -55,9 +55,6 @@ fn part_of(name: &str) -> Option<RunPart> {
 }
 
 /// The present lengths, for [`Meta::files`].
-///
-/// # Errors
-/// If the folder cannot be read.
 pub fn lengths(folder: &RunFolder) -> Result<BTreeMap<String, u64>, StoreError> {
     let tree = files::tree(folder.folder()).map_err(failed("read", folder.folder()))?;
     let files = tree.into_iter().filter(|(_, file)| file.is_file());
@@ -90,7 +87,6 @@ pub(crate) fn changed_files(folder: &RunFolder, meta: &Meta) -> Vec<Damage> {
 }
 
 /// All damage that the loaded parts of a finished or killed run show.
-#[must_use]
 pub fn damage(run: &LoadedRun) -> Vec<Damage> {
     let mut found = match run.meta.files.is_empty() {
         true => inferred::damage(run),
@@ -126,9 +122,6 @@ fn stored<'a>(run: &'a LoadedRun, checker: &str) -> Option<&'a CheckResult> {
 
 /// Records the lengths of a deliberately altered copy, such as a redacted one, in its `meta.json`. Damage of
 /// the original stays visible, and so does the omission of a log that may hold a witness.
-///
-/// # Errors
-/// If the copy cannot be read or written.
 pub fn record_copy(original: &LoadedRun, copy: &RunFolder) -> Result<(), StoreError> {
     let mut recorded = original.meta.files.clone();
     let present = lengths(&original.folder)?;

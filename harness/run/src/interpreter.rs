@@ -168,9 +168,7 @@ enum Wake {
 
 impl Interpreter {
     /// Runs a generator to its end. Consecutive calls may share a recorder; process numbers then continue.
-    ///
-    /// # Errors
-    /// If the concurrency is out of range. Later failures are in the summary.
+    /// Fails if the concurrency is out of range. Later failures are in the summary.
     pub async fn run(spec: RunSpec) -> Result<RunSummary, InterpreterError> {
         if spec.concurrency == 0 || spec.concurrency > CONCURRENCY_LIMIT {
             return Err(InterpreterError::Concurrency {

@@ -80,7 +80,6 @@ pub struct JudgedRun {
 
 impl JudgedRun {
     /// The stored verdict, if it says more than the new one and so must not be replaced.
-    #[must_use]
     pub fn verdict_to_keep(&self) -> Option<&VerdictFile> {
         let (stored, new) = (self.run.verdict.as_ref()?, &self.verdict);
         let loses_witness = |old: &CheckResult| {
@@ -119,7 +118,6 @@ type Selection = (Vec<Selected>, Vec<Damage>);
 
 impl Judging<'_> {
     /// All checkers of a run, without the verifier.
-    #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
             checker: None,

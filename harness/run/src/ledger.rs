@@ -64,9 +64,7 @@ fn append_to(path: &Path) -> Result<File, LedgerOpenError> {
 
 impl LedgerWriter {
     /// Creates a run's ledger and mirrors it to `active`, creating that folder if needed.
-    ///
-    /// # Errors
-    /// If the active ledger is malformed or has faults that must be healed first, or on an I/O error.
+    /// Fails if the active ledger is malformed or has faults that must be healed first, or on an I/O error.
     pub fn create(
         path: &Path,
         active: Option<&Path>,
@@ -134,9 +132,7 @@ impl LedgerWriter {
     }
 
     /// Appends a line to both files; returns when it is on the disk. Blocks.
-    ///
-    /// # Errors
-    /// If writing or syncing either file fails.
+    /// Fails if writing or syncing either file fails.
     pub fn append(&self, line: &LedgerLine) -> io::Result<()> {
         let mut bytes = serde_json::to_vec(line)?;
         bytes.push(b'\n');
@@ -149,9 +145,6 @@ impl LedgerWriter {
     }
 
     /// Removes the active ledger if all its faults are healed. Returns whether it is gone.
-    ///
-    /// # Errors
-    /// If it cannot be read or removed.
     pub fn retire_active(&self) -> Result<bool, LedgerOpenError> {
         let Some(active) = &self.active else {
             return Ok(true);

@@ -77,7 +77,6 @@ impl LiveProgress {
         Arc::clone(&self.leader)
     }
 
-    #[must_use]
     pub fn snapshot(&self) -> ProgressSnapshot {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         ProgressSnapshot {

@@ -92,17 +92,13 @@ pub struct LoadedRun {
 
 impl LoadedRun {
     /// Reads a run's folder.
-    ///
-    /// # Errors
-    /// If there is no `meta.json`, or a file is malformed.
+    /// Fails if there is no `meta.json`, or a file is malformed.
     pub fn load(folder: RunFolder) -> Result<Self, LoadError> {
         Self::load_within(folder, &Unlimited)
     }
 
     /// Reads a run's folder within a memory budget.
-    ///
-    /// # Errors
-    /// If there is no `meta.json`, a file is malformed, or there are too many operations.
+    /// Fails if there is no `meta.json`, a file is malformed, or there are too many operations.
     pub fn load_within(folder: RunFolder, budget: &dyn Budget) -> Result<Self, LoadError> {
         let meta = load_meta(&folder)?;
         let mut remarks = Vec::new();
@@ -139,9 +135,7 @@ impl LoadedRun {
     }
 
     /// Reads only the small files, for a run whose history does not fit into memory.
-    ///
-    /// # Errors
-    /// If there is no `meta.json`, or a file is malformed.
+    /// Fails if there is no `meta.json`, or a file is malformed.
     pub fn load_without_history(folder: RunFolder) -> Result<Self, LoadError> {
         let mut remarks = Vec::new();
         let (verdict, verdict_is_malformed) = load_verdict(&folder, &mut remarks)?;
@@ -168,7 +162,6 @@ impl LoadedRun {
     }
 
     /// Logs as checkers take them.
-    #[must_use]
     pub fn log_texts(&self) -> Vec<LogText<'_>> {
         self.logs
             .iter()
@@ -181,7 +174,6 @@ impl LoadedRun {
     }
 
     /// Builds the checker input. `logs` comes from [`Self::log_texts`].
-    #[must_use]
     pub fn input<'a>(&'a self, logs: &'a [LogText<'a>]) -> CheckInput<'a> {
         CheckInput {
             history: &self.history,
@@ -194,9 +186,7 @@ impl LoadedRun {
 }
 
 /// Reads a run's `meta.json`.
-///
-/// # Errors
-/// If there is no `meta.json`, or it is malformed.
+/// Fails if there is no `meta.json`, or it is malformed.
 pub fn load_meta(folder: &RunFolder) -> Result<Meta, LoadError> {
     let mut meta = folder
         .read_json("meta.json")?
@@ -208,7 +198,6 @@ pub fn load_meta(folder: &RunFolder) -> Result<Meta, LoadError> {
 }
 
 /// The number of helper threads for parsing. 0 if address space is limited, since each thread reserves some.
-#[must_use]
 pub fn readers() -> usize {
     static PROCESSORS: OnceLock<usize> = OnceLock::new();
     if space_limit_bytes().is_some() {
@@ -281,9 +270,6 @@ fn load_history(
 }
 
 /// Reads a ledger's fault records.
-///
-/// # Errors
-/// If the file cannot be read or is malformed.
 pub fn load_faults(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<FaultRecord>, LoadError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -27,9 +27,7 @@ pub struct Mapped {
 
 impl Mapped {
     /// Maps a regular file.
-    ///
-    /// # Errors
-    /// If it cannot be opened or mapped, or is not a regular file.
+    /// Fails if it cannot be opened or mapped, or is not a regular file.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         let metadata = file.metadata()?;

@@ -29,7 +29,6 @@ pub struct MemoryUse {
 
 impl MemoryUse {
     /// Measures this process; zeros if unavailable.
-    #[must_use]
     pub fn now() -> Self {
         // `statm` is the cheapest source, which matters when checking many small histories.
         let pages = fs::read_to_string("/proc/self/statm").unwrap_or_default();
@@ -43,7 +42,6 @@ impl MemoryUse {
 }
 
 /// Peak resident memory of this process; zero if unavailable.
-#[must_use]
 pub fn peak_bytes() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     in_kib(&status, "VmHWM:").unwrap_or(0)
@@ -87,7 +85,6 @@ impl fmt::Display for MemoryRefusal {
 
 impl MemoryLimits {
     /// Combines the user's limit, set by the flag `allowed_by`, with those of the OS.
-    #[must_use]
     pub fn new(allowed_bytes: u64, allowed_by: &'static str) -> Self {
         static FIRST: OnceLock<u64> = OnceLock::new();
         let before = MemoryUse::now();
@@ -102,7 +99,6 @@ impl MemoryLimits {
     }
 
     /// Returns the limit that growing by `more_bytes` since creation would exceed. `now` is the current use.
-    #[must_use]
     pub fn refusal(&self, now: MemoryUse, more_bytes: u64) -> Option<MemoryRefusal> {
         let resident = self.before.resident_bytes.saturating_add(more_bytes);
         let resident = resident.max(now.resident_bytes);
@@ -172,7 +168,6 @@ impl MemoryLimits {
 }
 
 /// The limit of address space (`ulimit -v`), if there is one.
-#[must_use]
 pub fn space_limit_bytes() -> Option<u64> {
     getrlimit(Resource::As).current
 }

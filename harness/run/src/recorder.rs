@@ -151,9 +151,6 @@ pub struct Recorder {
 
 impl Recorder {
     /// Creates the file, which must not exist, and writes the header.
-    ///
-    /// # Errors
-    /// If the file or the writer's thread cannot be created.
     pub fn create(path: &Path, clock: RunClock) -> Result<Self, RecordError> {
         let failed = |error: std::io::Error| RecordError::Create {
             path: path.display().to_string(),
@@ -187,7 +184,6 @@ impl Recorder {
         Ok(Self { shared, closing })
     }
 
-    #[must_use]
     pub fn clock(&self) -> RunClock {
         self.shared.clock
     }
@@ -221,7 +217,6 @@ impl Recorder {
     }
 
     /// Events of joins and removes so far.
-    #[must_use]
     pub fn changes(&self) -> Vec<Event> {
         self.shared.lock().changes.clone()
     }
@@ -241,7 +236,6 @@ impl Recorder {
     }
 
     /// Reserves `count` process numbers and returns the first, a multiple of `multiple`.
-    #[must_use]
     pub fn claim_processes(&self, count: u64, multiple: u64) -> u64 {
         let mut state = self.shared.lock();
         let first = state.next_process.next_multiple_of(multiple.max(1));
@@ -256,21 +250,17 @@ impl Recorder {
     }
 
     /// Whether the write backlog is so large that generation should pause.
-    #[must_use]
     pub fn is_backed_up(&self) -> bool {
         self.shared.lock().buffer.len() >= BACKLOG_BYTES
     }
 
     /// The first write error, if any.
-    #[must_use]
     pub fn failure(&self) -> Option<RecordError> {
         self.shared.lock().failure.clone()
     }
 
     /// Flushes and syncs the file. Blocking and idempotent. Later events are ignored.
-    ///
-    /// # Errors
-    /// If events were lost, now or before.
+    /// Fails if events were lost, now or before.
     pub fn finish(&self) -> Result<RecorderTotals, RecordError> {
         self.closing.close()?;
         let state = self.shared.lock();

@@ -28,9 +28,6 @@ pub(crate) struct RunningMarker {
 
 impl RunningMarker {
     /// Marks a run's folder.
-    ///
-    /// # Errors
-    /// If the file cannot be created.
     pub(crate) fn begin(folder: &Path, owner: Option<FileOwner>) -> io::Result<Self> {
         let path = folder.join(FILE);
         let mut file = File::create_new(&path)?;
@@ -51,7 +48,6 @@ impl Drop for RunningMarker {
 }
 
 /// The pid of the process that is executing this run, if any.
-#[must_use]
 pub fn process(folder: &Path) -> Option<String> {
     let file = File::open(folder.join(FILE)).ok()?;
     match flock(&file, FlockOperation::NonBlockingLockShared) {

@@ -89,9 +89,6 @@ pub struct Sampler {
 
 impl Sampler {
     /// Creates the file with its header and starts the first round.
-    ///
-    /// # Errors
-    /// If the file or the writer's thread cannot be created.
     pub fn start(path: &Path, sampling: Sampling) -> Result<Self, SampleError> {
         let failed = |error: std::io::Error| SampleError::Create {
             path: path.display().to_string(),
@@ -123,9 +120,7 @@ impl Sampler {
     }
 
     /// Takes a complete round now and waits for it.
-    ///
-    /// # Errors
-    /// If the sampler is gone.
+    /// Fails if the sampler is gone.
     pub async fn complete_round(&self) -> Result<(), SampleError> {
         let gone = || SampleError::Gone("the sampling task has stopped".to_owned());
         let (done, ended) = oneshot::channel();
@@ -146,15 +141,12 @@ impl Sampler {
     }
 
     /// Time since any source last changed. For a failed read, the error kind counts but the message does not.
-    #[must_use]
     pub fn unchanged_for(&self) -> Duration {
         self.changes.lock().since.elapsed()
     }
 
     /// Stops sampling and syncs the file. Returns the number of views.
-    ///
-    /// # Errors
-    /// If views were lost, or a part of the sampler panicked.
+    /// Fails if views were lost, or a part of the sampler panicked.
     pub async fn finish(self) -> Result<u64, SampleError> {
         drop(self.requests);
         let ended = self.rounds.await;

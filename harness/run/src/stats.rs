@@ -115,7 +115,6 @@ impl Stats {
         counters
     }
 
-    #[must_use]
     pub fn snapshot(&self) -> StatsSnapshot {
         let kinds = self.kinds.read().unwrap_or_else(PoisonError::into_inner);
         let mut snapshot = StatsSnapshot::default();

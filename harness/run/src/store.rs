@@ -110,7 +110,6 @@ pub struct RunEntry {
 
 impl RunStore {
     /// Stores runs in `runs` under `results`. New files are given to `owner`, if any.
-    #[must_use]
     pub fn new(results: &Path, owner: Option<FileOwner>) -> Self {
         Self {
             root: results.join("runs"),
@@ -119,7 +118,6 @@ impl RunStore {
     }
 
     /// `results/runs`.
-    #[must_use]
     pub fn root(&self) -> &Path {
         &self.root
     }
@@ -170,9 +168,7 @@ impl RunStore {
 
     /// Finds a run by path, `latest`, or a part of its id. The whole id is tried first, then its start, its
     /// last digits, and any part.
-    ///
-    /// # Errors
-    /// If there is none, or several.
+    /// Fails if there is none, or several.
     pub fn open(&self, which: &str) -> Result<RunFolder, StoreError> {
         let not_found = || StoreError::NotFound {
             which: which.to_owned(),
@@ -215,9 +211,6 @@ impl RunStore {
     }
 
     /// Lists all runs, newest first. Broken runs are included, with remarks.
-    ///
-    /// # Errors
-    /// If the store exists but cannot be read.
     pub fn list(&self) -> Result<Vec<RunEntry>, StoreError> {
         let mut entries: Vec<RunEntry> = self.folders()?.into_iter().map(entry).collect();
         entries.sort_by(|a, b| b.folder.id.cmp(&a.folder.id));
@@ -254,9 +247,6 @@ impl RunStore {
     }
 
     /// The folders of all runs, in no order.
-    ///
-    /// # Errors
-    /// If the store exists but cannot be read.
     pub fn folders(&self) -> Result<Vec<RunFolder>, StoreError> {
         let mut found = Vec::new();
         for kind in subfolders(&self.root).map_err(failed("read", &self.root))? {
@@ -289,7 +279,6 @@ fn is_run(path: &Path) -> bool {
 }
 
 /// Reads what a list shows of one run.
-#[must_use]
 pub fn entry(folder: RunFolder) -> RunEntry {
     let running = folder.process().is_some();
     let mut remarks = Vec::new();
@@ -371,7 +360,6 @@ pub struct RunFolder {
 
 impl RunFolder {
     /// Refers to an existing run folder at any path.
-    #[must_use]
     pub fn at(path: &Path) -> Self {
         let id = path.file_name().unwrap_or_default();
         Self {
@@ -383,18 +371,15 @@ impl RunFolder {
     }
 
     /// `<UTC time>-<id>`.
-    #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    #[must_use]
     pub fn folder(&self) -> &Path {
         &self.path
     }
 
     /// The start in seconds since 1970, if the folder is named like a run.
-    #[must_use]
     pub fn started_s(&self) -> Option<u64> {
         let (time, suffix) = self.id.split_once('-')?;
         let is_suffix =
@@ -403,7 +388,6 @@ impl RunFolder {
     }
 
     /// The pid of another process that is still executing this run, if any.
-    #[must_use]
     pub fn process(&self) -> Option<String> {
         if self.running.is_some() {
             return None;
@@ -412,15 +396,11 @@ impl RunFolder {
     }
 
     /// The path of a file in the folder.
-    #[must_use]
     pub fn path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
     /// Creates `history.jsonl`. Call once per run.
-    ///
-    /// # Errors
-    /// If the file exists or cannot be created.
     pub fn recorder(&self, clock: RunClock) -> Result<Recorder, RecordError> {
         let path = self.path("history.jsonl");
         let recorder = Recorder::create(&path, clock)?;
@@ -432,9 +412,6 @@ impl RunFolder {
     }
 
     /// Creates `ledger.jsonl`, mirrored to the active ledger.
-    ///
-    /// # Errors
-    /// See [`LedgerWriter::create`].
     pub fn ledger(
         &self,
         active: Option<&Path>,

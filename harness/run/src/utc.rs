@@ -7,14 +7,12 @@ use chrono::{DateTime, NaiveDateTime};
 const COMPACT: &str = "%Y%m%dT%H%M%SZ";
 
 /// Formats nanoseconds since 1970 as `20261122T041421Z`, which sorts chronologically.
-#[must_use]
 pub fn compact(wall_ns: u64) -> String {
     let time = DateTime::UNIX_EPOCH + Duration::from_nanos(wall_ns);
     time.format(COMPACT).to_string()
 }
 
 /// The seconds since 1970 of a time that [`compact`] formatted.
-#[must_use]
 pub fn parse_compact_s(text: &str) -> Option<u64> {
     let time = NaiveDateTime::parse_from_str(text, COMPACT).ok()?;
     u64::try_from(time.and_utc().timestamp()).ok()

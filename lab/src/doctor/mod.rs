@@ -62,7 +62,6 @@ impl Check {
         }
     }
 
-    #[must_use]
     pub fn warn(name: &str, detail: impl Into<String>, mend: impl Into<String>) -> Self {
         let mend = Some(mend.into());
         Self {
@@ -83,7 +82,6 @@ impl Check {
 }
 
 /// The worst of all checks; `pass` if there are none.
-#[must_use]
 pub fn worst(checks: &[Check]) -> CheckStatus {
     checks
         .iter()
@@ -117,7 +115,6 @@ impl Subject<'_> {
 }
 
 /// Runs all checks. Blocks for a second or so.
-#[must_use]
 pub fn examine(subject: &Subject<'_>) -> Vec<Check> {
     if let (Some(LabSpec::Ssh(spec)), Some(system)) = (subject.lab, subject.system) {
         let mut checks = host_checks::of_controller(subject);

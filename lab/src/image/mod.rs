@@ -189,7 +189,6 @@ pub struct ImageStore {
 }
 
 impl ImageStore {
-    #[must_use]
     pub fn new(state: &StateFolder) -> Self {
         Self {
             folder: state.images().to_owned(),
@@ -197,9 +196,6 @@ impl ImageStore {
     }
 
     /// All complete images, sorted by name.
-    ///
-    /// # Errors
-    /// If the cache cannot be read.
     pub fn list(&self) -> Result<Vec<Image>, ImageError> {
         let Ok(entries) = fs::read_dir(&self.folder) else {
             return Ok(Vec::new());
@@ -216,9 +212,7 @@ impl ImageStore {
     }
 
     /// The cached image of that name.
-    ///
-    /// # Errors
-    /// If there is none, or its description cannot be read.
+    /// Fails if there is none, or its description cannot be read.
     pub fn get(&self, name: &str) -> Result<Image, ImageError> {
         self.load(name)?.ok_or_else(|| ImageError::NotFound {
             name: name.to_owned(),
@@ -236,9 +230,7 @@ impl ImageStore {
     }
 
     /// The image of a recipe; it is built if it is not cached. Blocks, for a minute or so.
-    ///
-    /// # Errors
-    /// If it cannot be built; nothing is cached then.
+    /// Fails if it cannot be built; nothing is cached then.
     pub fn build(
         &self,
         recipe: &Recipe,
@@ -307,9 +299,7 @@ impl ImageStore {
     }
 
     /// Removes an image.
-    ///
-    /// # Errors
-    /// If there is none of this name, or a node on this machine is made from it.
+    /// Fails if there is none of this name, or a node on this machine is made from it.
     pub fn remove(&self, name: &str) -> Result<(), ImageError> {
         let named = !name.starts_with('.') && !name.contains('/');
         if !named || self.load(name)?.is_none() {

@@ -60,9 +60,7 @@ pub struct OwnBuild {
 
 impl OwnBuild {
     /// Validates and hashes a package or folder.
-    ///
-    /// # Errors
-    /// If it is neither, or cannot be read.
+    /// Fails if it is neither, or cannot be read.
     pub fn read(given: &Path) -> Result<Self, OwnBuildError> {
         let unreadable = |source| OwnBuildError::Read(given.to_owned(), source);
         let path = fs::canonicalize(given).map_err(unreadable)?;
@@ -82,7 +80,6 @@ impl OwnBuild {
         Ok(Self { path, sha256 })
     }
 
-    #[must_use]
     pub fn name(&self) -> String {
         self.path
             .file_name()

@@ -114,9 +114,7 @@ struct RawRecipe {
 
 impl Recipe {
     /// A recipe of a suite, systems, and further packages by name.
-    ///
-    /// # Errors
-    /// If a name is not one of a package.
+    /// Fails if a name is not one of a package.
     pub fn new(
         suite: Suite,
         systems: impl IntoIterator<Item = String>,
@@ -138,7 +136,6 @@ impl Recipe {
     }
 
     /// A recipe of one system on the default suite.
-    #[must_use]
     pub fn of(system: &str) -> Self {
         Self {
             suite: Suite::default(),
@@ -149,7 +146,6 @@ impl Recipe {
     }
 
     /// The same systems and packages on another suite.
-    #[must_use]
     pub fn on_suite(&self, suite: Suite) -> Self {
         Self {
             suite,
@@ -158,7 +154,6 @@ impl Recipe {
     }
 
     /// The same with these systems in place of its own.
-    #[must_use]
     pub fn with_systems(&self, systems: impl IntoIterator<Item = String>) -> Self {
         Self {
             systems: systems.into_iter().collect(),
@@ -167,7 +162,6 @@ impl Recipe {
     }
 
     /// The same with this system too, in place of any other version of it.
-    #[must_use]
     pub fn with_system(&self, system: &str) -> Self {
         let others = self
             .systems
@@ -177,7 +171,6 @@ impl Recipe {
     }
 
     /// The same with these builds in place of its own.
-    #[must_use]
     pub fn with_own_builds(&self, own_builds: Vec<OwnBuild>) -> Self {
         Self {
             own_builds,
@@ -185,17 +178,14 @@ impl Recipe {
         }
     }
 
-    #[must_use]
     pub fn own_builds(&self) -> &[OwnBuild] {
         &self.own_builds
     }
 
-    #[must_use]
     pub fn suite(&self) -> Suite {
         self.suite
     }
 
-    #[must_use]
     pub fn systems(&self) -> &BTreeSet<String> {
         &self.systems
     }

@@ -40,7 +40,6 @@ pub struct Software {
 pub type Catalog = &'static [&'static Software];
 
 impl Software {
-    #[must_use]
     pub fn default_suite(&self) -> Suite {
         self.packages
             .first()
@@ -49,14 +48,12 @@ impl Software {
     }
 
     /// None if the suite lacks it.
-    #[must_use]
     pub fn packages_in(&self, suite: Suite) -> Option<&'static [&'static str]> {
         let found = self.packages.iter().find(|(other, _)| *other == suite);
         found.map(|(_, packages)| *packages)
     }
 
     /// Whether an image of this suite can hold it, with or without builds of the user.
-    #[must_use]
     pub fn runs_in(&self, suite: Suite, has_own_builds: bool) -> bool {
         self.packages_in(suite).is_some() || (has_own_builds && self.installed_in(suite).is_some())
     }
@@ -82,9 +79,7 @@ impl Software {
     }
 
     /// Looks a name up in a catalog.
-    ///
-    /// # Errors
-    /// If the catalog does not have it.
+    /// Fails if the catalog does not have it.
     pub fn named(name: &str, catalog: Catalog) -> Result<&'static Self, RecipeError> {
         let found = catalog
             .iter()
@@ -109,9 +104,7 @@ pub struct Contents {
 
 impl Recipe {
     /// Looks the systems up.
-    ///
-    /// # Errors
-    /// If a system is unknown, is not in the suite, or is asked for in two versions.
+    /// Fails if a system is unknown, is not in the suite, or is asked for in two versions.
     pub fn resolve(&self, catalog: Catalog) -> Result<Contents, RecipeError> {
         let suite = self.suite();
         let mut software: Vec<&Software> = Vec::new();
@@ -136,9 +129,7 @@ impl Recipe {
 
 impl Contents {
     /// Checks that nodes would have each system. A recipe can lack one until its own builds are added.
-    ///
-    /// # Errors
-    /// If the suite has no package of a system, and there is no own build.
+    /// Fails if the suite has no package of a system, and there is no own build.
     pub fn require_programs(&self) -> Result<(), RecipeError> {
         let (suite, has_own_builds) = (self.recipe.suite(), !self.recipe.own_builds().is_empty());
         let mut all = self.software.iter();
@@ -149,7 +140,6 @@ impl Contents {
     }
 
     /// All packages on top of the suite's minimal base, sorted.
-    #[must_use]
     pub fn packages(&self) -> BTreeSet<&str> {
         let of_systems = self
             .software
@@ -169,7 +159,6 @@ impl Contents {
     }
 
     /// SHA-256 over a canonical text, in hexadecimal.
-    #[must_use]
     pub fn hash(&self) -> String {
         let mut text = format!(
             "harness image {RECIPE_VERSION}\nsuite {}\n",
@@ -192,7 +181,6 @@ impl Contents {
     }
 
     /// The image's name: the suite and the beginning of the hash, such as `bookworm-0f3a…`.
-    #[must_use]
     pub fn name(&self) -> String {
         format!(
             "{}-{}",

@@ -10,7 +10,6 @@ use crate::{
 };
 
 /// The text of a `lab.yaml` that [`super::parse`] reads as this lab.
-#[must_use]
 pub fn write(spec: &LabSpec) -> String {
     let mut fields = MappingBuilder::default();
     match spec {

@@ -46,9 +46,7 @@ pub struct LxcProvider {
 }
 
 /// The host pid of a node's init process; `None` if the node is stopped.
-///
-/// # Errors
-/// If `lxc-info` cannot be run.
+/// Fails if `lxc-info` cannot be run.
 pub fn init_pid(
     state: &StateFolder,
     lab: &LabRecord,
@@ -61,7 +59,6 @@ pub fn init_pid(
 }
 
 impl LxcProvider {
-    #[must_use]
     pub fn new(state: StateFolder) -> Self {
         Self { state }
     }
@@ -160,9 +157,7 @@ impl Provider for LxcProvider {
 
 impl LxcProvider {
     /// Removes every container of the state folder, and its bridge and route, whether recorded or not.
-    ///
-    /// # Errors
-    /// If something of it does not go away.
+    /// Fails if something of it does not go away.
     pub async fn sweep(&self, spec: Option<LxcSpec>) -> Result<Vec<String>, LabError> {
         let mut ending = JoinSet::new();
         for name in container_names(&self.state) {

@@ -106,7 +106,6 @@ fn forget_damage() -> String {
 const SYSTEMS_FOLDER: &str = "/srv/harness";
 
 /// A script that kills every system that the harness started on a node.
-#[must_use]
 pub fn kill_systems() -> String {
     format!(
         r#"
@@ -154,7 +153,6 @@ pub struct SshProvider {
 
 impl SshProvider {
     /// `adopt` permits marking unmarked machines. `inventory` is the path of lab.yaml, for messages.
-    #[must_use]
     pub fn new(adopt: bool, inventory: Option<PathBuf>) -> Self {
         let inventory = inventory.unwrap_or_else(|| "lab.yaml".into());
         Self {

@@ -62,7 +62,6 @@ pub struct LxdSpec {
 }
 
 impl LxdSpec {
-    #[must_use]
     pub fn new(remote: Remote, subnet: Subnet) -> Self {
         Self {
             nodes: DEFAULT_NODES,
@@ -83,19 +82,16 @@ impl LxdSpec {
     }
 
     /// Name of a node's instance.
-    #[must_use]
     pub fn instance_name(&self, node: &str) -> String {
         format!("{}-{node}", self.network)
     }
 
     /// The network that the nodes are on.
-    #[must_use]
     pub fn network_of_nodes(&self) -> &str {
         self.attach.as_deref().unwrap_or(&self.network)
     }
 
     /// The member of the server's cluster for the node with this ordinal, if one was asked for.
-    #[must_use]
     pub fn target_of(&self, ordinal: usize) -> Option<&str> {
         let index = ordinal.checked_rem(self.target.len())?;
         self.target.get(index).map(String::as_str)
@@ -244,14 +240,12 @@ pub struct Https {
 
 impl Remote {
     /// The first of `SOCKETS` that exists, or else the first.
-    #[must_use]
     pub fn of_this_machine() -> Self {
         let there = SOCKETS.iter().find(|path| PathBuf::from(path).exists());
         Self::Unix(there.unwrap_or(&SOCKETS[0]).into())
     }
 
     /// Whether the server is on this machine.
-    #[must_use]
     pub fn is_local(&self) -> bool {
         matches!(self, Self::Unix(_))
     }

@@ -158,7 +158,6 @@ impl Default for LabSpec {
 }
 
 impl LabSpec {
-    #[must_use]
     pub fn kind(&self) -> ProviderKind {
         match self {
             Self::Lxc(_) => ProviderKind::Lxc,
@@ -190,7 +189,6 @@ impl LabSpec {
     }
 
     /// The recipe, if the harness builds the image.
-    #[must_use]
     pub fn recipe(&self) -> Option<&Recipe> {
         match self {
             Self::Lxc(spec) => Some(&spec.image),
@@ -200,7 +198,6 @@ impl LabSpec {
     }
 
     /// The names that the nodes have or will have, in their order.
-    #[must_use]
     pub fn node_names(&self) -> Vec<String> {
         let numbered = |nodes: usize| (1..=nodes).map(|number| format!("n{number}")).collect();
         match self {
@@ -215,7 +212,6 @@ impl LabSpec {
     }
 
     /// Whether `other` has the same nodes, ignoring access settings (key, certificate, jump host, SSH port).
-    #[must_use]
     pub fn is_same_lab(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Ssh(one), Self::Ssh(other)) => one.has_machines_of(other),
@@ -225,7 +221,6 @@ impl LabSpec {
     }
 
     /// In a few words, for messages.
-    #[must_use]
     pub fn summary(&self) -> String {
         match self {
             Self::Lxc(spec) => format!(
@@ -300,17 +295,12 @@ pub struct LabRecord {
 
 impl StateFolder {
     /// The lab that is up, coming up or going down.
-    ///
-    /// # Errors
-    /// If its file is there and cannot be parsed.
+    /// Fails if its file is there and cannot be parsed.
     pub fn read_lab(&self) -> Result<Option<LabRecord>, StateError> {
         read_json(&self.lab_file())
     }
 
     /// Records the lab.
-    ///
-    /// # Errors
-    /// If it cannot be written.
     pub fn write_lab(&self, _lock: &RunLock, lab: &LabRecord) -> Result<(), StateError> {
         write_json(&self.lab_file(), lab)
     }

@@ -83,9 +83,6 @@ struct StreamInner {
 }
 
 impl AgentLink {
-    ///
-    /// # Errors
-    /// If the eventfd cannot be created.
     pub(super) fn new(hello: Hello) -> std::io::Result<Self> {
         Ok(Self {
             hello,

@@ -72,7 +72,6 @@ pub struct SshTransport {
 
 impl SshTransport {
     /// A transport that connects when it is first used.
-    #[must_use]
     pub fn new(target: SshTarget) -> Self {
         let target = Arc::new(target);
         Self {
@@ -82,15 +81,12 @@ impl SshTransport {
         }
     }
 
-    #[must_use]
     pub fn target(&self) -> &SshTarget {
         &self.target
     }
 
     /// The control agent's description of itself and its node.
-    ///
-    /// # Errors
-    /// If the connection fails.
+    /// Fails if the connection fails.
     pub async fn hello(&self) -> Result<Hello, TransportError> {
         let call = TransportCall::new(&self.target, "say hello".into(), scaled(CALL_TIMEOUT));
         let handle = call.open(&self.control, |_| Request::Clock).await?;

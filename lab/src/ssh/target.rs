@@ -59,14 +59,12 @@ pub struct SshTarget {
 
 impl SshTarget {
     /// `host:port`, for messages.
-    #[must_use]
     pub fn address(&self) -> String {
         display_address(&self.host, self.port)
     }
 }
 
 /// `host:port`, with brackets where the host is an IPv6 address.
-#[must_use]
 pub fn display_address(host: &str, port: u16) -> String {
     if host.contains(':') {
         format!("[{host}]:{port}")

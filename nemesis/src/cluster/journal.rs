@@ -15,9 +15,7 @@ use serde_json::{Value, json};
 /// The durable log of faults.
 pub trait Ledger: Send + Sync {
     /// Appends a line and blocks until it is on disk (fsync). The executor calls it on a blocking thread.
-    ///
-    /// # Errors
-    /// If the line may not be on disk. A fault whose intent is not on disk is not injected.
+    /// Fails if the line may not be on disk. A fault whose intent is not on disk is not injected.
     fn append(&self, line: &LedgerLine) -> io::Result<()>;
 }
 
@@ -38,7 +36,6 @@ pub struct SystemClock {
 
 impl SystemClock {
     /// Counts run time from this instant.
-    #[must_use]
     pub fn since(started: Instant) -> Self {
         Self { started }
     }

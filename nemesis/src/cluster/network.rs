@@ -32,7 +32,7 @@ use super::{
     reach::{Connections, PeerRoute, await_connectivity, note_unconnected},
     report::{HealOutcome, NodeFailure},
 };
-use crate::target::cut::{Cut, Drops};
+use crate::targeting::cut::{Cut, Drops};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to poll for dropped packets.

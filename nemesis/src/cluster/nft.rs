@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, fmt::Write, net::IpAddr};
 use serde_json::Value;
 use thiserror::Error;
 
-use crate::target::cut::Drops;
+use crate::targeting::cut::Drops;
 
 /// The family and name of our table.
 pub const TABLE: &str = "inet harness";
@@ -30,7 +30,6 @@ pub const HEAL: &str =
     "PATH=\"$PATH:/usr/sbin:/sbin\" exec nft 'add table inet harness; delete table inet harness'";
 
 /// Renders a transaction that drops exactly these peers. Without peers it removes the table.
-#[must_use]
 pub fn render(peers: &BTreeMap<IpAddr, Drops>) -> String {
     let mut text = format!("add table {TABLE}\ndelete table {TABLE}\n");
     if peers.is_empty() {

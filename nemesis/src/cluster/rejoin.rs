@@ -21,7 +21,7 @@ use super::{
     process::Processes,
     report::{Cause, HealOutcome, NodeFailure, with_sources},
 };
-use crate::target::resolve::minority;
+use crate::targeting::resolve::minority;
 
 /// How long a member may take to list the others.
 const LIST_LIMIT: Duration = Duration::from_secs(5);

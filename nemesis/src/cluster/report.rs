@@ -128,19 +128,16 @@ pub struct HealReport {
 
 impl HealReport {
     /// Whether everything was healed.
-    #[must_use]
     pub fn is_clean(&self) -> bool {
         self.failures().next().is_none() && self.faults.iter().all(|fault| fault.healed)
     }
 
     /// Whether a fault may remain on a node (exit code 3). False if the system merely fails to restart.
-    #[must_use]
     pub fn lab_is_dirty(&self) -> bool {
         self.failures().any(|failure| failure.cause == Cause::Lab)
     }
 
     /// Whether all that is left is damage to the system's data.
-    #[must_use]
     pub fn only_data_left(&self) -> bool {
         let mut failures = self.failures().peekable();
         failures.peek().is_some() && failures.all(|failure| failure.cause == Cause::Data)

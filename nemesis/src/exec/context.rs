@@ -39,7 +39,7 @@ use crate::{
     fault::{AtFunction, Injection, Observation},
     plan::Planned,
     points::{ArmedPoint, Functions},
-    target::{
+    targeting::{
         Selector, Target, Targets,
         resolve::{ResolveError, Resolved, TargetFacts},
     },

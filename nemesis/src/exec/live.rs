@@ -44,7 +44,6 @@ pub struct ActiveFaults {
 
 impl ActiveFaults {
     /// The currently active faults, sorted by number.
-    #[must_use]
     pub fn snapshot(&self) -> Vec<ActiveFault> {
         self.lock().values().cloned().collect()
     }

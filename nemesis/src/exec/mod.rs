@@ -123,7 +123,6 @@ impl Executor {
     }
 
     /// The active faults, for the progress display.
-    #[must_use]
     pub fn live(&self) -> Arc<ActiveFaults> {
         Arc::clone(&self.context.live)
     }

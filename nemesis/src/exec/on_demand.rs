@@ -31,7 +31,6 @@ pub struct StartedFault {
 
 impl Executor {
     /// Starts a fault like one of those given to [`Executor::prepare_with`].
-    #[must_use]
     pub fn start(&self, planned: Planned) -> StartedFault {
         let (end, ended) = watch::channel(false);
         let (hold, ready) = OperationHold::new();

@@ -36,7 +36,7 @@ use crate::{
     },
     fault::script::{DATA_LEFT, heal_leftovers, is_heal},
     faults,
-    target::Targets,
+    targeting::Targets,
 };
 
 /// How long one script may take: starting a system may take a while.

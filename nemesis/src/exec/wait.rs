@@ -53,7 +53,6 @@ pub struct OperationHold {
 pub struct HoldReceiver(oneshot::Receiver<()>);
 
 impl OperationHold {
-    #[must_use]
     pub fn new() -> (Self, HoldReceiver) {
         let (sender, receiver) = oneshot::channel();
         let hold = Self { _released: sender };

@@ -21,7 +21,7 @@ use self::{
 use crate::{
     cluster::{FaultCluster, action::Action, report::HealOutcome},
     error::PrepareError,
-    target::{
+    targeting::{
         Target, Targets,
         cut::Cut,
         resolve::{ResolveError, Resolved, TargetFacts, resolve},
@@ -114,7 +114,6 @@ impl Fault {
     }
 
     /// The names of the capabilities that it needs and the system lacks.
-    #[must_use]
     pub fn missing(&self, can: &Capabilities, at_function: bool) -> Vec<&'static str> {
         let lacking = self.needs.system.iter().filter(|need| !need.is_in(can));
         let mut missing: Vec<_> = lacking.map(|need| need.name()).collect();
@@ -137,7 +136,6 @@ impl Fault {
     }
 
     /// Its shell scripts, if it is a scripted fault.
-    #[must_use]
     pub fn scripted(&self) -> Option<&'static Scripted> {
         self.method.0.as_scripted()
     }

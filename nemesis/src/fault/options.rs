@@ -214,7 +214,6 @@ impl FaultOptions {
     }
 
     /// The value of an option that is a number, in the unit of its shape.
-    #[must_use]
     pub fn number(&self, name: &str) -> i64 {
         match self.values.get(name) {
             Some(OptionValue::Number(number)) => *number,
@@ -223,7 +222,6 @@ impl FaultOptions {
     }
 
     /// The value of an option that is a word.
-    #[must_use]
     pub fn word(&self, name: &str) -> &str {
         match self.values.get(name) {
             Some(OptionValue::Word(word)) => word,

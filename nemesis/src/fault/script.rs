@@ -22,7 +22,6 @@ pub use harness_lab::provider::ssh::{DATA_LEFT, FAULT_NOTES as NOTES};
 use super::options::FaultOptions;
 
 /// The folder of a fault's notes on a node.
-#[must_use]
 pub fn notes(fault: u32) -> String {
     format!("{NOTES}/{fault}")
 }
@@ -69,13 +68,11 @@ pub struct Scripted {
 }
 
 impl Scripted {
-    #[must_use]
     pub fn check_script(&self, env: &ScriptEnv) -> String {
         format!("{SETUP}{}", (self.check)(env))
     }
 
     /// The scripts of a fault with that number.
-    #[must_use]
     pub fn scripts(&self, options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
         let scripts = (self.render)(options, fault, env);
         let setup = setup(fault);
@@ -94,13 +91,11 @@ impl Scripted {
 
     /// The heal for use during the run. It accepts damaged data that the system has rewritten
     /// since, because the checkers judge those.
-    #[must_use]
     pub fn heal_in_run(&self, options: &FaultOptions, fault: u32) -> String {
         let body = (self.render)(options, fault, &ScriptEnv::default()).heal;
         heal(&format!("{}in_run=yes\n", setup(fault)), &body)
     }
 
-    #[must_use]
     pub fn recheck_script(&self, options: &FaultOptions, fault: u32) -> Option<String> {
         let observe = (self.render)(options, fault, &ScriptEnv::default()).observe;
         Some(setup(fault) + &self.recheck?(&observe))
@@ -118,14 +113,12 @@ fn setup(fault: u32) -> String {
 }
 
 /// Whether this is the heal script of a scripted fault, whose output is evidence.
-#[must_use]
 pub fn is_heal(script: &str) -> bool {
     script.starts_with(SETUP)
 }
 
 /// A script that lists the faults left on a node, one per line. It first runs the heals of file
 /// damage, which clears the notes about data of an earlier cluster.
-#[must_use]
 pub fn leftovers() -> String {
     format!(
         "for notes in {NOTES}/*/; do [ ! -e \"$notes/file\" ] || sh \"$notes/heal\" >/dev/null 2>&1; done\n\
@@ -134,7 +127,6 @@ pub fn leftovers() -> String {
 }
 
 /// A script that heals every fault with notes on a node. It has the exit codes of a heal script.
-#[must_use]
 pub fn heal_leftovers() -> String {
     format!(
         "bad=0\nfor notes in {NOTES}/*/; do\n[ -e \"$notes/heal\" ] || continue\n\
@@ -200,7 +192,6 @@ pub struct Lack {
 }
 
 /// Parses the output of a check script; `None` if the fault is supported.
-#[must_use]
 pub fn parse_lack(output: &str) -> Option<Lack> {
     let find = |word: &str| output.lines().find_map(|line| line.strip_prefix(word));
     Some(Lack {
@@ -210,7 +201,6 @@ pub fn parse_lack(output: &str) -> Option<Lack> {
 }
 
 /// The fallback that the output of a check script names, if any.
-#[must_use]
 pub fn parse_fallback(output: &str) -> Option<String> {
     let way = output.lines().find_map(|line| line.strip_prefix("way "));
     way.map(|way| way.trim().to_owned())
@@ -226,7 +216,6 @@ pub enum ScriptObservation {
 }
 
 /// Parses the output of an observe script.
-#[must_use]
 pub fn parse_observation(output: &str) -> ScriptObservation {
     let line = output.lines().rev().find_map(|line| {
         let seen = line

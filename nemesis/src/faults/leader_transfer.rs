@@ -15,7 +15,7 @@ use crate::{
         report::{HealOutcome, with_sources},
     },
     fault::{Capability, Fault, FaultNeeds, Injection, Method, Observation},
-    target::Targets,
+    targeting::Targets,
 };
 
 pub static FAULT: Fault = Fault {

@@ -66,7 +66,6 @@ static BUILT_IN: &[&Fault] = &[
     &clock::FAULT,
 ];
 
-#[must_use]
 pub fn named(name: &str) -> Option<&'static Fault> {
     FAULTS
         .all()

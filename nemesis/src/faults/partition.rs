@@ -18,7 +18,7 @@ use crate::{
     },
     error::PrepareError,
     fault::{AtFunction, Fault, FaultNeeds, Injection, Method, Observation},
-    target::Targets,
+    targeting::Targets,
 };
 
 pub static FAULT: Fault = Fault {

@@ -18,7 +18,7 @@ use crate::{
         Capability, ExitAfterFault, Fault, FaultNeeds, Injection, Method, Observation, OnProcess,
         WIPE_HEAL_LIMIT,
     },
-    target::{Count, Selector, Target, Targets},
+    targeting::{Count, Selector, Target, Targets},
 };
 
 pub static FAULT: Fault = Fault {

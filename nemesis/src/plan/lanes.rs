@@ -64,13 +64,11 @@ pub struct LaneFile {
 
 impl LaneFile {
     /// The lanes in the order of the file.
-    #[must_use]
     pub fn lanes(&self) -> &[NamedLane] {
         &self.lanes
     }
 
     /// The file's text.
-    #[must_use]
     pub fn document(&self) -> &Document {
         &self.document
     }
@@ -412,9 +410,7 @@ fn refuse_cycle(document: &Document, lanes: &[NamedLane]) -> Result<(), YamlErro
 }
 
 /// Draws the plan of a run from lanes with schedules of their own.
-///
-/// # Errors
-/// If a target does not fit the nodes, or a lane has no time for a fault.
+/// Fails if a target does not fit the nodes, or a lane has no time for a fault.
 pub fn schedule_lanes(
     seed: Seed,
     file: &LaneFile,
@@ -502,7 +498,7 @@ fn faults_of(seed: Seed, at: u32, named: &NamedLane, nodes: usize, load_ms: u64)
             kind: named.lane.kind,
             options: named.lane.options.clone(),
             target: drawn_target(&times, &named.lane, nodes, number),
-            is_drawn: named.lane.target == crate::target::Target::Random,
+            is_drawn: named.lane.target == crate::targeting::Target::Random,
             inject_ms,
             // A triggered fault gets its full duration from its injection. The end of the load still ends it.
             heal_ms: match trigger {

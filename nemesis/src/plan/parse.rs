@@ -33,7 +33,7 @@ use crate::{
         options::{FaultOptionError, FaultOptions, enumerate},
     },
     faults,
-    target::{Selector, Target, Targets},
+    targeting::{Selector, Target, Targets},
 };
 
 /// The maximum number of parts in one `--nemesis`.

@@ -10,7 +10,7 @@ use rand::{Rng, seq::SliceRandom};
 use super::{Lane, schedule::drawn_target};
 use crate::{
     fault::{Fault, options::FaultOptions},
-    target::{Selector, Target},
+    targeting::{Selector, Target},
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,6 @@ pub struct Planned {
 
 impl Schedule {
     /// Sorts the faults of all lanes by time and numbers them.
-    #[must_use]
     pub fn new(seed: Seed, mut faults: Vec<Planned>) -> Self {
         faults.sort_by_key(|fault| (fault.inject_ms, fault.lane));
         for (id, fault) in (1_u32..).zip(&mut faults) {
@@ -52,7 +51,6 @@ impl Schedule {
     }
 
     /// A single fault without options at a crash point of one node, in a lab of `nodes` nodes.
-    #[must_use]
     pub fn at_function(
         kind: &'static Fault,
         node: &str,
@@ -77,7 +75,6 @@ impl Schedule {
     }
 
     /// The form that is stored and shown.
-    #[must_use]
     pub fn to_plan(&self) -> Plan {
         let stored = |fault: &Planned| PlannedFault {
             id: fault.id,
@@ -101,7 +98,6 @@ impl Schedule {
 
 impl Planned {
     /// One fault outside any schedule, in a lab of `nodes` nodes. `id` is also the number of its lane.
-    #[must_use]
     pub fn on_demand(seed: Seed, id: u32, lane: &Lane, on_ms: u64, nodes: usize) -> Self {
         let stream = seed.stream(&format!("nemesis/on-demand/{id}"));
         let mut draw = stream.draw(0);

@@ -20,7 +20,7 @@ use super::{
     planned::{Planned, Schedule},
     trigger::TriggerSpec,
 };
-use crate::target::Target;
+use crate::targeting::Target;
 
 pub const DEFAULT_ON_MS: u64 = 10_000;
 pub const DEFAULT_OFF_MS: u64 = 10_000;
@@ -48,7 +48,6 @@ pub struct FaultTiming {
 
 impl FaultTiming {
     /// The default periods, for a load of this duration.
-    #[must_use]
     pub fn for_load(load_ms: u64) -> Self {
         Self {
             on_ms: DEFAULT_ON_MS,

@@ -77,7 +77,6 @@ pub struct TriggerError {
 
 impl TriggerSpec {
     /// The phase of an operation that it waits for first, if any. That operation supplies the subject.
-    #[must_use]
     pub fn phase(&self) -> Option<&PhaseTrigger> {
         match self {
             Self::Phase(phase) => Some(phase),
@@ -88,20 +87,17 @@ impl TriggerSpec {
     }
 
     /// Whether it can supply a node for the target `subject`.
-    #[must_use]
     pub fn has_subject(&self) -> bool {
         self.phase().is_some() || matches!(self, Self::Watch(_))
     }
 
     /// The range that the delay is drawn from.
-    #[must_use]
     pub fn delays_ms(&self) -> RangeInclusive<u64> {
         self.phase()
             .map_or(0..=0, |phase| phase.from_ms..=phase.to_ms)
     }
 
     /// The planned trigger with this delay; `None` for a time, which the plan stores as `inject_ms`.
-    #[must_use]
     pub fn with_delay(&self, delay_ms: u64) -> Option<Trigger> {
         match self {
             Self::Phase(phase) => Some(Trigger::Phase(phase.at(delay_ms))),
@@ -117,9 +113,7 @@ impl TriggerSpec {
 }
 
 /// Parses the text after the `@`.
-///
-/// # Errors
-/// If the text is not a trigger. The message has the reason and examples.
+/// Fails if the text is not a trigger. The message has the reason and examples.
 pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
     let wrong = |reason: String| TriggerError {
         text: text.to_owned(),

@@ -197,31 +197,26 @@ impl Symbols {
     }
 
     /// The proven functions, by name.
-    #[must_use]
     pub fn functions(&self) -> &[Function] {
         &self.functions
     }
 
     /// One message for each table that could not be used.
-    #[must_use]
     pub fn problems(&self) -> &[String] {
         &self.problems
     }
 
     /// The number of names whose address could not be verified.
-    #[must_use]
     pub fn unproven_count(&self) -> usize {
         self.unproven.len()
     }
 
     /// The build id that the linker wrote; none if it wrote none.
-    #[must_use]
     pub fn build_id(&self) -> Option<&[u8]> {
         self.build_id.as_deref()
     }
 
     /// The path of this build's debug file, such as `/usr/lib/debug/.build-id/4f/8c6b….debug`.
-    #[must_use]
     pub fn debug_file_path(&self) -> Option<String> {
         let (first, rest) = self.build_id()?.split_first()?;
         let rest = hexadecimal(rest);

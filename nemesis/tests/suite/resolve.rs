@@ -6,7 +6,7 @@ use harness_nemesis::{
     fault::Fault,
     faults,
     plan::parse::parse_target,
-    target::{
+    targeting::{
         Target, Targets,
         cut::Cut,
         resolve::{ResolveError, Resolved, TargetFacts, majority, minority, minority_third},

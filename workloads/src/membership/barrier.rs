@@ -29,7 +29,6 @@ pub struct BarrierParticipant {
 
 impl JoinBarriers {
     /// One of `size` joins of that batch.
-    #[must_use]
     pub fn participant(&self, batch: u64, size: usize) -> BarrierParticipant {
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
         let arrived = Arc::clone(

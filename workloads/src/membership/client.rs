@@ -75,7 +75,6 @@ pub struct MembershipClients {
 }
 
 impl MembershipClients {
-    #[must_use]
     pub fn new(
         nodes: &[Node],
         group: Arc<MemberTracker>,
@@ -94,7 +93,6 @@ impl MembershipClients {
     }
 
     /// The deadline for operations named `f`; `None` if the default applies.
-    #[must_use]
     pub fn deadline(parameters: &MembershipParameters, f: &str) -> Option<Duration> {
         match f {
             LIST => Some(parameters.change_timeout.min(LIST_LIMIT)),

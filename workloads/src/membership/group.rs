@@ -46,7 +46,6 @@ pub struct ChosenMember {
 
 impl MemberTracker {
     /// The first `initial` nodes are members, all others stand by.
-    #[must_use]
     pub fn new(nodes: &[Node], initial: usize) -> Self {
         let entry = |(index, node): (usize, &Node)| {
             let inside = index < initial;
@@ -80,13 +79,11 @@ impl MemberTracker {
         }
     }
 
-    #[must_use]
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.name.as_str() == name)
     }
 
     /// A node that is not in the lab counts as out.
-    #[must_use]
     pub fn status(&self, name: &str) -> TrackedStatus {
         self.lock()
             .get(name)
@@ -94,13 +91,11 @@ impl MemberTracker {
     }
 
     /// Whether the node was prepared to join and is untouched since.
-    #[must_use]
     pub fn is_ready(&self, name: &str) -> bool {
         self.lock().get(name).is_some_and(|entry| entry.ready)
     }
 
     /// The number of wipes of the node, including incomplete ones.
-    #[must_use]
     pub fn wipe_count(&self, name: &str) -> u64 {
         self.lock().get(name).map_or(0, |entry| entry.wipe_count)
     }
@@ -135,7 +130,6 @@ impl MemberTracker {
     }
 
     /// The certain members except `except`, rotated on every call.
-    #[must_use]
     pub fn certain_members(&self, except: Option<&str>) -> Vec<ChosenMember> {
         let entries = self.lock();
         let mut certain: Vec<ChosenMember> = self
@@ -159,7 +153,6 @@ impl MemberTracker {
     }
 
     /// Whether the node has been a member continuously since it was chosen.
-    #[must_use]
     pub fn stayed(&self, chosen: &ChosenMember) -> bool {
         self.lock()
             .get(chosen.node.name.as_str())
@@ -169,7 +162,6 @@ impl MemberTracker {
     }
 
     /// Names of nodes that are members, or may be.
-    #[must_use]
     pub fn members(&self) -> Vec<String> {
         self.lock()
             .iter()

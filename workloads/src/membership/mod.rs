@@ -27,7 +27,6 @@ use {harness_core::membership::refusal::NoAnswer, harness_lab::capability::Membe
 const DIGEST_DIGITS: usize = 16;
 
 /// Identifies a token in a history: the first 16 hexadecimal digits of its SHA-256.
-#[must_use]
 pub fn digest(token: &str) -> String {
     let bytes = Sha256::digest(token.as_bytes());
     let digits = bytes.iter().map(|byte| format!("{byte:02x}"));

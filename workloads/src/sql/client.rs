@@ -84,7 +84,6 @@ pub struct SqlClients {
 }
 
 impl SqlClients {
-    #[must_use]
     pub fn new(
         connector: Arc<dyn LeaderConnector>,
         nodes: &[Node],

@@ -28,7 +28,6 @@ pub enum SqlError {
 
 impl SqlError {
     /// An operation that the workload does not have.
-    #[must_use]
     pub fn malformed(invocation: &Invocation<'_>) -> Self {
         let Invocation { f, value, .. } = invocation;
         Self::Declined(
@@ -43,7 +42,6 @@ fn after(sent: Sent) -> impl Fn(ClientError) -> SqlError {
 }
 
 /// The integer in a column; `None` for NULL.
-#[must_use]
 pub fn integer(row: &[Sql], column: usize) -> Option<i64> {
     row.get(column)?.as_i64()
 }

@@ -17,7 +17,6 @@ use super::{
 const MAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A script that unmounts the layer, even a dead one, before the folder is removed. Its process then exits.
-#[must_use]
 pub(super) fn unmount(base: &str) -> String {
     format!(
         "base={base}\nwhile grep -q \" $base/data fuse.harness-layer \" /proc/mounts; do\n\

@@ -45,7 +45,6 @@ fn make(base: &str, size_bytes: u64) -> String {
 }
 
 /// A script that unmounts the file system, if mounted, before the folder is removed.
-#[must_use]
 pub fn unmount(base: &str) -> String {
     format!(
         "base={base}\nif [ -d \"$base/data\" ] && [ \"$(stat -c %m \"$base/data\")\" = \"$base/data\" ]; then\n\

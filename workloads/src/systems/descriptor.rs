@@ -90,7 +90,6 @@ impl Configured {
     }
 
     /// The system on these nodes, outside a seeded run.
-    #[must_use]
     pub fn on(&self, nodes: &[Node]) -> Arc<dyn System> {
         (self.make)(nodes, Seed(0))
     }
@@ -123,7 +122,6 @@ impl SystemDescriptor {
     }
 
     /// Its own workloads, then those that name it.
-    #[must_use]
     pub fn offered_workloads(&self) -> Vec<&'static WorkloadDescriptor> {
         let others = workload::WORKLOADS.all().iter();
         let others = others.filter(|workload| workload.also_on.contains(&self.name));
@@ -137,7 +135,6 @@ impl SystemDescriptor {
     }
 
     /// The version that `--system` names, else the default one.
-    #[must_use]
     pub fn software_for(&self, values: &Values) -> Option<&'static Software> {
         let named = self
             .software
@@ -171,7 +168,6 @@ impl SystemDescriptor {
     }
 
     /// The default interval between sampling rounds for this number of nodes.
-    #[must_use]
     pub fn sample_interval(&self, nodes: usize) -> Duration {
         let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
         self.sample_interval_per_node

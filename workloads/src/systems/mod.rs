@@ -86,7 +86,6 @@ pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
 }
 
 /// Everything that an image can hold.
-#[must_use]
 pub fn catalog() -> Catalog {
     SOFTWARE.all()
 }

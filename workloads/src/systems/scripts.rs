@@ -68,7 +68,6 @@ alive() {{
 }
 
 /// Prints `running PID` or `absent`.
-#[must_use]
 pub fn probe(base: &str) -> String {
     format!(
         "{find}\nif alive; then echo \"running $pid $state\"; else echo absent; fi\n",
@@ -102,7 +101,6 @@ cat "$base/exit.json" 2>/dev/null || true
 
 /// Stops the process with a command that can use `$pid` and `alive`. Leaves a marker file with the uptime, so
 /// that a concurrent start waits for the stop.
-#[must_use]
 pub fn stop(base: &str, command: &str, wait_s: u32) -> String {
     let mark = r#"cut -d. -f1 /proc/uptime >"$base/stopping""#;
     end(base, command, mark, wait_s)
@@ -110,13 +108,11 @@ pub fn stop(base: &str, command: &str, wait_s: u32) -> String {
 
 /// Delays a command until an instant of the node's monotonic clock, and prints the lateness. The shell's
 /// parent must be the agent.
-#[must_use]
 pub fn at_instant(at_ns: i64, command: &str) -> String {
     format!("\"/proc/$PPID/exe\" wait-until {at_ns} || exit 1\n{command}")
 }
 
 /// How late [`at_instant`] was, microseconds.
-#[must_use]
 pub fn lateness_us(stdout: &str) -> Option<u64> {
     let late = stdout
         .lines()
@@ -125,7 +121,6 @@ pub fn lateness_us(stdout: &str) -> Option<u64> {
 }
 
 /// SIGKILL; works on a stopped process too.
-#[must_use]
 pub fn kill(base: &str) -> String {
     end(base, "kill -KILL \"$pid\"", ":", KILL_WAIT_S)
 }
@@ -151,20 +146,17 @@ echo absent
 }
 
 /// Sends SIGSTOP. Prints `state PID T`, or `alive PID` on timeout.
-#[must_use]
 pub fn pause(base: &str) -> String {
     change_state(base, "STOP", "=")
 }
 
 /// Sends SIGCONT. Prints `state PID S` once the state is not T, or `alive PID` on timeout.
-#[must_use]
 pub fn resume(base: &str) -> String {
     change_state(base, "CONT", "!=")
 }
 
 /// Kills a process that has not stopped `stop_wait_s` after it was asked to, mounts the data folder, and archives
 /// the last exit record.
-#[must_use]
 pub fn before_start(base: &str, stop_wait_s: u32) -> String {
     format!(
         r#"{find}
@@ -192,7 +184,6 @@ echo absent
 
 /// Starts the program with only a shell, for the ledger, which cannot rely on the agent. If no process runs,
 /// `choose` runs first with the command in `"$@"`; it may append arguments or exit.
-#[must_use]
 pub fn start(
     base: &str,
     log: &str,
@@ -232,7 +223,6 @@ exit 1
 }
 
 /// Kills the process, runs `release`, and empties `base`.
-#[must_use]
 pub fn wipe(base: &str, release: &str) -> String {
     // Wiping the data of a live process would cause failures that are the harness's own.
     format!(
@@ -243,7 +233,6 @@ pub fn wipe(base: &str, release: &str) -> String {
 }
 
 /// Runs `release` unless the process runs: `alive PID` or `absent`.
-#[must_use]
 pub fn release(base: &str, release: &str) -> String {
     format!(
         "{find}\nif alive; then echo \"alive $pid\"; exit 0; fi\n{release}\necho absent\n",
@@ -252,7 +241,6 @@ pub fn release(base: &str, release: &str) -> String {
 }
 
 /// Quotes a word for a POSIX shell.
-#[must_use]
 pub fn quote(word: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=,@+".contains(&byte);
     if !word.is_empty() && word.bytes().all(plain) {

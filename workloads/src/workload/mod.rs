@@ -80,7 +80,6 @@ pub fn named(name: &str) -> Result<&'static WorkloadDescriptor, OptionError> {
 }
 
 /// A comma list for messages.
-#[must_use]
 pub fn names(workloads: &[&WorkloadDescriptor]) -> String {
     let names: Vec<&str> = workloads.iter().map(|workload| workload.name).collect();
     names.join(", ")

@@ -41,7 +41,6 @@ const READ_ONE_IN: u32 = 40;
 #[derive(Debug)]
 pub struct Set;
 
-#[must_use]
 pub fn workload() -> Arc<dyn Workload> {
     Arc::new(Set)
 }

@@ -9,7 +9,7 @@ use harness_nemesis::{
     fault::Fault,
     faults,
     plan::{self, FaultTiming, Lane, LaneFile, Schedule, TriggerSpec},
-    target::Selector,
+    targeting::Selector,
 };
 use harness_workloads::{
     systems::{self, SystemDescriptor},

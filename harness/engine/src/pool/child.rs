@@ -84,7 +84,6 @@ pub struct Finished {
 
 impl Finished {
     /// Whether the exit code is a verdict.
-    #[must_use]
     pub fn is_judged(&self) -> bool {
         matches!(self.exit, Exit::Valid | Exit::Invalid | Exit::Unknown)
     }
@@ -243,7 +242,6 @@ fn exit_of(status: &ExitStatus) -> Option<Exit> {
 }
 
 /// If a pool started this process, does its task and returns the exit code.
-#[must_use]
 pub fn serve() -> Option<Exit> {
     std::env::var_os(SLOT_VARIABLE)?;
     std::env::args_os()

@@ -44,7 +44,6 @@ const MAX_NUMBER: u32 = 150;
 const SUBNETS_SKIPPED: u32 = 100;
 
 /// The number of the slot whose lab this process uses.
-#[must_use]
 pub fn current() -> Option<u32> {
     let number = std::env::var(SLOT_VARIABLE).ok()?.parse().ok();
     number.filter(|number| (1..=MAX_NUMBER).contains(number))
@@ -217,7 +216,6 @@ pub(super) fn claim(state: &StateFolder, count: usize) -> Result<Vec<Claim>, Fai
 }
 
 /// The numbers of the slots that have a folder, in use or abandoned.
-#[must_use]
 pub fn existing(state: &StateFolder) -> Vec<u32> {
     let entries = fs::read_dir(pool_folder(state)).into_iter().flatten();
     entries

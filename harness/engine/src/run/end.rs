@@ -31,7 +31,6 @@ pub struct RunEnd {
 
 impl RunEnd {
     /// Unknown if the run was not judged.
-    #[must_use]
     pub fn verdict(&self) -> Verdict {
         self.report
             .as_ref()
@@ -39,7 +38,6 @@ impl RunEnd {
     }
 
     /// The names of the checkers that returned this verdict.
-    #[must_use]
     pub fn checkers_with(&self, verdict: Verdict) -> Vec<&str> {
         let checks = self
             .report

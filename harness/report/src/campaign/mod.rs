@@ -108,7 +108,6 @@ impl CampaignPlan {
     }
 
     /// Whether both are parts of one campaign. Labs and paths may differ between machines.
-    #[must_use]
     pub fn has_runs_of(&self, other: &Self) -> bool {
         let [own, others] =
             [self, other].map(|plan| plan.configurations.iter().map(|it| &it.options));
@@ -156,13 +155,11 @@ pub struct CampaignRun {
 }
 
 impl CampaignRun {
-    #[must_use]
     pub fn outcome(&self) -> &'static str {
         self.verdict.map_or("error", Verdict::as_str)
     }
 
     /// The id of the stored run.
-    #[must_use]
     pub fn id(&self) -> Option<&str> {
         self.folder.as_ref()?.rsplit('/').next()
     }

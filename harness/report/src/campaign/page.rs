@@ -52,9 +52,7 @@ struct RunLink<'a> {
 }
 
 /// `report_of` gives the relative address of a run's report, if that still exists.
-///
-/// # Errors
-/// If the template fails.
+/// Fails if the template fails.
 pub fn render(
     summary: &CampaignSummary,
     report_of: &dyn Fn(&CampaignRun) -> Option<String>,

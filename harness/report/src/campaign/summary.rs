@@ -55,17 +55,14 @@ pub struct RunCounts {
 }
 
 impl RunCounts {
-    #[must_use]
     pub fn judged(&self) -> usize {
         self.valid + self.invalid + self.unknown
     }
 
-    #[must_use]
     pub fn not_run(&self) -> usize {
         self.planned.saturating_sub(self.judged() + self.errors)
     }
 
-    #[must_use]
     pub fn invalid_rate(&self) -> SignatureRate {
         SignatureRate::new(self.invalid, self.judged())
     }
@@ -157,7 +154,6 @@ pub struct SignatureGroup {
 
 impl CampaignSummary {
     /// Like [`Self::with_known_runs`], for signatures that are known in every run or in none.
-    #[must_use]
     pub fn new(
         plan: &CampaignPlan,
         runs: Vec<CampaignRun>,
@@ -169,7 +165,6 @@ impl CampaignSummary {
 
     /// # Panics
     /// If a run names a configuration that the plan lacks.
-    #[must_use]
     pub fn with_known_runs(
         plan: &CampaignPlan,
         runs: Vec<CampaignRun>,
@@ -237,7 +232,6 @@ impl CampaignSummary {
         summary
     }
 
-    #[must_use]
     pub fn new_signatures(&self) -> usize {
         self.signatures
             .iter()
@@ -246,14 +240,12 @@ impl CampaignSummary {
     }
 
     /// Whether a failure may have gone unnoticed. Runs that the budget left out are no gap.
-    #[must_use]
     pub fn has_gaps(&self) -> bool {
         self.counts.unknown + self.counts.errors > 0
             || (self.counts.judged() == 0 && self.counts.planned > 0)
             || self.state == CampaignState::Unfinished
     }
 
-    #[must_use]
     pub fn exit(&self, fail_on_known: bool) -> Exit {
         if self.new_signatures() > 0 || (fail_on_known && self.counts.invalid > 0) {
             Exit::Invalid

@@ -13,14 +13,12 @@ const LISTED: usize = 8;
 const REASON_CHARS: usize = 300;
 const MS_PER_HOUR: u64 = 3_600_000;
 
-#[must_use]
 pub fn duration(ms: u64) -> String {
     number::duration(ms.saturating_mul(1_000_000))
 }
 
 impl CampaignSummary {
     /// Answers whether anything new broke.
-    #[must_use]
     pub fn headline(&self) -> String {
         let new = self.new_signatures() as u64;
         match (new, self.signatures.len() as u64 - new) {
@@ -32,7 +30,6 @@ impl CampaignSummary {
         }
     }
 
-    #[must_use]
     pub fn title(&self) -> String {
         let shard = self.shard.map(|shard| format!(", shard {shard}"));
         let simulated = if self.simulated { " (SIMULATION)" } else { "" };
@@ -43,7 +40,6 @@ impl CampaignSummary {
         )
     }
 
-    #[must_use]
     pub fn totals(&self) -> String {
         let counts = self.counts;
         format!(
@@ -61,7 +57,6 @@ impl CampaignSummary {
     }
 
     /// Why not all runs were made.
-    #[must_use]
     pub fn shortfall(&self) -> Option<String> {
         let missing: Vec<_> = self
             .missing_shards
@@ -81,7 +76,6 @@ impl CampaignSummary {
     }
 
     /// Answers whether it is the same as last time.
-    #[must_use]
     pub fn comparison(&self) -> Option<String> {
         let again = self
             .signatures
@@ -113,7 +107,6 @@ impl CampaignSummary {
     }
 
     /// Of a signature that only the previous campaign saw.
-    #[must_use]
     pub fn absence(&self, past: &PastSignature) -> &'static str {
         match self.has_tried(past) {
             true => "not seen again",
@@ -122,7 +115,6 @@ impl CampaignSummary {
     }
 
     /// Empty if there is no earlier campaign.
-    #[must_use]
     pub fn past_of(&self, group: &SignatureGroup) -> String {
         let all = counted(self.earlier_campaigns as u64, "earlier campaign");
         match (group.earlier_campaigns, group.previous) {
@@ -134,7 +126,6 @@ impl CampaignSummary {
     }
 
     /// The runs that are unknown or ended with an error.
-    #[must_use]
     pub fn undecided(&self) -> Vec<&CampaignRun> {
         self.runs
             .iter()
@@ -142,7 +133,6 @@ impl CampaignSummary {
             .collect()
     }
 
-    #[must_use]
     pub fn label_of(&self, run: &CampaignRun) -> &str {
         self.configurations
             .get(run.configuration)
@@ -183,13 +173,11 @@ impl CampaignSummary {
 }
 
 impl SignatureGroup {
-    #[must_use]
     pub fn status(&self) -> &'static str {
         if self.known.is_some() { "known" } else { "new" }
     }
 
     /// Its rate in the configurations that have it, and among all runs of its system if there are others.
-    #[must_use]
     pub fn frequency(&self) -> String {
         let tries = self.configurations.values().map(|it| it.tries).sum();
         let own = Rate {
@@ -205,7 +193,6 @@ impl SignatureGroup {
     }
 
     /// For a new signature that a narrowed entry explains in some of its runs.
-    #[must_use]
     pub fn partly_known(&self) -> Option<String> {
         (self.known.is_none() && !self.known_runs.is_empty()).then(|| {
             format!(
@@ -216,14 +203,12 @@ impl SignatureGroup {
         })
     }
 
-    #[must_use]
     pub fn seed_list(&self) -> String {
         shortened(self.seeds.clone()).join(", ")
     }
 }
 
 impl KnownAs {
-    #[must_use]
     pub fn name(&self) -> &str {
         self.title
             .as_deref()
@@ -241,7 +226,6 @@ fn shortened(mut items: Vec<String>) -> Vec<String> {
 }
 
 /// New signatures come last, where they stay on the screen.
-#[must_use]
 pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
     let mut lines: Vec<_> = summary
         .undecided_lines()
@@ -277,7 +261,6 @@ pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
     lines
 }
 
-#[must_use]
 pub fn markdown(summary: &CampaignSummary) -> String {
     let item = |text: String| format!("- {}\n", escaped(&text));
     let mut text = format!(
@@ -329,7 +312,6 @@ pub fn markdown(summary: &CampaignSummary) -> String {
 }
 
 /// Workflow commands: an error for each new signature, a notice for each known one, warnings for gaps.
-#[must_use]
 pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
     let data = |text: &str| one_line(text).replace('%', "%25");
     let mut lines = Vec::new();

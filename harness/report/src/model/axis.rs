@@ -73,7 +73,6 @@ impl Axis {
     }
 
     /// The position of a time on the axis, from 0 to 1.
-    #[must_use]
     pub fn share(&self, at_ns: u64) -> f64 {
         (at_ns as f64 / self.end_ns as f64).clamp(0.0, 1.0)
     }

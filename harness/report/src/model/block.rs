@@ -35,7 +35,6 @@ impl CheckLine {
 }
 
 /// One line per check with this verdict. Invariants that are unknown for the same reason share a line.
-#[must_use]
 pub fn lines(checks: &[CheckView], verdict: Verdict) -> Vec<CheckLine> {
     let of = checks.iter().filter(|check| check.verdict == verdict);
     if verdict != Verdict::Unknown {
@@ -60,7 +59,6 @@ pub fn lines(checks: &[CheckView], verdict: Verdict) -> Vec<CheckLine> {
 }
 
 /// Counts the checks with this verdict (`19 invariants, 4 checkers`); `None` if there are none.
-#[must_use]
 pub fn counted(checks: &[CheckView], verdict: Verdict) -> Option<String> {
     let count = |invariant: bool| {
         let of =
@@ -88,7 +86,6 @@ pub struct CheckBlock<'a> {
 
 impl CheckBlock<'_> {
     /// Its verdicts in numbers: `✗ 1 invalid · ✓ 4 valid`.
-    #[must_use]
     pub fn counts(&self) -> String {
         [
             Verdict::Invalid,
@@ -109,7 +106,6 @@ impl CheckBlock<'_> {
 }
 
 /// The table's blocks, worst first. Grouping keeps the many invariants from hiding the other checkers.
-#[must_use]
 pub fn blocks(checks: &[CheckView]) -> Vec<CheckBlock<'_>> {
     let mut blocks: Vec<CheckBlock<'_>> = [None]
         .into_iter()

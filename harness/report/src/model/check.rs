@@ -21,7 +21,6 @@ pub struct NoteView {
 }
 
 impl NoteView {
-    #[must_use]
     pub fn word(&self) -> &'static str {
         match self.severity {
             Severity::Info => "note",
@@ -57,14 +56,12 @@ pub struct CheckView {
 
 impl CheckView {
     /// Whether it has a details section besides its table row.
-    #[must_use]
     pub fn has_body(&self) -> bool {
         self.invariant.is_none()
             || !(self.notes.is_empty() && self.witnesses.is_empty() && self.figures.is_empty())
     }
 
     /// Why the verdict is not valid: the first explanatory error note, or else the summary.
-    #[must_use]
     pub fn reason(&self) -> &str {
         self.notes
             .iter()

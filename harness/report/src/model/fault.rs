@@ -109,7 +109,6 @@ pub struct FiredView {
 
 impl FaultRow {
     /// The interval in which the fault was observed to be active; until `end_ns` if no heal was observed.
-    #[must_use]
     pub fn active_interval(&self, end_ns: u64) -> Option<(u64, u64)> {
         let start = self.observed_ns?;
         Some((start, self.healed_ns.unwrap_or(end_ns).max(start)))
@@ -117,7 +116,6 @@ impl FaultRow {
 
     /// When it took effect, if that was before `end_ns`. An operation that a fault ends can return before
     /// the fault is observed; the time of the trigger or of the request then counts.
-    #[must_use]
     pub fn effect_before(&self, end_ns: u64) -> Option<u64> {
         let observed_ns = self.observed_ns?;
         let injected_ns = match &self.waited {
@@ -208,7 +206,6 @@ impl FaultTable {
     }
 
     /// `3 of 3 observed, 3 healed`.
-    #[must_use]
     pub fn line(&self) -> String {
         if self.total == 0 {
             "none".to_owned()
@@ -223,7 +220,6 @@ impl FaultTable {
     }
 
     /// The fault kinds with their recorded hatch patterns.
-    #[must_use]
     pub fn kinds(&self) -> BTreeMap<&str, Option<u8>> {
         let mut kinds = BTreeMap::new();
         for row in &self.rows {
@@ -234,13 +230,11 @@ impl FaultTable {
     }
 
     /// Names the faults active in the interval (`during fault 2 (…)`), or the time since the last heal.
-    #[must_use]
     pub fn around(&self, start_ns: u64, end_ns: u64) -> Option<String> {
         self.around_nodes(start_ns, end_ns, &[])
     }
 
     /// Like [`Self::around`]; of several active faults, names one that was injected into these nodes.
-    #[must_use]
     pub fn around_nodes(&self, start_ns: u64, end_ns: u64, nodes: &[String]) -> Option<String> {
         let mut during: Vec<_> = self
             .rows

@@ -94,7 +94,6 @@ impl Headline {
     }
 
     /// `dqlite 1.16.0 · bank · partition · 5 nodes · 60 s · seed 0x5eed42`.
-    #[must_use]
     pub fn line(&self) -> String {
         if !self.of_a_run {
             return format!("{} · {}", self.system, self.workload);

@@ -147,7 +147,6 @@ pub(super) fn scan(bytes: &[u8], clock: LogClock) -> Vec<ScannedLine<'_>> {
 }
 
 /// Selects the relevant lines of one log.
-#[must_use]
 pub fn excerpt(log: &LogText<'_>, clock: LogClock, moments: &[LogAnchor]) -> Excerpt {
     let (lines, (_, cut)) = (scan(log.bytes, clock), tail(log.bytes));
     let mut chosen: BTreeMap<usize, bool> = BTreeMap::new();

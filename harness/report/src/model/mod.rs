@@ -117,7 +117,6 @@ pub struct Model {
 
 impl Model {
     /// Computes everything that is shown.
-    #[must_use]
     pub fn new(input: &ReportInput<'_>) -> Self {
         let mut anchors = Anchors::default();
         let faults = fault::FaultTable::new(input);
@@ -199,7 +198,6 @@ impl Model {
     }
 
     /// Whether a witness is about one member, and is therefore drawn in that member's lane.
-    #[must_use]
     pub fn is_about_a_member(&self, witness: &witness::WitnessView) -> bool {
         self.membership.as_ref().is_some_and(|membership| {
             let mut lanes = membership.lanes.iter();

@@ -56,7 +56,6 @@ impl Near {
     }
 
     /// Whether the operation at that position is near a witness.
-    #[must_use]
     pub fn contains(&self, position: usize) -> bool {
         self.0.contains(&position)
     }

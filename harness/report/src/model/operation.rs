@@ -9,7 +9,6 @@ use serde_json::Value;
 use crate::text;
 
 /// An operation in a few words: its kind, and its result or else its arguments.
-#[must_use]
 pub fn label(operation: &Operation, limit_chars: usize) -> String {
     let member = member_of(operation).filter(|_| change(&operation.f).is_some());
     let shown = match operation.outcome {
@@ -78,7 +77,6 @@ fn plain(value: &Value) -> String {
 }
 
 /// The position of the operation with that index.
-#[must_use]
 pub fn position_of(history: &History, index: u64) -> Option<usize> {
     history
         .operations

@@ -32,13 +32,11 @@ pub struct ScenarioStepRow {
 
 impl ScenarioView {
     /// `TITLE: reproduced`.
-    #[must_use]
     pub fn line(&self) -> String {
         format!("{}: {}", text::clip(&self.title, 200), self.outcome)
     }
 
     /// The last steps, because a try stops at the step that fails.
-    #[must_use]
     pub fn shown_steps(&self) -> &[ScenarioStepRow] {
         &self.steps[self.steps.len().saturating_sub(STEP_LIMIT)..]
     }

@@ -24,7 +24,6 @@ pub struct Sentence {
 }
 
 impl Sentence {
-    #[must_use]
     pub fn new(verdict: Verdict, lead: impl Into<String>, text: impl Into<String>) -> Self {
         Self {
             verdict,

@@ -107,7 +107,6 @@ pub struct OperationTally {
 }
 
 /// `None` for an `info`, which may take effect after its recorded end.
-#[must_use]
 pub fn latency_ns(operation: &Operation) -> Option<u64> {
     match operation.outcome {
         Outcome::Info => None,
@@ -204,7 +203,6 @@ impl OperationTally {
     }
 
     /// The index in [`Self::kinds`] of an operation's kind.
-    #[must_use]
     pub fn kind_of(&self, operation: &Operation) -> usize {
         self.by_name.get(&operation.f).copied().unwrap_or_default()
     }

@@ -182,7 +182,6 @@ pub struct CompactSvg {
 
 impl CompactSvg {
     /// An empty drawing of that height in pixels.
-    #[must_use]
     pub fn new(height_px: u32) -> Self {
         Self {
             canvas: Rc::default(),

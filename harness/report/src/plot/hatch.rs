@@ -35,7 +35,6 @@ pub struct Hatch {
 }
 
 /// Assigns each kind the hatch that its ledger records, or else an unused one.
-#[must_use]
 pub fn hatches(kinds: &BTreeMap<&str, Option<u8>>) -> Vec<Hatch> {
     let fixed = |kind: &str| {
         let recorded = kinds[kind].map(|hatch| usize::from(hatch) % PATTERNS);
@@ -73,7 +72,6 @@ fn strokes(pattern: usize) -> &'static str {
 }
 
 /// An SVG without size that defines all patterns; bands refer to it from everywhere on the page.
-#[must_use]
 pub fn definitions(hatches: &[Hatch]) -> String {
     let mut svg = String::from(
         "<svg class=\"defs\" width=\"0\" height=\"0\" aria-hidden=\"true\" focusable=\"false\"><defs>",

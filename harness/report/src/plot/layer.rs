@@ -21,7 +21,6 @@ fn us(ns: u64) -> u64 {
 }
 
 /// A position on the axis, in per cent.
-#[must_use]
 pub fn percent(axis: &Axis, at_ns: u64) -> String {
     let text = format!("{:.3}", axis.share(at_ns) * 100.0);
     let short = text.trim_end_matches('0').trim_end_matches('.');
@@ -29,7 +28,6 @@ pub fn percent(axis: &Axis, at_ns: u64) -> String {
 }
 
 /// A rectangle from one time to another.
-#[must_use]
 pub fn rect(
     axis: &Axis,
     class: &str,
@@ -47,7 +45,6 @@ pub fn rect(
 }
 
 /// A vertical line at a time.
-#[must_use]
 pub fn line(axis: &Axis, class: &str, at_ns: u64, y1: &str, y2: &str) -> String {
     let x = percent(axis, at_ns);
     format!(
@@ -57,7 +54,6 @@ pub fn line(axis: &Axis, class: &str, at_ns: u64, y1: &str, y2: &str) -> String 
 }
 
 /// Text that starts at a time.
-#[must_use]
 pub fn label(axis: &Axis, class: &str, at_ns: u64, y: u32, dx: i32, text: &str) -> String {
     format!(
         "<text class=\"{class}\" data-a=\"{}\" x=\"{}\" y=\"{y}\" dx=\"{dx}\">{}</text>",
@@ -68,7 +64,6 @@ pub fn label(axis: &Axis, class: &str, at_ns: u64, y: u32, dx: i32, text: &str) 
 }
 
 /// The label of an interval. It stays visible at any zoom while part of the interval is.
-#[must_use]
 pub fn lasting_label(
     axis: &Axis,
     class: &str,
@@ -86,7 +81,6 @@ pub fn lasting_label(
 }
 
 /// The hatch of a kind, as an attribute.
-#[must_use]
 pub fn fill_of(hatches: &[Hatch], kind: &str) -> String {
     hatches
         .iter()
@@ -97,7 +91,6 @@ pub fn fill_of(hatches: &[Hatch], kind: &str) -> String {
 }
 
 /// The colour class of a kind.
-#[must_use]
 pub fn hue_of(hatches: &[Hatch], kind: &str) -> usize {
     hatches
         .iter()
@@ -107,7 +100,6 @@ pub fn hue_of(hatches: &[Hatch], kind: &str) -> usize {
 
 /// One fault's band: hatched while observed to be active, plain while injection or heal is in progress, and
 /// an empty box if the effect was never observed.
-#[must_use]
 pub fn band(axis: &Axis, hatches: &[Hatch], fault: &FaultRow, y: (&str, &str)) -> String {
     let hue = hue_of(hatches, &fault.kind);
     let mut svg = String::new();
@@ -198,7 +190,6 @@ pub struct Panel {
 
 impl Panel {
     /// The panel as inline SVG.
-    #[must_use]
     pub fn svg(&self) -> String {
         let height = self.height_px;
         let mut svg = match &self.words {

@@ -20,7 +20,6 @@ pub mod timeline;
 pub struct PlotError(pub String);
 
 /// Text that is safe between tags and in quoted attributes of SVG and HTML.
-#[must_use]
 pub fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {

@@ -41,7 +41,6 @@ const OPEN_STEP_PX: u32 = 5;
 const DENSE: [u32; 2] = [2, 10];
 
 /// All panels, from top to bottom.
-#[must_use]
 pub fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
     let mut rows = vec![strip::phases(model)];
     rows.extend(lanes::rows(model, hatches));
@@ -182,7 +181,6 @@ fn value_row(
 }
 
 /// The least and the greatest latency that the panel shows, in milliseconds.
-#[must_use]
 pub fn latency_range_ms(series: &Series) -> (f64, f64) {
     let ms = |ns: u64| ns.max(1) as f64 / number::NS_PER_MS as f64;
     let least = series.points.iter().map(|point| point.latency_ns).min();

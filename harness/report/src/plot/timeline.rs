@@ -18,7 +18,6 @@ use layout::{
 const STRIP_FAULTS: usize = 4;
 
 /// The timeline as inline SVG.
-#[must_use]
 pub fn svg(witness: &WitnessView, faults: &[FaultRow], hatches: &[Hatch]) -> String {
     let layout = TimelineLayout::new(witness);
     let mut svg = format!(

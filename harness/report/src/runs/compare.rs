@@ -66,7 +66,6 @@ pub struct RunComparison {
 }
 
 impl ComparedRun {
-    #[must_use]
     pub fn new(model: &Model, meta: &Meta) -> Self {
         let checks = model.checks.iter();
         let mut values = RunValues {
@@ -237,7 +236,6 @@ struct ComparisonPage<'a> {
 }
 
 impl RunComparison {
-    #[must_use]
     pub fn new(a: ComparedRun, b: ComparedRun) -> Self {
         let (before, after) = (&a.values, &b.values);
         let has = |run: &RunValues, wanted: &Signature| {
@@ -354,7 +352,6 @@ impl RunComparison {
         })
     }
 
-    #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (letter, run) in self.sides() {
@@ -397,9 +394,7 @@ impl RunComparison {
     }
 
     /// One file, without scripts.
-    ///
-    /// # Errors
-    /// If the template cannot be filled in.
+    /// Fails if the template cannot be filled in.
     pub fn page(&self) -> Result<String, RenderError> {
         let page = ComparisonPage {
             policy: super::policy(None),

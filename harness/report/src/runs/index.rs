@@ -123,7 +123,6 @@ pub struct IndexedCampaign {
 }
 
 impl IndexedCampaign {
-    #[must_use]
     pub fn new(summary: &CampaignSummary, folder: &str) -> Self {
         let shortfall = summary.shortfall().map(|why| format!(" · {why}"));
         Self {
@@ -167,9 +166,7 @@ struct IndexPage {
 
 impl ResultsIndex {
     /// A `live` page asks its own server for `index.json` again and again; any other loads nothing.
-    ///
-    /// # Errors
-    /// If the template cannot be filled in.
+    /// Fails if the template cannot be filled in.
     pub fn page(&self, live: bool) -> Result<String, RenderError> {
         let connect = if live { "; connect-src 'self'" } else { "" };
         let page = IndexPage {

@@ -38,7 +38,6 @@ pub struct IssueText {
 }
 
 impl IssueText {
-    #[must_use]
     pub fn new(input: &IssueInput<'_>) -> Self {
         let model = input.model;
         let subject = match model.findings.first() {
@@ -71,7 +70,6 @@ impl IssueText {
     }
 
     /// Title and body as one document.
-    #[must_use]
     pub fn document(&self) -> String {
         format!("# {}\n\n{}", markdown(&self.title), self.body)
     }

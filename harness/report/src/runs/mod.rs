@@ -18,7 +18,6 @@ fn source(text: &str) -> String {
 }
 
 /// Makes a run's report reload itself. A `Refresh` header has no effect once the address has a fragment.
-#[must_use]
 pub fn reloading(report: &str, after_s: u32) -> String {
     let script = format!("setTimeout(() => location.reload(), {after_s} * 1000)");
     report

@@ -64,14 +64,12 @@ struct Finding<'a> {
 }
 
 /// The signatures of a run, in the order of its checkers. Empty unless a checker is invalid.
-#[must_use]
 pub fn signatures(meta: &Meta, verdict: &VerdictFile, faults: &[FaultRecord]) -> Vec<Signature> {
     let witnessed = with_witnesses(meta, verdict, faults).into_iter();
     witnessed.map(|(signature, _)| signature).collect()
 }
 
 /// The signatures of a run, each with its first witness.
-#[must_use]
 pub fn with_witnesses<'a>(
     meta: &'a Meta,
     verdict: &'a VerdictFile,

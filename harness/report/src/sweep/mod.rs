@@ -46,7 +46,6 @@ fn numbers(range: &PointRange) -> String {
 }
 
 /// One line about what was swept.
-#[must_use]
 pub fn title(head: &SweepHead) -> String {
     let version = head.system_versions.get(&head.system);
     let by = head
@@ -86,7 +85,6 @@ fn distinct(sweep: &Sweep) -> Vec<&PointResult> {
 }
 
 /// For each distinct outcome, a comment that describes it and a command that repeats it.
-#[must_use]
 pub fn minimal(sweep: &Sweep) -> String {
     let mut out = String::new();
     for result in distinct(sweep) {
@@ -108,7 +106,6 @@ pub fn minimal(sweep: &Sweep) -> String {
 }
 
 /// The command that sweeps one point.
-#[must_use]
 pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
     let mut pattern = String::from("^");
     for letter in point.function.chars() {

@@ -56,9 +56,7 @@ struct RepairRow {
 }
 
 /// Writes the page.
-///
-/// # Errors
-/// If the template fails.
+/// Fails if the template fails.
 pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
     let versions = sweep.head.system_versions.iter();
     let versions: Vec<String> = versions

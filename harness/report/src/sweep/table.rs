@@ -10,7 +10,6 @@ use super::{left, numbers, repaired_by, title};
 const COLUMN_LIMIT: usize = 60;
 
 /// One line per range of consecutive points with the same outcome.
-#[must_use]
 pub fn table(sweep: &Sweep) -> String {
     let mut out = format!("{}\n", title(&sweep.head));
     let trace = &sweep.trace;

@@ -157,9 +157,7 @@ pub struct CompletedRun {
 }
 
 /// Executes a run. [`CancelLevel::Stop`] ends the load early; [`CancelLevel::Leave`] skips everything but healing.
-///
-/// # Errors
-/// If the cluster cannot be formed or the harness fails. Faults are still healed.
+/// Fails if the cluster cannot be formed or the harness fails. Faults are still healed.
 pub fn conduct<'a>(
     setup: RunSetup,
     live: &'a LiveProgress,

@@ -12,7 +12,7 @@ use harness_core::membership::DATA_WRITE;
 use harness_lab::yaml::{YamlError, YamlStep, field_name};
 use harness_nemesis::{
     plan::{Lane, TriggerSpec, phase::range_ms},
-    target::{Selector, Target},
+    targeting::{Selector, Target},
 };
 use harness_workloads::{options::unquoted, systems::SystemDescriptor, workload::Workload};
 

@@ -21,7 +21,6 @@ const KINDS: &FieldTable = &[
 
 impl Scenario {
     /// The conditions of `reproduced` and `false-alarm` with all inner ones, in the file's order.
-    #[must_use]
     pub fn conditions(&self) -> Vec<(&Condition, Vec<YamlStep<'static>>)> {
         let mut all = Vec::new();
         let (reproduced, path) = self.reproduced();

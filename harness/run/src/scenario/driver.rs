@@ -38,7 +38,6 @@ const ANSWER_CHARS: usize = 2000;
 
 impl Script {
     /// The faults that the nodes must support.
-    #[must_use]
     pub fn example_faults(&self, seed: Seed, nodes: usize) -> Vec<Planned> {
         let example = |(id, lane)| Planned::on_demand(seed, id, lane, UNTIL_HEALED_MS, nodes);
         (1..).zip(self.faults()).map(example).collect()

@@ -150,12 +150,10 @@ impl Scenario {
         })
     }
 
-    #[must_use]
     pub fn variant(&self) -> Option<&Variant> {
         self.file.variants.get(self.variant?)
     }
 
-    #[must_use]
     pub fn variant_index(&self) -> Option<usize> {
         self.variant
     }
@@ -196,13 +194,11 @@ impl Scenario {
     }
 
     /// The phases after healing that it leaves out.
-    #[must_use]
     pub fn skip(&self) -> &Vec<FinalPhase> {
         self.field("skip", |variant| &variant.skip, &self.file.skip)
             .0
     }
 
-    #[must_use]
     pub fn has_steps(&self) -> bool {
         !self.steps().0.is_empty()
     }
@@ -218,7 +214,6 @@ impl Scenario {
             .collect()
     }
 
-    #[must_use]
     pub fn options(&self, suite: &str) -> BTreeMap<String, Value> {
         let of_suite = self.file.suites.get(suite).map(|suite| &suite.options);
         let of_variant = self.variant().map(|variant| &variant.options);
@@ -231,7 +226,6 @@ impl Scenario {
 
     /// Everything that decides what a try on this suite does. Descriptions and conditions are left out, so that
     /// editing them keeps the stored tries.
-    #[must_use]
     pub fn procedure(&self, suite: &str) -> Value {
         json!([
             self.options(suite),

@@ -123,7 +123,6 @@ impl TryOutcome {
 }
 
 /// Whether a condition that names this checker or invariant is about the result of that name.
-#[must_use]
 pub fn is_result_of(named: &str, result: &str) -> bool {
     named == result || registry::info(result).is_some_and(|info| info.name == named)
 }
@@ -144,13 +143,11 @@ struct StoredTry<'a> {
 }
 
 /// `signatures` are the ids of the run's signatures.
-#[must_use]
 pub fn judge(scenario: &Scenario, run: &LoadedRun, signatures: &[String]) -> TryOutcome {
     judge_with(scenario, run, run.verdict.as_ref(), signatures)
 }
 
 /// Like [`judge`], with a verdict that is not stored yet.
-#[must_use]
 pub fn judge_with(
     scenario: &Scenario,
     run: &LoadedRun,

@@ -21,7 +21,6 @@ pub struct Candidate {
 
 impl Candidate {
     /// Whether it has nothing that `other` lacks.
-    #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
         self.clients <= other.clients
             && self.nodes <= other.nodes

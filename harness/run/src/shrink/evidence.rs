@@ -13,7 +13,6 @@ use harness_nemesis::plan::lanes::recorded::awaited_phase;
 
 /// The planned faults, the most suspect first: those injected before the witness ended, then those on its
 /// nodes, then those with a trigger, then the nearest to its start.
-#[must_use]
 pub fn rank_faults<'a>(
     plan: &'a Plan,
     ledger: &[FaultRecord],

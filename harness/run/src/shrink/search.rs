@@ -64,7 +64,6 @@ pub struct ShrinkSearch<'a> {
 }
 
 impl<'a> ShrinkSearch<'a> {
-    #[must_use]
     pub fn new(space: CandidateSpace<'a>, limits: SearchLimits) -> Self {
         Self {
             space,
@@ -75,7 +74,6 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     /// The smallest candidate that reproduced the failure.
-    #[must_use]
     pub fn best(&self) -> Option<&Candidate> {
         self.best.as_ref()
     }
@@ -94,7 +92,6 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     /// The try to start beside the `running` ones. The search is over when there is neither.
-    #[must_use]
     pub fn next(&self, running: &[Proposal]) -> Option<Proposal> {
         let (base, expected_misses) = self.forecast(running);
         let misses = |candidate: &Candidate| {
@@ -157,13 +154,11 @@ impl<'a> ShrinkSearch<'a> {
     }
 
     /// How often the original and the repeats of accepted candidates reproduced the failure.
-    #[must_use]
     pub fn rate(&self) -> Rate {
         self.rate_of(|done| matches!(done.dimension, Dimension::Original | Dimension::Result))
     }
 
     /// How often the result reproduced the failure after it was accepted.
-    #[must_use]
     pub fn confirmation(&self) -> Rate {
         self.rate_of(|done| {
             done.dimension == Dimension::Result && self.best() == Some(&done.candidate)
@@ -246,7 +241,6 @@ fn unchanged(dimension: Dimension, candidate: &Candidate) -> Proposal {
 }
 
 /// The probability that so many tries reproduce a failure that was seen at this rate.
-#[must_use]
 pub fn confidence(rate: Rate, tries: usize) -> f64 {
     let missed = rate.tries.saturating_sub(rate.seen);
     let all_miss: f64 = (0..tries)

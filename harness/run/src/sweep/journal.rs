@@ -49,9 +49,7 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Journa
 
 impl Journal {
     /// Creates the journal in `folder`.
-    ///
-    /// # Errors
-    /// If it already exists, or on an I/O error.
+    /// Fails if it already exists, or on an I/O error.
     pub fn create(folder: &Path, head: SweepHead) -> Result<Self, JournalError> {
         let path = folder.join(NAME);
         let open = OpenOptions::new().append(true).create_new(true).open(&path);
@@ -67,9 +65,7 @@ impl Journal {
     }
 
     /// Reopens the journal in `folder`. Truncates a torn last line, so that point runs again.
-    ///
-    /// # Errors
-    /// If it is missing or malformed, or on an I/O error.
+    /// Fails if it is missing or malformed, or on an I/O error.
     pub fn resume(folder: &Path) -> Result<Self, JournalError> {
         let path = folder.join(NAME);
         let bytes = fs::read(&path).map_err(failed("read", &path))?;
@@ -108,19 +104,16 @@ impl Journal {
         })
     }
 
-    #[must_use]
     pub fn head(&self) -> &SweepHead {
         &self.head
     }
 
     /// The crash points, once traced.
-    #[must_use]
     pub fn trace(&self) -> Option<&Trace> {
         self.trace.as_ref()
     }
 
     /// Results of the finished points.
-    #[must_use]
     pub fn results(&self) -> &[PointResult] {
         &self.results
     }

@@ -186,9 +186,7 @@ pub struct SweepOutcome {
 }
 
 /// Runs or resumes a sweep, skipping the points already in the journal.
-///
-/// # Errors
-/// If preparing the cluster, tracing or journalling fails. A failed point is reported and left unfinished.
+/// Fails if preparing the cluster, tracing or journalling fails. A failed point is reported and left unfinished.
 pub fn sweep(
     context: SweepContext,
     cells: Vec<Cell>,
@@ -325,7 +323,6 @@ fn subject<'a>(request: &SweepRequest, nodes: &'a [Node]) -> &'a Node {
 }
 
 /// Nodes that a cell needs.
-#[must_use]
 pub fn nodes_needed(head: &SweepHead) -> usize {
     use harness_core::sweep::SweepOp;
     match head.op {

@@ -108,7 +108,6 @@ pub struct Cave {
 }
 
 impl Cave {
-    #[must_use]
     pub fn new(shift: Shift) -> Self {
         let mut code = X86Assembler::default();
         let offset = code.offset(shift);
@@ -125,7 +124,6 @@ impl Cave {
     }
 
     /// Where a function begins in the code.
-    #[must_use]
     pub const fn entry(&self, function: ClockFunction) -> usize {
         match function {
             ClockFunction::Gettime => self.gettime,
@@ -136,7 +134,6 @@ impl Cave {
 }
 
 /// `jmp` from one address to another; none if they are too far from each other.
-#[must_use]
 pub fn jump(from: usize, to: usize) -> Option<[u8; JUMP_BYTES]> {
     let next = i64::try_from(from.checked_add(JUMP_BYTES)?).ok()?;
     let far = i32::try_from(i64::try_from(to).ok()?.checked_sub(next)?).ok()?;

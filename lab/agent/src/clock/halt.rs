@@ -136,7 +136,6 @@ impl Halted {
     }
 
     /// The signals that a thread blocks, as a bit set.
-    #[must_use]
     pub fn blocked_signals(&self, thread: i32) -> Option<u64> {
         let status = fs::read_to_string(format!("/proc/{}/task/{thread}/status", self.pid)).ok()?;
         let mask = status

@@ -24,13 +24,11 @@ pub struct Patch {
 
 impl Patch {
     /// Whether the image has the replacement bytes.
-    #[must_use]
     pub fn is_in(&self, image: &[u8]) -> bool {
         has(image, self.at, &self.is)
     }
 
     /// Whether the image has the original bytes.
-    #[must_use]
     pub fn is_undone(&self, image: &[u8]) -> bool {
         has(image, self.at, &self.was)
     }
@@ -57,7 +55,6 @@ pub struct PatchRecord {
 
 impl PatchRecord {
     /// Whether the cave holds the code that this agent generates, and `clock_gettime` jumps to it.
-    #[must_use]
     pub fn matches_generated_code(&self) -> bool {
         let cave = Cave::new(self.shift);
         if self.cave.is != cave.code {

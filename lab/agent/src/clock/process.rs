@@ -63,7 +63,6 @@ pub enum ClockObservation {
 
 impl ClockObservation {
     /// Whether the clock is shifted as expected, within the error bound.
-    #[must_use]
     pub fn is_as_expected(&self) -> bool {
         match self {
             Self::Shifted {

@@ -71,7 +71,6 @@ impl Vdso {
     }
 
     /// Whether a clock function already jumps beyond the loaded segments, as a patched one does.
-    #[must_use]
     pub fn is_rewritten(&self, image: &[u8]) -> bool {
         self.functions.iter().any(|(at, _)| {
             let Some([JUMP, far @ ..]) = image.get(*at..*at + JUMP_BYTES) else {

@@ -59,7 +59,6 @@ pub struct Undo {
 
 impl Undo {
     /// An empty log for a fully durable file of this length.
-    #[must_use]
     pub fn new(durable_bytes: u64) -> Self {
         Self {
             durable_bytes,
@@ -69,7 +68,6 @@ impl Undo {
     }
 
     /// The file's length after a rollback.
-    #[must_use]
     pub fn durable_bytes(&self) -> u64 {
         self.durable_bytes
     }
@@ -80,18 +78,15 @@ impl Undo {
     }
 
     /// How many bytes are to be put back.
-    #[must_use]
     pub fn old_bytes(&self) -> u64 {
         self.old.values().map(OldBytes::len).sum()
     }
 
-    #[must_use]
     pub fn memory_bytes(&self) -> u64 {
         self.memory_bytes
     }
 
     /// The parts of `from..to` that must still be saved before it is changed.
-    #[must_use]
     pub fn missing(&self, from: u64, to: u64) -> Vec<(u64, u64)> {
         let to = to.min(self.durable_bytes);
         let mut missing = Vec::new();

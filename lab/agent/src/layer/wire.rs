@@ -242,14 +242,12 @@ impl FuseReply {
     }
 
     /// `fuse_entry_out`, with caching disabled because the backing folder can change.
-    #[must_use]
     pub fn entry(node: u64, stat: &Stat) -> Self {
         // Node id, then zeros for the generation and the cache timeouts.
         Self::default().u64(node).zeros(32).attributes(stat)
     }
 
     /// `fuse_attr_out`.
-    #[must_use]
     pub fn stat(stat: &Stat) -> Self {
         Self::default().zeros(16).attributes(stat)
     }
@@ -261,7 +259,6 @@ impl FuseReply {
     }
 
     /// `fuse_statfs_out`.
-    #[must_use]
     pub fn statfs(of: &StatVfs) -> Self {
         let short = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
         Self::default()
@@ -318,7 +315,6 @@ pub fn init(request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         .zeros(34))
 }
 
-#[must_use]
 pub fn answer_head(unique: u64, errno: Option<Errno>, own_bytes: usize) -> [u8; 16] {
     let mut head = [0; 16];
     let len = u32::try_from(16 + own_bytes).unwrap_or(u32::MAX);
@@ -330,7 +326,6 @@ pub fn answer_head(unique: u64, errno: Option<Errno>, own_bytes: usize) -> [u8; 
 }
 
 /// A notification that invalidates the kernel's cached data and attributes of a file.
-#[must_use]
 pub fn invalidate_inode(node: u64) -> Vec<u8> {
     const INVALIDATE_INODE: i32 = 2;
     let mut message = Vec::with_capacity(40);
@@ -347,7 +342,6 @@ fn encode_device(device: u64) -> u32 {
     (minor & 0xff) | (major << 8) | ((minor & !0xff) << 12)
 }
 
-#[must_use]
 pub fn decode_device(device: u32) -> u64 {
     let major = (device >> 8) & 0xfff;
     let minor = (device & 0xff) | ((device >> 12) & 0xf_ff00);

@@ -61,7 +61,6 @@ pub struct VersionCheck {
 
 impl VersionCheck {
     /// The generation of a version as users see it.
-    #[must_use]
     pub fn describe(&self, version: &str) -> &'static str {
         (self.generation)(version).unwrap_or("unknown")
     }

@@ -78,7 +78,6 @@ pub(crate) async fn inspect(spec: &LxdSpec) -> Result<ServerInspection, ServerEr
 }
 
 impl LxdProvider {
-    #[must_use]
     pub fn new(state: StateFolder) -> Self {
         Self { state }
     }

@@ -126,9 +126,7 @@ pub(super) async fn open(client: &ApiClient) -> Result<LxdServerInfo, ServerErro
 }
 
 /// Returns the server and the lab's requirements that it does not meet.
-///
-/// # Errors
-/// If a request fails or the server does not trust the client.
+/// Fails if a request fails or the server does not trust the client.
 pub(super) async fn inspect(
     client: &ApiClient,
     spec: &LxdSpec,

@@ -28,7 +28,7 @@ use crate::{
         EntryTrigger, Lane, PhaseTrigger, Planned, TriggerSpec, WatchTrigger, parse,
         schedule::{MIN_OBSERVABLE_MS, MIN_ON_MS},
     },
-    target::Target,
+    targeting::Target,
 };
 
 #[derive(Deserialize, Serialize)]
@@ -244,7 +244,6 @@ pub struct RecordedLane {
 
 /// The value of `lanes:` for these faults of a plan. A fault that ended with a lane which is left out lasts
 /// its whole duration; one that started with such a lane is refused when the value is read.
-#[must_use]
 pub fn recorded_lanes(faults: &[PlannedFault], lanes: &BTreeMap<u32, RecordedLane>) -> Vec<Value> {
     let with = |step: &FaultStep| {
         let name = lanes.get(&step.lane).map_or(&step.name, |lane| &lane.name);
@@ -293,7 +292,6 @@ pub fn recorded_lanes(faults: &[PlannedFault], lanes: &BTreeMap<u32, RecordedLan
 }
 
 /// A planned fault in the syntax of `--nemesis`, without its times.
-#[must_use]
 pub fn fault_text(fault: &PlannedFault) -> String {
     let trigger = fault.trigger.as_ref().and_then(without_delay);
     let trigger = trigger.map_or_else(String::new, |trigger| format!("@{trigger}"));
@@ -332,7 +330,6 @@ fn entry(fault: &PlannedFault, is_drawn: bool) -> RawListedFault {
 }
 
 /// The phase of an operation that a fault waits for, alone or before something else.
-#[must_use]
 pub fn awaited_phase(fault: &PlannedFault) -> Option<&OperationPhase> {
     match fault.trigger.as_ref()? {
         Trigger::Phase(phase) => Some(phase),

@@ -1,7 +1,7 @@
 //! Valid and invalid values of `--nemesis`.
 
 use super::*;
-use crate::target::Count;
+use crate::targeting::Count;
 
 fn list(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()

@@ -5,7 +5,6 @@ use harness_core::membership::known::KnownBehaviour;
 const UNCOMMITTED: &str = "dqlite answers a list from the configuration that its leader appended last, committed or not: a joiner may be \
      listed and then disappear when the next leader overwrites that entry. The raft views labelled log show which configurations were committed.";
 
-#[must_use]
 pub fn known_behaviour() -> KnownBehaviour {
     KnownBehaviour {
         crashes: Vec::new(),

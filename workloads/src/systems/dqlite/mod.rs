@@ -105,7 +105,6 @@ pub struct Dqlite {
 
 impl Dqlite {
     /// `nodes` are all nodes of the lab; [`System::form`] receives the initial members.
-    #[must_use]
     pub fn new(nodes: &[Node], options: DqliteOptions) -> Self {
         Self {
             options,

@@ -25,7 +25,6 @@ impl NodeOrigin {
     pub const JOIN_FLAG: &'static str = "--join";
 
     /// The file's contents without the newline: `bootstrap`, or `join 10.0.0.1:9001,10.0.0.2:9001`.
-    #[must_use]
     pub fn encode(&self) -> String {
         match self {
             Self::Bootstrap => Self::BOOTSTRAP.to_owned(),
@@ -34,7 +33,6 @@ impl NodeOrigin {
     }
 
     /// Returns `None` for empty or malformed text.
-    #[must_use]
     pub fn decode(text: &str) -> Option<Self> {
         let text = text.trim();
         if text == Self::BOOTSTRAP {
@@ -50,7 +48,6 @@ impl NodeOrigin {
     }
 
     /// Additional arguments for the program.
-    #[must_use]
     pub fn arguments(&self) -> Vec<String> {
         match self {
             Self::Bootstrap => Vec::new(),

@@ -34,38 +34,32 @@ pub const PROCESS: Supervised = Supervised {
 };
 
 /// How the node came into its cluster: see [`NodeOrigin`].
-#[must_use]
 pub fn origin_file() -> PathBuf {
     format!("{BASE}/origin").into()
 }
 
 /// The folder that is given to the program for its data.
-#[must_use]
 pub fn data_root() -> PathBuf {
     format!("{BASE}/data").into()
 }
 
 /// The folder that holds raft's files and go-dqlite's YAML; `dqlite-demo` puts the address beneath `--dir`.
-#[must_use]
 pub fn data_folder(node: &Node) -> PathBuf {
     format!("{BASE}/data/{}", db_address(node)).into()
 }
 
 /// The address of its wire protocol.
-#[must_use]
 pub fn db_address(node: &Node) -> String {
     SocketAddr::new(node.address, DB_PORT).to_string()
 }
 
 /// The address of its HTTP interface.
-#[must_use]
 pub fn api_address(node: &Node) -> String {
     SocketAddr::new(node.address, API_PORT).to_string()
 }
 
 /// Part of the start script: appends the arguments that the file `origin` implies, or exits if the node
 /// stands by.
-#[must_use]
 pub fn choose_origin() -> String {
     format!(
         r#"origin=
@@ -82,7 +76,6 @@ esac"#,
 }
 
 /// Kills the process and removes its data, so that the node stands by. Keeps the log and exit records.
-#[must_use]
 pub fn clear_script() -> String {
     format!(
         "said=$({kill})\necho \"$said\"\ncase \"$said\" in alive*) exit 0 ;; esac\n\
@@ -94,7 +87,6 @@ pub fn clear_script() -> String {
 }
 
 /// Stops the process with SIGTERM and prevents restarts. Keeps its data.
-#[must_use]
 pub fn retire_script(wait_s: u32) -> String {
     format!(
         "said=$({stop})\necho \"$said\"\ncase \"$said\" in *alive*) exit 0 ;; esac\n\
@@ -104,7 +96,6 @@ pub fn retire_script(wait_s: u32) -> String {
 }
 
 /// If a join is incomplete, kills the process and prevents restarts. Keeps its data.
-#[must_use]
 pub fn end_join_script(node: &Node) -> String {
     format!(
         "[ -e {folder}/join ] || exit 0\nrm -f {BASE}/origin\n{kill}",
@@ -115,7 +106,6 @@ pub fn end_join_script(node: &Node) -> String {
 
 /// Prints the output of [`scripts::probe`], then `identity ID` from go-dqlite's `info.yaml`, `joining` if a
 /// join is incomplete, and `log BYTES`.
-#[must_use]
 pub fn inspect_script(node: &Node) -> String {
     format!(
         r#"{probe}

@@ -54,7 +54,6 @@ pub struct NodeConnector<'a> {
 }
 
 impl<'a> NodeConnector<'a> {
-    #[must_use]
     pub fn new(node: &'a Node, timeout: Duration) -> Self {
         Self { node, timeout }
     }
@@ -98,7 +97,6 @@ impl From<Server> for RaftMember {
 }
 
 impl RaftMember {
-    #[must_use]
     pub fn is_voter(&self) -> bool {
         self.role == Some(Role::Voter)
     }

@@ -15,7 +15,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const ERROR_PREFIX: &str = "Error: ";
 
 /// The message of the last `Error: ` line, or all of stderr if there is none.
-#[must_use]
 pub fn error_message(stderr: &str) -> &str {
     stderr
         .lines()
@@ -90,9 +89,7 @@ impl<F: Flavor> Cluster<F> {
 
     /// Addresses of the voters as the node has them in its own database: `lxd cluster list-database`. Works
     /// whether or not the daemon runs.
-    ///
-    /// # Errors
-    /// If the command cannot be run, or does not succeed.
+    /// Fails if the command cannot be run, or does not succeed.
     pub async fn list_database(&self, node: &Node) -> Result<Vec<String>, CapabilityError> {
         let output = self.recovery(node, &["list-database"]).await?;
         Ok(table_column(&output.stdout_text()))
@@ -100,9 +97,7 @@ impl<F: Flavor> Cluster<F> {
 
     /// Runs `lxd cluster remove-raft-node -q ADDRESS`, the repair for a server that is only in raft's
     /// configuration. `node` must be the leader.
-    ///
-    /// # Errors
-    /// If the command cannot be run or fails: on a follower (`Not leader`), or if raft has no such address.
+    /// Fails if the command cannot be run or fails: on a follower (`Not leader`), or if raft has no such address.
     pub async fn remove_raft_node(
         &self,
         node: &Node,
@@ -114,9 +109,7 @@ impl<F: Flavor> Cluster<F> {
 
     /// Makes this node the only voter of its cluster: `lxd cluster recover-from-quorum-loss -q`. Its daemon
     /// must be stopped, and no other old member may ever start again with its old data.
-    ///
-    /// # Errors
-    /// If the command cannot be run, or does not succeed.
+    /// Fails if the command cannot be run, or does not succeed.
     pub async fn recover_from_quorum_loss(&self, node: &Node) -> Result<(), CapabilityError> {
         let arguments = ["recover-from-quorum-loss", "-q"];
         self.recovery(node, &arguments).await.map(drop)

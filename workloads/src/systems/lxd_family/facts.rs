@@ -10,7 +10,6 @@ use harness_core::membership::{
 
 const PENDING: Option<bool> = Some(true);
 
-#[must_use]
 pub fn known_behaviour() -> KnownBehaviour {
     #[rustfmt::skip]
     let crashes = vec![

@@ -55,9 +55,7 @@ pub type Cluster<F> = RestDaemon<Options<F>>;
 
 impl<F: Flavor> Cluster<F> {
     /// The product on these nodes.
-    ///
-    /// # Errors
-    /// If the product would reject the options.
+    /// Fails if the product would reject the options.
     pub fn new(nodes: &[Node], options: Options<F>) -> Result<Self, FieldError> {
         options.check()?;
         Ok(Self::on(nodes, options))

@@ -178,7 +178,6 @@ impl<F: Flavor> Options<F> {
     }
 
     /// The options as `meta.json` stores them, with the product's own names for its programs.
-    #[must_use]
     pub fn stored(&self) -> serde_json::Value {
         let mut stored = serde_json::json!(self);
         if let Some(fields) = stored.as_object_mut() {
@@ -191,7 +190,6 @@ impl<F: Flavor> Options<F> {
     }
 
     /// The socket of the local interface.
-    #[must_use]
     pub fn socket(&self) -> PathBuf {
         self.socket
             .clone()
@@ -199,33 +197,28 @@ impl<F: Flavor> Options<F> {
     }
 
     /// The database that each daemon keeps for itself.
-    #[must_use]
     pub fn local_database(&self) -> PathBuf {
         self.state_folder.join("database/local.db")
     }
 
     /// The folder of raft's files.
-    #[must_use]
     pub fn raft_folder(&self) -> PathBuf {
         self.state_folder.join("database/global")
     }
 
     /// The interval at which the leader distributes the member list: half the offline threshold.
-    #[must_use]
     pub fn heartbeat(&self) -> Duration {
         Duration::from_secs(self.offline_threshold_s) / 2
     }
 
     /// How long the sources may differ after a disturbance: the offline threshold, plus two heartbeats to
     /// distribute truststores and roles.
-    #[must_use]
     pub fn settle(&self) -> Duration {
         Duration::from_secs(self.offline_threshold_s) + self.heartbeat() * SETTLE_HEARTBEATS
     }
 
     /// Settings applied after the bootstrap. In a preseed, `cluster.offline_threshold` makes 5.0.2 panic,
     /// because an unclustered daemon has no heartbeat to reset.
-    #[must_use]
     pub fn settings(&self) -> Vec<String> {
         vec![
             format!("cluster.offline_threshold={}", self.offline_threshold_s),
@@ -235,9 +228,7 @@ impl<F: Flavor> Options<F> {
     }
 
     /// The preseed of the first member: name, and address with port.
-    ///
-    /// # Errors
-    /// If the fragment is not valid YAML, or sets a key that the harness sets.
+    /// Fails if the fragment is not valid YAML, or sets a key that the harness sets.
     pub fn bootstrap_preseed(&self, name: &str, address: &str) -> Result<String, FieldError> {
         let ours = map([
             ("config", map([("core.https_address", text(address))])),
@@ -251,9 +242,7 @@ impl<F: Flavor> Options<F> {
 
     /// The preseed of a joiner: its name (5.0.2 takes it from the token, later ones want it here), its
     /// address with port, and the token.
-    ///
-    /// # Errors
-    /// If the fragment is not valid YAML, or sets a key that the harness sets.
+    /// Fails if the fragment is not valid YAML, or sets a key that the harness sets.
     pub fn join_preseed(
         &self,
         name: &str,

@@ -149,25 +149,19 @@ fn classify(table: &[RefusalRule], output: &Output) -> Result<(), ChangeError> {
 }
 
 /// Classifies the result of `lxd init --preseed`.
-///
-/// # Errors
-/// If the join was refused or is indeterminate.
+/// Fails if the join was refused or is indeterminate.
 pub fn join(output: &Output) -> Result<(), ChangeError> {
     classify(&JOIN, output)
 }
 
 /// Classifies the result of `lxc cluster remove`.
-///
-/// # Errors
-/// If the remove was refused or is indeterminate.
+/// Fails if the remove was refused or is indeterminate.
 pub fn remove(output: &Output) -> Result<(), ChangeError> {
     classify(&REMOVE, output)
 }
 
 /// Classifies the result of a command that does not change membership: any reported error is a refusal.
-///
-/// # Errors
-/// If it did not succeed.
+/// Fails if it did not succeed.
 pub fn without_membership_change(output: &Output) -> Result<(), ChangeError> {
     match classify(&[], output) {
         Err(ChangeError::Indeterminate(error)) if error.kind == ANSWERED_ERROR => {
@@ -178,7 +172,6 @@ pub fn without_membership_change(output: &Output) -> Result<(), ChangeError> {
 }
 
 /// Classifies a transport error that prevented or interrupted a command.
-#[must_use]
 pub fn not_run(error: &TransportError) -> ChangeError {
     let message = match std::error::Error::source(error) {
         Some(cause) => format!("{error}: {cause}"),

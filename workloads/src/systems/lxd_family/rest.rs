@@ -29,9 +29,6 @@ pub enum Database {
 
 impl<F: Flavor> Cluster<F> {
     /// Runs one SQL statement through a node's daemon.
-    ///
-    /// # Errors
-    /// See [`RestError`].
     pub async fn sql(
         &self,
         node: &Node,

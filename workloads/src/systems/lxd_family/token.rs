@@ -17,9 +17,7 @@ struct TokenFields {
 }
 
 /// Extracts the token for `member` from the last non-empty line.
-///
-/// # Errors
-/// If the token is invalid. The message never contains the secret.
+/// Fails if the token is invalid. The message never contains the secret.
 pub fn parse(printed: &str, member: &str) -> Result<String, String> {
     let line = printed
         .lines()

@@ -21,7 +21,6 @@ fn role(role: WireRole) -> Role {
 }
 
 /// A server of raft as a member of a view.
-#[must_use]
 pub fn member(id: u64, address: &str, of: Option<WireRole>) -> Member {
     Member {
         address: Some(address.to_owned()),

@@ -137,13 +137,11 @@ impl<P: Product> RestDaemon<P> {
         }
     }
 
-    #[must_use]
     pub fn options(&self) -> &P {
         &self.options
     }
 
     /// The address that a node has as a member.
-    #[must_use]
     pub fn address(&self, node: &Node) -> String {
         self.socket(node).to_string()
     }

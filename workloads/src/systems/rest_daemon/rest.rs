@@ -47,7 +47,6 @@ pub enum RestError {
 
 impl RestError {
     /// The error's kind in the history.
-    #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Unanswered(HttpError::Connect(TransportError::TimedOut { .. })) => {
@@ -63,7 +62,6 @@ impl RestError {
     }
 
     /// The message with its causes.
-    #[must_use]
     pub fn describe(&self) -> String {
         match self {
             Self::Unanswered(HttpError::Connect(source)) => match std::error::Error::source(source)
@@ -93,7 +91,6 @@ impl RestError {
     }
 
     /// Whether the node's kernel reported that the socket has no listener.
-    #[must_use]
     pub fn is_no_listener(&self) -> bool {
         use std::io::ErrorKind::{ConnectionRefused, NotFound};
         match self {
@@ -159,9 +156,6 @@ pub(crate) fn rows(metadata: Value) -> Result<Vec<Vec<Value>>, RestError> {
 
 impl<P: Product> RestDaemon<P> {
     /// Sends a request to a node's daemon through its unix socket.
-    ///
-    /// # Errors
-    /// See [`RestError`].
     pub async fn rest(
         &self,
         node: &Node,

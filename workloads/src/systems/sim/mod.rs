@@ -157,7 +157,6 @@ pub struct Sim {
 
 impl Sim {
     /// An empty system.
-    #[must_use]
     pub fn new(seed: Seed, plant: Option<SimBug>) -> Self {
         Self {
             state: Arc::default(),

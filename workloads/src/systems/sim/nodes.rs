@@ -14,7 +14,6 @@ const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 0);
 pub const NODES_MAX: usize = 254;
 
 /// Nodes `sim1`, `sim2`, … Every call on one is refused.
-#[must_use]
 pub fn nodes(count: usize) -> Vec<Node> {
     let node = |ordinal: usize| {
         let name = format!("sim{}", ordinal + 1);

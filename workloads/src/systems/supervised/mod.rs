@@ -115,25 +115,21 @@ impl Supervised {
     }
 
     /// `PID STARTTIME` of the process that runs, or ran last.
-    #[must_use]
     pub fn pid_file(&self) -> PathBuf {
         self.file("pid")
     }
 
     /// The stdout and stderr of all its processes, appended.
-    #[must_use]
     pub fn log_file(&self) -> PathBuf {
         self.file(self.log)
     }
 
     /// How the last process ended.
-    #[must_use]
     pub fn exit_file(&self) -> PathBuf {
         self.file("exit.json")
     }
 
     /// Earlier exit records, one per line.
-    #[must_use]
     pub fn exits_file(&self) -> PathBuf {
         self.file("exits.jsonl")
     }

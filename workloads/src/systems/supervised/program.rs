@@ -36,7 +36,6 @@ impl SupervisedProgram {
     }
 
     /// What the faults of processes and the checker `logs` need.
-    #[must_use]
     pub fn capabilities(&self) -> Capabilities {
         let this = Arc::new(self.clone());
         Capabilities {

@@ -91,7 +91,6 @@ pub struct ChangeGenerator {
 }
 
 impl ChangeGenerator {
-    #[must_use]
     pub fn new(parameters: &MembershipParameters, cast: &NodeAssignment, seed: Seed) -> Self {
         let node = |status| NodeModel {
             status,
@@ -123,7 +122,6 @@ impl ChangeGenerator {
     }
 
     /// The number of certain members that are not being removed.
-    #[must_use]
     pub fn members(&self) -> usize {
         self.nodes
             .values()

@@ -179,9 +179,7 @@ impl AllowedChange {
     ];
 
     /// A comma list of names; `none` for nothing.
-    ///
-    /// # Errors
-    /// If a name is unknown, or `none` is part of a list.
+    /// Fails if a name is unknown, or `none` is part of a list.
     pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, String> {
         if text.trim() == "none" {
             return Ok(BTreeSet::new());
@@ -279,9 +277,7 @@ pub struct NodeAssignment {
 
 impl MembershipParameters {
     /// Divides the nodes into members, nodes that stand by, and the canary.
-    ///
-    /// # Errors
-    /// If an option does not fit the number of nodes. The message starts with the option's name.
+    /// Fails if an option does not fit the number of nodes. The message starts with the option's name.
     pub fn assign_nodes(&self, nodes: &[Arc<str>]) -> Result<NodeAssignment, String> {
         let count = nodes.len();
         let [others @ .., canary] = nodes else {
@@ -334,7 +330,6 @@ impl MembershipParameters {
     }
 
     /// Lists and data operations, for a scenario whose steps make the joins and removes.
-    #[must_use]
     pub fn load_without_changes(&self, load: &Load) -> BoxGenerator {
         reserve([(1, lists(load))], Set.load(load))
             .time_limit(load.time_limit)
@@ -342,12 +337,10 @@ impl MembershipParameters {
     }
 
     /// The fewest clients that this needs.
-    #[must_use]
     pub fn clients_needed(&self) -> usize {
         self.parallel_join + THREADS_BESIDE_JOINS
     }
 
-    #[must_use]
     pub fn allows(&self, change: AllowedChange) -> bool {
         self.changes.contains(&change)
     }

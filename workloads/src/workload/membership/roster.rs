@@ -26,8 +26,7 @@ pub struct MembersAfterLoad {
 }
 
 impl MembersAfterLoad {
-    /// # Errors
-    /// If the events do not pair up to operations.
+    /// Fails if the events do not pair up to operations.
     pub fn of(initial: &[String], events: Vec<Event>) -> Result<Self, HistoryError> {
         let operations = history::pair(events)?.operations;
         let mut names: Vec<&str> = operations.iter().filter_map(member_of).collect();

@@ -71,7 +71,6 @@ pub struct Novelty {
 
 impl Novelty {
     /// `known: A joiner stays pending · in 12 earlier runs since 2026-12-18`.
-    #[must_use]
     pub fn words(&self) -> String {
         let earlier = self.earlier.as_ref().map(|(count, day)| {
             let runs = number::counted(*count, "earlier run");

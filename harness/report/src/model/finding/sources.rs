@@ -79,7 +79,6 @@ impl SourceTable {
     }
 
     /// The table as lines of aligned text.
-    #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let head = (format!("{} on", self.member), self.columns.clone());
         let rows: Vec<Vec<&String>> = std::iter::once(&head)

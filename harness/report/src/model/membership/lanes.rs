@@ -96,7 +96,6 @@ pub struct MemberLane {
 
 impl MemberLane {
     /// Rows of brackets that it needs.
-    #[must_use]
     pub fn levels(&self) -> usize {
         let levels = self.changes.iter().map(|(level, _)| level + 1);
         levels.max().unwrap_or_default()

@@ -25,7 +25,6 @@ pub struct TermLeaders {
 
 impl TermLeaders {
     /// `n1 · term 4`.
-    #[must_use]
     pub fn words(&self) -> String {
         let who = match self.leaders.as_slice() {
             [] => "no leader".to_owned(),

@@ -80,7 +80,6 @@ pub struct MatrixRow {
 
 impl MatrixRow {
     /// Whether some cell differs.
-    #[must_use]
     pub fn differs(&self) -> bool {
         self.cells.iter().any(|cell| !cell.differs.is_empty())
     }
@@ -103,7 +102,6 @@ pub struct Matrix {
 
 impl Matrix {
     /// Summarises the table.
-    #[must_use]
     pub fn words(&self) -> String {
         let odd_of = |fresh: bool| {
             let rows = self.rows.iter().filter(|row| row.differs());

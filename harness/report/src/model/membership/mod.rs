@@ -193,13 +193,11 @@ impl MembershipView {
     }
 
     /// The member that a witness is about.
-    #[must_use]
     pub fn subject(&self, witness: &WitnessView) -> Option<Id> {
         subject(witness, &self.roster, &self.changes)
     }
 
     /// The lane of a member.
-    #[must_use]
     pub fn lane(&self, member: Id) -> Option<&MemberLane> {
         self.lanes.iter().find(|lane| lane.member == member)
     }

@@ -74,7 +74,6 @@ impl FinalRepairs {
     }
 
     /// Describes the repairs and their result.
-    #[must_use]
     pub fn words(&self) -> String {
         let mut named = self.done[..self.done.len().min(NAMED_LIMIT)].join(", ");
         if self.done.len() > NAMED_LIMIT {

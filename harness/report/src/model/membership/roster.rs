@@ -38,7 +38,6 @@ impl MemberNames {
     }
 
     /// The member with the longest name that occurs in `text` as a whole word.
-    #[must_use]
     pub fn named_in(&self, text: &str) -> Option<Id> {
         let stands = |name: &str| {
             text.match_indices(name).any(|(at, _)| {

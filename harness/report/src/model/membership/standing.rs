@@ -107,7 +107,6 @@ impl StatusView {
         }
     }
 
-    #[must_use]
     pub fn words(&self) -> String {
         match self {
             Self::Member => "member".to_owned(),
@@ -124,7 +123,6 @@ impl StatusView {
 
 impl ChangeView {
     /// `join, info, 41.00 s to 71.00 s`.
-    #[must_use]
     pub fn words(&self) -> String {
         let force = if self.force { " by force" } else { "" };
         let until = match (self.end_ns, self.given_up_ns) {

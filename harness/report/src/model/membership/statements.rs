@@ -62,7 +62,6 @@ pub struct Convergence {
 }
 
 /// The figures of `convergence-time`, where it measured something.
-#[must_use]
 pub fn convergence(checks: &[CheckView]) -> Vec<Convergence> {
     let Some(check) = checks.iter().find(|check| check.name == CONVERGENCE) else {
         return Vec::new();

@@ -4,7 +4,6 @@ use super::lanes::{MemberLane, ValueInterval};
 use crate::{number, text};
 
 /// Describes a lane, with at most `limit` items per list.
-#[must_use]
 pub fn of(lane: &MemberLane, limit: usize) -> String {
     let mut words = format!("{}.", lane.name);
     for stripe in &lane.stripes {

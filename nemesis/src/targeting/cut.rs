@@ -22,7 +22,6 @@ pub struct Cut {
 
 impl Cut {
     /// Separates the groups from each other. Nodes in no group are unaffected.
-    #[must_use]
     pub fn between(groups: &[Vec<usize>]) -> Self {
         let mut cut = Self::default();
         for (at, group) in groups.iter().enumerate() {
@@ -54,7 +53,6 @@ impl Cut {
     }
 
     /// Drops every packet that any of the cuts drops.
-    #[must_use]
     pub fn union<'a>(cuts: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut all = Self::default();
         for cut in cuts {
@@ -70,19 +68,16 @@ impl Cut {
     }
 
     /// Whether nothing is dropped.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.drops.is_empty()
     }
 
     /// The nodes that drop something, in ascending order.
-    #[must_use]
     pub fn nodes(&self) -> Vec<usize> {
         self.drops.keys().copied().collect()
     }
 
     /// The peers that a node drops, in ascending order.
-    #[must_use]
     pub fn peers(&self, node: usize) -> Vec<usize> {
         self.drops
             .get(&node)
@@ -97,7 +92,6 @@ impl Cut {
     }
 
     /// Whether packets between the two are dropped by either.
-    #[must_use]
     pub fn separates(&self, a: usize, b: usize) -> bool {
         let drops = |node: usize, peer: usize| {
             self.drops
@@ -108,7 +102,6 @@ impl Cut {
     }
 
     /// The separated pairs, each once, with the smaller index first.
-    #[must_use]
     pub fn pairs(&self) -> Vec<(usize, usize)> {
         let mut pairs = BTreeSet::new();
         for (node, peers) in &self.drops {

@@ -135,7 +135,6 @@ const SUCCESSOR_WORDS: [Target; 2] = [Target::Random, Target::Nodes(Selector::On
 impl Target {
     /// The targets that `random` draws from. It leaves out `nodes:…`, `subject`, `other`, one-way cuts,
     /// and `minority-third` where that equals `one`.
-    #[must_use]
     pub fn mix(targets: Targets, nodes: usize) -> Vec<Self> {
         let drawn = |target: &&Self| match target {
             Self::Random
@@ -154,7 +153,6 @@ impl Target {
     }
 
     /// The minimum number of nodes that the target needs.
-    #[must_use]
     pub fn least_nodes(&self, targets: Targets) -> usize {
         match self {
             Self::MajoritiesRing => 3,
@@ -171,13 +169,11 @@ impl Target {
         }
     }
 
-    #[must_use]
     pub fn needs_leader(&self) -> bool {
         self.selector() == Some(&Selector::Leader)
     }
 
     /// Whether it can select this node: false only if it lists other nodes by name.
-    #[must_use]
     pub fn may_select(&self, node: &str) -> bool {
         match self.selector() {
             Some(Selector::List(names)) => names.iter().any(|name| name == node),
@@ -186,7 +182,6 @@ impl Target {
     }
 
     /// `None` for `random` and for topologies.
-    #[must_use]
     pub fn selector(&self) -> Option<&Selector> {
         match self {
             Self::Nodes(selector) | Self::Mute(selector) | Self::Deaf(selector) => Some(selector),
@@ -196,7 +191,6 @@ impl Target {
         }
     }
 
-    #[must_use]
     pub fn needs_voters(&self) -> bool {
         matches!(self, Self::MajoritiesRing | Self::Bridge)
             || matches!(
@@ -210,7 +204,6 @@ impl Target {
     }
 
     /// A one-line description for help.
-    #[must_use]
     pub fn meaning(&self, targets: Targets) -> &'static str {
         if let (Targets::Successor, Self::Nodes(selector)) = (targets, self) {
             return selector.meaning_as_successor();

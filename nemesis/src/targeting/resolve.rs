@@ -405,19 +405,16 @@ impl<'a> TargetResolver<'a> {
 }
 
 /// The size of the smallest majority.
-#[must_use]
 pub fn majority(count: usize) -> usize {
     count / 2 + 1
 }
 
 /// The size of the largest minority.
-#[must_use]
 pub fn minority(count: usize) -> usize {
     count.saturating_sub(1) / 2
 }
 
 /// The largest number below a third of `count`, but at least one.
-#[must_use]
 pub fn minority_third(count: usize) -> usize {
     (count.saturating_sub(1) / 3).max(1)
 }
