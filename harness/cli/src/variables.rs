@@ -101,9 +101,10 @@ pub fn misnamed_files(folder: &Path) -> Vec<String> {
         .flatten()
         .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
         .collect();
-    let instead = match there.contains(CONFIG_FILE) {
-        true => format!("{CONFIG_FILE} is"),
-        false => format!("rename it to {CONFIG_FILE}, or name it with --config"),
+    let instead = if there.contains(CONFIG_FILE) {
+        format!("{CONFIG_FILE} is")
+    } else {
+        format!("rename it to {CONFIG_FILE}, or name it with --config")
     };
     let ignored = MISNAMED_FILES.iter().filter(|name| there.contains(**name));
     ignored

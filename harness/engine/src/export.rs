@@ -1,6 +1,6 @@
 //! A copy of a run, and one archive of it, for a bug report.
 //!
-//! Only the files that a run records are copied, each through [`secrets`]. The reports
+//! Only the files that a run records are copied, each without its secrets. The reports
 //! are then made again from the copy, so they cannot show anything that was removed.
 
 mod encoded;
@@ -54,13 +54,14 @@ pub struct CopyChanges {
 
 impl CopyChanges {
     pub fn lines(&self) -> Vec<String> {
-        let mut lines = vec![match self.redacted.is_empty() {
-            true => "no secrets were found".to_owned(),
-            false => format!(
+        let mut lines = vec![if self.redacted.is_empty() {
+            "no secrets were found".to_owned()
+        } else {
+            format!(
                 "secrets were replaced by {} in {}",
                 secrets::PLACEHOLDER,
                 self.redacted.join(", ")
-            ),
+            )
         }];
         lines.extend(
             self.left_out

@@ -80,10 +80,10 @@ fn is_overridden(meta: &Meta, scenario: &Scenario) -> bool {
         .settings
         .iter()
         .filter(|(name, _)| !NEUTRAL_OPTIONS.contains(&name.as_str()));
-    settings.any(|(name, setting)| match own.contains_key(name) {
-        true => setting.from.starts_with("--") || setting.from.starts_with("HARNESS_"),
-        // A system's own file of options implies further ones.
-        false => {
+    settings.any(|(name, setting)| {
+        if own.contains_key(name) {
+            setting.from.starts_with("--") || setting.from.starts_with("HARNESS_")
+        } else {
             setting.from != "default"
                 && !own
                     .values()

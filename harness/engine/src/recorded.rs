@@ -68,13 +68,10 @@ impl RecordedRun {
     /// Reads the small files of the run and checks that it can be run again. Changes nothing.
     pub fn open(args: &RecordedRunChoice) -> Result<Self, Failure> {
         let folder = results::store(&args.results).open(&args.run).map_err(
-            |error| match Path::new(&args.run).is_file() {
-                true => Failure::usage(format!(
-                    "{} is a file; name the run's folder, after unpacking an export with tar -xf",
-                    args.run
-                )),
-                false => Failure::usage(chain(&error)),
-            },
+            |error| if Path::new(&args.run).is_file() { Failure::usage(format!(
+                "{} is a file; name the run's folder, after unpacking an export with tar -xf",
+                args.run
+            )) } else { Failure::usage(chain(&error)) },
         )?;
         let run = LoadedRun::load_without_history(results::require_finished(folder)?)
             .map_err(|error| Failure::usage(chain(&error)))?;

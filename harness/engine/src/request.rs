@@ -62,9 +62,10 @@ impl RunRequest {
         for (name, given) in &self.options {
             let option = declared::all().find(|option| option.name == name);
             let option = option.ok_or_else(|| OptionError::new(name, unknown_option(name, [])))?;
-            let origin = match self.from_variables.contains(name) {
-                true => OptionOrigin::Variable,
-                false => OptionOrigin::Flag,
+            let origin = if self.from_variables.contains(name) {
+                OptionOrigin::Variable
+            } else {
+                OptionOrigin::Flag
             };
             values.add(option.name, option.typed(given)?, origin);
         }

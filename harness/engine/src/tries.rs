@@ -291,9 +291,10 @@ impl fmt::Display for TryCounts {
         ] {
             parts.extend((count > 0).then(|| format!("{what} in {}", tries(count))));
         }
-        match parts.is_empty() {
-            true => f.write_str("not tried"),
-            false => f.write_str(&parts.join(", ")),
+        if parts.is_empty() {
+            f.write_str("not tried")
+        } else {
+            f.write_str(&parts.join(", "))
         }
     }
 }

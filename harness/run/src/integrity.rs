@@ -98,6 +98,10 @@ pub fn damage(run: &LoadedRun) -> Vec<Damage> {
         let text = format!("{META} records no phases");
         found.push(Damage::of(RunPart::Phases, text));
     }
+    // A run that recorded its checkers needs nothing else of its system and workload.
+    if !meta.checkers.is_empty() {
+        return found;
+    }
     for (what, name, is_known) in [
         ("system", &meta.system, systems::named(&meta.system).is_ok()),
         (

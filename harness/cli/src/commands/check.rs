@@ -182,9 +182,10 @@ impl CheckCommand<'_> {
         let mut should_store = self.judging.checker.is_none() && !self.args.dry_run;
         if should_store && let Some(stored) = judged.verdict_to_keep() {
             should_store = false;
-            let remedy = match judged.damage.is_empty() {
-                true => "to replace it, remove verdict.json and check again",
-                false => "restore the run's files and check again",
+            let remedy = if judged.damage.is_empty() {
+                "to replace it, remove verdict.json and check again"
+            } else {
+                "restore the run's files and check again"
             };
             terminal::eprint(&format!(
                 "{}: the stored verdict, {}, is kept, as this check could decide less; {remedy}",
@@ -200,9 +201,10 @@ impl CheckCommand<'_> {
         } = judged;
         let write_error = {
             let model = &mut results::model(&run, &verdict);
-            let kept = match should_store {
-                true => results::write_results(&run, Some(&verdict), model),
-                false => Ok(()),
+            let kept = if should_store {
+                results::write_results(&run, Some(&verdict), model)
+            } else {
+                Ok(())
             };
             if self.many && !self.args.json {
                 let mark = if run.meta.interrupted {

@@ -24,12 +24,12 @@ pub fn compare(args: CompareArgs) -> Result<Exit, Failure> {
         write_for_user(path, page.as_bytes())?;
         terminal::eprint(&format!("wrote {}", path.display()));
     }
-    match args.json {
-        true => crate::json::print(serde_json::json!(comparison)),
-        false => comparison
-            .lines()
-            .iter()
-            .for_each(|line| terminal::print(line)),
+    if args.json {
+        crate::json::print(serde_json::json!(comparison));
+    } else {
+        for line in comparison.lines() {
+            terminal::print(&line);
+        }
     }
     Ok(Exit::Valid)
 }

@@ -16,9 +16,10 @@ pub fn show(stored: &StoredEffects, args: ConsentArgs) -> Result<(), Failure> {
         return Ok(());
     }
     let folder = stored.folder.display();
-    let origin = match stored.is_recorded_here {
-        true => "was recorded here",
-        false => "was not recorded here",
+    let origin = if stored.is_recorded_here {
+        "was recorded here"
+    } else {
+        "was not recorded here"
     };
     terminal::eprint(&format!(
         "{folder} {origin}. As root on {}, it",
@@ -27,11 +28,12 @@ pub fn show(stored: &StoredEffects, args: ConsentArgs) -> Result<(), Failure> {
     for effect in &stored.effects {
         terminal::eprint(&format!("- {effect}"));
     }
-    match args.untrusted {
-        true => Err(Failure::usage(format!(
+    if args.untrusted {
+        Err(Failure::usage(format!(
             "untrusted: nothing was run, because {folder} does what is listed above; if you accept that, leave out --untrusted"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

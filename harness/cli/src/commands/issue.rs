@@ -12,9 +12,10 @@ pub fn issue(args: IssueArgs) -> Result<Exit, Failure> {
             "warning: this run has no finding; harness list --failed shows those that do",
         );
     }
-    match args.json {
-        true => crate::json::print(serde_json::json!(issue)),
-        false => terminal::print_lines(&issue.document()),
+    if args.json {
+        crate::json::print(serde_json::json!(issue))
+    } else {
+        terminal::print_lines(&issue.document())
     }
     Ok(Exit::Valid)
 }

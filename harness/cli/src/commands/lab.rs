@@ -187,9 +187,10 @@ fn status(json: bool) -> Result<Exit, Failure> {
                 ));
             }
             for fault in &open {
-                let remedy = match fault.blocks_a_run() {
-                    true => "harness lab heal",
-                    false => "only data are left damaged; harness run forms a new cluster",
+                let remedy = if fault.blocks_a_run() {
+                    "harness lab heal"
+                } else {
+                    "only data are left damaged; harness run forms a new cluster"
                 };
                 terminal::print(&format!(
                     "fault {} is not healed: {}; {remedy}\n",

@@ -172,9 +172,10 @@ fn test_of(run: &IndexedRun) -> String {
         None => [run.release.as_ref(), run.workload.as_ref(), nemesis],
     };
     let parts: Vec<&str> = parts.into_iter().flatten().map(String::as_str).collect();
-    match parts.is_empty() {
-        true => run.name.clone(),
-        false => text::clip(&parts.join(" · "), text::VALUE_CHARS),
+    if parts.is_empty() {
+        run.name.clone()
+    } else {
+        text::clip(&parts.join(" · "), text::VALUE_CHARS)
     }
 }
 

@@ -193,8 +193,9 @@ pub(super) fn system_capabilities(system: &str, nodes: &[Node]) -> Result<Capabi
 
 /// Maps a bad request to exit code 254 and a node's failure to 255.
 fn failure(error: &PointError) -> Failure {
-    match error.is_refusal() {
-        true => Failure::usage(chain(error)),
-        false => Failure::harness(chain(error)),
+    if error.is_refusal() {
+        Failure::usage(chain(error))
+    } else {
+        Failure::harness(chain(error))
     }
 }

@@ -88,9 +88,10 @@ fn show(given: &str, as_json: bool) -> Result<Exit, Failure> {
     for one in named.clone().with_variants() {
         PreparedRun::new(&RunRequest::default().with("scenario", one.name()))?;
     }
-    match as_json {
-        true => crate::json::print(json!({"name": named.name(), "file": *named.scenario.file})),
-        false => terminal::print_bytes(named.scenario.document.text().as_bytes()),
+    if as_json {
+        crate::json::print(json!({"name": named.name(), "file": *named.scenario.file}))
+    } else {
+        terminal::print_bytes(named.scenario.document.text().as_bytes())
     }
     Ok(Exit::Valid)
 }

@@ -94,10 +94,7 @@ pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(refused)?;
         let url = format!("http://{}/", listener.local_addr().map_err(refused)?);
         terminal::eprint(&format!("serving {} until Ctrl-C", args.results.display()));
-        match args.json {
-            true => crate::json::print(serde_json::json!({"url": url})),
-            false => terminal::print(&url),
-        }
+        if args.json { crate::json::print(serde_json::json!({"url": url})) } else { terminal::print(&url) }
         tokio::select! {
             error = accept_all(listener, site) => Err(Failure::because("cannot accept connections", &error)),
             _ = tokio::signal::ctrl_c() => Ok(Exit::Interrupted),

@@ -270,9 +270,10 @@ fn show_progress(update: SweepProgress) {
             left,
         } => {
             let summary = sweep::PointSummary::of(&result);
-            let left_in = match result.struck {
-                true => summary.left,
-                false => format!("not injected: {}", result.evidence),
+            let left_in = if result.struck {
+                summary.left
+            } else {
+                format!("not injected: {}", result.evidence)
             };
             observer::note(&format!(
                 "{done}/{total}  {}  {}  {left_in}  ({:.0} s, {} min left)",

@@ -175,19 +175,19 @@ async fn on_lab(
         Err(error) if is_refusal(&error) => return Err(Failure::usage(chain(&error))),
         Err(error) => return Err(Failure::harness(chain(&error))),
     };
-    match options.json {
-        true => print_json(&options.head, &traced),
-        false => print_table(&traced),
+    if options.json {
+        print_json(&options.head, &traced)
+    } else {
+        print_table(&traced)
     }
     for line in remarks(&options.head, &traced) {
         terminal::eprint(&line);
     }
-    Ok(
-        match has_intended_outcome(options.head.op, &traced.outcome) {
-            true => Exit::Valid,
-            false => Exit::Unknown,
-        },
-    )
+    Ok(if has_intended_outcome(options.head.op, &traced.outcome) {
+        Exit::Valid
+    } else {
+        Exit::Unknown
+    })
 }
 
 fn is_refusal(error: &SweepError) -> bool {

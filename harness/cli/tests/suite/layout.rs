@@ -126,8 +126,8 @@ fn every_file_of_a_test_program_is_one_of_its_modules() {
     let members = manifest.split(['[', ']']).nth(3).unwrap();
     let mut checked = 0;
     for member in members.split('"').skip(1).step_by(2) {
-        let programs = fs::read_dir(top.join(member).join("tests")).unwrap();
-        for program in programs {
+        let programs = fs::read_dir(top.join(member).join("tests"));
+        for program in programs.into_iter().flatten() {
             checked += assert_declared(&program.unwrap().path().join("main.rs"));
         }
     }

@@ -127,9 +127,10 @@ impl CampaignFile {
         let is_plain = name.is_ascii()
             && name.len() <= VALUE_CHARS
             && name.contains(|letter: char| letter.is_ascii_alphanumeric());
-        match is_plain || name.trim().is_empty() {
-            true => slug(name),
-            false => one_line(name.trim()),
+        if is_plain || name.trim().is_empty() {
+            slug(name)
+        } else {
+            one_line(name.trim())
         }
     }
 

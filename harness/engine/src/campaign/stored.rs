@@ -184,9 +184,10 @@ impl StoredCampaign {
                 "cannot create {}: {error}; choose another folder with --results DIR",
                 folder.display()
             );
-            match is_unwritable(&error) {
-                true => Failure::harness(message),
-                false => Failure::usage(message),
+            if is_unwritable(&error) {
+                Failure::harness(message)
+            } else {
+                Failure::usage(message)
             }
         })?;
         let campaign = Self {

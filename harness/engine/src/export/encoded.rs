@@ -50,9 +50,10 @@ impl EncodedSecrets {
     /// Replaces those blocks.
     pub fn replace<'a>(&self, text: &'a [u8], patterns: &[Regex], by: &str) -> Cow<'a, [u8]> {
         self.block.replace_all(text, |block: &Captures<'_>| {
-            match self.is_secret(&block[0], patterns) {
-                true => by.as_bytes().to_vec(),
-                false => block[0].to_vec(),
+            if self.is_secret(&block[0], patterns) {
+                by.as_bytes().to_vec()
+            } else {
+                block[0].to_vec()
             }
         })
     }

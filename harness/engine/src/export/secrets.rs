@@ -104,9 +104,12 @@ fn any_of(mut texts: Vec<String>) -> Option<String> {
 fn spellings(value: &str) -> BTreeSet<String> {
     let quoted = serde_json::Value::from(value).to_string();
     let quoted = &quoted[1..quoted.len() - 1];
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
     };
     let cuts = value
         .char_indices()
@@ -248,9 +251,10 @@ impl Secrets {
         if !self.redact_value(&mut value, context, found) {
             return bytes.into();
         }
-        let encoded = match bytes.trim_ascii().contains(&b'\n') {
-            true => serde_json::to_string_pretty(&value),
-            false => serde_json::to_string(&value),
+        let encoded = if bytes.trim_ascii().contains(&b'\n') {
+            serde_json::to_string_pretty(&value)
+        } else {
+            serde_json::to_string(&value)
         };
         (encoded.unwrap_or_default() + "\n").into_bytes().into()
     }
@@ -269,9 +273,10 @@ impl Secrets {
         let in_comment = comments
             .into_iter()
             .any(|comment| self.redact_string(comment, true) != comment);
-        match self.redact_value(&mut value, context, found) || in_comment {
-            true => serde_yaml::to_string(&value).ok(),
-            false => Some(text.to_owned()),
+        if self.redact_value(&mut value, context, found) || in_comment {
+            serde_yaml::to_string(&value).ok()
+        } else {
+            Some(text.to_owned())
         }
     }
 

@@ -176,7 +176,7 @@ fn resolved(recipe: &Recipe) -> Result<Recipe, Failure> {
     }
 }
 
-/// Like [`resolved`], for a recipe to which no own build will be added.
+/// Resolves the systems of a recipe to which no own build will be added.
 pub fn complete(recipe: &Recipe) -> Result<Recipe, Failure> {
     let checked = recipe
         .resolve(catalog())

@@ -99,9 +99,10 @@ pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(),
         if judging.iter().any(|result| is_result_of(name, result)) {
             return None;
         }
-        let problem = match WITHOUT_WITNESSES.contains(&name) {
-            true => "is never invalid".to_owned(),
-            false => format!("does not judge the workload {workload} on {}", meta.system),
+        let problem = if WITHOUT_WITNESSES.contains(&name) {
+            "is never invalid".to_owned()
+        } else {
+            format!("does not judge the workload {workload} on {}", meta.system)
         };
         let infos = judging.iter().filter_map(|name| registry::info(name));
         let mut names: Vec<&str> = infos.map(|info| info.name).collect();

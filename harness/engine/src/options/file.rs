@@ -217,9 +217,10 @@ impl<'de> Visitor<'de> for CommaListVisitor {
         while let Some(CommaListItem(word)) = items.next_element()? {
             words.push(word);
         }
-        Ok(Some(match words.is_empty() {
-            true => "none".to_owned(),
-            false => words.join(","),
+        Ok(Some(if words.is_empty() {
+            "none".to_owned()
+        } else {
+            words.join(",")
         }))
     }
 

@@ -136,9 +136,12 @@ impl Pool {
                 false
             })
         };
-        let level = || match budget.is_some_and(|budget| began.elapsed() >= budget) {
-            true => CancelLevel::Leave,
-            false => self.cancel.level(),
+        let level = || {
+            if budget.is_some_and(|budget| began.elapsed() >= budget) {
+                CancelLevel::Leave
+            } else {
+                self.cancel.level()
+            }
         };
         let (mut may_have_more, mut status_due) = (true, began);
         loop {

@@ -315,9 +315,10 @@ impl<'de> Visitor<'de> for AlternativesVisitor {
         while let Some(text) = items.next_element()? {
             all.push(text);
         }
-        match all.is_empty() {
-            true => Err(de::Error::custom("is empty; list a name, or leave it out")),
-            false => Ok(Alternatives(all)),
+        if all.is_empty() {
+            Err(de::Error::custom("is empty; list a name, or leave it out"))
+        } else {
+            Ok(Alternatives(all))
         }
     }
 }

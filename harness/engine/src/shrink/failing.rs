@@ -45,16 +45,17 @@ impl FailingRun {
                 .iter()
                 .map(|(signature, _)| format!("{} ({})", signature.id, signature.words))
                 .collect();
-            return Err(Failure::usage(match all.is_empty() {
-                true => format!(
+            return Err(Failure::usage(if all.is_empty() {
+                format!(
                     "{} is {}, so there is no failure to shrink; harness list --failed shows runs that have one",
                     run.meta.id,
                     verdict.verdict.as_str()
-                ),
-                false => format!(
+                )
+            } else {
+                format!(
                     "signature: the run has no such failure; it has {}",
                     all.join(", ")
-                ),
+                )
             }));
         };
         let faults = evidence::rank_faults(&run.plan, &run.faults, witness);

@@ -80,14 +80,15 @@ impl ShrinkJournal {
             "lab": given.lab, "suite": given.suite, "with_file": given.with_file,
         });
         let path = folder.join(FILE);
-        let tries = match options.restart {
-            true => Vec::new(),
-            false => read(&path, &conditions).map_err(|problem| {
+        let tries = if options.restart {
+            Vec::new()
+        } else {
+            read(&path, &conditions).map_err(|problem| {
                 Failure::usage(format!(
                     "{}: {problem}; --restart begins a new search",
                     path.display()
                 ))
-            })?,
+            })?
         };
         Ok(Self {
             folder,

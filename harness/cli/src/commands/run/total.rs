@@ -93,9 +93,10 @@ pub fn lines(ends: &[CountedRun], requested: u32) -> Vec<String> {
             parts.push(format!("{} {words}", count(exit)));
         }
     }
-    let runs = match ends.len() == requested as usize {
-        true => format!("{requested} runs"),
-        false => format!("{} of {requested} runs", ends.len()),
+    let runs = if ends.len() == requested as usize {
+        format!("{requested} runs")
+    } else {
+        format!("{} of {requested} runs", ends.len())
     };
     let mut lines = vec![format!("{runs}: {}", parts.join(", "))];
     lines.append(&mut seeds);

@@ -32,9 +32,10 @@ pub fn matrix(args: &MatrixArgs, as_json: bool) -> Result<Exit, Failure> {
         matrix::read_tries(&mut rows, &options.results)?;
     }
     let columns = matrix::columns(&rows, &cells, &tries::suites(&options)?);
-    match as_json {
-        true => crate::json::print(to_json(&rows, &columns)),
-        false => print_table(&rows, &columns),
+    if as_json {
+        crate::json::print(to_json(&rows, &columns))
+    } else {
+        print_table(&rows, &columns)
     }
     if args.repeat.is_none() && rows.iter().all(|row| row.tries.is_empty()) {
         terminal::eprint(&format!(

@@ -42,7 +42,9 @@ fn assert_finds_the_bug(program: &Path, folder: &Folder) {
     expect_code(&output, 1);
     for result in folder.json("verdict.json")["results"].as_array().unwrap() {
         if result["checker"] == "linearizable" {
-            assert_eq!(result["witnesses"][0]["kind"], "stale-read", "{result}");
+            // Only the backup that was cut off has old values.
+            let story = result["witnesses"][0]["story"].as_str().unwrap();
+            assert!(story.contains(" on n2 read "), "{result}");
         } else {
             assert_eq!(result["verdict"], "valid", "{result}");
         }
