@@ -25,6 +25,7 @@ pub use {
 
 /// The whole command line, with what the registry adds. Call it first in `main`: commands that make many runs start
 /// the program again for each.
+#[must_use]
 pub fn main(registry: &Registry) -> ExitCode {
     if let Err(failure) = args::require_free_flags(registry).and_then(|()| registry.install()) {
         return ExitCode::from(report_failure(&failure).code());

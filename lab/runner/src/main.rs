@@ -31,7 +31,7 @@ struct Options {
     /// Skip the tests that need root
     #[arg(long)]
     no_lab: bool,
-    /// How many labs are up at once [default: 3 for each processor, at most 12]
+    /// How many labs are up at once [default: 3 for each free processor, at most 12]
     #[arg(long, value_name = "N")]
     labs: Option<NonZeroUsize>,
     /// Run only the tests whose package or name contains one of these

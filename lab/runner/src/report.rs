@@ -165,7 +165,7 @@ impl Report {
     }
 
     /// A closed pipe does not end the tests.
-    fn print(&self, line: &str) {
+    pub fn print(&self, line: &str) {
         let _ = self.bar.suspend(|| writeln!(io::stdout(), "{line}"));
     }
 }

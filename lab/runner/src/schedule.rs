@@ -2,21 +2,24 @@
 //!
 //! The images and the tests without a lab come first: both keep the processors busy, and the network of a test's lab
 //! reaches no mirror. Live tests mostly wait for the systems' timers, so there are more of them at once than
-//! processors. Measurements come last.
+//! processors. Only free processors count: a starved cluster misses its deadlines, and fails its test. Measurements come last.
 
 use std::{
     collections::BTreeMap,
     num::NonZeroUsize,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering},
     thread,
+    time::{Duration, Instant},
 };
 
 use anyhow::Result;
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::{Options, discover::Test, execute::Executor, needs::Need, report::Report};
 
 const LABS_PER_PROCESSOR: usize = 3;
 const LABS_MAX: usize = 12;
+const PROBE_TIME: Duration = Duration::from_secs(2);
 /// Options of `harness lab image build`, the slowest first.
 const IMAGES: [&str; 4] = [
     "--suite trixie --with microcluster@v2.2.4",
@@ -43,8 +46,6 @@ pub fn run(tests: &[Test], options: &Options, executor: &Executor, report: &Repo
         }
     }
     let processors = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    let usual_labs = (LABS_PER_PROCESSOR * processors).min(LABS_MAX);
-    let labs = options.labs.map_or(usual_labs, NonZeroUsize::get);
     let run = |test: &&Test| {
         report.ended(test, &executor.run(test)?);
         Ok(())
@@ -65,8 +66,31 @@ pub fn run(tests: &[Test], options: &Options, executor: &Executor, report: &Repo
             report.skipped(test, "an image could not be built");
         }
     }
+    let labs = match options.labs {
+        Some(given) => given.get(),
+        None if live.len() > 1 => labs_that_fit(processors, report)?,
+        None => 1,
+    };
     each(&interleaved(&live), labs, run)?;
     each(&alone, 1, run)
+}
+
+/// Measures how much processor time busy threads get. The load average would not show a share of a control group.
+fn labs_that_fit(processors: usize, report: &Report) -> Result<usize> {
+    let usual = (LABS_PER_PROCESSOR * processors).min(LABS_MAX);
+    let threads = usual.div_ceil(LABS_PER_PROCESSOR);
+    let used = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
+    let (began, used_before) = (Instant::now(), used()?);
+    each(&vec![(); threads], threads, |()| {
+        while began.elapsed() < PROBE_TIME {}
+        Ok(())
+    })?;
+    let free = (used()? - used_before).div_duration_f64(began.elapsed());
+    let labs = ((free * LABS_PER_PROCESSOR as f64).round() as usize).clamp(1, usual);
+    if labs < usual {
+        report.print(&format!("{labs} labs at once instead of {usual}: other work leaves {free:.1} of {threads} processors"));
+    }
+    Ok(labs)
 }
 
 /// Returns whether all were built.
