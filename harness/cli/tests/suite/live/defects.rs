@@ -42,8 +42,11 @@ pub const SLOW_HEARTBEAT: Defect = &["membership-progress: change-refused"];
 
 /// microcluster: while its sources disagree, it refuses every join.
 pub const JOINS_REFUSED: Defect = &["membership-progress: change-refused"];
-/// microcluster: a slow daemon panics when a client of dqlite gives up on it.
-pub const HANG_UP_PANIC: Defect = &["logs: fatal panic: failed to write connection header"];
+/// microcluster: a slow daemon panics when a client of dqlite gives up on it. Two such take the quorum with them.
+pub const HANG_UP_PANIC: Defect = &[
+    "logs: fatal panic: failed to write connection header",
+    "availability: not-recovered @ panic: failed to write connection header",
+];
 
 /// Asserts that the latest run was judged, that its exit code says so, and that it found nothing but `accepted`.
 #[track_caller]
