@@ -123,7 +123,7 @@ macro_rules! ensure {
 }
 use ensure;
 
-/// A script, with a timeout that no case should need.
+/// A script, with a timeout that no case should need, even on a busy machine.
 fn script(text: impl Into<String>) -> Exec {
-    Exec::shell(text).timeout(Duration::from_secs(20))
+    Exec::shell(text).timeout(Duration::from_secs(120))
 }
