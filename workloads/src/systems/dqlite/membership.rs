@@ -367,8 +367,20 @@ impl Membership for Dqlite {
 
     async fn list(&self, via: &Node, deadline: Duration) -> Result<Vec<String>, ChangeError> {
         let deadline = Deadline::after(deadline);
-        let mut leader = session::leader_via(via, deadline).await?;
-        let members = session::members(&mut leader, deadline).await?;
+        let attempt = || async move {
+            session::members(&mut session::leader_via(via, deadline).await?, deadline).await
+        };
+        let members = loop {
+            match attempt().await {
+                // Each request has a short timeout of its own, but only the whole deadline shows a hang.
+                Err(ChangeError::Refused(error))
+                    if error.kind == NoAnswer::Timeout.as_str() && !deadline.is_over() =>
+                {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                members => break members?,
+            }
+        };
         Ok(members
             .into_iter()
             .map(|member| match self.node_at(&member.address) {

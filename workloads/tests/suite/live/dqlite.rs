@@ -14,7 +14,8 @@ use harness_core::view::{LOG, Member, Reading, Source, UnreadKind};
 use harness_lab::{
     Lab, Node, UpOptions,
     capability::{
-        ChangeError, Kill, Leader, Membership, SourceStore, Sources, Start, Stop, StoreReading,
+        ChangeError, Kill, Leader, Membership, Pause, SourceStore, Sources, Start, Stop,
+        StoreReading,
     },
     inventory, lab,
     provider::{LabSpec, LxcSpec, ProgressFn},
@@ -322,6 +323,24 @@ async fn joins_and_removes_show_in_every_source() {
     );
     on.assert_agree(&all).await;
     on.down().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_waits_for_a_slow_member_until_its_deadline() {
+    let on = Fixture::up().await;
+    let members = &on.lab.nodes[..3];
+    for node in members {
+        on.dqlite.wipe(node).await.unwrap();
+    }
+    on.dqlite.form(members).await.unwrap();
+    let slow = &members[1];
+    on.dqlite.pause(slow).await.unwrap();
+    let resume = async {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        on.dqlite.resume(slow).await.unwrap();
+    };
+    let (listed, ()) = tokio::join!(on.dqlite.list(slow, Duration::from_secs(60)), resume);
+    assert_eq!(listed.unwrap().len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]
