@@ -150,9 +150,10 @@ fn read_run(folder: RunFolder) -> IndexedRun {
         started_s: entry.folder.started_s(),
         ..IndexedRun::default()
     };
-    // Known defects are told by their log lines too.
-    let loaded = match entry.verdict {
-        Some(Verdict::Invalid) => LoadedRun::load_with_logs(entry.folder),
+    // Known defects also match log lines. A run whose logs cannot be read still has its signatures.
+    let is_invalid = entry.verdict == Some(Verdict::Invalid);
+    let loaded = match is_invalid.then(|| LoadedRun::load_with_logs(entry.folder.clone())) {
+        Some(Ok(loaded)) => Ok(loaded),
         _ => LoadedRun::load_without_history(entry.folder),
     };
     match loaded {
