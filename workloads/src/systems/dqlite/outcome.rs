@@ -20,9 +20,10 @@ use dqlite_wire::{
     client::{ClientError, DiscoverError, LostCause, NotSentCause},
     outcome::{self, Outcome, Sent},
 };
-use harness_core::event::OpError;
 use harness_core::membership::refusal::NoAnswer;
 use harness_lab::capability::{CapabilityError, ChangeError};
+
+use crate::client::op_error;
 
 /// Marks a failed ADD in a joiner's log.
 const JOIN_WARNING: &str = "join cluster: ";
@@ -31,13 +32,6 @@ const ADDRESS_IN_USE: &str = "address already in use";
 
 /// Raft's error for an id that is added twice.
 const ID_IN_USE: &str = "ID already in use";
-
-pub fn op_error(kind: &str, message: impl Into<String>) -> OpError {
-    OpError {
-        kind: kind.to_owned(),
-        message: message.into(),
-    }
-}
 
 /// The change certainly had no effect.
 pub fn refused(kind: &str, message: impl Into<String>) -> ChangeError {

@@ -11,11 +11,12 @@
 //! - `Put "http://unix.socket/1.0": EOF`: the daemon's handler panicked, after it had stored what it was
 //!   given.
 
-use harness_core::event::{ANSWERED_ERROR, OpError};
+use harness_core::event::ANSWERED_ERROR;
 use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_lab::{ExitStatus, Output, TransportError, capability::ChangeError};
 
 use super::commands::error_message;
+use crate::client::op_error;
 
 /// How a text is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,13 +117,6 @@ fn refusal<'a>(table: &'a [RefusalRule], message: &str) -> Option<&'a RefusalRul
         Match::Prefix => message.starts_with(refusal.text),
         Match::UpTo(end) => message.starts_with(refusal.text) && message.ends_with(end),
     })
-}
-
-fn op_error(kind: &str, message: impl Into<String>) -> OpError {
-    OpError {
-        kind: kind.to_owned(),
-        message: message.into(),
-    }
 }
 
 fn classify(table: &[RefusalRule], output: &Output) -> Result<(), ChangeError> {
