@@ -9,6 +9,7 @@ use std::{
     net::{Shutdown, TcpListener, TcpStream, UdpSocket},
     path::Path,
     process::Command,
+    sync::mpsc,
     thread,
     time::{Duration, Instant},
 };
@@ -19,10 +20,10 @@ const AGENT: &str = env!("CARGO_BIN_EXE_harness-agent");
 /// Packets to `PEER` go through the relay; those to `OTHER` do not.
 const PEER: &str = "127.0.0.2";
 const OTHER: &str = "127.0.0.3";
-/// Latency allowed for an undelayed packet on a busy machine.
-const SLACK: Duration = Duration::from_millis(200);
 /// After this much silence, no more packets are expected.
 const QUIET: Duration = Duration::from_millis(500);
+/// A delay that a busy machine does not cause by itself, so that it tells held packets from others.
+const HOLD: Duration = Duration::from_millis(1500);
 
 fn run(program: &str, arguments: &[&str]) {
     let output = Command::new(program).args(arguments).output().unwrap();
@@ -97,16 +98,19 @@ impl Drop for Relay {
     }
 }
 
-/// Sends numbered packets. Returns each number with its latency, in order of arrival.
+/// Sends numbered packets, and listens until `HOLD` and a silence have passed since the last. Returns each number
+/// with its latency, in order of arrival.
 fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
     let receiver = UdpSocket::bind((to, 0)).unwrap();
     receiver.set_read_timeout(Some(QUIET)).unwrap();
     let address = receiver.local_addr().unwrap();
     let started = Instant::now();
+    let (sending, is_over) = mpsc::channel::<()>();
     let listening = thread::spawn(move || {
         let mut received = Vec::new();
         let mut bytes = [0; 64];
         loop {
+            let was_over = is_over.try_recv() == Err(mpsc::TryRecvError::Disconnected);
             match receiver.recv(&mut bytes) {
                 Ok(12) => {
                     let number = u32::from_ne_bytes(bytes[..4].try_into().unwrap());
@@ -116,7 +120,9 @@ fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
                 Err(error)
                     if [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()) =>
                 {
-                    return received;
+                    if was_over {
+                        return received;
+                    }
                 }
                 other => panic!("{other:?}"),
             }
@@ -129,6 +135,8 @@ fn send(to: &str, count: u32) -> Vec<(u32, Duration)> {
         sender.send_to(&bytes, address).unwrap();
         thread::sleep(Duration::from_millis(2));
     }
+    thread::sleep(HOLD);
+    drop(sending);
     listening.join().unwrap()
 }
 
@@ -172,28 +180,22 @@ fn in_a_network_of_its_own() {
 }
 
 fn late() {
-    let relay = Relay::new("slow 60 10");
+    let relay = Relay::new(&format!("slow {} 10", HOLD.as_millis() + 10));
     let received = send(PEER, 100);
     assert_eq!(received.len(), 100);
     for (number, late) in &received {
-        assert!(
-            (Duration::from_millis(50)..Duration::from_millis(70) + SLACK).contains(late),
-            "{number} {late:?}"
-        );
+        assert!((HOLD..HOLD * 2).contains(late), "{number} {late:?}");
     }
     let quick = send(OTHER, 20);
-    assert!(
-        quick
-            .iter()
-            .all(|(_, late)| *late < Duration::from_millis(50)),
-        "{quick:?}"
-    );
+    assert_eq!(quick.len(), 20);
+    assert!(quick.iter().all(|(_, late)| *late < HOLD), "{quick:?}");
     let counts = relay.counts();
     assert_eq!(
         (counts[0], counts[1], counts[2], counts[5], counts[6]),
         (100, 100, 100, 0, 0)
     );
-    assert!(counts[3] >= 50_000 && counts[4] > counts[3], "{counts:?}");
+    let least = Duration::from_micros(counts[3]);
+    assert!(least >= HOLD && counts[4] > counts[3], "{counts:?}");
 }
 
 fn twice() {
@@ -211,14 +213,11 @@ fn twice() {
 }
 
 fn out_of_order() {
-    let relay = Relay::new("reorder 25 50");
+    let relay = Relay::new(&format!("reorder 25 {}", HOLD.as_millis()));
     let received = send(PEER, 200);
     let counts = relay.counts();
     assert_eq!(received.len(), 200);
-    let early = received
-        .iter()
-        .filter(|(_, late)| *late < Duration::from_millis(45))
-        .count();
+    let early = received.iter().filter(|(_, late)| *late < HOLD).count();
     assert_eq!(early as u64, counts[1], "{received:?}");
     assert!(
         received.windows(2).any(|pair| pair[0].0 > pair[1].0),
@@ -278,7 +277,7 @@ fn without_a_relay_packets_pass() {
     let received = send(PEER, 20);
     assert_eq!(received.len(), 20);
     assert!(
-        received.iter().all(|(_, late)| *late < SLACK),
+        received.iter().all(|(_, late)| *late < HOLD),
         "{received:?}"
     );
 }
