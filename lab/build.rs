@@ -41,6 +41,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         "agent/src",
         "agent/Cargo.toml",
         "../harness/core/src/lib.rs",
+        "../harness/core/src/length.rs",
+        "../harness/core/src/sync.rs",
         "../harness/core/src/frame.rs",
         "../harness/core/src/frame",
         "../harness/core/Cargo.toml",

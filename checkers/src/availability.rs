@@ -62,7 +62,6 @@ pub struct Availability {
 }
 
 impl Availability {
-    #[must_use]
     pub fn new(options: Options) -> Self {
         Self { options }
     }

@@ -67,7 +67,6 @@ pub struct Bank {
 }
 
 impl Bank {
-    #[must_use]
     pub fn new(options: Options) -> Self {
         Self { options }
     }

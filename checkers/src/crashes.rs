@@ -51,7 +51,6 @@ pub struct Crashes {
 }
 
 impl Crashes {
-    #[must_use]
     pub const fn new(options: Options) -> Self {
         Self { options }
     }

@@ -43,7 +43,6 @@ pub enum Alias {
 }
 
 impl Alias {
-    #[must_use]
     pub fn name(self) -> &'static str {
         let (Self::Synonym(name) | Self::Model(name) | Self::Variant(name)) = self;
         name

@@ -17,13 +17,11 @@ pub enum RunPart {
 impl RunPart {
     /// Whether a violation that was found in what is left of this part is still one. Elsewhere, a gap can
     /// look like a violation.
-    #[must_use]
     pub fn proves_in_part(self) -> bool {
         self == Self::Logs
     }
 
     /// Whether the checker of this name can reach another verdict if this part is incomplete.
-    #[must_use]
     pub fn decides(self, checker: &str) -> bool {
         let name = registry::info(checker).map_or(checker, |info| info.name);
         let is_one_of = |names: &[&str]| names.contains(&name);

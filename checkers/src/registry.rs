@@ -33,7 +33,6 @@ pub fn all() -> impl Iterator<Item = &'static CheckerInfo> {
 }
 
 /// The names of all checkers, sorted, without aliases.
-#[must_use]
 pub fn names() -> Vec<&'static str> {
     let mut names: Vec<_> = all().map(|info| info.name).collect();
     names.sort_unstable();
@@ -41,7 +40,6 @@ pub fn names() -> Vec<&'static str> {
 }
 
 /// The descriptor of the checker whose results carry this name.
-#[must_use]
 pub fn info(name: &str) -> Option<&'static CheckerInfo> {
     find(name).map(|(info, _)| info)
 }
@@ -51,7 +49,6 @@ fn find(name: &str) -> Option<(&'static CheckerInfo, &'static str)> {
 }
 
 /// Turns a name that a user typed into one that [`checker`] takes, and the model if the name implies one.
-#[must_use]
 pub fn resolve(name: &str) -> (&str, Option<&str>) {
     let resolved = all().find_map(|info| {
         let mut aliases = (info.aliases)().into_iter();
@@ -86,7 +83,6 @@ pub fn checker(name: &str, options: &Value) -> Result<Box<dyn Checker>, Registry
 }
 
 /// Verifies each witness of a result independently. `options` are those that the checker had.
-#[must_use]
 pub fn verify(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
     let verifier = info(&result.checker).map_or(Verifier::None, |info| info.verifier);
     verifier.verify(options, input, result)

@@ -67,7 +67,6 @@ pub struct TotalQueue {
 }
 
 impl TotalQueue {
-    #[must_use]
     pub fn new(options: Options) -> Self {
         Self { options }
     }

@@ -10,7 +10,7 @@ use harness_core::frame::{
     signal::{SignalEnd, SignalRequest},
 };
 
-use crate::transport::TransportError;
+use crate::TransportError;
 
 /// Long, because the guard does not answer while it runs scripts.
 pub const GUARD_TIMEOUT: Duration = Duration::from_secs(180);

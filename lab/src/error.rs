@@ -5,11 +5,11 @@ use std::{io, path::PathBuf, time::Duration};
 use thiserror::Error;
 
 use crate::{
+    TransportError,
     host::HostError,
     image::ImageError,
     state::StateError,
     subnet::{Subnet, SubnetError},
-    transport::TransportError,
 };
 
 #[derive(Debug, Error)]

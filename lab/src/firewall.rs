@@ -14,6 +14,7 @@ use crate::{
     Address, Lab, TransportError,
     host::{self, QUICK_TIMEOUT},
     provider::{LabError, LabSpec, blocking},
+    shell::quote,
 };
 
 const BRIDGE_FILTER: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables";
@@ -171,7 +172,7 @@ impl Rules {
 
     fn allow_command(&self, chain: [&str; 3], bridge: &str) -> String {
         let is_ufw = |chain: &Value| chain["name"] == "ufw-user-forward";
-        let path = chain.map(host::shell_quote).join(" ");
+        let path = chain.map(quote).join(" ");
         match chain {
             ["ip", "filter", "FORWARD"] if self.entries("chain").any(is_ufw) => {
                 format!("sudo ufw route allow in on {bridge} out on {bridge}")

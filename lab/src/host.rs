@@ -269,13 +269,12 @@ where
     results
 }
 
-/// Quotes a word for the shell, if necessary.
-pub(crate) fn shell_quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@%+,".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+/// A field of `/proc/meminfo`, such as `MemAvailable`.
+pub fn memory_bytes(field: &str) -> Option<u64> {
+    let table = std::fs::read_to_string("/proc/meminfo").ok()?;
+    let mut rows = table.lines().filter_map(|line| line.split_once(':'));
+    let (_, kib) = rows.find(|(name, _)| *name == field)?;
+    Some(kib.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
 /// The last few lines of an output, on one line.

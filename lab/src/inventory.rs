@@ -36,6 +36,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use harness_config::yaml::{Document, YamlError, YamlStep};
 use serde::Deserialize;
 
 use self::endpoint::Lookup;
@@ -43,7 +44,6 @@ use crate::{
     image::{Catalog, Recipe, Suite},
     provider::{DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, LxcSpec},
     subnet::{Subnet, SubnetError},
-    yaml::{Document, YamlError, YamlStep},
 };
 
 #[derive(Deserialize)]
@@ -94,7 +94,6 @@ pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, Yaml
 
 /// Reads an inventory's text; `file` is for messages and for relative paths. Files and systems that it names
 /// are not looked up.
-/// Fails if something in it is wrong.
 pub fn parse(file: &Path, text: &str) -> Result<LabSpec, YamlError> {
     let document = Document::from_bytes(file, text.as_bytes())?;
     InventoryReader::new(&document, &endpoint::look_up).spec()

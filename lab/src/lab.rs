@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::{
-    BoxFuture, firewall,
+    BoxFuture, TransportError, firewall,
     image::{BuildOptions, Catalog, ImageStore, Recipe},
     marker,
     node::Node,
@@ -23,7 +23,6 @@ use crate::{
         random_hex, ssh::SshProvider,
     },
     state::{self, RunLock, STATE_FORMAT_VERSION, StateError, StateFolder},
-    transport::TransportError,
 };
 
 /// Bytes of a lab's identity.
@@ -102,9 +101,7 @@ pub struct Lab {
 
 impl Lab {
     /// Loads the recorded lab. Transports connect on their first call.
-    ///
-    /// # Errors
-    /// [`LabError::NoLab`] if none is up, or only half of one.
+    /// Errors: [`LabError::NoLab`] if none is up, or only half of one.
     pub fn load(state: &StateFolder) -> Result<Self, LabError> {
         let record = state
             .read_lab()?
@@ -120,9 +117,7 @@ impl Lab {
     }
 
     /// Connects to every node at once and verifies that it is ours.
-    ///
-    /// # Errors
-    /// The error of the first node that is unreachable or lacks the marker.
+    /// Errors: the error of the first node that is unreachable or lacks the marker.
     pub async fn connect(&self) -> Result<(), LabError> {
         let mut connecting = JoinSet::new();
         for node in self.nodes.clone() {
@@ -140,9 +135,6 @@ impl Lab {
     }
 
     /// Checks that the node has this lab's marker.
-    ///
-    /// # Errors
-    /// [`TransportError::NotOurs`] if it does not, or the transport's error.
     pub async fn assert_ours(&self, node: &Node) -> Result<(), TransportError> {
         marker::assert_ours(node, &self.record.id).await
     }
@@ -352,9 +344,6 @@ pub fn down<'a>(
 
 /// Like [`down`]. With `forget`, drops the record even if nodes are unreachable, and reports those nodes.
 /// `forget` is implied for machines of a lab that never came up.
-///
-/// # Errors
-/// As those of [`down`].
 pub fn take_down<'a>(
     state: &'a StateFolder,
     lock: &'a RunLock,

@@ -11,8 +11,6 @@
 
 pub mod access;
 pub mod agent;
-pub mod capability;
-pub mod conformance;
 pub mod cores;
 pub mod doctor;
 mod error;
@@ -29,13 +27,14 @@ pub mod probe;
 pub mod provider;
 mod record;
 pub mod remedy;
+pub mod shell;
 pub mod ssh;
 pub mod state;
 pub mod subnet;
 pub mod sudo;
 pub mod transport;
+mod transport_error;
 pub mod watch;
-pub mod yaml;
 
 use std::pin::Pin;
 
@@ -43,11 +42,11 @@ use std::pin::Pin;
 /// crate, and not in every program and test that awaits it.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-pub use capability::{Kill, Leader, LogFiles, Pause, Start, Stop};
-pub use host::HostError;
+pub use host::{HostError, memory_bytes};
 pub use lab::{Lab, LabStatus, UpOptions};
 pub use node::{Node, NodeName};
 pub use ssh::{SshTarget, SshTransport, agent_image, agent_image_sha256};
 pub use transport::{
-    Address, ClockOffset, Daemon, Exec, ExitStatus, NodeStream, Output, Transport, TransportError,
+    Address, ClockOffset, Daemon, Exec, ExitStatus, NodeStream, Output, Transport,
 };
+pub use transport_error::TransportError;

@@ -11,11 +11,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    node::Node,
-    record::ProviderKind,
-    transport::{Transport, TransportError},
-};
+use crate::{TransportError, node::Node, record::ProviderKind, transport::Transport};
 
 /// Where the marker is on a node.
 pub const MARKER: &str = "/etc/harness-node";
@@ -69,9 +65,6 @@ pub async fn read(transport: &dyn Transport) -> Result<Option<Marker>, Transport
 }
 
 /// Checks that the node has this lab's marker.
-///
-/// # Errors
-/// [`TransportError::NotOurs`] if it does not, or the transport's error.
 pub async fn assert_ours(node: &Node, lab: &str) -> Result<(), TransportError> {
     let not_ours = |marker: String| TransportError::NotOurs {
         node: node.name.to_string(),

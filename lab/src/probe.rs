@@ -26,7 +26,7 @@ pub use harness_core::frame::probe::{
 use thiserror::Error;
 use tokio::sync::{Notify, watch};
 
-use crate::transport::TransportError;
+use crate::TransportError;
 
 /// Timeout for attaching or detaching; thousands of probes take a second or two.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,10 +52,6 @@ pub struct ProbeOrder {
 #[async_trait]
 pub trait Probes: Send + Sync {
     /// Arms probes.
-    ///
-    /// # Errors
-    /// [`TransportError::Refused`], with a remedy, if the kernel or file is unsuitable; or a connection
-    /// error.
     async fn arm(&self, order: ProbeOrder) -> Result<Probe, TransportError>;
 }
 
@@ -152,9 +148,7 @@ impl Probe {
     }
 
     /// Waits until it fires. Has no timeout of its own: a function may never be entered.
-    ///
-    /// # Errors
-    /// [`ProbeError::NotFired`] once it was disarmed, [`ProbeError::Lost`] if it was lost.
+    /// Errors: [`ProbeError::NotFired`] once it was disarmed, [`ProbeError::Lost`] if it was lost.
     pub async fn wait_fired(&self) -> Result<ProbeHit, ProbeError> {
         let done = |progress: &ProbeProgress| progress.fired.is_some() || progress.end.is_some();
         let progress = self.wait(done).await?;
@@ -169,9 +163,7 @@ impl Probe {
     }
 
     /// Removes the probe and returns its counts. Idempotent.
-    ///
-    /// # Errors
-    /// [`ProbeError::Lost`] if it was lost; then it is gone too, and what was counted is not known.
+    /// Errors: [`ProbeError::Lost`] if it was lost; then it is gone too, and what was counted is not known.
     pub async fn disarm(&self) -> Result<ProbeEnd, ProbeError> {
         self.stop.notify_one();
         let progress = self.wait(|progress| progress.end.is_some()).await?;

@@ -25,11 +25,12 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use harness_core::length;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use thiserror::Error;
 
-use crate::host::shell_quote;
+use crate::shell::quote;
 
 /// Used unless `HARNESS_STATE` is set.
 pub const DEFAULT_STATE: &str = "/var/lib/harness";
@@ -98,7 +99,7 @@ fn remedy_of_damage(path: &Path) -> String {
     } else if path.ends_with(LEDGER_FILE) {
         "harness lab heal --run RUN, with the folder of the last run".to_owned()
     } else {
-        format!("rm {}", shell_quote(&path.to_string_lossy()))
+        format!("rm {}", quote(&path.to_string_lossy()))
     }
 }
 
@@ -258,9 +259,7 @@ impl StateFolder {
     }
 
     /// Takes the lock, without waiting.
-    ///
-    /// # Errors
-    /// [`StateError::Locked`] names the holder.
+    /// Errors: [`StateError::Locked`] names the holder.
     pub fn lock(&self, purpose: &str) -> Result<RunLock, StateError> {
         let path = self.lock_file();
         let mut file = open_lock(&path)?;
@@ -310,7 +309,6 @@ impl StateFolder {
     }
 
     /// Forgets the lab.
-    /// Fails if its file cannot be removed.
     pub fn forget_lab(&self, _lock: &RunLock) -> Result<(), StateError> {
         remove_file(&self.lab_file())?;
         remove_file(&self.ssh_config())
@@ -373,7 +371,7 @@ pub(crate) fn now_unix_ms() -> u64 {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    length::ms(since)
 }
 
 /// Makes a folder and its parents; the mode is for those that did not exist.

@@ -10,16 +10,12 @@ pub use harness_core::frame::watch::{WatchEnd, WatchHit, WatchRequest, WatchTarg
 use thiserror::Error;
 use tokio::sync::oneshot;
 
-use crate::transport::TransportError;
+use crate::TransportError;
 
 /// Watching on a node. A transport that can do it provides it through [`crate::Transport::watches`].
 #[async_trait]
 pub trait Watches: Send + Sync {
     /// Starts a watch.
-    ///
-    /// # Errors
-    /// [`TransportError::Refused`], with a remedy, for a kernel error or an invalid request; or a connection
-    /// error.
     async fn watch(&self, request: WatchRequest) -> Result<NodeWatch, TransportError>;
 }
 

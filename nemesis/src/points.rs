@@ -94,9 +94,6 @@ pub struct ArmedTrace {
 #[async_trait]
 pub trait Functions: Send + Sync {
     /// Arms one function of a program; see [`Programs::arm`].
-    ///
-    /// # Errors
-    /// Those of [`Programs::arm`].
     async fn arm(
         &self,
         node: &Node,
@@ -140,10 +137,6 @@ impl PointError {
 
 impl Programs {
     /// Reads a program of a node: a path, or a name that is looked for in the node's `PATH`.
-    ///
-    /// # Errors
-    /// [`PointError::NoProgram`], [`PointError::Symbol`] for an unparsable file, or
-    /// [`PointError::Transport`].
     pub async fn read(&self, node: &Node, program: &Path) -> Result<ProgramFile, PointError> {
         let (path, sha256) = identify(node, program).await?;
         let mut known = self.known.lock().await;
@@ -164,9 +157,6 @@ impl Programs {
 
     /// Arms one function. Its n-th entry on that node (from 1) is reported, and sends the signal if one
     /// is given.
-    ///
-    /// # Errors
-    /// Those of [`Programs::read`], or if the function cannot be found or armed.
     pub async fn arm(
         &self,
         node: &Node,
@@ -209,9 +199,6 @@ impl Programs {
     }
 
     /// Traces many functions without signals, and reports the first `report_hits` entries of each.
-    ///
-    /// # Errors
-    /// [`PointError::Nothing`], [`PointError::TooMany`], and those of arming.
     pub async fn trace(
         &self,
         node: &Node,

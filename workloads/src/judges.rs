@@ -13,13 +13,11 @@ use serde_json::{Value, json};
 
 use crate::{
     systems::{self, Symptom, SystemDescriptor},
-    workload::{self, Checkers},
+    workload::{self, Checkers, membership::SingleChange},
 };
 
-/// The invariants of membership alone, for judging a single join or remove.
-pub fn membership_checkers() -> Vec<Box<dyn Checker>> {
-    membership::checkers()
-}
+/// These judge the final probes, which a run with a single change does not have.
+const OF_PROBES: [&str; 2] = ["membership-progress", "removed-is-out"];
 
 /// The checkers of a run, in the order in which a report shows them.
 /// Fails if a checker rejects the stored options.
@@ -59,6 +57,12 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         |key: &str, symptom| explain(symptom).map_or(Value::Null, |why| json!({ key: why }));
     // Gaps in the record come first: they qualify every other verdict.
     let mut all = vec![(COMPLETENESS, Value::Null)];
+    if SingleChange::is_of(meta) {
+        let invariants = membership::INVARIANTS.iter().map(|it| it.name);
+        let names = invariants.filter(|name| !OF_PROBES.contains(name));
+        all.extend(names.chain(["faults"]).map(|name| (name, Value::Null)));
+        return all;
+    }
     if let Ok(workload) = workload::named(&meta.workload) {
         all.extend((workload.checkers)(meta, explain(Symptom::StaleRead)));
     }
@@ -103,7 +107,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::options::Values;
+    use harness_config::options::Values;
 
     #[test]
     fn every_workload_has_a_checker_of_its_own() {

@@ -3,7 +3,6 @@
 pub mod client;
 pub mod judges;
 pub mod membership;
-pub mod options;
 pub mod replicas;
 pub mod sql;
 pub mod systems;

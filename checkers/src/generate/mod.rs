@@ -55,7 +55,6 @@ impl GeneratedWorkload {
         (Self::RwRegister, "rw-register"),
     ];
 
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
             .iter()
@@ -96,7 +95,6 @@ impl Plant {
         (Self::OldSnapshot, "old-snapshot"),
     ];
 
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
             .iter()
@@ -151,7 +149,6 @@ pub struct Parameters {
 
 impl Parameters {
     /// 10 processes, 10 keys, seed 1, half reads, unique values, 1 % info, 1 % fail.
-    #[must_use]
     pub fn new(workload: GeneratedWorkload, operations: u64) -> Self {
         Self {
             workload,
@@ -459,7 +456,6 @@ pub fn collect(parameters: &Parameters) -> Result<Vec<Event>, GenerateError> {
 }
 
 /// The `meta.workload_options` that checkers need for this history.
-#[must_use]
 pub fn workload_options(parameters: &Parameters) -> Value {
     match parameters.workload {
         GeneratedWorkload::Bank => {

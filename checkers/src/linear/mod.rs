@@ -188,7 +188,6 @@ impl Default for Linearizable {
 }
 
 impl Linearizable {
-    #[must_use]
     pub fn new(options: Options) -> Self {
         Self {
             name: "linearizable",
@@ -197,7 +196,6 @@ impl Linearizable {
     }
 
     /// The `fifo-queue` checker: linearizability with the `queue` model.
-    #[must_use]
     pub fn fifo_queue() -> Self {
         Self {
             name: "fifo-queue",

@@ -94,7 +94,6 @@ impl ObjectKind {
             })
     }
 
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
             .iter()
@@ -133,7 +132,6 @@ pub struct Object {
 
 impl Object {
     /// Starts as `initial`, or as the table says if that is null.
-    #[must_use]
     pub fn new(kind: ObjectKind, initial: &Value, null_matches_any: bool) -> Self {
         let initial = match (kind, initial) {
             (ObjectKind::Mutex, Value::Null) => json!(false),

@@ -44,7 +44,6 @@ impl Register {
     /// A register that starts as `initial`. With `null_matches_any` a read of null says nothing (Knossos'
     /// convention). `observing_failures` are the error kinds by which a compare-and-set says that it saw
     /// another value.
-    #[must_use]
     pub fn new(
         initial: &Value,
         null_matches_any: bool,

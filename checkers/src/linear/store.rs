@@ -59,7 +59,6 @@ pub struct TextStore {
 
 impl TextStore {
     /// A store of that many keys at most.
-    #[must_use]
     pub fn new(initial: &Value, width: usize) -> Self {
         Self {
             one: Text::new(initial),

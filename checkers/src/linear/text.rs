@@ -29,7 +29,6 @@ pub struct Text {
 
 impl Text {
     /// Starts as `initial`; null is the empty text.
-    #[must_use]
     pub fn new(initial: &Value) -> Self {
         Self {
             initial: text(initial),

@@ -56,7 +56,11 @@ struct Options {
 }
 
 fn make(_name: &'static str, options: &Value) -> MakeResult {
-    Ok(Box::new(LogSearch::new(parse_options(options)?)?))
+    let options: Options = parse_options(options)?;
+    if options.errors.is_empty() {
+        return Ok(Box::new(Logs));
+    }
+    Ok(Box::new(LogSearch::new(options)?))
 }
 
 /// The checker with the built-in patterns alone.

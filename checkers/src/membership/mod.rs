@@ -115,7 +115,6 @@ fn result(
 }
 
 /// Judges all invariants, in the order of [`INVARIANTS`].
-#[must_use]
 pub fn judge_membership(input: &CheckInput<'_>, budget: &dyn Budget) -> Vec<CheckResult> {
     let analysis = quiet::analyse(input);
     INVARIANTS
@@ -139,7 +138,6 @@ impl Checker for InvariantChecker {
 }
 
 /// One checker per invariant.
-#[must_use]
 pub fn checkers() -> Vec<Box<dyn Checker>> {
     INVARIANTS
         .iter()

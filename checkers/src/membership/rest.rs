@@ -54,7 +54,6 @@ pub enum Rest {
 }
 
 /// The rest of the cluster at the end of the input's views. These need only reach back to the start of a wait.
-#[must_use]
 pub fn rest(input: &CheckInput<'_>) -> Rest {
     let analysis = MembershipAnalysis::new(input);
     let gaps = disturbance::gaps(&analysis.disturbances, analysis.horizon_ns);

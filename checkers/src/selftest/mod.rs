@@ -51,7 +51,6 @@ pub struct SelftestLine {
 
 impl SelftestLine {
     /// Whether every checker judged at least one history, and all results were as expected.
-    #[must_use]
     pub fn is_right(&self) -> bool {
         self.cells
             .iter()
@@ -75,13 +74,11 @@ const REASONS: [&str; 9] = [
 ];
 
 /// The families of all checkers.
-#[must_use]
 pub fn families() -> Vec<Family> {
     CHECKERS.iter().flat_map(|info| (info.planted)()).collect()
 }
 
 /// Checkers that judge no family.
-#[must_use]
 pub fn untried() -> Vec<&'static str> {
     let families = families();
     let judges = || families.iter().flat_map(|family| &family.judges);
@@ -93,7 +90,6 @@ pub fn untried() -> Vec<&'static str> {
 }
 
 /// The kinds of witnesses that one history of each planted bug yields.
-#[must_use]
 pub fn witness_kinds() -> std::collections::BTreeSet<String> {
     let mut witnesses = Vec::new();
     for family in families() {

@@ -93,7 +93,6 @@ pub struct SetFull {
 }
 
 impl SetFull {
-    #[must_use]
     pub fn new(options: Options) -> Self {
         Self { options }
     }

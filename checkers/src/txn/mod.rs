@@ -95,13 +95,11 @@ pub struct Options {
 }
 
 /// The names of the consistency models, weak before strong.
-#[must_use]
 pub fn models() -> Vec<&'static str> {
     model::names().collect()
 }
 
 /// The name of each anomaly, with the weakest models that forbid it.
-#[must_use]
 pub fn anomalies() -> Vec<(String, Vec<&'static str>)> {
     let all = anomaly::Anomaly::all().into_iter();
     all.map(|one| (one.name(), model::ruled_out(&[one]).0))

@@ -6,13 +6,14 @@ use std::{process::ExitCode, sync::Arc};
 
 use harness::{
     Registry, async_trait,
-    lab::{Address, Node, capability::Capabilities},
+    capabilities::Capabilities,
+    config::options::{OptionSpec, Type},
+    lab::{Address, Node},
     model::{format::MISMATCH, meta::ProcessExit},
     serde_json::{Value, json},
     tokio::io::{AsyncReadExt as _, AsyncWriteExt as _},
     workloads::{
         client::{Client, Clients, Completion, Invocation, PerNode},
-        options::{OptionSpec, Type},
         systems::{Configured, System, SystemDescriptor, SystemError, supervised::*},
         workload::{Workload, register},
     },

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use harness_config::options::OptionOrigin;
 use harness_core::format::Format;
 use harness_engine::{
     failure::Failure,
@@ -16,7 +17,6 @@ use harness_engine::{
 };
 use harness_lab::patience::SCALE_MAX;
 use harness_run::interpreter::CONCURRENCY_LIMIT;
-use harness_workloads::options::OptionOrigin;
 
 use crate::args::flags::{RunOptions, SystemOptions, hide_foreign};
 
@@ -34,6 +34,7 @@ mod list;
 mod overview;
 pub mod prune;
 pub mod replay;
+mod results;
 mod run_help;
 pub mod scenario;
 pub mod serve;
@@ -45,6 +46,7 @@ const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
 
 pub use lab::{ImageCommand, LabArgs, LabCommand, LabFlags};
 pub use list::ListArgs;
+use results::ResultsFolder;
 pub use sweep::SweepArgs;
 pub use trace::TraceArgs;
 
@@ -276,14 +278,8 @@ pub struct CheckArgs {
     /// Do not rewrite verdict.json and the reports
     #[arg(long)]
     pub dry_run: bool,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print results as JSON
     #[arg(long)]
     pub json: bool,
@@ -300,14 +296,8 @@ pub struct ReportArgs {
     /// Memory limit for the whole command, in MiB; a run that needs more gets no HTML report
     #[arg(long, value_name = "MIB", default_value_t = CHECK_MEMORY_MIB, value_parser = clap::value_parser!(u64).range(1..))]
     pub memory: u64,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
 }
 
 #[derive(Args, Debug)]
@@ -315,14 +305,8 @@ pub struct ShowArgs {
     /// A run: its folder, a unique part of its id, or latest
     #[arg(default_value = "latest")]
     pub run: String,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print JSON
     #[arg(long)]
     pub json: bool,
@@ -397,14 +381,8 @@ pub struct DoctorArgs {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
 }
 
 #[derive(Args, Debug)]

@@ -4,11 +4,11 @@ mod screen;
 
 use std::{
     io::IsTerminal,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::{Duration, Instant},
 };
 
-use harness_core::text::escape_controls;
+use harness_core::{sync::Lock, text::escape_controls};
 use harness_engine::observer::Observer;
 use harness_lab::{image, provider::LabProgress};
 use harness_run::live::{LiveProgress, ProgressSnapshot};
@@ -35,7 +35,7 @@ const RATE_WINDOW: Duration = Duration::from_secs(3);
 static DISPLAY: Mutex<Option<Arc<ProgressDisplay>>> = Mutex::new(None);
 
 fn current() -> MutexGuard<'static, Option<Arc<ProgressDisplay>>> {
-    DISPLAY.lock().unwrap_or_else(PoisonError::into_inner)
+    DISPLAY.locked()
 }
 
 fn display() -> Arc<ProgressDisplay> {
@@ -119,7 +119,7 @@ impl ProgressDisplay {
             bar.set_message(escape_controls(text).into_owned());
             return;
         }
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.locked();
         let word = |text: &str| text.split_whitespace().next().map(ToOwned::to_owned);
         let due = last.as_ref().is_none_or(|(when, before)| {
             (when.elapsed() >= PLAIN_INTERVAL && before != text) || word(before) != word(text)

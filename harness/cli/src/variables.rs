@@ -6,9 +6,9 @@ use clap::{
     Command, CommandFactory,
     error::{ContextKind, ContextValue},
 };
+use harness_config::options::variable;
 use harness_core::suggest::nearest;
 use harness_engine::options::file::CONFIG_FILE;
-use harness_workloads::options::variable;
 
 use crate::args::Cli;
 

@@ -34,7 +34,6 @@ pub enum EventType {
 
 impl EventType {
     /// As written in histories.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Invoke => "invoke",

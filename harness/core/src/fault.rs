@@ -187,7 +187,6 @@ pub struct FaultRecord {
 
 impl FaultRecord {
     /// For a triggered fault, the time from when it was due until it was observed.
-    #[must_use]
     pub fn late_ns(&self) -> Option<u64> {
         Some(
             self.observed_ns?
@@ -196,13 +195,11 @@ impl FaultRecord {
     }
 
     /// Whether the fault earns coverage: it was observed and not self-healed.
-    #[must_use]
     pub fn took_effect(&self) -> bool {
         self.observed_ns.is_some() && !self.self_healed
     }
 
     /// Whether the trigger never fired, so the lane injected nothing.
-    #[must_use]
     pub fn never_fired(&self) -> bool {
         let problems = self.problems.iter();
         self.observed_ns.is_none()
@@ -213,7 +210,6 @@ impl FaultRecord {
 
     /// Whether the fault still needs a confirmed heal. A self-heal on one node proves nothing about the
     /// others. A fault with no targets and no heals (its trigger never fired) needs none.
-    #[must_use]
     pub fn needs_heal(&self) -> bool {
         let has_targets = !self.nodes.is_empty() || !self.heals.is_empty();
         has_targets && self.healed_ns.is_none()
@@ -221,7 +217,6 @@ impl FaultRecord {
 
     /// Whether it must be undone before another run: a run forms a new cluster, which has none of the old
     /// one's data.
-    #[must_use]
     pub fn blocks_a_run(&self) -> bool {
         self.needs_heal() && !self.only_data_left
     }
@@ -238,7 +233,6 @@ pub struct LedgerHeader {
 }
 
 impl LedgerHeader {
-    #[must_use]
     pub fn new(config: Value) -> Self {
         Self {
             format_version: FORMAT_VERSION,
@@ -247,7 +241,6 @@ impl LedgerHeader {
     }
 
     /// Reads a ledger's header. The configuration is null if the header is unreadable.
-    #[must_use]
     pub fn of(ledger: &[u8]) -> Self {
         let first = ledger.split(|byte| *byte == b'\n').next();
         let read = first.and_then(|first| serde_json::from_slice(first).ok());
@@ -287,7 +280,6 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<LedgerLine>, LedgerError> {
 }
 
 /// Builds one record per fault.
-#[must_use]
 pub fn fold(lines: &[LedgerLine]) -> Vec<FaultRecord> {
     let mut records: Vec<FaultRecord> = Vec::new();
     for line in lines {

@@ -72,7 +72,6 @@ pub enum FrameKind {
 pub const MAX_PING_BYTES: usize = 64;
 
 impl FrameKind {
-    #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         Some(match number {
             0 => Self::Hello,
@@ -91,7 +90,6 @@ impl FrameKind {
     }
 
     /// The largest payload of this kind in bytes.
-    #[must_use]
     pub fn max_payload_bytes(self) -> usize {
         match self {
             Self::Hello | Self::Open | Self::End | Self::Data | Self::DataError => {
@@ -104,7 +102,6 @@ impl FrameKind {
     }
 
     /// Whether it belongs to the connection and not to a stream of its own.
-    #[must_use]
     pub fn is_connection(self) -> bool {
         matches!(self, Self::Hello | Self::Ping | Self::Pong)
     }
@@ -220,7 +217,6 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
@@ -258,7 +254,6 @@ impl Decoder {
     }
 
     /// Bytes that wait for the rest of their frame.
-    #[must_use]
     pub fn pending_bytes(&self) -> usize {
         self.buffer.len() - self.start
     }
@@ -266,7 +261,6 @@ impl Decoder {
     /// The error with where it was found and the head that it is about, such as
     /// `a frame of unknown kind 236 (at byte 4220411, head 1f 00 9a 22 07 00 00 01 ec)`: enough to see from
     /// one side whether bytes were lost.
-    #[must_use]
     pub fn explain(&self, error: &FrameError) -> String {
         let head: Vec<String> = self
             .bad_head
@@ -313,7 +307,6 @@ pub struct MagicFinder {
 
 impl MagicFinder {
     /// Searches at most `limit_bytes`.
-    #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
         Self {
             seen: Vec::new(),
@@ -343,7 +336,6 @@ impl MagicFinder {
     }
 
     /// The output received so far, for error messages.
-    #[must_use]
     pub fn noise(&self) -> String {
         String::from_utf8_lossy(&self.seen).into_owned()
     }

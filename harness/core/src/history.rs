@@ -37,7 +37,6 @@ pub enum Outcome {
 
 impl Outcome {
     /// As written in histories.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -125,7 +124,6 @@ pub enum HistoryError {
 }
 
 /// The first line of a history, with its newline.
-#[must_use]
 pub fn encode_header() -> String {
     format!("{{\"format_version\":{FORMAT_VERSION}}}\n")
 }

@@ -48,7 +48,6 @@ pub struct HistoryText {
 }
 
 impl HistoryText {
-    #[must_use]
     pub fn new(bytes: Box<dyn Bytes>, format: Format) -> Self {
         Self {
             bytes,
@@ -58,13 +57,11 @@ impl HistoryText {
         }
     }
 
-    #[must_use]
     pub fn format(&self) -> Format {
         self.format
     }
 
     /// The bytes without a byte order mark.
-    #[must_use]
     pub fn bytes(&self) -> &[u8] {
         strip_bom((*self.bytes).as_ref())
     }
@@ -125,7 +122,6 @@ impl LazyValue {
     }
 
     /// Returns the value without caching it.
-    #[must_use]
     pub fn read(&self) -> Cow<'_, Value> {
         match (self.parsed.get(), &self.text) {
             (None, Some(text)) => Cow::Owned(text.value_at(self.offset)),

@@ -4,6 +4,16 @@
 
 use std::time::Duration;
 
+/// Whole milliseconds, at most `u64::MAX`.
+pub fn ms(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Nanoseconds, at most `u64::MAX`.
+pub fn ns(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}
+
 /// Spellings of each unit and its length in seconds, largest first.
 const UNITS: [(&[&str], f64); 5] = [
     (&["d", "day", "days"], 86_400.0),
@@ -16,7 +26,6 @@ const UNITS: [(&[&str], f64); 5] = [
 const SECONDS: usize = 3;
 
 /// Parses a duration; a bare number is seconds. Returns `None` for malformed or ambiguous input.
-#[must_use]
 pub fn parse(text: &str) -> Option<Duration> {
     let mut rest = text.trim();
     let mut seconds = 0.0;
@@ -60,7 +69,6 @@ fn unit(word: &str) -> Option<usize> {
 }
 
 /// Formats a duration in a form that [`parse`] accepts: `90s`, `10m`, `1h30m`, `1500ms`.
-#[must_use]
 pub fn write(time: Duration) -> String {
     let ms = time.as_millis();
     if !ms.is_multiple_of(1000) {
@@ -79,7 +87,6 @@ pub fn write(time: Duration) -> String {
 }
 
 /// Parses a size in bytes: a whole number, bare or with `KiB`, `MiB` or `GiB`.
-#[must_use]
 pub fn parse_bytes(text: &str) -> Option<u64> {
     let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let power = ["", "KiB", "MiB", "GiB"]

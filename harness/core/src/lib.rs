@@ -31,7 +31,6 @@ pub mod history;
 mod huge;
 #[cfg(feature = "model")]
 pub mod lazy;
-#[cfg(feature = "model")]
 pub mod length;
 #[cfg(feature = "model")]
 mod line;
@@ -54,6 +53,7 @@ pub mod seed;
 pub mod suggest;
 #[cfg(feature = "model")]
 pub mod sweep;
+pub mod sync;
 #[cfg(feature = "model")]
 pub mod text;
 #[cfg(feature = "model")]

@@ -106,7 +106,6 @@ impl JoinValue {
     }
 
     /// How the join is made to fail, and the node involved: another member, or the joiner itself.
-    #[must_use]
     pub fn obstacle(&self) -> Option<(FailBy, &str)> {
         let with_member = [
             (FailBy::NameClash, &self.under),
@@ -182,7 +181,6 @@ pub enum Purpose {
 }
 
 /// Classifies an operation by its `f`; `None` if it is not a join or remove.
-#[must_use]
 pub fn change(f: &str) -> Option<(ChangeKind, Purpose)> {
     Some(match f {
         JOIN => (ChangeKind::Join, Purpose::Load),
@@ -196,7 +194,6 @@ pub fn change(f: &str) -> Option<(ChangeKind, Purpose)> {
 }
 
 /// The member that an operation is about, if its value names one.
-#[must_use]
 pub fn member_of(operation: &Operation) -> Option<&str> {
     operation.input.get("member").and_then(Value::as_str)
 }

@@ -122,7 +122,6 @@ pub struct Setting {
 
 impl NodeData {
     /// The name used in messages.
-    #[must_use]
     pub fn words(self) -> &'static str {
         match self {
             Self::Exits => "how processes ended",
@@ -225,7 +224,6 @@ pub struct RecordedChecker {
 
 impl Meta {
     /// The phase of that name, if the run came to it.
-    #[must_use]
     pub fn phase(&self, name: &str) -> Option<&Phase> {
         self.phases.iter().find(|phase| phase.name == name)
     }

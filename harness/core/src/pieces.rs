@@ -51,7 +51,6 @@ pub(crate) fn piece(
 }
 
 /// Estimates the line count by sampling, since counting would page in a whole mapped file.
-#[must_use]
 pub fn estimate_lines(bytes: &[u8]) -> usize {
     const SAMPLES: usize = 64;
     const SAMPLE_BYTES: usize = 16 * 1024;

@@ -15,7 +15,6 @@ pub struct Rate {
 
 impl Rate {
     /// Wilson's 95 % score interval, as shares from 0 to 1. It stays meaningful at 0 of N and N of N.
-    #[must_use]
     pub fn interval(self) -> (f64, f64) {
         if self.tries == 0 {
             return (0.0, 1.0);

@@ -32,7 +32,6 @@ impl std::str::FromStr for Seed {
 
 impl Seed {
     /// A stream of its own for a label such as `workload/3`, `nemesis` or `targets`.
-    #[must_use]
     pub fn stream(self, label: &str) -> Stream {
         // FNV-1a over seed and label, then SplitMix64 to fill the key: not cryptography, only well spread.
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
@@ -59,7 +58,6 @@ pub struct Stream {
 
 impl Stream {
     /// The RNG for the n-th draw. Deterministic, which keeps peeking at a generator free of side effects.
-    #[must_use]
     pub fn draw(&self, number: u64) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::from_seed(self.key);
         rng.set_stream(number);

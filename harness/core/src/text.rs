@@ -18,7 +18,6 @@ pub struct Position {
 
 impl Position {
     /// The position of a byte offset. Lines end as in YAML: with LF, CR LF or CR.
-    #[must_use]
     pub fn of(text: &str, byte: usize) -> Self {
         let before = text.get(..byte).unwrap_or(text);
         let bytes = before.as_bytes();
@@ -121,14 +120,12 @@ fn from_utf8(bytes: &[u8]) -> Result<String, TextError> {
 }
 
 /// Whether a character is a control, line-separator, bidirectional or invisible character.
-#[must_use]
 pub fn needs_escape(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
 /// Escapes such characters, except tabs, as in `\u001b`. JSON text keeps its meaning.
-#[must_use]
 pub fn escape_controls(text: &str) -> Cow<'_, str> {
     let written_out = |character: char| character != '\t' && needs_escape(character);
     if !text.contains(written_out) {
@@ -153,7 +150,6 @@ pub fn escape_controls(text: &str) -> Cow<'_, str> {
 ///
 /// Skips quotes, comments and block scalars. A continuation line of a plain scalar is treated as a new value,
 /// which matters only if it starts with a quote or a bracket.
-#[must_use]
 pub fn deep_brackets(text: &str, limit: usize) -> Option<Position> {
     let mut brackets = Brackets::default();
     let mut begin = 0;

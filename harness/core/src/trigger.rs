@@ -55,7 +55,6 @@ pub struct FunctionEntry {
 
 impl FunctionEntry {
     /// The name without the path of its package: `cluster.Join`.
-    #[must_use]
     pub fn short_name(&self) -> &str {
         let end = self.name.find('(').unwrap_or(self.name.len());
         let start = self.name[..end].rfind('/').map_or(0, |slash| slash + 1);
@@ -197,13 +196,11 @@ impl MemberCondition {
         (Self::Spare, "spare"),
     ];
 
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         word(&Self::ALL, self)
     }
 
     /// Whether a member is in this state. `found` is its entry, if the source has one.
-    #[must_use]
     pub fn is(self, found: Option<&Member>) -> bool {
         let Some(member) = found else {
             return self == Self::Absent;
@@ -252,7 +249,6 @@ impl FaultMoment {
         (Self::Healed, "healed"),
     ];
 
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         word(&Self::ALL, self)
     }

@@ -33,7 +33,6 @@ pub enum Verdict {
 
 impl Verdict {
     /// As written in files.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Valid => "valid",
@@ -44,7 +43,6 @@ impl Verdict {
     }
 
     /// The glyph that goes with the word; never shown without it.
-    #[must_use]
     pub fn glyph(self) -> &'static str {
         match self {
             Self::Valid => "✓",
@@ -55,7 +53,6 @@ impl Verdict {
     }
 
     /// Invalid, else unknown, else valid; unknown if nothing was judged.
-    #[must_use]
     pub fn merge(verdicts: impl IntoIterator<Item = Self>) -> Self {
         let mut merged = None;
         for verdict in verdicts {
@@ -246,7 +243,6 @@ pub struct CheckInput<'a> {
 
 impl<'a> CheckInput<'a> {
     /// Input with only a history: no faults, logs or views.
-    #[must_use]
     pub const fn of_history(history: &'a History, meta: &'a Meta) -> Self {
         Self {
             history,

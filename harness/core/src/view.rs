@@ -54,7 +54,6 @@ impl Source {
     pub const ALL: [Self; 4] = [Self::Database, Self::Truststore, Self::Raft, Self::Cache];
 
     /// As written in files.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Database => "database",
@@ -85,7 +84,6 @@ pub enum Role {
 
 impl Role {
     /// As written in files.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Voter => "voter",
@@ -147,7 +145,6 @@ pub enum UnreadKind {
 
 impl UnreadKind {
     /// As written in files.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Stopped => "stopped",
@@ -221,7 +218,6 @@ pub struct View {
 
 impl View {
     /// The members, if it could be read.
-    #[must_use]
     pub fn members(&self) -> Option<&[Member]> {
         match &self.reading {
             Reading::Members(members) => Some(members),
@@ -230,13 +226,11 @@ impl View {
     }
 
     /// Whether this is a past configuration from the Raft log.
-    #[must_use]
     pub fn is_history(&self) -> bool {
         self.source == Source::Raft && self.label.as_deref() == Some(LOG)
     }
 
     /// Describes source and node: `raft (disk) of n1`.
-    #[must_use]
     pub fn describe_source(&self) -> String {
         match &self.label {
             Some(label) => format!("{} ({label}) of {}", self.source, self.node),
@@ -267,7 +261,6 @@ pub enum ViewError {
 }
 
 /// The first line, with its newline.
-#[must_use]
 pub fn encode_header() -> String {
     format!("{{\"format_version\":{FORMAT_VERSION}}}\n")
 }

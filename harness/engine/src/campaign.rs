@@ -6,10 +6,7 @@ pub mod merge;
 pub mod plan;
 pub mod stored;
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
 use harness_report::campaign::CampaignPlan;
 
@@ -42,8 +39,4 @@ impl Judgement {
 pub fn absolute(path: &Path) -> PathBuf {
     let resolved = std::fs::canonicalize(path).or_else(|_| std::path::absolute(path));
     resolved.unwrap_or_else(|_| path.to_owned())
-}
-
-pub fn milliseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

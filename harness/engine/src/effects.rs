@@ -9,13 +9,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use harness_config::options::{Values, unquoted};
 use harness_core::fault::{self, LedgerHeader};
 use harness_lab::{inventory, provider::LabSpec};
 use harness_run::scenario::{Scenario, file::WrittenStep};
-use harness_workloads::{
-    options::{Values, unquoted},
-    systems::{self, catalog},
-};
+use harness_workloads::systems::{self, catalog};
 use serde_json::Value;
 
 use crate::{

@@ -2,9 +2,9 @@
 
 use std::{error::Error, fmt, io};
 
+use harness_config::{options::OptionError, yaml::YamlError};
 use harness_core::exit::Exit;
-use harness_lab::yaml::YamlError;
-use harness_workloads::options::OptionError;
+pub use harness_lab::remedy::chain;
 
 #[derive(Debug)]
 pub struct Failure {
@@ -63,11 +63,6 @@ pub fn is_unwritable(error: &io::Error) -> bool {
             | io::ErrorKind::ReadOnlyFilesystem
             | io::ErrorKind::PermissionDenied
     )
-}
-
-/// Formats an error and its sources without repetition, with the remedy last.
-pub fn chain(error: &dyn std::error::Error) -> String {
-    harness_lab::remedy::chain(error)
 }
 
 impl fmt::Display for Failure {

@@ -9,6 +9,7 @@
 //! - A [`RunRequest`](request::RunRequest) describes one run, and [`run::PreparedRun`] validates and makes it.
 //! - A [`Pool`](pool::Pool) makes the runs of a [`Series`](pool::Series) side by side: a [`campaign`], the [`tries`] of
 //!   a scenario or of a [`recorded`] run, or a search for a smaller run ([`shrink`]).
+//! - A [`sweep`] makes a run for each crash point, on saved clusters in one lab.
 //! - The engine knows no flags and prints nothing. Results are values, and progress goes to the [`observer`].
 
 pub mod campaign;
@@ -27,6 +28,7 @@ pub mod request;
 pub mod results;
 pub mod run;
 pub mod shrink;
+pub mod sweep;
 pub mod tries;
 
 /// The commit that this was built from, with `-dirty` if there were changes.

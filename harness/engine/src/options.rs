@@ -4,11 +4,11 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use harness_config::options::{self, OptionError, OptionOrigin, Values, positive_time};
 use harness_core::seed::Seed;
 use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_workloads::{
-    options::{self, OptionError, OptionOrigin, Values, positive_time},
     systems::{Configured, SystemDescriptor},
     workload::{self, Workload},
 };
@@ -32,7 +32,7 @@ const CONCURRENCY_MAX: usize = 4096;
 /// Default memory limit for checking and reporting.
 pub const CHECK_MEMORY_MIB: u64 = 4096;
 /// With a shorter interval, sampling itself would dominate the load.
-const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(50);
+pub(crate) const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// A run's options, parsed. `declared::COMMON` describes them.
 pub struct RunConfig {
@@ -112,6 +112,12 @@ impl RunConfig {
     pub fn sample_interval(&self, nodes: usize) -> Duration {
         self.sample_interval
             .unwrap_or_else(|| self.system.sample_interval(nodes))
+    }
+
+    /// Whether the load is one join or remove: `--only`.
+    pub fn has_single_change(&self) -> bool {
+        let parameters = self.workload.membership();
+        parameters.is_some_and(|parameters| parameters.only.is_some())
     }
 
     /// Whether the system's clusters can be saved and restored.

@@ -86,17 +86,14 @@ impl Labs {
         let jobs = match self {
             Self::None => processors,
             Self::Single { .. } => 1,
-            Self::PerSlot => (processors * LABS_PER_TWO_PROCESSORS / 2)
-                .min(available_memory_kib().unwrap_or(usize::MAX) / MEMORY_PER_LAB_KIB),
+            Self::PerSlot => (processors * LABS_PER_TWO_PROCESSORS / 2).min(
+                harness_lab::memory_bytes("MemAvailable").map_or(usize::MAX, |bytes| {
+                    (bytes >> 10) as usize / MEMORY_PER_LAB_KIB
+                }),
+            ),
         };
         jobs.clamp(1, MAX_JOBS)
     }
-}
-
-fn available_memory_kib() -> Option<usize> {
-    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let (_, rest) = text.split_once("MemAvailable:")?;
-    rest.split_whitespace().next()?.parse().ok()
 }
 
 pub struct Pool {

@@ -5,7 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use harness_config::yaml::{Document, YamlError};
 use harness_core::{
+    length,
     meta::{Meta, PlannedFault},
     seed::Seed,
     verdict::{Verdict, VerdictFile},
@@ -13,7 +15,6 @@ use harness_core::{
 use harness_lab::{
     inventory,
     provider::{LabSpec, LxcSpec},
-    yaml::{Document, YamlError},
 };
 use harness_nemesis::{
     plan::{
@@ -67,13 +68,18 @@ pub struct RecordedRun {
 impl RecordedRun {
     /// Reads the small files of the run and checks that it can be run again. Changes nothing.
     pub fn open(args: &RecordedRunChoice) -> Result<Self, Failure> {
-        let folder = results::store(&args.results).open(&args.run).map_err(
-            |error| if Path::new(&args.run).is_file() { Failure::usage(format!(
-                "{} is a file; name the run's folder, after unpacking an export with tar -xf",
-                args.run
-            )) } else { Failure::usage(chain(&error)) },
-        )?;
-        let run = LoadedRun::load_without_history(results::require_finished(folder)?)
+        let folder = results::store(&args.results)
+            .open(&args.run)
+            .map_err(|error| {
+                if !Path::new(&args.run).is_file() {
+                    return Failure::usage(chain(&error));
+                }
+                Failure::usage(format!(
+                    "{} is a file; name the run's folder, after unpacking an export with tar -xf",
+                    args.run
+                ))
+            })?;
+        let mut run = LoadedRun::load_without_history(results::require_finished(folder)?)
             .map_err(|error| Failure::usage(chain(&error)))?;
         let path = results::display_path(run.folder.folder());
         let unusable = |problem: String| Failure::usage(format!("{}: {problem}", path.display()));
@@ -88,6 +94,15 @@ impl RecordedRun {
                 .node_names(),
             None => node_names(config.nodes.unwrap_or_default()),
         };
+        // A sweep may have had the cluster on other nodes than the lab's first.
+        if config.has_single_change() {
+            for fault in &mut run.plan.faults {
+                let mut renamed = run.meta.nodes.iter().zip(&nodes);
+                if let Some((_, name)) = renamed.find(|(node, _)| node.name == fault.target) {
+                    fault.target.clone_from(name);
+                }
+            }
+        }
         let recorded = Self {
             run,
             options,
@@ -157,12 +172,12 @@ impl RecordedRun {
         nodes: &[String],
     ) -> Result<(), Failure> {
         config.check_nodes(nodes, None)?;
-        if faults.is_empty() {
+        let Some(lanes) = lanes_text(faults, &self.lanes) else {
             return Ok(());
-        }
+        };
         let names: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        let load_ms = u64::try_from(config.time_limit.as_millis()).unwrap_or(u64::MAX);
-        Document::from_text("plan.json", &self.lanes_text(faults))
+        let load_ms = length::ms(config.time_limit);
+        Document::from_text("plan.json", &lanes)
             .and_then(plan::parse_lanes)
             .and_then(|file| plan::schedule_lanes(Seed(0), &file, &names, load_ms))
             .map(drop)
@@ -177,15 +192,19 @@ impl RecordedRun {
         results: &Path,
     ) -> RunRequest {
         RunRequest {
-            lanes: (!faults.is_empty()).then(|| self.lanes_text(faults)),
+            lanes: lanes_text(faults, &self.lanes),
             ..RunRequest::from(options).with("results", results.to_string_lossy())
         }
     }
+}
 
-    fn lanes_text(&self, faults: &[PlannedFault]) -> String {
-        let file = BTreeMap::from([("lanes", recorded_lanes(faults, &self.lanes))]);
-        serde_yaml::to_string(&file).unwrap_or_default()
-    }
+/// A lanes file with these faults; `None` if there are none.
+pub(crate) fn lanes_text(
+    faults: &[PlannedFault],
+    lanes: &BTreeMap<u32, RecordedLane>,
+) -> Option<String> {
+    let file = BTreeMap::from([("lanes", recorded_lanes(faults, lanes))]);
+    (!faults.is_empty()).then(|| serde_yaml::to_string(&file).unwrap_or_default())
 }
 
 /// The nodes of the built-in lab. For a simulation, which has no faults, only their number matters.

@@ -1,14 +1,12 @@
 //! What a program adds to the built-in systems, workloads, faults and checkers.
 
-use std::{
-    ptr,
-    sync::{Mutex, PoisonError},
-};
+use std::{ptr, sync::Mutex};
 
 use harness_checkers::{descriptor::CheckerInfo, registry as checkers};
+use harness_config::options::OptionSpec;
+use harness_core::sync::Lock;
 use harness_nemesis::{fault::Fault, faults};
 use harness_workloads::{
-    options::OptionSpec,
     systems::{self, SystemDescriptor},
     workload::{self, WorkloadDescriptor},
 };
@@ -69,7 +67,7 @@ impl Registry {
                 "the lab's containers need root; start this program as root, or name existing machines with the option lab",
             ));
         }
-        let _turn = lab.map(|_| LAB.lock().unwrap_or_else(PoisonError::into_inner));
+        let _turn = lab.map(|_| LAB.locked());
         let mut last = None;
         let exit = prepared.execute(1, &mut |end| last = Some(end))?;
         last.ok_or_else(|| Failure {
@@ -152,7 +150,8 @@ fn require_same_types(options: &[OptionSpec]) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use harness_workloads::{options::Type, workload::set};
+    use harness_config::options::Type;
+    use harness_workloads::workload::set;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use harness_config::options::{OptionError, OptionOrigin, Values, unquoted};
 use harness_core::suggest::nearest;
-use harness_workloads::options::{OptionError, OptionOrigin, Values, unquoted};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -180,18 +180,16 @@ pub fn model(run: &LoadedRun, verdict: &VerdictFile) -> Model {
     // The run's folder may have been moved.
     let repeat = relocated(&run.meta, run.folder.folder());
     let mut model = model_as(run, verdict, &folder, repeat);
-    model.has_index = results_of(run).is_some();
+    model.depth_in_results = results_of(run).and_then(|results| {
+        let folder = run.folder.folder().canonicalize().ok()?;
+        Some(folder.strip_prefix(results).ok()?.iter().count())
+    });
     model
 }
 
-/// The results folder that holds the run, at `runs/NAME/ID`.
 fn results_of(run: &LoadedRun) -> Option<PathBuf> {
     let folder = run.folder.folder().canonicalize().ok()?;
-    let store = folder
-        .ancestors()
-        .nth(2)
-        .filter(|it| it.ends_with("runs"))?;
-    store.parent().map(Path::to_owned)
+    harness_run::store::results_folder(&folder).map(Path::to_owned)
 }
 
 /// As [`model`], with the folder and the repeat arguments that the output is to show.
@@ -225,7 +223,7 @@ pub fn model_as(
         folder,
         files: &files,
     });
-    model.scenario = scenario::tried(run, verdict, &model);
+    model.scenario = scenario::view(run, verdict, &model);
     scenario::name_skipped_phases(run, &mut model);
     novelty::add(run, &mut model);
     by_hand::add(&run.meta, &mut model);
@@ -242,9 +240,7 @@ pub fn model_as(
 
 /// Writes the verdict (if given or made again), the summary, the JUnit file and, if the history was loaded, the HTML
 /// report. Every file is attempted. `model.page` is cleared if the HTML report was not written.
-///
-/// # Errors
-/// Names the files that were not written, why, and what to do: exit 255.
+/// Errors: names the files that were not written, why, and what to do: exit 255.
 pub fn write_results(
     run: &LoadedRun,
     verdict: Option<&VerdictFile>,

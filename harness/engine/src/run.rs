@@ -1,9 +1,15 @@
 //! One run: validates its request, builds a `RunSetup` on the lab, executes it, then checks and reports.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
-use harness_core::{exit::Exit, seed::Seed};
-use harness_lab::{lab::Lab, provider::LabSpec, state::StateFolder};
+use harness_config::options::Values;
+use harness_core::{exit::Exit, length, seed::Seed};
+use harness_lab::{
+    Node,
+    lab::Lab,
+    provider::{LabRecord, LabSpec},
+    state::StateFolder,
+};
 use harness_nemesis::{
     exec::check_capabilities,
     plan::{FaultTiming, Lane, Schedule},
@@ -11,12 +17,13 @@ use harness_nemesis::{
 use harness_run::{
     cancel::{Cancel, CancelLevel},
     clock,
-    conduct::{self, RunSetup},
+    conduct::{self, PointSetup, RunSetup},
     heartbeat::HeartbeatTiming,
     live::LiveProgress,
     scenario::script::Script,
+    store::RunFolder,
 };
-use harness_workloads::{options::Values, systems::sim};
+use harness_workloads::systems::sim;
 
 mod end;
 mod meta;
@@ -108,8 +115,13 @@ impl PreparedRun {
         let configured = with_file(values.clone())?;
         let scenario = options::scenario::merge(&mut values, &configured)?;
         let values = with_file(values)?;
-        Self::validate(request, values.clone(), document.is_some(), scenario)
+        Self::validate(request, values.clone(), document.is_some(), scenario, None)
             .map_err(|failure| file::with_origin(&values, failure))
+    }
+
+    /// A run on a lab that is chosen already. The request names no scenario or configuration file.
+    pub(crate) fn on_lab(request: &RunRequest, lab: LabSpec) -> Result<Self, Failure> {
+        Self::validate(request, request.values()?, false, None, Some(lab))
     }
 
     fn validate(
@@ -117,6 +129,7 @@ impl PreparedRun {
         values: Values,
         had_file: bool,
         scenario: Option<NamedScenario>,
+        lab: Option<LabSpec>,
     ) -> Result<Self, Failure> {
         let config = RunConfig::new(values)?;
         let faults = match (
@@ -130,7 +143,10 @@ impl PreparedRun {
             _ => RequestedFaults::read(&config.nemesis)?,
         };
         faults.check_workload(&*config.workload)?;
-        let lab = lab_of(&config, &faults.lanes, request.in_pool)?;
+        let lab = match lab {
+            Some(chosen) => Some(chosen),
+            None => lab_of(&config, &faults.lanes, request.in_pool)?,
+        };
         faults.check_options(&config)?;
         let seed = config.seed.unwrap_or_else(fresh_seed);
         let mut run = Self {
@@ -146,6 +162,11 @@ impl PreparedRun {
         let names = run.node_names();
         run.config.check_nodes(&names, run.lab.as_ref())?;
         run.script = run.compile_steps()?;
+        if run.config.has_single_change() && !run.script.steps.is_empty() {
+            return Err(Failure::usage(
+                "only: the scenario's steps make the changes; leave it out",
+            ));
+        }
         let plan = run.plan(seed)?;
         let capabilities = run.config.configured.on(&[]).capabilities();
         let of_steps = run.script.example_faults(seed, names.len());
@@ -170,13 +191,19 @@ impl PreparedRun {
     pub fn plan(&self, seed: Seed) -> Result<Schedule, Failure> {
         let names = self.node_names();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let timing = FaultTiming {
-            on_ms: ms(self.config.fault_on),
-            off_ms: ms(self.config.fault_off),
-            load_ms: ms(self.config.time_limit),
+            on_ms: length::ms(self.config.fault_on),
+            off_ms: length::ms(self.config.fault_off),
+            load_ms: length::ms(self.config.time_limit),
         };
-        self.faults.plan(seed, &names, timing)
+        let mut plan = self.faults.plan(seed, &names, timing)?;
+        if self.config.has_single_change() {
+            // The load ends with the change, before any lane's second fault.
+            let mut lanes = BTreeSet::new();
+            plan.faults.retain(|fault| lanes.insert(fault.lane));
+            plan = Schedule::new(seed, plan.faults);
+        }
+        Ok(plan)
     }
 
     /// Makes `repeat` runs on one lab, with consecutive seeds, and returns the worst of their exit codes. It ends early
@@ -212,6 +239,47 @@ impl PreparedRun {
         })
     }
 
+    /// Stores the run's inputs in its folder, and returns what conducts it on these nodes.
+    pub(crate) fn setup(
+        &self,
+        seed: Seed,
+        plan: Schedule,
+        nodes: Vec<Node>,
+        folder: &RunFolder,
+        lab: Option<&LabRecord>,
+    ) -> Result<RunSetup, Failure> {
+        self.store_inputs(folder)
+            .map_err(|error| end::folder_failure(&error))?;
+        let config = &self.config;
+        let system = (config.configured.make)(&nodes, seed);
+        Ok(RunSetup {
+            meta: self.meta(seed, self.all_faults().kinds(), folder, lab, &nodes),
+            point: config
+                .has_single_change()
+                .then(|| PointSetup::new(&*system)),
+            system,
+            sample_interval: config.sample_interval(nodes.len()),
+            agent_heals_after: config.agent_heals_after,
+            heartbeat: HeartbeatTiming::default(),
+            workload: config.workload.clone(),
+            script: self.script.clone(),
+            plan,
+            seed,
+            concurrency: config.concurrency.clients(nodes.len()),
+            rate: config.rate,
+            skipped_operations: config.skipped_operations.clone(),
+            saved_cluster: config.saved_cluster(),
+            time_limit: config.time_limit,
+            op_timeout: config.op_timeout,
+            recovery_timeout: config.recovery_timeout,
+            leave_running: self.request.afterwards == Afterwards::Keep,
+            nodes,
+            folder: folder.clone(),
+            active_ledger: None,
+            functions: None,
+        })
+    }
+
     async fn run_once(
         &self,
         seed: Seed,
@@ -224,19 +292,16 @@ impl PreparedRun {
             None => sim::nodes(self.node_names().len()),
         };
         let plan = self.plan(seed)?;
-        let system = (self.config.configured.make)(&nodes, seed);
-        let nemesis = self.all_faults().kinds();
         let kind = format!(
             "{}-{}-{}",
             self.config.system.name,
             self.config.workload.name(),
-            nemesis.join("+")
+            self.all_faults().kinds().join("+")
         );
         let folder = results::store(&self.config.results)
             .create(&kind, clock::wall_ns())
             .map_err(|error| end::folder_failure(&error))?;
-        self.store_inputs(&folder)
-            .map_err(|error| end::folder_failure(&error))?;
+        let setup = self.setup(seed, plan, nodes, &folder, lab.map(|(_, lab)| &lab.record))?;
         let active = lab.map(|(state, _)| state.root().join("ledger.jsonl"));
         if let (Some((state, _)), Some(active)) = (lab, &active) {
             state
@@ -247,28 +312,8 @@ impl PreparedRun {
         let live = Arc::new(LiveProgress::default());
         let watching = observer::get().watch_run(Arc::clone(&live), self.config.time_limit);
         let setup = RunSetup {
-            meta: self.meta(seed, nemesis, &folder, lab.map(|(_, lab)| lab), &nodes),
-            system,
-            sample_interval: self.config.sample_interval(nodes.len()),
-            agent_heals_after: self.config.agent_heals_after,
-            heartbeat: HeartbeatTiming::default(),
-            workload: self.config.workload.clone(),
-            script: self.script.clone(),
-            plan,
-            seed,
-            concurrency: self.config.concurrency.clients(nodes.len()),
-            rate: self.config.rate,
-            skipped_operations: self.config.skipped_operations.clone(),
-            saved_cluster: self.config.saved_cluster(),
-            time_limit: self.config.time_limit,
-            op_timeout: self.config.op_timeout,
-            recovery_timeout: self.config.recovery_timeout,
-            leave_running: self.request.afterwards == Afterwards::Keep,
-            nodes,
-            folder: folder.clone(),
             active_ledger: active,
-            point: None,
-            functions: None,
+            ..setup
         };
         let conducted = conduct::conduct(setup, &live, cancel).await;
         if let Some(task) = watching {

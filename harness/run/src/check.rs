@@ -7,13 +7,16 @@ use std::{
     any::Any,
     convert::Infallible,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::{Duration, Instant},
 };
 
-use harness_core::verdict::{
-    Budget, CheckInput, CheckResult, Checker, Exhausted, FORMAT_VERSION, HistoryBytes, NOTE_LIMIT,
-    Note, Severity, Verdict, VerdictFile, WITNESS_LIMIT,
+use harness_core::{
+    sync::Lock,
+    verdict::{
+        Budget, CheckInput, CheckResult, Checker, Exhausted, FORMAT_VERSION, HistoryBytes,
+        NOTE_LIMIT, Note, Severity, Verdict, VerdictFile, WITNESS_LIMIT,
+    },
 };
 
 use crate::{
@@ -80,7 +83,7 @@ impl LimitedBudget {
     }
 
     fn measured(&self) -> MutexGuard<'_, MemoryMeasurement> {
-        self.measured.lock().unwrap_or_else(PoisonError::into_inner)
+        self.measured.locked()
     }
 }
 

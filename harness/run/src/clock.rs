@@ -2,6 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use harness_core::length;
 use harness_nemesis::exec::JournalClock;
 
 /// A point in time from which a run's times count. Cheap to copy; all of a run's parts share one.
@@ -27,14 +28,14 @@ impl RunClock {
     /// Nanoseconds since the run started.
     #[must_use]
     pub fn now_ns(self) -> u64 {
-        u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        length::ns(self.origin.elapsed())
     }
 }
 
 /// Nanoseconds since 1970 on this machine's wall clock; 0 if that clock is before 1970.
 pub fn wall_ns() -> u64 {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-    since_1970.map_or(0, |time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
+    since_1970.map_or(0, length::ns)
 }
 
 impl JournalClock for RunClock {

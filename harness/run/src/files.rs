@@ -35,17 +35,11 @@ impl FileOwner {
     }
 
     /// Changes the owner of `path`, without following a symbolic link.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn chown(self, path: &Path) -> io::Result<()> {
         lchown(path, Some(self.uid), Some(self.gid))
     }
 
     /// Changes the owner recursively, without following symbolic links.
-    ///
-    /// # Errors
-    /// The first I/O error.
     pub fn chown_tree(self, path: &Path) -> io::Result<()> {
         self.chown_below(path, TREE_DEPTH_LIMIT)
     }
@@ -68,9 +62,6 @@ pub(crate) fn own(owner: Option<FileOwner>, path: &Path) -> io::Result<()> {
 }
 
 /// Creates a folder and its parents. Only the new ones are given to `owner`.
-///
-/// # Errors
-/// On an I/O error.
 pub fn make_folder(path: &Path, owner: Option<FileOwner>) -> io::Result<()> {
     if path.as_os_str().is_empty() || path.is_dir() {
         return Ok(());
@@ -86,9 +77,7 @@ pub fn make_folder(path: &Path, owner: Option<FileOwner>) -> io::Result<()> {
 }
 
 /// Everything below `folder` except folders, sorted by relative path. Links are listed, not followed.
-///
-/// # Errors
-/// On an I/O error, unless a file only vanished meanwhile.
+/// Errors: on an I/O error, unless a file only vanished meanwhile.
 pub fn tree(folder: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
     let mut found = Vec::new();
     let mut open = vec![PathBuf::new()];
@@ -108,9 +97,6 @@ pub fn tree(folder: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
 }
 
 /// Syncs a folder, so that names in it are on the disk.
-///
-/// # Errors
-/// On an I/O error.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
@@ -130,9 +116,7 @@ fn temporary_path(path: &Path) -> PathBuf {
 }
 
 /// Replaces a file with these bytes.
-///
-/// # Errors
-/// On an I/O error. The file is never left partly written.
+/// The file is never left partly written.
 pub fn write_atomic(path: &Path, bytes: &[u8], owner: Option<FileOwner>) -> io::Result<()> {
     let temporary = temporary_path(path);
     let write = || {
@@ -149,9 +133,6 @@ pub fn write_atomic(path: &Path, bytes: &[u8], owner: Option<FileOwner>) -> io::
 }
 
 /// Replaces a file with pretty-printed JSON and a final newline.
-///
-/// # Errors
-/// On a serialization or I/O error.
 pub fn write_json(path: &Path, value: &impl Serialize, owner: Option<FileOwner>) -> io::Result<()> {
     let mut bytes = serde_json::to_vec_pretty(value)?;
     bytes.push(b'\n');
@@ -159,9 +140,7 @@ pub fn write_json(path: &Path, value: &impl Serialize, owner: Option<FileOwner>)
 }
 
 /// Makes a symbolic link, or replaces it.
-///
-/// # Errors
-/// On an I/O error. An existing link is never left missing.
+/// An existing link is never left missing.
 pub fn link_atomic(target: &Path, link: &Path, owner: Option<FileOwner>) -> io::Result<()> {
     let temporary = temporary_path(link);
     let _ = fs::remove_file(&temporary);

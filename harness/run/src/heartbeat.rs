@@ -13,11 +13,11 @@
 
 use std::{
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, OnceLock},
     time::{Duration, Instant},
 };
 
-use harness_core::meta::Outage;
+use harness_core::{meta::Outage, sync::Lock};
 use harness_lab::{Node, TransportError, patience::scaled};
 use harness_nemesis::exec::{ActiveFaults as Faults, Stage};
 use tokio::{
@@ -134,7 +134,7 @@ impl Heartbeat {
         let silent_after = self.shared.timing.silent_after;
         let nodes = self.shared.nodes.iter();
         nodes
-            .map(|node| (node.name.clone(), node.lock().silence))
+            .map(|node| (node.name.clone(), node.liveness.locked().silence))
             .filter(|(_, silence)| *silence >= silent_after)
             .collect()
     }
@@ -142,7 +142,7 @@ impl Heartbeat {
     /// Whether to stop waiting for this node. A node that is not polled is never lost.
     pub fn is_lost(&self, node: &str) -> bool {
         let pulse = self.shared.nodes.iter().find(|pulse| pulse.name == node);
-        pulse.is_some_and(|pulse| pulse.lock().silence >= self.shared.timing.lost_after)
+        pulse.is_some_and(|pulse| pulse.liveness.locked().silence >= self.shared.timing.lost_after)
     }
 
     /// Awaits `work`, but gives up when the node is lost.
@@ -167,7 +167,7 @@ impl Heartbeat {
     /// Outages by node name. A currently silent node has one without an end.
     pub fn outages(&self) -> Vec<(String, Vec<Outage>)> {
         let of = |node: &MonitoredNode| {
-            let liveness = node.lock();
+            let liveness = node.liveness.locked();
             let mut outages = liveness.outages.clone();
             if liveness.silence >= self.shared.timing.silent_after {
                 outages.push(Outage {
@@ -179,12 +179,6 @@ impl Heartbeat {
             (node.name.clone(), outages)
         };
         self.shared.nodes.iter().map(of).collect()
-    }
-}
-
-impl MonitoredNode {
-    fn lock(&self) -> MutexGuard<'_, NodeLiveness> {
-        self.liveness.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -200,7 +194,7 @@ impl HeartbeatState {
             }
             let is_target = |node: &&MonitoredNode| fault.nodes.contains(&node.name);
             for node in self.nodes.iter().filter(is_target) {
-                let mut liveness = node.lock();
+                let mut liveness = node.liveness.locked();
                 liveness.is_rebooted = true;
                 // The injection ends when the node is back, or is given up.
                 if fault.stage == Stage::Injecting {
@@ -213,7 +207,7 @@ impl HeartbeatState {
 
     fn note_answer(&self, at: usize, boot: Option<String>) {
         let now_ns = self.clock.now_ns();
-        let mut liveness = self.nodes[at].lock();
+        let mut liveness = self.nodes[at].liveness.locked();
         let is_other = boot.is_some() && liveness.boot.is_some() && boot != liveness.boot;
         let restarted = is_other && !liveness.is_rebooted;
         if restarted || liveness.silence >= self.timing.silent_after {
@@ -240,7 +234,7 @@ async fn count_silence(shared: Arc<HeartbeatState>) {
         let passed = counted.elapsed().min(COUNT_LIMIT);
         counted = Instant::now();
         for node in &shared.nodes {
-            node.lock().silence += passed;
+            node.liveness.locked().silence += passed;
         }
         shared.note_reboots();
     }

@@ -8,15 +8,18 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
 };
 
-use harness_core::fault::{self, FaultRecord, LedgerHeader, LedgerLine};
+use harness_core::{
+    fault::{self, LedgerHeader, LedgerLine},
+    sync::Lock,
+};
 use harness_nemesis::exec::Ledger;
 use serde_json::Value;
 use thiserror::Error;
 
-use crate::files::{FileOwner, folder_of, make_folder, sync_folder, write_atomic};
+use crate::files::{FileOwner, folder_of, make_folder, write_atomic};
 
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -41,7 +44,6 @@ pub enum LedgerOpenError {
 #[derive(Debug)]
 pub struct LedgerWriter {
     files: Mutex<Vec<File>>,
-    active: Option<PathBuf>,
 }
 
 fn header(config: &Value) -> io::Result<Vec<u8>> {
@@ -77,7 +79,7 @@ impl LedgerWriter {
         })?;
         let mut files = Vec::new();
         if let Some(active) = active {
-            refuse(active, FaultRecord::blocks_a_run)?;
+            require_healed(active)?;
             // Files in the state folder are not handed to the user.
             let made = make_folder(folder_of(active), None)
                 .and_then(|()| write_atomic(active, &header, None));
@@ -95,14 +97,10 @@ impl LedgerWriter {
         files.push(append_to(path)?);
         Ok(Self {
             files: Mutex::new(files),
-            active: active.map(Path::to_owned),
         })
     }
 
     /// Reopens a ledger, as `lab heal` does. Truncates a torn last line, whose step was never executed.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn resume(path: &Path) -> Result<Self, LedgerOpenError> {
         let cut = || {
             let bytes = fs::read(path)?;
@@ -127,44 +125,19 @@ impl LedgerWriter {
         })?;
         Ok(Self {
             files: Mutex::new(vec![append_to(path)?]),
-            active: None,
         })
     }
 
     /// Appends a line to both files; returns when it is on the disk. Blocks.
-    /// Fails if writing or syncing either file fails.
     pub fn append(&self, line: &LedgerLine) -> io::Result<()> {
         let mut bytes = serde_json::to_vec(line)?;
         bytes.push(b'\n');
-        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.files.locked();
         for file in files.iter_mut() {
             file.write_all(&bytes)?;
             file.sync_data()?;
         }
         Ok(())
-    }
-
-    /// Removes the active ledger if all its faults are healed. Returns whether it is gone.
-    pub fn retire_active(&self) -> Result<bool, LedgerOpenError> {
-        let Some(active) = &self.active else {
-            return Ok(true);
-        };
-        match refuse(active, FaultRecord::needs_heal) {
-            Err(LedgerOpenError::NotHealed { .. }) => return Ok(false),
-            other => other?,
-        }
-        let remove = || {
-            match fs::remove_file(active) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                other => other?,
-            }
-            sync_folder(folder_of(active))
-        };
-        remove().map_err(|source| LedgerOpenError::Io {
-            path: active.clone(),
-            source,
-        })?;
-        Ok(true)
     }
 }
 
@@ -174,8 +147,8 @@ impl Ledger for LedgerWriter {
     }
 }
 
-/// Fails if a fault in the ledger matches the predicate. A missing ledger has no faults.
-fn refuse(path: &Path, such: impl Fn(&FaultRecord) -> bool) -> Result<(), LedgerOpenError> {
+/// Fails if a fault in the ledger blocks a run. A missing ledger has no faults.
+fn require_healed(path: &Path) -> Result<(), LedgerOpenError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         read => read.map_err(|source| LedgerOpenError::Io {
@@ -189,7 +162,7 @@ fn refuse(path: &Path, such: impl Fn(&FaultRecord) -> bool) -> Result<(), Ledger
     })?;
     let count = fault::fold(&lines)
         .iter()
-        .filter(|fault| such(fault))
+        .filter(|fault| fault.blocks_a_run())
         .count();
     if count > 0 {
         return Err(LedgerOpenError::NotHealed {

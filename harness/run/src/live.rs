@@ -1,9 +1,11 @@
 //! State for the live progress display. Written by [`crate::conduct`], readable from any thread.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
+
+use harness_core::sync::Lock;
 
 use crate::{
     heartbeat::Heartbeat,
@@ -46,7 +48,7 @@ pub struct ProgressSnapshot {
 
 impl LiveProgress {
     fn change(&self, change: impl FnOnce(&mut LiveProgressState)) {
-        change(&mut self.inner.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.inner.locked());
     }
 
     pub(crate) fn enter_phase(&self, name: &str, duration: Option<Duration>) {
@@ -78,17 +80,13 @@ impl LiveProgress {
     }
 
     pub fn snapshot(&self) -> ProgressSnapshot {
-        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        let inner = self.inner.locked();
         ProgressSnapshot {
             phase: inner.phase.clone(),
             left: inner
                 .until
                 .map(|until| until.saturating_duration_since(Instant::now())),
-            leader: self
-                .leader
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone(),
+            leader: self.leader.locked().clone(),
             operations: inner
                 .stats
                 .as_ref()

@@ -160,8 +160,8 @@ impl MemoryLimits {
             return None;
         }
         *self.system_bytes.get_or_init(|| {
-            let free = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-            let free = in_kib(&free, "MemAvailable:").map(|free| now.resident_bytes + free);
+            let free =
+                harness_lab::memory_bytes("MemAvailable").map(|free| now.resident_bytes + free);
             free.into_iter().chain(container).min()
         })
     }

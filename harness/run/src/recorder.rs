@@ -12,7 +12,7 @@ use std::{
     fs::{File, OpenOptions},
     io::Write,
     path::Path,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, PoisonError},
     thread::JoinHandle,
     time::Duration,
 };
@@ -21,6 +21,7 @@ use harness_core::{
     event::{Event, EventType, Process},
     history, membership,
     meta::Moment,
+    sync::Lock,
 };
 use harness_nemesis::exec::{
     HoldReceiver, NemesisEvent, NemesisLog, OperationHold, PhaseEvent, Phases,
@@ -107,10 +108,6 @@ impl RecorderShared {
             subject: subject.map(str::to_owned),
         });
     }
-
-    fn lock(&self) -> MutexGuard<'_, RecorderState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Stops the writer when the last handle is dropped.
@@ -122,13 +119,9 @@ struct WriterGuard {
 
 impl WriterGuard {
     fn close(&self) -> Result<(), RecordError> {
-        self.shared.lock().closed = true;
+        self.shared.state.locked().closed = true;
         self.shared.wake.notify_all();
-        let writer = self
-            .writer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let writer = self.writer.locked().take();
         match writer.map(JoinHandle::join) {
             Some(Err(_)) => Err(RecordError::Panicked),
             Some(Ok(())) | None => Ok(()),
@@ -191,7 +184,7 @@ impl Recorder {
     /// Records an event, setting its index and possibly advancing its time. Ignored after [`Self::finish`].
     /// For an invocation, returns the holds that must be released before the operation starts.
     pub fn record(&self, event: &mut Event) -> Vec<HoldReceiver> {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.locked();
         if state.closed {
             return Vec::new();
         }
@@ -218,7 +211,7 @@ impl Recorder {
 
     /// Events of joins and removes so far.
     pub fn changes(&self) -> Vec<Event> {
-        self.shared.lock().changes.clone()
+        self.shared.state.locked().changes.clone()
     }
 
     /// Records an event of the nemesis, with the time of this call. Never waits for the disk.
@@ -237,7 +230,7 @@ impl Recorder {
 
     /// Reserves `count` process numbers and returns the first, a multiple of `multiple`.
     pub fn claim_processes(&self, count: u64, multiple: u64) -> u64 {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.locked();
         let first = state.next_process.next_multiple_of(multiple.max(1));
         state.next_process = first + count;
         first
@@ -245,25 +238,25 @@ impl Recorder {
 
     /// Reserves all process numbers below `end`.
     pub(crate) fn claim_up_to(&self, end: u64) {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.locked();
         state.next_process = state.next_process.max(end);
     }
 
     /// Whether the write backlog is so large that generation should pause.
     pub fn is_backed_up(&self) -> bool {
-        self.shared.lock().buffer.len() >= BACKLOG_BYTES
+        self.shared.state.locked().buffer.len() >= BACKLOG_BYTES
     }
 
     /// The first write error, if any.
     pub fn failure(&self) -> Option<RecordError> {
-        self.shared.lock().failure.clone()
+        self.shared.state.locked().failure.clone()
     }
 
     /// Flushes and syncs the file. Blocking and idempotent. Later events are ignored.
     /// Fails if events were lost, now or before.
     pub fn finish(&self) -> Result<RecorderTotals, RecordError> {
         self.closing.close()?;
-        let state = self.shared.lock();
+        let state = self.shared.state.locked();
         match &state.failure {
             Some(failure) => Err(failure.clone()),
             None => Ok(RecorderTotals {
@@ -282,7 +275,7 @@ impl Phases for Recorder {
     fn subscribe_and_hold(&self, f: &str) -> (broadcast::Receiver<PhaseEvent>, OperationHold) {
         let (hold, held) = OperationHold::new();
         // Subscribe under the lock, so that the first matching invocation received is the held one.
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.locked();
         state.holds.push((f.to_owned(), held));
         (self.shared.phases.subscribe(), hold)
     }
@@ -299,7 +292,7 @@ fn write_all(shared: &RecorderShared, mut file: File) {
     let mut chunk = Vec::with_capacity(CHUNK_BYTES * 2);
     loop {
         let closed = {
-            let state = shared.lock();
+            let state = shared.state.locked();
             let idle =
                 |state: &mut RecorderState| state.buffer.len() < CHUNK_BYTES && !state.closed;
             let (mut state, _) = shared
@@ -313,7 +306,7 @@ fn write_all(shared: &RecorderShared, mut file: File) {
         if closed && written.is_ok() {
             written = file.sync_all();
         }
-        let mut state = shared.lock();
+        let mut state = shared.state.locked();
         match written {
             Ok(()) => state.bytes += chunk.len() as u64,
             Err(error) => {

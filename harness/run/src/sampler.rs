@@ -14,16 +14,17 @@ use std::{
     fs::{File, OpenOptions},
     io::Write,
     path::Path,
-    sync::{Arc, PoisonError, Weak},
+    sync::{Arc, Weak},
     thread::JoinHandle,
     time::{Duration, Instant},
 };
 
-use harness_core::view::{self, Member, Reading, Source, UnreadKind, View};
-use harness_lab::{
-    Node,
-    capability::{ReadCost, SourceStore, Sources, StoreReading},
+use harness_capabilities::{ReadCost, SourceStore, Sources, StoreReading};
+use harness_core::{
+    sync::Lock,
+    view::{self, Member, Reading, Source, UnreadKind, View},
 };
+use harness_lab::Node;
 use thiserror::Error;
 use tokio::{
     sync::{Mutex, OwnedMutexGuard, mpsc, oneshot},
@@ -120,7 +121,6 @@ impl Sampler {
     }
 
     /// Takes a complete round now and waits for it.
-    /// Fails if the sampler is gone.
     pub async fn complete_round(&self) -> Result<(), SampleError> {
         let gone = || SampleError::Gone("the sampling task has stopped".to_owned());
         let (done, ended) = oneshot::channel();
@@ -187,7 +187,7 @@ pub(crate) struct WatchedViews(std::sync::Mutex<Vec<View>>);
 
 impl WatchedViews {
     pub(crate) fn lock(&self) -> std::sync::MutexGuard<'_, Vec<View>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }
 
@@ -206,7 +206,7 @@ impl Default for ViewTracker {
 
 impl ViewTracker {
     fn lock(&self) -> std::sync::MutexGuard<'_, LatestContents> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// For each source, the minimum and maximum member count. Ignores empty views, which non-members have.

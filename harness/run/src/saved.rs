@@ -19,7 +19,7 @@ const LEAD_LIMIT: Duration = Duration::from_secs(10);
 /// How often the leader is polled.
 const LEAD_POLL: Duration = Duration::from_millis(200);
 
-pub(crate) struct SavedCluster<'a> {
+pub struct SavedCluster<'a> {
     pub system: &'a Arc<dyn System>,
     pub copies: Arc<dyn SaveRestore>,
     /// Members first, then the nodes that stand by.
@@ -108,7 +108,7 @@ impl SavedCluster<'_> {
 }
 
 /// Removes the system's data, logs and exit records from the nodes. Saved copies stay.
-pub(crate) async fn wipe(system: &Arc<dyn System>, nodes: &[Node]) -> Result<(), SystemError> {
+pub async fn wipe(system: &Arc<dyn System>, nodes: &[Node]) -> Result<(), SystemError> {
     on_each(nodes, |node| {
         let system = Arc::clone(system);
         async move { system.wipe(&node).await }
@@ -116,7 +116,7 @@ pub(crate) async fn wipe(system: &Arc<dyn System>, nodes: &[Node]) -> Result<(),
     .await
 }
 
-pub(crate) fn names(nodes: &[Node]) -> String {
+pub fn names(nodes: &[Node]) -> String {
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
     names.join(" ")
 }

@@ -22,7 +22,6 @@ impl Drop for Signals {
 }
 
 /// Starts listening; needs a tokio runtime. The callback receives each signal's name and the new level.
-/// Fails if the handlers cannot be set.
 pub fn listen(
     cancel: Cancel,
     on_signal: impl Fn(&'static str, CancelLevel) + Send + 'static,

@@ -3,6 +3,7 @@
 //! ```text
 //! results/runs/<system-workload-nemesis>/<UTC time>-<id>/meta.json, plan.json, verdict.json, history.jsonl, …
 //! results/runs/latest -> the newest
+//! results/sweeps/<sweep>/<UTC time>/runs/<point>/<UTC time>-<id>/
 //! ```
 //!
 //! JSON files are replaced as a whole or not at all; `history.jsonl` and `ledger.jsonl` only grow. So a
@@ -35,6 +36,10 @@ use crate::{
 
 /// The link to the newest run.
 pub const LATEST: &str = "latest";
+/// The folder of all sweeps, beside `runs`.
+pub const SWEEPS: &str = "sweeps";
+/// Starts the names of the runs in which a sweep traces its operation. They are not judged.
+pub const TRACE_PREFIX: &str = "000-trace";
 /// Attempts to find an unused name for a new run.
 const NAME_TRIES: usize = 16;
 /// Maximum length of a folder name; file systems allow 255.
@@ -125,9 +130,6 @@ impl RunStore {
     /// Creates a run's folder and points `latest` to it. The run counts as running until the last clone of
     /// the result is dropped. `kind` is `<system-workload-nemesis>`, with unsafe characters replaced by `-`.
     /// `wall_ns` is the start time in nanoseconds since 1970.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn create(&self, kind: &str, wall_ns: u64) -> Result<RunFolder, StoreError> {
         let kind = plain_name(kind);
         let parent = self.root.join(&kind);
@@ -187,7 +189,7 @@ impl RunStore {
             let path = fs::canonicalize(path).map_err(failed("read", path))?;
             return Ok(self.at(path));
         }
-        let mut found: Vec<RunFolder> = self.folders()?;
+        let mut found: Vec<RunFolder> = self.folders_with_points()?;
         let rank = |run: &RunFolder| {
             let is_suffix = run.id.rsplit('-').next() == Some(which);
             [run.id.starts_with(which), is_suffix, run.id.contains(which)]
@@ -228,9 +230,6 @@ impl RunStore {
     }
 
     /// Points `latest` to the newest run if its own was removed, or deletes it if there is none.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn repair_latest(&self) -> Result<(), StoreError> {
         let link = self.root.join(LATEST);
         if link.exists() || !link.is_symlink() {
@@ -246,16 +245,43 @@ impl RunStore {
         .map_err(failed("replace", &link))
     }
 
-    /// The folders of all runs, in no order.
+    /// The folders of all runs below `runs`, in no order.
     pub fn folders(&self) -> Result<Vec<RunFolder>, StoreError> {
-        let mut found = Vec::new();
-        for kind in subfolders(&self.root).map_err(failed("read", &self.root))? {
-            for path in subfolders(&kind).map_err(failed("read", &kind))? {
-                found.push(self.at(path));
-            }
+        let found = two_below(&self.root)?;
+        Ok(found.into_iter().map(|path| self.at(path)).collect())
+    }
+
+    /// Those folders, and the ones of the points of sweeps.
+    pub fn folders_with_points(&self) -> Result<Vec<RunFolder>, StoreError> {
+        let mut found = self.folders()?;
+        for sweep in two_below(&self.root.with_file_name(SWEEPS))? {
+            let is_trace = |run: &Path| {
+                let name = run.parent().and_then(Path::file_name).unwrap_or_default();
+                name.to_string_lossy().starts_with(TRACE_PREFIX)
+            };
+            let points = two_below(&sweep.join("runs"))?.into_iter();
+            found.extend(points.filter(|run| !is_trace(run)).map(|run| self.at(run)));
         }
         Ok(found)
     }
+}
+
+/// The results folder that holds a run, given the run's canonical path.
+pub fn results_folder(run: &Path) -> Option<&Path> {
+    let store = run.ancestors().nth(2).filter(|it| it.ends_with("runs"))?;
+    let is_of_sweep = store.with_file_name("sweep.jsonl").is_file();
+    let sweeps = store.ancestors().nth(3);
+    let sweeps = sweeps.filter(|it| is_of_sweep && it.ends_with(SWEEPS));
+    sweeps.unwrap_or(store).parent()
+}
+
+/// The folders two levels below this one.
+fn two_below(root: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let mut found = Vec::new();
+    for kind in subfolders(root).map_err(failed("read", root))? {
+        found.extend(subfolders(&kind).map_err(failed("read", &kind))?);
+    }
+    Ok(found)
 }
 
 /// Lists subdirectories, without symbolic links. Empty if `path` does not exist.
@@ -284,7 +310,7 @@ pub fn entry(folder: RunFolder) -> RunEntry {
     let mut remarks = Vec::new();
     let mut note = |error: Option<StoreError>| {
         if let Some(error) = error {
-            remarks.push(with_source(&error));
+            remarks.push(harness_lab::remedy::chain(&error));
         }
     };
     let (meta, meta_error) = split(folder.read_json::<Meta>("meta.json"));
@@ -315,14 +341,6 @@ pub fn entry(folder: RunFolder) -> RunEntry {
         verdict: verdict.map(|file| file.verdict),
         running,
         remarks,
-    }
-}
-
-/// Formats an error together with its source.
-fn with_source(error: &StoreError) -> String {
-    match std::error::Error::source(error) {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
     }
 }
 
@@ -421,33 +439,21 @@ impl RunFolder {
     }
 
     /// Replaces `meta.json`.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn write_meta(&self, meta: &Meta) -> Result<(), StoreError> {
         self.write_json("meta.json", meta)
     }
 
     /// Replaces `plan.json`.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn write_plan(&self, plan: &Plan) -> Result<(), StoreError> {
         self.write_json("plan.json", plan)
     }
 
     /// Replaces `verdict.json`.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn write_verdict(&self, verdict: &VerdictFile) -> Result<(), StoreError> {
         self.write_json("verdict.json", verdict)
     }
 
     /// Replaces a file, such as `report.html`.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), StoreError> {
         let path = self.path(name);
         files::write_atomic(&path, bytes, self.owner).map_err(failed("write", &path))
@@ -464,9 +470,6 @@ impl RunFolder {
 
     /// Returns `logs/<node>/<file>` and creates its parents. `file` may contain directories; `..` and a
     /// leading `/` are dropped.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn log_path(&self, node: &str, file: &str) -> Result<PathBuf, StoreError> {
         let mut path = self.path("logs").join(plain_name(node));
         let inside = |part| match part {
@@ -480,9 +483,6 @@ impl RunFolder {
     }
 
     /// Gives all files in the folder to the owner, if any, including those written by other code.
-    ///
-    /// # Errors
-    /// On an I/O error.
     pub fn hand_over(&self) -> Result<(), StoreError> {
         let owner = self.owner.map(|owner| owner.chown_tree(&self.path));
         owner

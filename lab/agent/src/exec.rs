@@ -20,9 +20,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::frame::{
-    CHUNK_BYTES, FrameKind,
-    message::{End, Ending, ExecEnd, ExecRequest},
+use harness_core::{
+    frame::{
+        CHUNK_BYTES, FrameKind,
+        message::{End, Ending, ExecEnd, ExecRequest},
+    },
+    length,
+    sync::Lock,
 };
 use rustix::{
     event::{PollFd, PollFlags, poll},
@@ -60,7 +64,7 @@ impl ExecSlots {
     }
 
     fn acquire(&self, until: Instant) -> Option<ExecSlot<'_>> {
-        let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.free.locked();
         while *free == 0 {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -81,7 +85,7 @@ struct ExecSlot<'a>(&'a ExecSlots);
 
 impl Drop for ExecSlot<'_> {
     fn drop(&mut self) {
-        *self.0.free.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+        *self.0.free.locked() += 1;
         self.0.freed.notify_one();
     }
 }
@@ -106,7 +110,7 @@ pub fn run(stream: &Stream, request: &ExecRequest, slots: &ExecSlots) {
 }
 
 fn elapsed_ns(begun: Instant) -> u64 {
-    u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    length::ns(begun.elapsed())
 }
 
 /// Stdout or stderr.

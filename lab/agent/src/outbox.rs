@@ -8,10 +8,13 @@
 use std::{
     collections::VecDeque,
     io::{self, Write},
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Condvar, Mutex, PoisonError},
 };
 
-use harness_core::frame::{self, FrameKind};
+use harness_core::{
+    frame::{self, FrameKind},
+    sync::Lock,
+};
 use serde::Serialize;
 
 /// Approximate size of one write, which bounds the wait of a control frame.
@@ -34,7 +37,7 @@ struct Queue {
 impl Outbox {
     /// Queues a frame that overtakes data.
     pub fn control(&self, stream: u32, kind: FrameKind, payload: &[u8]) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.locked();
         if frame::encode(stream, kind, payload, &mut queue.control).is_err() {
             eprintln!("harness-agent: a {kind:?} frame is too long and was dropped");
         }
@@ -47,7 +50,7 @@ impl Outbox {
         if frame::encode(stream, kind, payload, &mut bytes).is_err() {
             eprintln!("harness-agent: a {kind:?} frame is too long and was dropped");
         }
-        self.lock().data.push_back(bytes);
+        self.queue.locked().data.push_back(bytes);
         self.ready.notify_one();
     }
 
@@ -61,14 +64,11 @@ impl Outbox {
 
     /// Lets the writer end once everything is written.
     pub fn close(&self) {
-        self.lock().closed = true;
+        self.queue.locked().closed = true;
         self.ready.notify_one();
     }
 
     /// Writes frames until [`Outbox::close`].
-    ///
-    /// # Errors
-    /// Writing to `out` fails.
     pub fn run(&self, out: &mut impl Write) -> io::Result<()> {
         let mut batch = Vec::new();
         while self.next_batch(&mut batch) {
@@ -80,7 +80,7 @@ impl Outbox {
 
     fn next_batch(&self, batch: &mut Vec<u8>) -> bool {
         batch.clear();
-        let mut queue = self.lock();
+        let mut queue = self.queue.locked();
         while queue.control.is_empty() && queue.data.is_empty() {
             if queue.closed {
                 return false;
@@ -98,10 +98,6 @@ impl Outbox {
             batch.extend_from_slice(&frame);
         }
         true
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

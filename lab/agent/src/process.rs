@@ -27,8 +27,7 @@ pub struct ProcessStat {
 }
 
 impl ProcessStat {
-    /// # Errors
-    /// `ENOENT` if there is no such process, or another read or parse error.
+    /// Errors: `ENOENT` if there is no such process, or another read or parse error.
     pub fn read(pid: i32) -> io::Result<Self> {
         let text = fs::read(format!("/proc/{pid}/stat"))?;
         Self::parse(&String::from_utf8_lossy(&text))

@@ -36,9 +36,7 @@ struct Attr {
 }
 
 /// Gives the calling thread a real-time policy. It must exit or sleep soon afterwards.
-///
-/// # Errors
-/// Neither policy is permitted or admitted.
+/// Errors: neither policy is permitted or admitted.
 pub fn enable() -> io::Result<()> {
     deadline().or_else(|_| fifo())
 }

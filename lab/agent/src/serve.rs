@@ -10,16 +10,19 @@ use std::{
     io,
     process::ExitCode,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     thread,
     time::{Duration, Instant},
 };
 
-use harness_core::frame::{
-    Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
-    message::{End, Failure, Greeting, Request},
+use harness_core::{
+    frame::{
+        Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
+        message::{End, Failure, Greeting, Request},
+    },
+    sync::Lock,
 };
 use rustix::event::{PollFd, PollFlags, poll};
 
@@ -141,7 +144,7 @@ impl AgentServer {
             FrameKind::Open => self.open(&frame),
             FrameKind::Data | FrameKind::Credit | FrameKind::Eof | FrameKind::Cancel => {
                 let stream = {
-                    let streams = self.lock();
+                    let streams = self.streams.locked();
                     if frame.stream > streams.last {
                         return Err(protocol_error(format!(
                             "stream {} was never opened",
@@ -164,7 +167,7 @@ impl AgentServer {
     fn open(self: &Arc<Self>, frame: &Frame) -> io::Result<()> {
         let id = frame.stream;
         let too_many = {
-            let mut streams = self.lock();
+            let mut streams = self.streams.locked();
             if id <= streams.last {
                 return Err(protocol_error(format!("stream {id} was opened twice")));
             }
@@ -194,16 +197,16 @@ impl AgentServer {
             stream.end(&End::Clock(node::clock()));
             return Ok(());
         }
-        self.lock().open.insert(id, Arc::clone(&stream));
+        self.streams.locked().open.insert(id, Arc::clone(&stream));
         let server = Arc::clone(self);
         let worker = thread::Builder::new()
             .stack_size(WORKER_STACK_BYTES)
             .spawn(move || {
                 server.work(&stream, &request);
-                server.lock().open.remove(&id);
+                server.streams.locked().open.remove(&id);
             });
         if let Err(error) = worker {
-            self.lock().open.remove(&id);
+            self.streams.locked().open.remove(&id);
             self.refuse(id, format!("cannot start a thread: {error}"));
         }
         Ok(())
@@ -244,7 +247,7 @@ impl AgentServer {
     }
 
     fn orphan_all(&self) {
-        for stream in self.lock().open.values() {
+        for stream in self.streams.locked().open.values() {
             stream.orphan();
         }
     }
@@ -253,7 +256,7 @@ impl AgentServer {
         let give_up = Instant::now() + SHUTDOWN_TIMEOUT;
         loop {
             let (waits, keeps) = {
-                let open = &self.lock().open;
+                let open = &self.streams.locked().open;
                 (
                     !open.is_empty(),
                     open.values().any(|stream| stream.is_kept()),
@@ -265,10 +268,6 @@ impl AgentServer {
             }
             thread::sleep(SHUTDOWN_POLL);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Streams> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

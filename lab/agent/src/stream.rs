@@ -9,14 +9,17 @@ use std::{
     collections::VecDeque,
     io,
     os::fd::{AsFd, BorrowedFd, OwnedFd},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
     time::Instant,
 };
 
-use harness_core::frame::{
-    Frame, FrameKind,
-    message::{End, Failure},
-    window::{ReceiveWindow, SendWindow, WindowError},
+use harness_core::{
+    frame::{
+        Frame, FrameKind,
+        message::{End, Failure},
+        window::{ReceiveWindow, SendWindow, WindowError},
+    },
+    sync::Lock,
 };
 use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 
@@ -52,8 +55,6 @@ struct AgentStreamState {
 }
 
 impl Stream {
-    /// # Errors
-    /// The eventfd cannot be created.
     pub fn new(id: u32, outbox: Arc<Outbox>) -> io::Result<Self> {
         Ok(Self {
             id,
@@ -68,12 +69,10 @@ impl Stream {
     }
 
     /// Accepts a frame from the controller.
-    ///
-    /// # Errors
-    /// When the controller broke the flow control.
+    /// Errors: when the controller broke the flow control.
     pub fn deliver(&self, frame: Frame) -> Result<(), WindowError> {
         {
-            let mut state = self.lock();
+            let mut state = self.state.locked();
             match frame.kind {
                 FrameKind::Data if !state.eof => {
                     state.receive.receive(frame.payload.len())?;
@@ -92,7 +91,7 @@ impl Stream {
     /// Cancels the stream because the channel is lost. A worker with a kept probe may continue.
     pub fn orphan(&self) {
         {
-            let mut state = self.lock();
+            let mut state = self.state.locked();
             // A stream that the controller already cancelled is not kept.
             state.orphaned |= !state.cancelled;
             state.cancelled = true;
@@ -102,16 +101,16 @@ impl Stream {
 
     /// Whether the channel was lost before the controller cancelled the stream.
     pub fn orphaned(&self) -> bool {
-        self.lock().orphaned
+        self.state.locked().orphaned
     }
 
     /// Sets whether the worker continues without a channel, which delays the agent's exit.
     pub fn keep(&self, kept: bool) {
-        self.lock().kept = kept;
+        self.state.locked().kept = kept;
     }
 
     pub fn is_kept(&self) -> bool {
-        self.lock().kept
+        self.state.locked().kept
     }
 
     /// Readable after a delivery, until [`Stream::clear_wake`].
@@ -126,12 +125,12 @@ impl Stream {
     }
 
     pub fn cancelled(&self) -> bool {
-        self.lock().cancelled
+        self.state.locked().cancelled
     }
 
     /// Returns the next input. Call [`Stream::consumed`] once the bytes are used.
     pub fn next_inbound(&self) -> Inbound {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         match state.inbox.pop_front() {
             Some(bytes) => Inbound::Data(bytes),
             None if state.eof => Inbound::Eof,
@@ -141,7 +140,7 @@ impl Stream {
 
     /// Gives credit back for bytes that were used.
     pub fn consumed(&self, bytes: usize) {
-        let grant = self.lock().receive.consume(bytes);
+        let grant = self.state.locked().receive.consume(bytes);
         if let Some(grant) = grant {
             self.outbox
                 .control(self.id, FrameKind::Credit, &grant.to_be_bytes());
@@ -150,12 +149,12 @@ impl Stream {
 
     /// Bytes that may be sent now.
     pub fn credit_bytes(&self) -> usize {
-        self.lock().send.available_bytes()
+        self.state.locked().send.available_bytes()
     }
 
     /// Sends bytes, which must fit in [`Stream::credit_bytes`].
     pub fn send(&self, kind: FrameKind, bytes: &[u8]) {
-        self.lock().send.take(bytes.len());
+        self.state.locked().send.take(bytes.len());
         self.outbox.data(self.id, kind, bytes);
     }
 
@@ -179,9 +178,6 @@ impl Stream {
     }
 
     /// Waits for something to be delivered.
-    ///
-    /// # Errors
-    /// `poll` fails.
     pub fn wait(&self, until: Option<Instant>) -> io::Result<()> {
         let mut fds = [PollFd::new(&self.wake, PollFlags::IN)];
         let timeout = until.map(node::until);
@@ -197,10 +193,6 @@ impl Stream {
     fn wake(&self) {
         // It can only fail when the counter is full, and then it is readable anyway.
         let _ = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, AgentStreamState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

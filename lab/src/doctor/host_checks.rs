@@ -198,12 +198,7 @@ fn space(name: &str, path: &Path) -> Check {
 
 fn memory() -> Check {
     const NAME: &str = "memory";
-    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("MemAvailable:"));
-    let Some(kib) = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok())
-    else {
+    let Some(kib) = crate::memory_bytes("MemAvailable").map(|bytes| bytes >> 10) else {
         return Check::warn(NAME, "/proc/meminfo has no MemAvailable", "mount /proc");
     };
     let detail = format!("{} MiB available", kib >> 10);

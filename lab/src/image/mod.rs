@@ -27,6 +27,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use harness_core::length;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -282,7 +283,7 @@ impl ImageStore {
             recipe: recipe.clone(),
             hash: contents.hash(),
             built_unix_ms: state::now_unix_ms(),
-            build_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
+            build_ms: length::ms(started_at.elapsed()),
             size_bytes: size_bytes(&rootfs)?,
             packages: finish::packages(&rootfs)?,
         };

@@ -27,6 +27,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use harness_config::yaml::YamlError;
 use serde::Deserialize;
 
 use super::{InventoryReader, RawProvider, machines::RawJump};
@@ -34,7 +35,6 @@ use crate::{
     image::Suite,
     provider::lxd::{DEFAULT_SERVER_PORT, DEFAULT_SUBNET, Https, Instance, LxdSpec, Remote},
     subnet::SubnetError,
-    yaml::YamlError,
 };
 
 /// Digits of a certificate's fingerprint.

@@ -9,6 +9,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use harness_config::yaml::{YamlError, YamlStep};
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, Visitor, value::MapAccessDeserializer},
@@ -20,15 +21,14 @@ use super::{
 };
 use crate::{
     access::{Access, Credential, HostVerification, JumpAccess},
-    host::shell_quote,
     node::NodeName,
     provider::{MAX_NODES, NodeRecord, SshSpec},
     remedy,
+    shell::quote,
     ssh::{
         DEFAULT_SSH_PORT,
         keyfile::{self, KeyFileError},
     },
-    yaml::{YamlError, YamlStep},
 };
 
 /// Longest name of a node, in bytes.
@@ -444,7 +444,7 @@ impl InventoryReader<'_> {
 }
 
 fn no_known_hosts(file: &Path, error: &io::Error) -> String {
-    let word = shell_quote(&file.to_string_lossy());
+    let word = quote(&file.to_string_lossy());
     match error.kind() {
         io::ErrorKind::NotFound => format!(
             "{} does not exist (remedy: name another, or ssh-keyscan HOST >>{word} with each host, and compare the keys with those on the hosts)",

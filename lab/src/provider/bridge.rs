@@ -13,6 +13,7 @@ use serde::Deserialize;
 use super::{LabError, LxcSpec};
 use crate::{
     host::{self, HostError, QUICK_TIMEOUT},
+    shell::quote,
     state::STATE_VARIABLE,
     subnet::{self, Route, Subnet},
 };
@@ -72,10 +73,7 @@ fn is_our_blackhole(route: &Route) -> bool {
 
 /// The command that takes down the lab of another state folder.
 pub(crate) fn down_command(folder: &str) -> String {
-    format!(
-        "{STATE_VARIABLE}={} harness lab down",
-        host::shell_quote(folder)
-    )
+    format!("{STATE_VARIABLE}={} harness lab down", quote(folder))
 }
 
 /// Whether the subnet is free, but for our own bridge and blackhole.

@@ -46,7 +46,6 @@ pub struct LxcProvider {
 }
 
 /// The host pid of a node's init process; `None` if the node is stopped.
-/// Fails if `lxc-info` cannot be run.
 pub fn init_pid(
     state: &StateFolder,
     lab: &LabRecord,

@@ -21,11 +21,12 @@ use super::{
     ProgressFn, Provider, ProviderKind, Record,
 };
 use crate::{
-    host,
+    TransportError,
     marker::{self, MARKER, Marker},
     node::Node,
     remedy,
-    transport::{Exec, TransportError},
+    shell::quote,
+    transport::Exec,
 };
 
 /// Timeout for releasing a machine with `forget`.
@@ -157,7 +158,7 @@ impl SshProvider {
         let inventory = inventory.unwrap_or_else(|| "lab.yaml".into());
         Self {
             adopt,
-            inventory: host::shell_quote(&inventory.to_string_lossy()),
+            inventory: quote(&inventory.to_string_lossy()),
         }
     }
 }

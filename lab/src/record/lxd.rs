@@ -115,9 +115,6 @@ impl LxdSpec {
     }
 
     /// Whether such a lab can be made.
-    ///
-    /// # Errors
-    /// [`LabError::Spec`] names the invalid setting.
     pub fn check(&self) -> Result<(), LabError> {
         check_nodes(self.nodes, self.subnet)?;
         check_interface("network", &self.network)?;

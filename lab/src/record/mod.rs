@@ -86,9 +86,6 @@ impl Default for LxcSpec {
 
 impl LxcSpec {
     /// Whether such a lab can be made.
-    ///
-    /// # Errors
-    /// [`LabError::Spec`] names the invalid setting.
     pub fn check(&self) -> Result<(), LabError> {
         check_nodes(self.nodes, self.subnet)?;
         check_interface("bridge", &self.bridge)
@@ -167,9 +164,6 @@ impl LabSpec {
     }
 
     /// Whether such a lab can be made.
-    ///
-    /// # Errors
-    /// [`LabError::Spec`] names the invalid setting.
     pub fn check(&self) -> Result<(), LabError> {
         match self {
             Self::Lxc(spec) => spec.check(),

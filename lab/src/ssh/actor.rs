@@ -29,7 +29,7 @@ use ssh2::{BlockDirections, Channel, Session};
 use tokio::sync::oneshot;
 
 use super::{bootstrap, jump, link::AgentLink, session, target::SshTarget};
-use crate::transport::TransportError;
+use crate::TransportError;
 
 /// Pings keep the network path open and show the agent that the controller is alive.
 pub(super) const PING_EVERY: Duration = Duration::from_secs(5);

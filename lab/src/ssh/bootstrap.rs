@@ -30,7 +30,7 @@ use super::{
     session::{Login, Opened, left_ms},
     target::SshTarget,
 };
-use crate::transport::TransportError;
+use crate::TransportError;
 
 /// Limit on login output (banners, shell profiles) before the agent's first frame.
 const NOISE_LIMIT_BYTES: usize = 64 * 1024;

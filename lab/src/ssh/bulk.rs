@@ -26,7 +26,7 @@ use super::{
     target::SshTarget,
     utf8,
 };
-use crate::{patience::scaled, transport::TransportError};
+use crate::{TransportError, patience::scaled};
 
 /// Time that a copy may go without moving a byte.
 const STALL_LIMIT: Duration = Duration::from_secs(30);

@@ -19,7 +19,7 @@ use super::{
     target::SshTarget,
     tunnel::io_error,
 };
-use crate::transport::{TIMEOUT_GRACE, TransportError};
+use crate::{TransportError, transport::TIMEOUT_GRACE};
 
 /// The part of [`TIMEOUT_GRACE`] reserved for the controller; the agent gets the rest.
 const OWN_GRACE: Duration = Duration::from_millis(500);

@@ -11,9 +11,10 @@ use harness_core::frame::{
 
 use super::{CALL_TIMEOUT, SshTransport, call::TransportCall, link::StreamEvent};
 use crate::{
+    TransportError,
     agent::{Agent, GUARD_TIMEOUT, REBOOT_TIMEOUT},
     patience::scaled,
-    transport::{Transport as _, TransportError},
+    transport::Transport as _,
 };
 
 impl SshTransport {

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use ssh2::{CheckResult, HostKeyType, KnownHostFileKind, KnownHosts, MethodType, Session};
 
 use super::target::{DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost, options};
-use crate::host;
+use crate::shell::quote;
 
 /// Algorithms for an RSA key. Plain `ssh-rsa` is left out because it uses SHA-1.
 const RSA_METHODS: &str = "rsa-sha2-512,rsa-sha2-256";
@@ -184,7 +184,7 @@ fn judge(
 ) -> Result<(), Refusal> {
     let shown = fingerprint(key);
     let file_name = file.display();
-    let file_word = host::shell_quote(&file.to_string_lossy());
+    let file_word = quote(&file.to_string_lossy());
     match (result, add) {
         (CheckResult::Match, _) => Ok(()),
         (CheckResult::NotFound, Some(add)) => add(),
@@ -194,7 +194,7 @@ fn judge(
         )),
         (CheckResult::Mismatch, _) => Err(format!(
             "shown {shown}, and {file_name} has another for {name} (remedy: if the machine was reinstalled, ssh-keygen -R {} -f {file_word}, then {} >>{file_word})",
-            host::shell_quote(name),
+            quote(name),
             keyscan(name, jump)
         )),
         (CheckResult::Failure, _) => Err(format!("{file_name} could not be searched")),

@@ -26,7 +26,7 @@ use super::{
     session::{self, Login, Opened, left_ms},
     target::{JumpHost, SshTarget},
 };
-use crate::transport::TransportError;
+use crate::TransportError;
 
 /// Bytes that are copied at a time; the same number for every read of the channel, for the reason in
 /// [`super::actor`].

@@ -11,7 +11,7 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use thiserror::Error;
 
-use crate::host::shell_quote;
+use crate::shell::quote;
 
 /// Longest key file that is read, in bytes.
 const KEY_LIMIT_BYTES: u64 = 64 * 1024;
@@ -61,7 +61,7 @@ pub(crate) enum KeyFileError {
 }
 
 pub(crate) fn inspect(file: &Path) -> Result<KeyFile, KeyFileError> {
-    let path = shell_quote(&file.to_string_lossy());
+    let path = quote(&file.to_string_lossy());
     let mut bytes = Vec::new();
     let read = File::open(file).and_then(|open| open.take(KEY_LIMIT_BYTES).read_to_end(&mut bytes));
     match read {

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::frame::message::Request;
+use harness_core::{frame::message::Request, length};
 use tokio::sync::Mutex;
 
 use super::{
@@ -19,7 +19,7 @@ use super::{
     link::{AgentLink, StreamHandle},
     target::SshTarget,
 };
-use crate::{patience::scaled, transport::TransportError};
+use crate::{TransportError, patience::scaled};
 
 /// Times that connecting is tried within one call.
 const ATTEMPTS: u32 = 6;
@@ -140,7 +140,7 @@ impl Drop for LazySession {
 /// A random duration between half of `pause` and all of it, to spread retries.
 fn jittered(pause: Duration) -> Duration {
     let half = pause / 2;
-    let spread_ns = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX).max(1);
+    let spread_ns = length::ns(half).max(1);
     // The standard library's own random keys are random enough to spread callers.
     let draw = RandomState::new().hash_one(Instant::now());
     half + Duration::from_nanos(draw % spread_ns)

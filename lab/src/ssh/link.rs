@@ -11,17 +11,21 @@ use std::{
     collections::{HashMap, VecDeque},
     os::fd::{AsFd, BorrowedFd, OwnedFd},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll, Waker},
     time::{Duration, Instant},
 };
 
-use harness_core::frame::{
-    self, CHUNK_BYTES, Frame, FrameKind,
-    message::{End, Hello, Request},
-    window::{ReceiveWindow, SendWindow},
+use harness_core::{
+    frame::{
+        self, CHUNK_BYTES, Frame, FrameKind,
+        message::{End, Hello, Request},
+        window::{ReceiveWindow, SendWindow},
+    },
+    length,
+    sync::Lock,
 };
 use rustix::event::{EventfdFlags, eventfd};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -106,9 +110,6 @@ impl AgentLink {
     }
 
     /// Opens a stream, waiting for a permit.
-    ///
-    /// # Errors
-    /// Why the link is lost, if it is.
     pub(super) async fn open(self: &Arc<Self>, request: &Request) -> Result<StreamHandle, String> {
         let payload = serde_json::to_vec(request).map_err(|error| error.to_string())?;
         let permit = Arc::clone(&self.permits)
@@ -162,7 +163,7 @@ impl AgentLink {
     }
 
     fn lock(&self) -> MutexGuard<'_, LinkState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     fn wake(&self) {
@@ -208,7 +209,7 @@ impl AgentLink {
 
     /// Records that data arrived from the agent.
     pub(super) fn record_activity(&self) {
-        let now = u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let now = length::ms(self.created.elapsed());
         self.last_activity_ms.store(now, Ordering::Relaxed);
     }
 
@@ -219,9 +220,6 @@ impl AgentLink {
     }
 
     /// Hands a frame of the agent to its stream.
-    ///
-    /// # Errors
-    /// A description of the protocol violation.
     pub(super) fn deliver(&self, frame: Frame) -> Result<(), String> {
         match frame.kind {
             FrameKind::Pong => return Ok(()),
@@ -269,7 +267,7 @@ impl AgentLink {
 
 impl StreamState {
     fn lock(&self) -> MutexGuard<'_, StreamInner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.locked()
     }
 
     fn deliver(&self, frame: Frame) -> Result<(), String> {

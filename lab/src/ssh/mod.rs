@@ -38,9 +38,12 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_core::frame::message::{
-    ClockReading, ConnectTarget, End, Ending, ExecEnd, ExecRequest, Hello, Request, SpawnRequest,
-    Stat,
+use harness_core::{
+    frame::message::{
+        ClockReading, ConnectTarget, End, Ending, ExecEnd, ExecRequest, Hello, Request,
+        SpawnRequest, Stat,
+    },
+    length,
 };
 use rustix::time::{ClockId, clock_gettime};
 
@@ -48,10 +51,11 @@ pub use image::{agent_image, agent_image_sha256};
 pub use target::{Auth, DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost, SshTarget};
 
 use crate::probe::Probes;
-use crate::transport::{
-    Address, ClockOffset, Daemon, Exec, ExitStatus, NodeStream, Output, Transport, TransportError,
-};
 use crate::watch::Watches;
+use crate::{
+    TransportError,
+    transport::{Address, ClockOffset, Daemon, Exec, ExitStatus, NodeStream, Output, Transport},
+};
 use crate::{agent::Agent, patience::scaled};
 use call::TransportCall;
 use lazy_session::LazySession;
@@ -86,7 +90,6 @@ impl SshTransport {
     }
 
     /// The control agent's description of itself and its node.
-    /// Fails if the connection fails.
     pub async fn hello(&self) -> Result<Hello, TransportError> {
         let call = TransportCall::new(&self.target, "say hello".into(), scaled(CALL_TIMEOUT));
         let handle = call.open(&self.control, |_| Request::Clock).await?;
@@ -94,9 +97,7 @@ impl SshTransport {
     }
 
     /// Runs `lstat` on the node.
-    ///
-    /// # Errors
-    /// [`TransportError::Refused`] with `ENOENT` if the file is missing; or a connection error.
+    /// Errors: [`TransportError::Refused`] with `ENOENT` if the file is missing; or a connection error.
     pub async fn stat(&self, path: &Path) -> Result<Stat, TransportError> {
         let call = self.call(format!("stat {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
@@ -152,10 +153,6 @@ fn utf8(call: &TransportCall, path: &Path) -> Result<String, TransportError> {
             "the path is not UTF-8",
         ))
     })
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn own_clock() -> ClockReading {
@@ -220,7 +217,7 @@ impl Transport for SshTransport {
                 argv: exec.argv.clone(),
                 env: exec.env.clone(),
                 stdin: !exec.stdin.is_empty(),
-                timeout_ms: milliseconds(left),
+                timeout_ms: length::ms(left),
                 output_limit_bytes: exec.output_limit_bytes as u64,
             })
         };
@@ -358,7 +355,7 @@ impl Transport for SshTransport {
         };
         let request = |left| Request::Connect {
             target: target.clone(),
-            timeout_ms: milliseconds(left),
+            timeout_ms: length::ms(left),
         };
         let handle = call.open(&self.control, request).await?;
         let opened = call

@@ -15,7 +15,7 @@ use super::{
     session::{Login, Opened, left_ms},
     target::SshTarget,
 };
-use crate::transport::TransportError;
+use crate::TransportError;
 
 /// Bytes that a script may print, at most.
 const OUTPUT_LIMIT_BYTES: u64 = 256 * 1024;

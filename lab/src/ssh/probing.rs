@@ -18,9 +18,9 @@ use super::{
     utf8,
 };
 use crate::{
+    TransportError,
     patience::scaled,
     probe::{PROBE_TIMEOUT, Probe, ProbeDriver, ProbeError, ProbeOrder, Probes},
-    transport::TransportError,
 };
 
 /// Bytes of one line, at most.

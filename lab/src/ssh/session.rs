@@ -19,7 +19,7 @@ use super::{
     keyfile::{self, KeyFile},
     target::{Auth, HostKeyPolicy, JumpHost, SshTarget, display_address, options},
 };
-use crate::{host, remedy, transport::TransportError};
+use crate::{TransportError, remedy, shell::quote};
 
 /// Minimum timeout of a step, because 0 means no timeout.
 const SHORTEST_STEP: Duration = Duration::from_millis(1);
@@ -181,7 +181,7 @@ fn authenticate(login: &Login<'_>, session: &Session) -> Result<(), TransportErr
 
 /// The message for an encrypted key that the ssh-agent cannot log in with.
 fn locked(file: &Path, error: &ssh2::Error) -> String {
-    let word = host::shell_quote(&file.to_string_lossy());
+    let word = quote(&file.to_string_lossy());
     format!(
         "the key file {} has a passphrase, and the ssh-agent cannot log in with it: {} (remedy: eval \"$(ssh-agent)\" unless one runs, then ssh-add {word})",
         file.display(),
@@ -193,7 +193,7 @@ fn locked(file: &Path, error: &ssh2::Error) -> String {
 fn how_to_authorize(login: &Login<'_>) -> String {
     let over = login.jump.map(|jump| {
         let address = display_address(&jump.host, jump.port);
-        let jump = host::shell_quote(&format!("ProxyJump={}@{address}", jump.user));
+        let jump = quote(&format!("ProxyJump={}@{address}", jump.user));
         format!(" -o {jump}")
     });
     format!(

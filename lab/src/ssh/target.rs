@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::host::shell_quote;
+use crate::shell::quote;
 
 pub const DEFAULT_SSH_PORT: u16 = 22;
 
@@ -76,7 +76,7 @@ pub fn display_address(host: &str, port: u16) -> String {
 /// OpenSSH's `-i` and `-p` options for a login, each with a leading space.
 pub(super) fn options(auth: &Auth, port: u16) -> String {
     let key = match auth {
-        Auth::KeyFile(file) => format!(" -i {}", shell_quote(&file.to_string_lossy())),
+        Auth::KeyFile(file) => format!(" -i {}", quote(&file.to_string_lossy())),
         Auth::Agent => String::new(),
     };
     match port {

@@ -14,8 +14,8 @@ use super::{
     tunnel::io_error,
 };
 use crate::{
+    TransportError,
     patience::scaled,
-    transport::TransportError,
     watch::{NodeWatch, WatchHit, WatchRequest, Watches},
 };
 

@@ -12,9 +12,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::same_lab::assert_same_lab;
+use crate::{conformance, same_lab::assert_same_lab};
 use harness_lab::{
-    Exec, Lab, TransportError, UpOptions, conformance, inventory, lab,
+    Exec, Lab, TransportError, UpOptions, inventory, lab,
     marker::MARKER,
     provider::{LabError, LabSpec, LxcSpec, NodeState, ProgressFn, lxc},
     state::StateFolder,

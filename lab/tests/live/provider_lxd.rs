@@ -10,9 +10,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::same_lab::assert_same_lab;
+use crate::{conformance, same_lab::assert_same_lab};
 use harness_lab::{
-    Exec, Lab, conformance, doctor,
+    Exec, Lab, doctor,
     image::{BuildOptions, ImageStore, Recipe, Suite},
     lab,
     provider::{

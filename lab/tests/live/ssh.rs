@@ -17,7 +17,7 @@ use std::{
 };
 
 use harness_lab::{
-    Address, Daemon, Exec, Transport, TransportError, conformance,
+    Address, Daemon, Exec, Transport, TransportError,
     ssh::{Auth, HostKeyPolicy, JumpHost, SshTarget, SshTransport},
 };
 use rustix::{
@@ -29,7 +29,7 @@ use rustix::{
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::leftovers::Mark;
+use crate::{conformance, leftovers::Mark};
 
 const SSHD: &str = "/usr/sbin/sshd";
 /// Socket send buffer in the throttled test.

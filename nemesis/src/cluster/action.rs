@@ -3,15 +3,11 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use async_trait::async_trait;
-use harness_lab::{
-    BoxFuture, Node,
-    capability::{Capabilities, CapabilityError, ProcessEvidence},
-    patience::scaled,
-    probe::ProbeSignal,
-};
+use harness_capabilities::{Capabilities, CapabilityError, ProcessEvidence};
+use harness_lab::remedy::chain;
+use harness_lab::{BoxFuture, Node, patience::scaled, probe::ProbeSignal};
 use tokio::time::timeout;
 
-use super::report::with_sources;
 use crate::instant::NodeInstant;
 
 /// Releases the node's lock if a capability overruns its own, much shorter timeout.
@@ -134,14 +130,15 @@ impl Action for Signal {
     }
 
     async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
-        let (can, node) = (process.capabilities, process.node);
+        let (capabilities, node) = (process.capabilities, process.node);
         let result = match self.0 {
             ProbeSignal::Kill => {
-                call_with_timeout("kill", can.kill.as_ref().map(|can| can.kill(node)))
+                call_with_timeout("kill", capabilities.kill.as_ref().map(|it| it.kill(node)))
             }
-            ProbeSignal::Stop => {
-                call_with_timeout("pause", can.pause.as_ref().map(|can| can.pause(node)))
-            }
+            ProbeSignal::Stop => call_with_timeout(
+                "pause",
+                capabilities.pause.as_ref().map(|it| it.pause(node)),
+            ),
         };
         process.conclude(self.state(), result.await)
     }
@@ -167,7 +164,7 @@ impl LockedProcess<'_> {
             .capabilities
             .stop
             .as_ref()
-            .map(|can| can.stop(self.node, at_ns));
+            .map(|it| it.stop(self.node, at_ns));
         let result = call_with_timeout("stop", stop).await;
         self.holds.late_stop |= result.is_err();
         let mut seen = result?;
@@ -217,7 +214,7 @@ pub(crate) async fn call_with_timeout(
 ) -> Result<ProcessEvidence, String> {
     let call = call.ok_or_else(|| format!("the system offers no {name}"))?;
     match timeout(scaled(ACTION_LIMIT), call).await {
-        Ok(result) => result.map_err(|error| with_sources(&error)),
+        Ok(result) => result.map_err(|error| chain(&error)),
         Err(_) => Err(format!(
             "{name} did not end within {} s",
             scaled(ACTION_LIMIT).as_secs()

@@ -8,18 +8,21 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex as StdMutex, PoisonError},
+    sync::{Arc, Mutex as StdMutex},
     time::Duration,
 };
 
 use harness_core::{
     fault::{Evidence, Heal, LedgerStep},
     frame::guard::{GuardEnd, GuardHeal, GuardHealed, GuardRequest},
+    length,
+    sync::Lock,
 };
 use harness_lab::{
     Node,
     patience::scaled,
     probe::{Keep, MAX_KEEP_MS},
+    remedy::chain,
 };
 use tokio::{
     sync::Mutex,
@@ -30,11 +33,8 @@ use tokio::{
 use super::{
     journal::{FaultHeader, FaultJournal},
     node::{index_of, join_until},
-    report::with_sources,
 };
 
-/// How long a guard waits for the controller before it heals its node.
-pub const DEFAULT_LEASE: Duration = Duration::from_secs(30);
 /// The shortest lease that leaves a busy machine time for several renewals.
 pub const MIN_LEASE: Duration = Duration::from_secs(5);
 /// Renewals per lease.
@@ -119,7 +119,7 @@ impl Guards {
     /// no guards.
     pub(crate) fn keep(&self, fault: u32) -> Option<Keep> {
         let setting = self.setting.as_ref()?;
-        let half = u64::try_from((setting.lease / 2).as_millis()).unwrap_or(u64::MAX);
+        let half = length::ms(setting.lease / 2);
         Some(Keep {
             key: format!("{}-{fault}", setting.run),
             for_ms: half.min(MAX_KEEP_MS),
@@ -135,10 +135,7 @@ impl Guards {
         if self.setting.is_none() {
             return Ok(());
         }
-        self.heads
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(head.id, head.clone());
+        self.heads.locked().insert(head.id, head.clone());
         let mut scripts: BTreeMap<usize, Vec<String>> = BTreeMap::new();
         for heal in heals {
             if let Some(at) = index_of(&self.nodes, &heal.node) {
@@ -219,11 +216,11 @@ impl Guards {
         };
         let request = GuardRequest {
             run: setting.run.clone(),
-            lease_ms: u64::try_from(setting.lease.as_millis()).unwrap_or(u64::MAX),
+            lease_ms: length::ms(setting.lease),
             heals: held.scripts.iter().flat_map(heal).collect(),
             purge: false,
         };
-        let end = agent.guard(&request).await.map_err(|e| with_sources(&e))?;
+        let end = agent.guard(&request).await.map_err(|e| chain(&e))?;
         held.stale = false;
         self.record_self_heals(at, &end).await;
         Ok(())
@@ -233,17 +230,8 @@ impl Guards {
     async fn record_self_heals(&self, at: usize, end: &GuardEnd) {
         for healed in &end.healed {
             let key = (at, healed.fault, healed.monotonic_ns);
-            let is_new = self
-                .recorded
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(key);
-            let head = self
-                .heads
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .get(&healed.fault)
-                .cloned();
+            let is_new = self.recorded.locked().insert(key);
+            let head = self.heads.locked().get(&healed.fault).cloned();
             if let (true, Some(head)) = (is_new, head) {
                 let evidence = vec![evidence(&self.nodes[at], healed)];
                 self.journal
@@ -280,6 +268,6 @@ pub(crate) async fn disarm_guard(node: &Node, purge: bool) -> Result<Vec<GuardHe
         purge,
         ..GuardRequest::default()
     };
-    let end = agent.guard(&request).await.map_err(|e| with_sources(&e))?;
+    let end = agent.guard(&request).await.map_err(|e| chain(&e))?;
     Ok(end.healed)
 }

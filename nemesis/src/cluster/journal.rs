@@ -2,13 +2,15 @@
 
 use std::{
     io,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::{Instant, SystemTime, UNIX_EPOCH},
 };
 
 use harness_core::{
     event::{EventType, OpError},
     fault::{LedgerLine, LedgerStep},
+    length,
+    sync::Lock,
 };
 use serde_json::{Value, json};
 
@@ -43,13 +45,13 @@ impl SystemClock {
 
 impl JournalClock for SystemClock {
     fn run_ns(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        length::ns(self.started.elapsed())
     }
 
     fn wall_ns(&self) -> u64 {
         let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
         // A clock before 1970 is broken, and wall times are only informational.
-        since_1970.map_or(0, |time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
+        since_1970.map_or(0, length::ns)
     }
 }
 
@@ -123,7 +125,7 @@ impl FaultJournal {
         );
         let fault = head.id;
         let append = move || {
-            let _order = order.lock().unwrap_or_else(PoisonError::into_inner);
+            let _order = order.locked();
             ledger.append(&LedgerLine {
                 fault,
                 time_ns: clock.run_ns(),
@@ -153,14 +155,11 @@ impl FaultJournal {
     }
 
     pub(crate) fn problem(&self, text: String) {
-        self.problems
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(text);
+        self.problems.locked().push(text);
     }
 
     pub(crate) fn take_problems(&self) -> Vec<String> {
-        std::mem::take(&mut *self.problems.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.problems.locked())
     }
 }
 

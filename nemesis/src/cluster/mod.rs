@@ -18,7 +18,8 @@ use std::{
     sync::Arc,
 };
 
-use harness_lab::{Node, capability::Capabilities};
+use harness_capabilities::Capabilities;
+use harness_lab::Node;
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use self::{

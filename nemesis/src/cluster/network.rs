@@ -12,13 +12,16 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     sync::{
-        Arc, Mutex as StdMutex, PoisonError,
+        Arc, Mutex as StdMutex,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use harness_core::fault::{Evidence, NodeConnection};
+use harness_core::{
+    fault::{Evidence, NodeConnection},
+    sync::Lock,
+};
 use harness_lab::{Exec, Node, patience::scaled};
 use tokio::{
     sync::Mutex,
@@ -78,7 +81,7 @@ impl PartitionState {
     }
 
     fn cuts<T>(&self, change: impl FnOnce(&mut BTreeMap<u32, Cut>) -> T) -> T {
-        change(&mut self.cuts.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.cuts.locked())
     }
 
     /// The connections that a cut breaks, for the ledger, so that a later heal can verify them.

@@ -12,13 +12,9 @@ use std::{
     time::Duration,
 };
 
+use harness_capabilities::{Capabilities, Program};
 use harness_core::fault::{Evidence, Heal};
-use harness_lab::{
-    Node,
-    capability::{Capabilities, Program},
-    patience::scaled,
-    probe::ProbeSignal,
-};
+use harness_lab::{Node, patience::scaled, probe::ProbeSignal};
 use tokio::{
     sync::Mutex,
     task::JoinSet,
@@ -61,13 +57,13 @@ pub(crate) struct Processes {
 impl Processes {
     pub fn new(
         nodes: Vec<Node>,
-        can: Capabilities,
+        capabilities: Capabilities,
         members: Option<Arc<dyn Members>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             holds: nodes.iter().map(|_| Mutex::default()).collect(),
             nodes,
-            capabilities: can,
+            capabilities,
             members,
             closed: AtomicBool::new(false),
         })
@@ -106,12 +102,12 @@ impl Processes {
                 .capabilities
                 .start
                 .as_ref()
-                .map(|can| can.start_script(node)),
+                .map(|it| it.start_script(node)),
             HeldState::Frozen => self
                 .capabilities
                 .pause
                 .as_ref()
-                .map(|can| can.resume_script(node)),
+                .map(|it| it.resume_script(node)),
         })
     }
 
@@ -346,7 +342,7 @@ impl Processes {
             .capabilities
             .kill
             .as_ref()
-            .map(|can| can.kill(&self.nodes[at]));
+            .map(|it| it.kill(&self.nodes[at]));
         Ok(call_with_timeout("kill", kill).await?.detail)
     }
 

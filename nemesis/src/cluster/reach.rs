@@ -11,12 +11,12 @@
 use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 
 use harness_core::fault::NodeConnection;
-use harness_lab::{Address, Node, TransportError, patience::scaled};
+use harness_lab::{Address, Node, TransportError, patience::scaled, remedy::chain};
 use tokio::time::{Instant, sleep};
 
 use super::{
     node::join_until,
-    report::{HealOutcome, NodeFailure, with_sources},
+    report::{HealOutcome, NodeFailure},
 };
 
 /// Open to the controller or a bastion, but not necessarily to other nodes.
@@ -80,7 +80,7 @@ impl PeerRoute {
             {
                 ConnectOutcome::Refused
             }
-            Err(error) => ConnectOutcome::Silent(with_sources(&error)),
+            Err(error) => ConnectOutcome::Silent(chain(&error)),
         }
     }
 }

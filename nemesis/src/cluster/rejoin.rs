@@ -9,17 +9,15 @@ use std::{
     time::Duration,
 };
 
-use harness_lab::{
-    Node,
-    capability::{Capabilities, ChangeError, Membership},
-    patience::scaled,
-};
+use harness_capabilities::{Capabilities, ChangeError, Membership};
+use harness_lab::remedy::chain;
+use harness_lab::{Node, patience::scaled};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     action::{ACTION_LIMIT, Applied, Holds, call_with_timeout},
     process::Processes,
-    report::{Cause, HealOutcome, NodeFailure, with_sources},
+    report::{Cause, HealOutcome, NodeFailure},
 };
 use crate::targeting::resolve::minority;
 
@@ -40,7 +38,7 @@ const JOIN_LIMIT: Duration = Duration::from_secs(60);
 /// known. The result replaces each node's data errors.
 pub(crate) async fn rejoin_damaged(
     nodes: &[Node],
-    can: Option<&Capabilities>,
+    capabilities: Option<&Capabilities>,
     undone: &mut BTreeMap<u32, HealOutcome>,
 ) {
     let damaged = |at: &usize| {
@@ -49,13 +47,14 @@ pub(crate) async fn rejoin_damaged(
         troubles.any(|trouble| trouble.cause == Cause::Data && trouble.node == name)
     };
     let damaged: Vec<usize> = (0..nodes.len()).filter(damaged).collect();
-    let Some(can) = can.filter(|can| can.wipe.is_some() && can.membership.is_some()) else {
+    let Some(capabilities) = capabilities.filter(|it| it.wipe.is_some() && it.membership.is_some())
+    else {
         return;
     };
     if damaged.is_empty() {
         return;
     }
-    let processes = Processes::new(nodes.to_vec(), can.clone(), None);
+    let processes = Processes::new(nodes.to_vec(), capabilities.clone(), None);
     let deadline = Instant::now() + scaled(JOIN_LIMIT);
     let allowed = processes.may_wipe(&damaged).await;
     for at in damaged {
@@ -88,8 +87,8 @@ pub(crate) async fn rejoin_damaged(
 }
 
 /// Kills the system and removes its data.
-pub(crate) async fn wipe(can: &Capabilities, node: &Node) -> Applied {
-    match call_with_timeout("wipe", can.wipe.as_ref().map(|can| can.wipe(node))).await {
+pub(crate) async fn wipe(capabilities: &Capabilities, node: &Node) -> Applied {
+    match call_with_timeout("wipe", capabilities.wipe.as_ref().map(|it| it.wipe(node))).await {
         Ok(seen) if seen.pid.is_some() => {
             Applied::Observed(format!("{}, and its data are removed", seen.detail))
         }
@@ -215,7 +214,7 @@ impl Processes {
         timeout(scaled(ACTION_LIMIT), membership.stand_by(node))
             .await
             .map_err(|_| "it was not made ready in time".to_owned())?
-            .map_err(|error| with_sources(&error))?;
+            .map_err(|error| chain(&error))?;
         let invitation = await_change(left(), membership.invite(via, node, left())).await?;
         let started = Instant::now();
         await_change(left(), membership.join(via, node, &invitation, left())).await?;

@@ -2,8 +2,9 @@
 
 use std::{fmt, io};
 
+use harness_capabilities::CapabilityError;
 use harness_core::fault::Evidence;
-use harness_lab::{TransportError, capability::CapabilityError};
+use harness_lab::{TransportError, remedy::chain};
 
 /// The component to blame for a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +43,7 @@ impl NodeFailure {
     }
 
     pub(crate) fn transport(node: &str, error: &TransportError) -> Self {
-        Self::lab(node, with_sources(error))
+        Self::lab(node, chain(error))
     }
 
     pub(crate) fn capability(node: &str, error: &CapabilityError) -> Self {
@@ -52,7 +53,7 @@ impl NodeFailure {
                 CapabilityError::Transport(_) => Cause::Lab,
                 _ => Cause::System,
             },
-            text: with_sources(error),
+            text: chain(error),
         }
     }
 }
@@ -77,22 +78,6 @@ pub(crate) fn only_data_failures(failures: &[NodeFailure]) -> bool {
 pub(crate) fn reason(failures: &[NodeFailure]) -> String {
     let texts: Vec<String> = failures.iter().map(NodeFailure::to_string).collect();
     texts.join("; ")
-}
-
-/// Formats an error with its chain of sources, which library messages do not repeat.
-pub(crate) fn with_sources(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let cause_text = cause.to_string();
-        // A transparent wrapper repeats the text of its source.
-        if !text.ends_with(&cause_text) {
-            text.push_str(": ");
-            text.push_str(&cause_text);
-        }
-        source = cause.source();
-    }
-    text
 }
 
 /// The result of healing one fault.

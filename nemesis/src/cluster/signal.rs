@@ -5,16 +5,15 @@
 
 use std::{collections::BTreeMap, io, path::Path, time::Duration};
 
+use harness_capabilities::Program;
 use harness_core::frame::signal::{SignalEnd, SignalName, SignalRequest};
-use harness_lab::{
-    Node, TransportError, capability::Program, patience::scaled, probe::ProbeSignal,
-};
+use harness_lab::remedy::chain;
+use harness_lab::{Node, TransportError, patience::scaled, probe::ProbeSignal};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
 
-use super::report::with_sources;
 use crate::instant::{Instants, NodeInstant};
 
 /// Lead time for the request to reach every agent, even on a busy machine.
@@ -40,13 +39,13 @@ pub(crate) async fn find_process(
     program: &dyn Program,
 ) -> Result<Option<ProcessId>, String> {
     let newest = program.newest_process(node).await;
-    let Some(pid) = newest.map_err(|error| with_sources(&error))? else {
+    let Some(pid) = newest.map_err(|error| chain(&error))? else {
         return Ok(None);
     };
     let fields = match stat(node, pid).await {
         Ok(fields) => fields,
         Err(TransportError::Refused { .. }) => return Ok(None),
-        Err(error) => return Err(with_sources(&error)),
+        Err(error) => return Err(chain(&error)),
     };
     let alive = !fields.starts_with(['Z', 'X']);
     let start_time = start_time(&fields).parse().ok().filter(|_| alive);
@@ -112,7 +111,7 @@ async fn send(
     let SignalEnd { errno, after, .. } = agent
         .signal(&request)
         .await
-        .map_err(|error| with_sources(&error))?;
+        .map_err(|error| chain(&error))?;
     if errno != 0 {
         return Err(format!(
             "the kernel sent no signal to process {pid} (error {errno})"
@@ -139,7 +138,7 @@ pub(crate) fn effect(signal: ProbeSignal) -> &'static str {
 pub(crate) async fn confirm(node: &Node, pid: u32, signal: ProbeSignal) -> Result<(), String> {
     let deadline = Instant::now() + scaled(STATE_LIMIT);
     loop {
-        let state = state(node, pid).await.map_err(|e| with_sources(&e))?;
+        let state = state(node, pid).await.map_err(|e| chain(&e))?;
         let took_effect = match signal {
             ProbeSignal::Kill => matches!(state, None | Some('Z' | 'X')),
             ProbeSignal::Stop => state == Some('T'),

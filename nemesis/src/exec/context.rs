@@ -7,17 +7,19 @@ use std::{
     collections::BTreeMap,
     io,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
 
+use harness_capabilities::Capabilities;
 use harness_core::{
     fault::{Heal, Intent, LedgerStep, Triggered},
+    sync::Lock,
     trigger::FaultMoment,
 };
-use harness_lab::{Node, capability::Capabilities};
+use harness_lab::Node;
 use tokio::{
     sync::{broadcast, watch},
     time::{Instant, sleep, timeout_at},
@@ -94,11 +96,11 @@ impl OpenFault {
     }
 
     pub fn point(&self) -> Option<Arc<ArmedPoint>> {
-        lock(&self.point).clone()
+        self.point.locked().clone()
     }
 
     pub fn set_point(&self, point: ArmedPoint) -> Arc<ArmedPoint> {
-        Arc::clone(lock(&self.point).insert(Arc::new(point)))
+        Arc::clone(self.point.locked().insert(Arc::new(point)))
     }
 
     /// The node whose process the probe freezes only for the injection. A heal resumes it too.
@@ -173,19 +175,19 @@ impl LaneContext {
     /// Subscribes to operations before the load, whose first ones the lane would otherwise miss.
     pub fn listen_early(&self, planned: &Planned) {
         if let Some(listening) = self.listen(planned) {
-            lock(&self.early).insert(planned.id, listening);
+            self.early.locked().insert(planned.id, listening);
         }
     }
 
     /// The early subscription of this fault, or a new one.
     pub fn listen(&self, planned: &Planned) -> Option<PhaseSubscription> {
         let phases = self.phases.as_ref()?;
-        let early = lock(&self.early).remove(&planned.id);
+        let early = self.early.locked().remove(&planned.id);
         Some(early.unwrap_or_else(|| PhaseSubscription::new(phases, planned.during())))
     }
 
     pub fn open_faults(&self) -> Vec<Arc<OpenFault>> {
-        lock(&self.open).values().cloned().collect()
+        self.open.locked().values().cloned().collect()
     }
 
     /// Determines the nodes that the target means now.
@@ -239,10 +241,10 @@ impl LaneContext {
     async fn leader_and_voters(&self, planned: &Planned) -> (Option<usize>, Option<Vec<usize>>) {
         let FaultCluster {
             nodes,
-            capabilities: can,
+            capabilities,
             ..
         } = &*self.cluster;
-        let Some(system) = &can.leader else {
+        let Some(system) = &capabilities.leader else {
             return (None, None);
         };
         let index = |node: &Node| self.cluster.index_of(node.name.as_str());
@@ -272,7 +274,7 @@ impl LaneContext {
         let fault = Arc::new(self.number(planned, resolved));
         let (head, cut) = (&fault.head, &fault.injection.cut);
         if resolved.is_some() {
-            lock(&self.open).insert(head.id, Arc::clone(&fault));
+            self.open.locked().insert(head.id, Arc::clone(&fault));
             self.live.enter(ActiveFault {
                 fault: head.id,
                 kind: planned.kind,
@@ -406,7 +408,7 @@ impl LaneContext {
     }
 
     fn close(&self, id: u32) {
-        lock(&self.open).remove(&id);
+        self.open.locked().remove(&id);
         self.live.leave(id);
     }
 }
@@ -424,10 +426,6 @@ fn label(planned: &Planned, resolved: Option<&Resolved>) -> String {
         None if options.is_empty() => label.clone(),
         None => format!("{label}, {}", options.join(" ")),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Polls until there is an answer; `None` at the deadline.

@@ -12,13 +12,14 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use harness_capabilities::Program;
 use harness_core::{
     fault::{Evidence, LedgerStep, Triggered},
     meta::FunctionEntry,
 };
+use harness_lab::remedy::chain;
 use harness_lab::{
     Exec, Node,
-    capability::Program,
     patience::scaled,
     probe::{Fire, ProbeError, ProbeHit, ProbeSignal},
 };
@@ -37,7 +38,7 @@ use crate::{
     cluster::{
         action::{Action, HeldState, Signal},
         node::{CLOSED, join_until},
-        report::{HealOutcome, reason, with_sources},
+        report::{HealOutcome, reason},
         signal::{confirm, effect, state},
     },
     error::PrepareError,
@@ -64,7 +65,7 @@ pub(super) enum ProbeOutcome {
 
 /// Arms and disarms each function, without a signal, on every node that its target may select.
 pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), PrepareError> {
-    let Some(program) = setup.capabilities.program.as_ref().map(|can| can.program()) else {
+    let Some(program) = setup.capabilities.program.as_ref().map(|it| it.program()) else {
         return Ok(());
     };
     let mut tried = BTreeSet::new();
@@ -117,7 +118,7 @@ pub(super) async fn inject(
     context: &LaneContext,
     fault: &OpenFault,
     entry: &FunctionEntry,
-    cue: &mut TriggerProgress,
+    progress: &mut TriggerProgress,
     cancel: &mut watch::Receiver<bool>,
 ) -> (Observation, ProbeOutcome) {
     let (Some(at), Some(program)) = (
@@ -143,11 +144,11 @@ pub(super) async fn inject(
         Ok(point) => fault.set_point(point),
         Err(why) => return (Err(why), ProbeOutcome::NotArmed),
     };
-    drop(cue.hold.take());
+    drop(progress.hold.take());
     context.live.stage(fault.head.id, Stage::Armed);
 
     let mut gaps = Vec::new();
-    let (point, given_up) = site.wait(point, &mut gaps, cue, cancel).await;
+    let (point, given_up) = site.wait(point, &mut gaps, progress, cancel).await;
     let failure = |why: String| Err([&[why], &gaps[..]].concat().join("; "));
     let hit = match final_hit(&point, given_up.is_some()).await {
         Ok(Ok(hit)) => hit,
@@ -165,7 +166,8 @@ pub(super) async fn inject(
             return (failure(lost.to_string()), ProbeOutcome::Hit);
         }
     };
-    let (triggered, mut observation) = tokio::join!(site.triggered(&hit, cue), site.observe(&hit));
+    let (triggered, mut observation) =
+        tokio::join!(site.triggered(&hit, progress), site.observe(&hit));
     context.record_injection(fault, Some(triggered)).await;
     if let Ok(evidence) = &mut observation {
         evidence.extend(gaps.into_iter().map(|text| site.evidence(text)));
@@ -249,7 +251,7 @@ impl CrashSite<'_> {
         let keep = cluster.guards.keep(self.fault.head.id);
         let armed = functions.arm(self.node, &program, function, fire, keep);
         armed.await.map_err(|error| {
-            let why = with_sources(&error);
+            let why = chain(&error);
             format!("{function} cannot be watched on {}: {why}", self.node.name)
         })
     }
@@ -260,14 +262,14 @@ impl CrashSite<'_> {
         &self,
         mut point: Arc<ArmedPoint>,
         gaps: &mut Vec<String>,
-        cue: &mut TriggerProgress,
+        progress: &mut TriggerProgress,
         cancel: &mut watch::Receiver<bool>,
     ) -> (Arc<ArmedPoint>, Option<&'static str>) {
         loop {
             let given_up = tokio::select! {
                 biased;
                 _ = point.probe.wait_fired() => None,
-                () = cue.operation_completed() => Some("the operation was over"),
+                () = progress.operation_completed() => Some("the operation was over"),
                 () = cancelled(cancel) => Some("the load ended"),
             };
             let is_lost = matches!(point.probe.progress().end, Some(Err(_)));
@@ -278,7 +280,7 @@ impl CrashSite<'_> {
             let again = tokio::select! {
                 biased;
                 again = self.rearm() => again,
-                () = cue.operation_completed() => Err("the operation was over".to_owned()),
+                () = progress.operation_completed() => Err("the operation was over".to_owned()),
                 () = cancelled(cancel) => Err("the load ended".to_owned()),
             };
             match again {
@@ -322,12 +324,12 @@ impl CrashSite<'_> {
 
     async fn newest_process(&self) -> Result<Option<u32>, String> {
         let newest = self.program.newest_process(self.node).await;
-        newest.map_err(|error| with_sources(&error))
+        newest.map_err(|error| chain(&error))
     }
 
     async fn check_running(&self) -> Result<(), String> {
         let state = match self.newest_process().await? {
-            Some(pid) => state(self.node, pid).await.map_err(|e| with_sources(&e))?,
+            Some(pid) => state(self.node, pid).await.map_err(|e| chain(&e))?,
             None => None,
         };
         match state {
@@ -351,7 +353,7 @@ impl CrashSite<'_> {
         )
     }
 
-    async fn triggered(&self, hit: &ProbeHit, cue: &TriggerProgress) -> Triggered {
+    async fn triggered(&self, hit: &ProbeHit, progress: &TriggerProgress) -> Triggered {
         let clock = self.context.journal.clock();
         let (fired_ns, bound_ns) = to_run_time(self.node, hit.wall_ns, &*clock).await;
         let what = format!(
@@ -362,7 +364,7 @@ impl CrashSite<'_> {
             self.node.name
         );
         Triggered {
-            what: cue.followed_by(&what),
+            what: progress.followed_by(&what),
             fired_ns,
             due_ns: fired_ns,
             bound_ns,
@@ -419,10 +421,7 @@ impl CrashSite<'_> {
         }
         if signal(self.fault) == ProbeSignal::Stop {
             let resume = Exec::new(["kill".to_owned(), "-CONT".to_owned(), pid.to_string()]);
-            node.transport
-                .exec(resume)
-                .await
-                .map_err(|e| with_sources(&e))?;
+            node.transport.exec(resume).await.map_err(|e| chain(&e))?;
         }
         let newest = newest.map_or_else(|| "none".to_owned(), |newest| newest.to_string());
         Err(format!(

@@ -127,7 +127,7 @@ impl Runner {
     }
 
     async fn run_when_triggered(&mut self, planned: &Planned) -> io::Result<()> {
-        while let Some(cue) = self.wait_for_trigger(planned).await {
+        while let Some(progress) = self.wait_for_trigger(planned).await {
             if !matches!(
                 planned.trigger,
                 Some(Trigger::Fault(_) | Trigger::Function(_))
@@ -135,7 +135,7 @@ impl Runner {
                 // Only steps from now on can end the fault.
                 self.steps = self.context.steps.subscribe();
             }
-            if let NextAttempt::Fault = self.run_fault(planned, cue).await? {
+            if let NextAttempt::Fault = self.run_fault(planned, progress).await? {
                 return Ok(());
             }
         }
@@ -151,12 +151,12 @@ impl Runner {
     async fn run_fault(
         &mut self,
         planned: &Planned,
-        mut cue: TriggerProgress,
+        mut progress: TriggerProgress,
     ) -> io::Result<NextAttempt> {
         let context = Arc::clone(&self.context);
 
         // Resolve the target, record how to heal it, and arm the guards with that.
-        let resolved = context.resolve(planned, cue.subject()).await;
+        let resolved = context.resolve(planned, progress.subject()).await;
         let fault = context
             .record_intent(planned, resolved.as_ref().ok())
             .await?;
@@ -166,15 +166,15 @@ impl Runner {
         let (observation, probe) = match (resolved, armed, planned.entry()) {
             (Err(why), ..) | (_, Err(why), Some(_)) => (Err(why), ProbeOutcome::NotArmed),
             (_, _, Some(entry)) => {
-                crash_point::inject(&context, &fault, entry, &mut cue, &mut self.cancel).await
+                crash_point::inject(&context, &fault, entry, &mut progress, &mut self.cancel).await
             }
             (_, armed, None) => {
-                let triggered = cue.fired.take().map(|fired| fired.triggered);
+                let triggered = progress.fired.take().map(|fired| fired.triggered);
                 let observation = self.inject_and_observe(&fault, armed, triggered).await;
                 (observation, ProbeOutcome::NotArmed)
             }
         };
-        drop(cue); // Releases the operation, if the trigger holds one back.
+        drop(progress); // Releases the operation, if the trigger holds one back.
         context.record_observation(&fault, observation).await;
         self.fired |= planned.entry().is_none() || probe == ProbeOutcome::Hit;
 
@@ -215,16 +215,16 @@ impl Runner {
                 .map(TriggerProgress::of);
         }
         loop {
-            let cue = match planned.phase() {
+            let progress = match planned.phase() {
                 Some(phase) => {
                     TriggerProgress::at_phase(phase, self.context.listen(planned)?, cancel).await?
                 }
                 None => TriggerProgress::holding(self.caller.take()),
             };
             let Some(watch) = planned.watch() else {
-                return Some(cue);
+                return Some(progress);
             };
-            match watched::wait_for(&self.context, watch, cue, cancel).await {
+            match watched::wait_for(&self.context, watch, progress, cancel).await {
                 WatchOutcome::Matched(fired) => return Some(TriggerProgress::of(fired)),
                 WatchOutcome::Cancelled => return None,
                 WatchOutcome::OperationCompleted => {}

@@ -1,9 +1,8 @@
 //! The active faults, for the progress display and the heartbeat.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Mutex};
+
+use harness_core::sync::Lock;
 
 use crate::fault::Fault;
 
@@ -45,25 +44,20 @@ pub struct ActiveFaults {
 impl ActiveFaults {
     /// The currently active faults, sorted by number.
     pub fn snapshot(&self) -> Vec<ActiveFault> {
-        self.lock().values().cloned().collect()
+        self.faults.locked().values().cloned().collect()
     }
 
     pub(super) fn enter(&self, fault: ActiveFault) {
-        self.lock().insert(fault.fault, fault);
+        self.faults.locked().insert(fault.fault, fault);
     }
 
     pub(super) fn stage(&self, fault: u32, stage: Stage) {
-        if let Some(fault) = self.lock().get_mut(&fault) {
+        if let Some(fault) = self.faults.locked().get_mut(&fault) {
             fault.stage = stage;
         }
     }
 
     pub(super) fn leave(&self, fault: u32) {
-        self.lock().remove(&fault);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, ActiveFault>> {
-        // Every update under this lock is atomic, so poisoning is harmless.
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
+        self.faults.locked().remove(&fault);
     }
 }

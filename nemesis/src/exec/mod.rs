@@ -22,7 +22,8 @@ mod watched;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use harness_lab::{BoxFuture, Node, capability::Capabilities};
+use harness_capabilities::Capabilities;
+use harness_lab::{BoxFuture, Node};
 use tokio::{
     sync::watch,
     task::{AbortHandle, JoinSet},
@@ -42,7 +43,7 @@ pub use self::{
 pub use crate::{
     cluster::{
         action::Members,
-        guard::{DEFAULT_LEASE, GuardSetting, MIN_LEASE},
+        guard::{GuardSetting, MIN_LEASE},
         journal::{JournalClock, Ledger, NemesisEvent, NemesisLog, SystemClock},
         report::{Cause, FaultHeal, HealReport, NodeFailure, NodeHeal},
     },
@@ -237,15 +238,22 @@ async fn check(setup: &Setup, faults: &[Planned]) -> Result<(), PrepareError> {
 }
 
 /// Refuses a fault or trigger that the system cannot have on any nodes.
-pub fn check_capabilities(can: &Capabilities, planned: &Planned) -> Result<(), PrepareError> {
-    let mut missing = planned.kind.missing(can, planned.entry().is_some());
+pub fn check_capabilities(
+    capabilities: &Capabilities,
+    planned: &Planned,
+) -> Result<(), PrepareError> {
+    let mut missing = planned
+        .kind
+        .missing(capabilities, planned.entry().is_some());
     let watched = planned.watch().map(|watch| &watch.what);
-    missing.extend(watched.and_then(|what| watched::missing_to_watch(can, what)));
+    missing.extend(watched.and_then(|what| watched::missing_to_watch(capabilities, what)));
     if !missing.is_empty() {
         let kind = planned.kind.name;
         return Err(PrepareError::Missing { kind, missing });
     }
-    watched.map_or(Ok(()), |what| watched::check_view(can, planned.id, what))
+    watched.map_or(Ok(()), |what| {
+        watched::check_view(capabilities, planned.id, what)
+    })
 }
 
 /// The checks that need no node.

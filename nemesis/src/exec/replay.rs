@@ -16,10 +16,10 @@ use std::{
     time::Duration,
 };
 
+use harness_capabilities::Capabilities;
 use harness_core::fault::{FaultRecord, LedgerLine, LedgerStep, NodeConnection, fold};
 use harness_lab::{
-    BoxFuture, Exec, ExitStatus, Node, capability::Capabilities, patience::scaled,
-    provider::ssh::AGENT_FOLDERS,
+    BoxFuture, Exec, ExitStatus, Node, patience::scaled, provider::ssh::AGENT_FOLDERS,
 };
 use tokio::time::Instant;
 
@@ -70,9 +70,9 @@ pub fn heal_ledger<'a>(
     nodes: &'a [Node],
     ledger: &'a Arc<dyn Ledger>,
     clock: &'a Arc<dyn JournalClock>,
-    can: Option<&'a Capabilities>,
+    capabilities: Option<&'a Capabilities>,
 ) -> BoxFuture<'a, HealReport> {
-    Box::pin(heal_recorded(lines, nodes, ledger, clock, can))
+    Box::pin(heal_recorded(lines, nodes, ledger, clock, capabilities))
 }
 
 async fn heal_recorded(
@@ -80,7 +80,7 @@ async fn heal_recorded(
     nodes: &[Node],
     ledger: &Arc<dyn Ledger>,
     clock: &Arc<dyn JournalClock>,
-    can: Option<&Capabilities>,
+    capabilities: Option<&Capabilities>,
 ) -> HealReport {
     let open: Vec<FaultRecord> = fold(lines)
         .into_iter()
@@ -108,7 +108,7 @@ async fn heal_recorded(
     for (fault, more) in confirm_partitions_healed(&open, nodes, &undone).await {
         undone.entry(fault).or_default().extend(more);
     }
-    rejoin_damaged(nodes, can, &mut undone).await;
+    rejoin_damaged(nodes, capabilities, &mut undone).await;
     for fault in &open {
         let undone = undone.remove(&fault.id).unwrap_or_default();
         let healed = undone.failures.is_empty();

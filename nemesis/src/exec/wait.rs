@@ -7,6 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use harness_core::{
     fault::Triggered,
+    length,
     meta::{Moment, OperationPhase},
     trigger::{FaultMoment, FaultStep},
 };
@@ -176,7 +177,7 @@ pub(super) async fn wait_for_step(
 }
 
 fn due_ns(fired_ns: u64, delay: Duration) -> u64 {
-    fired_ns.saturating_add(u64::try_from(delay.as_nanos()).unwrap_or(u64::MAX))
+    fired_ns.saturating_add(length::ns(delay))
 }
 
 /// Returns false if the run was cancelled first.

@@ -12,14 +12,15 @@ use std::{
     time::Duration,
 };
 
+use harness_capabilities::{Capabilities, Query, ReadCost, SourceStore, Sources};
 use harness_core::{
     fault::Triggered,
     trigger::{MemberCondition, Predicate, Watch, WatchCondition},
     view::{LOG, Member, Reading, Source},
 };
+use harness_lab::remedy::chain;
 use harness_lab::{
     Node, TransportError,
-    capability::{Capabilities, Query, ReadCost, SourceStore, Sources},
     patience::scaled,
     watch::{WatchRequest, WatchTarget},
 };
@@ -36,7 +37,7 @@ use super::{
     wait::{FiredTrigger, OperationHold, TriggerProgress, cancelled},
 };
 use crate::{
-    cluster::{journal::JournalClock, node::join_until, report::with_sources},
+    cluster::{journal::JournalClock, node::join_until},
     error::PrepareError,
     plan::Planned,
 };
@@ -69,18 +70,18 @@ struct WatchMatch {
 }
 
 /// The request for this node's agent; `None` for watches that are polled.
-fn request(can: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchRequest> {
+fn request(capabilities: &Capabilities, watch: &Watch, node: &Node) -> Option<WatchRequest> {
     let text = |path: &Path| path.to_string_lossy().into_owned();
     let what = match &watch.what {
         WatchCondition::Log { pattern } => {
-            let paths = can.log_files.as_ref()?.log_files(node);
+            let paths = capabilities.log_files.as_ref()?.log_files(node);
             WatchTarget::Log {
                 paths: paths.iter().map(|path| text(path)).collect(),
                 pattern: pattern.clone(),
             }
         }
         WatchCondition::File { event, glob } => {
-            let folder = can.data.as_ref()?.files_folder(node);
+            let folder = capabilities.data.as_ref()?.files_folder(node);
             // `join` leaves an absolute glob unchanged.
             WatchTarget::File {
                 glob: text(&folder.join(glob)),
@@ -133,25 +134,32 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
     Ok(())
 }
 
-pub(super) fn missing_to_watch(can: &Capabilities, what: &WatchCondition) -> Option<&'static str> {
+pub(super) fn missing_to_watch(
+    capabilities: &Capabilities,
+    what: &WatchCondition,
+) -> Option<&'static str> {
     let (name, there) = match what {
-        WatchCondition::Log { .. } => ("logs to follow", can.log_files.is_some()),
-        WatchCondition::File { .. } => ("data folder to watch", can.data.is_some()),
-        WatchCondition::Query(_) => ("answers to queries", can.query.is_some()),
-        WatchCondition::View { .. } => ("sources of membership to read", can.sources.is_some()),
+        WatchCondition::Log { .. } => ("logs to follow", capabilities.log_files.is_some()),
+        WatchCondition::File { .. } => ("data folder to watch", capabilities.data.is_some()),
+        WatchCondition::Query(_) => ("answers to queries", capabilities.query.is_some()),
+        WatchCondition::View { .. } => (
+            "sources of membership to read",
+            capabilities.sources.is_some(),
+        ),
     };
     (!there).then_some(name)
 }
 
 pub(super) fn check_view(
-    can: &Capabilities,
+    capabilities: &Capabilities,
     id: u32,
     what: &WatchCondition,
 ) -> Result<(), PrepareError> {
-    let (WatchCondition::View { source, .. }, Some(can)) = (what, &can.sources) else {
+    let (WatchCondition::View { source, .. }, Some(capabilities)) = (what, &capabilities.sources)
+    else {
         return Ok(());
     };
-    let stores = can.stores();
+    let stores = capabilities.stores();
     if stores.iter().any(|store| store.source == *source) {
         return Ok(());
     }
@@ -184,11 +192,11 @@ async fn start_watch(
 pub(super) async fn wait_for(
     context: &LaneContext,
     watch: &Watch,
-    mut cue: TriggerProgress,
+    mut progress: TriggerProgress,
     cancel: &mut watch::Receiver<bool>,
 ) -> WatchOutcome {
-    let nodes = watched_nodes(&context.cluster.nodes, watch, cue.fired.as_ref());
-    let mut watchers = start_watching(context, watch, &nodes, cue.hold.take());
+    let nodes = watched_nodes(&context.cluster.nodes, watch, progress.fired.as_ref());
+    let mut watchers = start_watching(context, watch, &nodes, progress.hold.take());
     let seen = async {
         loop {
             match watchers.join_next().await {
@@ -202,16 +210,16 @@ pub(super) async fn wait_for(
         biased;
         () = cancelled(cancel) => return WatchOutcome::Cancelled,
         sighting = seen => sighting,
-        () = cue.operation_completed() => return WatchOutcome::OperationCompleted,
+        () = progress.operation_completed() => return WatchOutcome::OperationCompleted,
     };
     WatchOutcome::Matched(FiredTrigger {
         triggered: Triggered {
-            what: cue.followed_by(&sighting.what),
+            what: progress.followed_by(&sighting.what),
             fired_ns: sighting.fired_ns,
             due_ns: sighting.fired_ns,
             bound_ns: sighting.bound_ns,
         },
-        subject: cue.subject().map(str::to_owned).or(sighting.subject),
+        subject: progress.subject().map(str::to_owned).or(sighting.subject),
     })
 }
 
@@ -246,9 +254,9 @@ fn start_watching(
             }
         }
         WatchCondition::Query(Predicate::Sql(statement)) => {
-            if let Some(can) = &context.cluster.capabilities.query {
+            if let Some(capabilities) = &context.cluster.capabilities.query {
                 let poll = SqlPoll {
-                    can: Arc::clone(can),
+                    capabilities: Arc::clone(capabilities),
                     nodes: nodes.to_vec(),
                     statement: statement.clone(),
                 };
@@ -257,9 +265,9 @@ fn start_watching(
         }
         WatchCondition::Query(Predicate::Http { path, pattern }) => {
             for node in nodes {
-                if let Some(can) = &context.cluster.capabilities.query {
+                if let Some(capabilities) = &context.cluster.capabilities.query {
                     let poll = HttpPoll {
-                        can: Arc::clone(can),
+                        capabilities: Arc::clone(capabilities),
                         node: node.clone(),
                         path: path.clone(),
                         // The parser has validated the pattern.
@@ -279,11 +287,13 @@ fn start_watching(
                 .nodes
                 .iter()
                 .find(|node| node.name.as_str() == member);
-            if let (Some(can), Some(member)) = (&context.cluster.capabilities.sources, member) {
-                for store in cheap_locations(can.stores(), *source) {
+            if let (Some(capabilities), Some(member)) =
+                (&context.cluster.capabilities.sources, member)
+            {
+                for store in cheap_locations(capabilities.stores(), *source) {
                     for node in nodes {
                         let poll = ViewPoll {
-                            can: Arc::clone(can),
+                            capabilities: Arc::clone(capabilities),
                             node: node.clone(),
                             store,
                             member: member.clone(),
@@ -326,7 +336,7 @@ async fn follow(
                 Ok(hit) => break hit,
                 Err(lost) => lost.to_string(),
             },
-            Err(error) => with_sources(&error),
+            Err(error) => chain(&error),
         };
         tracing::warn!(node = %node.name, lost, "restarting a lost watch; events in between are missed");
         sleep(REARM_PAUSE).await;
@@ -397,7 +407,7 @@ async fn poll_until(condition: impl Poll + 'static, clock: Arc<dyn JournalClock>
 }
 
 struct SqlPoll {
-    can: Arc<dyn Query>,
+    capabilities: Arc<dyn Query>,
     nodes: Vec<Node>,
     statement: String,
 }
@@ -405,7 +415,10 @@ struct SqlPoll {
 #[async_trait::async_trait]
 impl Poll for SqlPoll {
     async fn check(&self) -> Option<String> {
-        let answer = self.can.sql(&self.nodes, &self.statement, POLL_LIMIT).await;
+        let answer = self
+            .capabilities
+            .sql(&self.nodes, &self.statement, POLL_LIMIT)
+            .await;
         let value = answer.ok()??;
         let holds = match &value {
             Value::Null => false,
@@ -432,7 +445,7 @@ impl Poll for SqlPoll {
 }
 
 struct HttpPoll {
-    can: Arc<dyn Query>,
+    capabilities: Arc<dyn Query>,
     node: Node,
     path: String,
     pattern: Option<Regex>,
@@ -441,7 +454,10 @@ struct HttpPoll {
 #[async_trait::async_trait]
 impl Poll for HttpPoll {
     async fn check(&self) -> Option<String> {
-        let answer = self.can.get(&self.node, &self.path, POLL_LIMIT).await;
+        let answer = self
+            .capabilities
+            .get(&self.node, &self.path, POLL_LIMIT)
+            .await;
         let (status, body) = answer.ok()?;
         let body = String::from_utf8_lossy(&body);
         let found = match &self.pattern {
@@ -464,7 +480,7 @@ impl Poll for HttpPoll {
 }
 
 struct ViewPoll {
-    can: Arc<dyn Sources>,
+    capabilities: Arc<dyn Sources>,
     node: Node,
     store: SourceStore,
     member: Node,
@@ -474,7 +490,7 @@ struct ViewPoll {
 #[async_trait::async_trait]
 impl Poll for ViewPoll {
     async fn check(&self) -> Option<String> {
-        let reading = self.can.read(&self.node, &self.store, POLL_LIMIT);
+        let reading = self.capabilities.read(&self.node, &self.store, POLL_LIMIT);
         // The read may ignore its deadline.
         let readings = tokio::time::timeout(POLL_LIMIT, reading).await.ok()?;
         let current = readings.iter().filter(|reading| reading.label != Some(LOG));

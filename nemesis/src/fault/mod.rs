@@ -8,10 +8,9 @@ pub(crate) mod scripted;
 use std::{fmt, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use harness_capabilities::Capabilities;
 use harness_core::fault::{Evidence, Heal};
-use harness_lab::{
-    BoxFuture, Node, capability::Capabilities, doctor::KernelFeature, probe::ProbeSignal,
-};
+use harness_lab::{BoxFuture, Node, doctor::KernelFeature, probe::ProbeSignal};
 use tokio::time::Instant;
 
 use self::{
@@ -114,13 +113,20 @@ impl Fault {
     }
 
     /// The names of the capabilities that it needs and the system lacks.
-    pub fn missing(&self, can: &Capabilities, at_function: bool) -> Vec<&'static str> {
-        let lacking = self.needs.system.iter().filter(|need| !need.is_in(can));
+    pub fn missing(&self, capabilities: &Capabilities, at_function: bool) -> Vec<&'static str> {
+        let lacking = self
+            .needs
+            .system
+            .iter()
+            .filter(|need| !need.is_in(capabilities));
         let mut missing: Vec<_> = lacking.map(|need| need.name()).collect();
-        if at_function && can.program.is_none() {
+        if at_function && capabilities.program.is_none() {
             missing.push("program with functions to watch");
         }
-        if at_function && self.at_function == AtFunction::WhileFrozen && can.pause.is_none() {
+        if at_function
+            && self.at_function == AtFunction::WhileFrozen
+            && capabilities.pause.is_none()
+        {
             missing.push(Capability::Pause.name());
         }
         missing
@@ -130,9 +136,9 @@ impl Fault {
     pub fn offers<'a>(
         &'static self,
         nodes: &'a [Node],
-        can: &'a Capabilities,
+        capabilities: &'a Capabilities,
     ) -> BoxFuture<'a, Vec<(String, Offer)>> {
-        self.method.0.offers(self, nodes, can)
+        self.method.0.offers(self, nodes, capabilities)
     }
 
     /// Its shell scripts, if it is a scripted fault.
@@ -229,18 +235,18 @@ impl Capability {
         }
     }
 
-    fn is_in(self, can: &Capabilities) -> bool {
+    fn is_in(self, capabilities: &Capabilities) -> bool {
         match self {
-            Self::Start => can.start.is_some(),
-            Self::Stop => can.stop.is_some(),
-            Self::Kill => can.kill.is_some(),
-            Self::Pause => can.pause.is_some(),
-            Self::Wipe => can.wipe.is_some(),
-            Self::Membership => can.membership.is_some(),
-            Self::Transfer => can.transfer.is_some(),
-            Self::Leader => can.leader.is_some(),
-            Self::Program => can.program.is_some(),
-            Self::DataFolder => can.data.is_some(),
+            Self::Start => capabilities.start.is_some(),
+            Self::Stop => capabilities.stop.is_some(),
+            Self::Kill => capabilities.kill.is_some(),
+            Self::Pause => capabilities.pause.is_some(),
+            Self::Wipe => capabilities.wipe.is_some(),
+            Self::Membership => capabilities.membership.is_some(),
+            Self::Transfer => capabilities.transfer.is_some(),
+            Self::Leader => capabilities.leader.is_some(),
+            Self::Program => capabilities.program.is_some(),
+            Self::DataFolder => capabilities.data.is_some(),
         }
     }
 }

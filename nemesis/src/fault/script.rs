@@ -166,7 +166,7 @@ pub fn process(env: &ScriptEnv) -> String {
 }
 
 /// Reads the notes: `$pid $start` and more, and sets `$there` if that process still runs.
-pub fn noted(more: &str) -> String {
+pub fn read_notes(more: &str) -> String {
     format!(
         "{START_TIME}pid= there=\n[ -s \"$notes/process\" ] && read -r pid start {more} <\"$notes/process\"\n\
          [ -n \"$pid\" ] && [ \"$(begun \"$pid\")\" = \"$start\" ] && there=yes\n"

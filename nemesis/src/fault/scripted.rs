@@ -6,10 +6,10 @@
 use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
+use harness_capabilities::Capabilities;
 use harness_core::fault::{Evidence, Heal};
-use harness_lab::{
-    Address, Exec, Node, capability::Capabilities, patience::scaled, probe::ProbeSignal,
-};
+use harness_lab::remedy::chain;
+use harness_lab::{Address, Exec, Node, patience::scaled, probe::ProbeSignal};
 use tokio::{
     io::AsyncWriteExt as _,
     task::JoinSet,
@@ -26,7 +26,7 @@ use crate::{
         ScriptedFaults,
         action::{HeldState, Signal},
         node::{CLOSED, assert_ours, check_each, heal_each, heals, join_until, run},
-        report::{HealOutcome, NodeFailure, reason, with_sources},
+        report::{HealOutcome, NodeFailure, reason},
     },
     error::{PREPARE_LIMIT, PrepareError},
 };
@@ -73,16 +73,16 @@ impl Method for Scripted {
         &self,
         kind: &'static Fault,
         nodes: &[Node],
-        can: &Capabilities,
+        capabilities: &Capabilities,
     ) -> Vec<(String, Offer)> {
         let mut jobs = Vec::new();
         for (at, node) in nodes.iter().enumerate() {
-            let (scripted, nodes, can) = (*self, nodes.to_vec(), can.clone());
+            let (scripted, nodes, capabilities) = (*self, nodes.to_vec(), capabilities.clone());
             jobs.push((node.name.to_string(), async move {
                 assert_ours(&nodes[at])
                     .await
-                    .map_err(|error| with_sources(&error))?;
-                let env = script_env(kind, &can, &nodes, at).await?;
+                    .map_err(|error| chain(&error))?;
+                let env = script_env(kind, &capabilities, &nodes, at).await?;
                 run_script(&nodes[at], &scripted.check_script(&env)).await
             }));
         }
@@ -112,7 +112,7 @@ impl Method for Scripted {
             .as_ref()
             .filter(|_| may_end_process(fault));
         heals(&fault.cluster.nodes, &fault.nodes, |node| {
-            std::iter::once(undo.clone()).chain(start.map(|can| can.start_script(node)))
+            std::iter::once(undo.clone()).chain(start.map(|it| it.start_script(node)))
         })
     }
 
@@ -400,23 +400,26 @@ async fn run_script(node: &Node, script: &str) -> Result<String, String> {
 
 async fn script_env(
     kind: &Fault,
-    can: &Capabilities,
+    capabilities: &Capabilities,
     nodes: &[Node],
     at: usize,
 ) -> Result<ScriptEnv, String> {
     let node = &nodes[at];
-    let process = match &can.program {
+    let process = match &capabilities.program {
         Some(program) if kind.needs.system.contains(&Capability::Program) => program
             .newest_process(node)
             .await
-            .map_err(|error| with_sources(&error))?,
+            .map_err(|error| chain(&error))?,
         _ => None,
     };
     let others = nodes.iter().enumerate().filter(|(other, _)| *other != at);
     Ok(ScriptEnv {
         peers: others.map(|(_, other)| other.address).collect(),
         process,
-        data_folder: can.data.as_ref().map(|data| data.data_folder(node)),
+        data_folder: capabilities
+            .data
+            .as_ref()
+            .map(|data| data.data_folder(node)),
     })
 }
 

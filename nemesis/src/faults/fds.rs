@@ -3,7 +3,7 @@
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
-    script::{ScriptEnv, Scripted, Scripts, noted, process},
+    script::{ScriptEnv, Scripted, Scripts, process, read_notes},
 };
 
 pub static FAULT: Fault = Fault {
@@ -61,7 +61,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
              echo \"unseen process $pid may still open files: $n is free below $to\"\n\
              n=$((n + {spare})); [ $n -lt $to ] || exit 0\n\
              echo \"$pid $start $soft $hard $n\" >\"$notes/process\" && prlimit --pid $pid --nofile=$n:$hard\n",
-            noted("soft hard to")
+            read_notes("soft hard to")
         ),
         heal: format!(
             "{}{LIMITS}if [ -n \"$there\" ]; then\n\
@@ -70,7 +70,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
              [ -z \"$1\" ] || [ \"$1\" = \"$soft\" ] || fail \"the limit is still $1\"\n\
              echo \"process $pid may have files open up to number $soft again\"\n\
              else echo \"process ${{pid:-that was to be limited}} is gone, and its limit with it\"; fi\n",
-            noted("soft hard to")
+            read_notes("soft hard to")
         ),
     }
 }

@@ -4,16 +4,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use harness_core::fault::{Evidence, Heal};
-use harness_lab::patience::scaled;
+use harness_lab::{patience::scaled, remedy::chain};
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    cluster::{
-        FaultCluster,
-        action::ACTION_LIMIT,
-        node::CLOSED,
-        report::{HealOutcome, with_sources},
-    },
+    cluster::{FaultCluster, action::ACTION_LIMIT, node::CLOSED, report::HealOutcome},
     fault::{Capability, Fault, FaultNeeds, Injection, Method, Observation},
     targeting::Targets,
 };
@@ -41,13 +36,15 @@ impl Method for TransferMethod {
     async fn inject(&self, fault: &Injection) -> Observation {
         let FaultCluster {
             nodes,
-            capabilities: can,
+            capabilities,
             processes,
             ..
         } = &*fault.cluster;
-        let (Some(at), Some(transfer), Some(leader)) =
-            (fault.nodes.first(), &can.transfer, &can.leader)
-        else {
+        let (Some(at), Some(transfer), Some(leader)) = (
+            fault.nodes.first(),
+            &capabilities.transfer,
+            &capabilities.leader,
+        ) else {
             return Err("leadership cannot be handed over here".to_owned());
         };
         if processes.is_closed() {
@@ -62,7 +59,7 @@ impl Method for TransferMethod {
         let seen = timeout(scaled(ACTION_LIMIT), transfer.transfer(nodes, to))
             .await
             .map_err(|_| format!("no answer within {} s", scaled(ACTION_LIMIT).as_secs()))?
-            .map_err(|error| with_sources(&error))?;
+            .map_err(|error| chain(&error))?;
         let before = before.map_or_else(
             || "no leader was known before".to_owned(),
             |before| format!("{} led before", before.name),

@@ -5,14 +5,14 @@ use std::{path::Path, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::fault::Heal;
-use harness_lab::{Exec, Node, TransportError, patience::scaled};
+use harness_lab::{Exec, Node, TransportError, patience::scaled, remedy::chain};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::{
         action::{ACTION_LIMIT, Action, Applied, Holds, LockedProcess},
         node::check_each,
-        report::{HealOutcome, with_sources},
+        report::HealOutcome,
         signal::{start_time, stat},
     },
     error::PrepareError,
@@ -104,19 +104,19 @@ async fn reboot(process: &LockedProcess<'_>) -> Result<(bool, String), String> {
     let (Some(agent), Some(start)) = (node.transport.agent(), &process.capabilities.start) else {
         return Err("it cannot be rebooted".to_owned());
     };
-    let describe = |error: TransportError| with_sources(&error);
+    let describe = |error: TransportError| chain(&error);
     let before = boot(node).await.map_err(describe)?;
     let ran = start
         .is_running(node)
         .await
-        .map_err(|error| with_sources(&error))?;
+        .map_err(|error| chain(&error))?;
     agent.reboot().await.map_err(describe)?;
     let began = Instant::now();
     let after = loop {
         let last = match boot(node).await {
             Ok(after) if after != before => break after,
             Ok(_) => "it is still the same boot".to_owned(),
-            Err(error) => with_sources(&error),
+            Err(error) => chain(&error),
         };
         if began.elapsed() >= scaled(BOOT_LIMIT) {
             let limit_s = scaled(BOOT_LIMIT).as_secs();
@@ -129,7 +129,7 @@ async fn reboot(process: &LockedProcess<'_>) -> Result<(bool, String), String> {
     let runs = start
         .is_running(node)
         .await
-        .map_err(|error| with_sources(&error))?;
+        .map_err(|error| chain(&error))?;
     let system = match (ran, runs) {
         (true, false) => "the system that ran is gone",
         (false, false) => "the system did not run before",

@@ -47,7 +47,7 @@ impl Action for Restart {
             Err(why) => return Applied::Failed(why),
         };
         let start = process.capabilities.start.as_ref();
-        match call_with_timeout("start", start.map(|can| can.start(process.node))).await {
+        match call_with_timeout("start", start.map(|it| it.start(process.node))).await {
             Ok(started) if started.pid.is_some() && started.pid != stopped.pid => {
                 process.holds.down.remove(&process.fault);
                 Applied::Observed(format!("{}; then {}", stopped.detail, started.detail))

@@ -28,13 +28,13 @@
 
 use std::fmt;
 
+use harness_config::yaml::{Document, YamlError, YamlStep};
 use harness_core::{
     meta,
     seed::Seed,
     suggest::nearest,
     trigger::{FaultMoment, FaultStep},
 };
-use harness_lab::yaml::{Document, YamlError, YamlStep};
 use rand::{Rng, seq::SliceRandom};
 use serde::{
     Deserialize, Deserializer,
@@ -198,9 +198,6 @@ impl<'de> Deserialize<'de> for RawStart {
 }
 
 /// Reads a file of lanes.
-///
-/// # Errors
-/// The first error, with its position.
 pub fn parse_lanes(document: Document) -> Result<LaneFile, YamlError> {
     let raw: RawFile = document.parse()?;
     lanes_of(document, &raw)

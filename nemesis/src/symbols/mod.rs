@@ -144,9 +144,7 @@ pub(crate) struct SymbolCandidate {
 
 impl Symbols {
     /// Reads every table of a program, and of its debug file if there is one.
-    ///
-    /// # Errors
-    /// [`SymbolError::NotElf`], [`SymbolError::WrongMachine`] and [`SymbolError::OtherBuild`]. A single
+    /// Errors: [`SymbolError::NotElf`], [`SymbolError::WrongMachine`] and [`SymbolError::OtherBuild`]. A single
     /// unusable table is not an error: see [`Symbols::problems`].
     pub fn read(program: &[u8], debug_file: Option<&[u8]>) -> Result<Self, SymbolError> {
         let elf = Elf::parse(program)?;
@@ -231,9 +229,6 @@ impl Symbols {
     }
 
     /// Finds a function by name, or by `NAME@0xADDRESS` if the name is ambiguous.
-    ///
-    /// # Errors
-    /// [`SymbolError::NotFound`], [`SymbolError::Ambiguous`] and [`SymbolError::Unproven`].
     pub fn find(&self, name: &str) -> Result<&Function, SymbolError> {
         let (wanted, address) = split_address(name);
         let from = self

@@ -47,9 +47,7 @@ const WORD_FIRST_PC: u64 = 20;
 const WORD_TEXT: u64 = 22;
 
 /// The functions that the table lists.
-///
-/// # Errors
-/// `None` if there is no table, otherwise why it is unusable.
+/// Errors: `None` if there is no table, otherwise why it is unusable.
 pub(super) fn claims(elf: &Elf<'_>) -> Result<Vec<SymbolCandidate>, Option<String>> {
     let Some((address, bytes)) = locate(elf) else {
         return Err(None);

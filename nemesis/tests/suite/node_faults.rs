@@ -616,12 +616,12 @@ async fn replay_rejoins_or_reports_a_wiped_node() {
         assert!(record.needs_heal() && !record.blocks_a_run());
     }
 
-    let can = sim.setup().capabilities;
+    let capabilities = sim.setup().capabilities;
     let lines = sim.world().lines.clone();
     for at in [0, 2, 3, 4] {
         sim.set_behaviour(at, NodeBehaviour::WontStart);
     }
-    let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, Some(&can)).await;
+    let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, Some(&capabilities)).await;
     assert!(report.only_data_left(), "{report:#?}");
     let trouble = report.failures().next().expect("what is left").to_string();
     assert!(
@@ -632,7 +632,7 @@ async fn replay_rejoins_or_reports_a_wiped_node() {
     for at in [0, 2, 3, 4] {
         sim.set_behaviour(at, NodeBehaviour::Healthy);
     }
-    let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, Some(&can)).await;
+    let report = heal_ledger(&lines, &sim.nodes(), &ledger, &clock, Some(&capabilities)).await;
     assert!(report.is_clean(), "{report:#?}");
     assert!(
         evidence_text(&sim, 1).contains("rejoined through n1"),

@@ -9,19 +9,16 @@ use std::{
 use crate::sim_phases::SimPhases;
 use crate::support::{Sim, plan, planned};
 use async_trait::async_trait;
+use harness_capabilities::{
+    CapabilityError, DataFolder, LogFiles, Query, ReadCost, SourceStore, Sources, StoreReading,
+};
 use harness_core::{
     fault::{FaultRecord, fold},
     meta::{Moment, Trigger},
     trigger::{FaultMoment, FaultStep},
     view::{Member, MemberState, Reading, Source},
 };
-use harness_lab::{
-    Node,
-    capability::{
-        CapabilityError, DataFolder, LogFiles, Query, ReadCost, SourceStore, Sources, StoreReading,
-    },
-    watch::WatchTarget,
-};
+use harness_lab::{Node, watch::WatchTarget};
 use harness_nemesis::{
     exec::{Executor, PhaseEvent, PlanOutcome, PrepareError, Setup},
     plan::parse_trigger,

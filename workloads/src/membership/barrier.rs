@@ -2,10 +2,11 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
+use harness_core::sync::Lock;
 use tokio::sync::watch;
 
 /// How long a join waits for the others of its batch.
@@ -30,7 +31,7 @@ pub struct BarrierParticipant {
 impl JoinBarriers {
     /// One of `size` joins of that batch.
     pub fn participant(&self, batch: u64, size: usize) -> BarrierParticipant {
-        let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut batches = self.batches.locked();
         let arrived = Arc::clone(
             batches
                 .entry(batch)

@@ -11,6 +11,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use harness_capabilities::{ChangeError, Leader, Membership, Start};
 use harness_core::{
     event::OpError,
     membership::{
@@ -18,10 +19,7 @@ use harness_core::{
         RemovedProbeValue, change, refusal::NoAnswer,
     },
 };
-use harness_lab::{
-    Node,
-    capability::{ChangeError, Leader, Membership, Start},
-};
+use harness_lab::Node;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};

@@ -3,11 +3,12 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Mutex,
         atomic::{AtomicUsize, Ordering},
     },
 };
 
+use harness_core::sync::Lock;
 use harness_lab::Node;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,12 +69,8 @@ impl MemberTracker {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, TrackedNode>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change(&self, name: &str, change: impl FnOnce(&mut TrackedNode)) {
-        if let Some(entry) = self.lock().get_mut(name) {
+        if let Some(entry) = self.entries.locked().get_mut(name) {
             change(entry);
             entry.generation += 1;
         }
@@ -85,19 +82,26 @@ impl MemberTracker {
 
     /// A node that is not in the lab counts as out.
     pub fn status(&self, name: &str) -> TrackedStatus {
-        self.lock()
+        self.entries
+            .locked()
             .get(name)
             .map_or(TrackedStatus::Out, |entry| entry.status)
     }
 
     /// Whether the node was prepared to join and is untouched since.
     pub fn is_ready(&self, name: &str) -> bool {
-        self.lock().get(name).is_some_and(|entry| entry.ready)
+        self.entries
+            .locked()
+            .get(name)
+            .is_some_and(|entry| entry.ready)
     }
 
     /// The number of wipes of the node, including incomplete ones.
     pub fn wipe_count(&self, name: &str) -> u64 {
-        self.lock().get(name).map_or(0, |entry| entry.wipe_count)
+        self.entries
+            .locked()
+            .get(name)
+            .map_or(0, |entry| entry.wipe_count)
     }
 
     pub fn begin_wiping(&self, name: &str) {
@@ -131,7 +135,7 @@ impl MemberTracker {
 
     /// The certain members except `except`, rotated on every call.
     pub fn certain_members(&self, except: Option<&str>) -> Vec<ChosenMember> {
-        let entries = self.lock();
+        let entries = self.entries.locked();
         let mut certain: Vec<ChosenMember> = self
             .nodes
             .iter()
@@ -154,7 +158,8 @@ impl MemberTracker {
 
     /// Whether the node has been a member continuously since it was chosen.
     pub fn stayed(&self, chosen: &ChosenMember) -> bool {
-        self.lock()
+        self.entries
+            .locked()
             .get(chosen.node.name.as_str())
             .is_some_and(|entry| {
                 entry.status == TrackedStatus::In && entry.generation == chosen.generation
@@ -163,7 +168,8 @@ impl MemberTracker {
 
     /// Names of nodes that are members, or may be.
     pub fn members(&self) -> Vec<String> {
-        self.lock()
+        self.entries
+            .locked()
             .iter()
             .filter(|(_, entry)| entry.status != TrackedStatus::Out)
             .map(|(name, _)| name.clone())

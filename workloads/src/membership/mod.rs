@@ -21,7 +21,7 @@ pub use client::MembershipClients;
 pub use group::MemberTracker;
 
 #[cfg(doc)]
-use {harness_core::membership::refusal::NoAnswer, harness_lab::capability::Membership};
+use {harness_capabilities::Membership, harness_core::membership::refusal::NoAnswer};
 
 /// Hexadecimal digits of a token's digest.
 const DIGEST_DIGITS: usize = 16;

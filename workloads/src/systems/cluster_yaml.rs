@@ -3,11 +3,9 @@
 use std::path::Path;
 
 use dqlite_wire::Role as WireRole;
+use harness_config::yaml::{Document, YamlError};
 use harness_core::view::Member;
-use harness_lab::{
-    Node, TransportError,
-    yaml::{Document, YamlError},
-};
+use harness_lab::{Node, TransportError};
 use serde::Deserialize;
 
 use super::raft_disk;

@@ -7,12 +7,11 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use harness_lab::{Node, agent_image, capability::CapabilityError};
+use harness_capabilities::CapabilityError;
+use harness_lab::shell::quote;
+use harness_lab::{Node, agent_image};
 
-use super::{
-    scripts::{MOUNT_LAYER, quote},
-    supervised::script,
-};
+use super::{scripts::MOUNT_LAYER, supervised::script};
 
 const MAKE_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -7,12 +7,11 @@
 
 use std::time::Duration;
 
-use harness_lab::{Node, capability::CapabilityError};
+use harness_capabilities::CapabilityError;
+use harness_lab::Node;
+use harness_lab::shell::quote;
 
-use super::{
-    scripts::{MOUNT_DATA, quote},
-    supervised::script,
-};
+use super::{scripts::MOUNT_DATA, supervised::script};
 
 /// dqlite preallocates several segments of 8 MiB.
 pub const SIZE_MIN_BYTES: u64 = 32 << 20;

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_config::options::{OptionError, OptionSpec, Values};
 use harness_core::{
     membership::{FailBy, known::KnownBehaviour},
     meta::Meta,
@@ -11,10 +12,7 @@ use harness_lab::{Node, image::Software};
 use serde_json::Value;
 
 use super::{System, sampling};
-use crate::{
-    options::{OptionError, OptionSpec, Values},
-    workload::{self, Checkers, WorkloadDescriptor},
-};
+use crate::workload::{self, Checkers, WorkloadDescriptor};
 
 /// A system under test. Everything that depends on options or nodes is in [`System`]: capabilities, timing,
 /// the crash-point filter, and the requirements that `doctor` checks.

@@ -38,9 +38,7 @@ pub struct HttpRequest<'a> {
 }
 
 /// Sends one request from the node, and returns the response's status and body.
-///
-/// # Errors
-/// See [`HttpError`]. An HTTP error status is not an error here.
+/// Errors: see [`HttpError`]. An HTTP error status is not an error here.
 pub async fn send(
     node: &Node,
     address: &Address,

@@ -10,22 +10,21 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use harness_capabilities::{Capabilities, CapabilityError};
 use harness_checkers::membership::RestRule;
+use harness_config::options::OptionError;
 use harness_core::{
     meta::{Meta, ProcessExit},
     registered::Registered,
 };
 use harness_lab::{
     Node,
-    capability::{Capabilities, CapabilityError},
     doctor::SystemNeeds,
     image::{Catalog, Software},
 };
 use thiserror::Error;
 
-use crate::{
-    client::Clients, options::OptionError, replicas::ReplicatedDatabase, workload::Workload,
-};
+use crate::{client::Clients, replicas::ReplicatedDatabase, workload::Workload};
 
 mod cluster_yaml;
 pub(crate) mod data_layer;

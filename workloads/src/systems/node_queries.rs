@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 
-use harness_lab::{Address, Node, capability::CapabilityError};
+use harness_capabilities::CapabilityError;
+use harness_lab::{Address, Node};
 use hyper::Method;
 use tokio::task::JoinSet;
 

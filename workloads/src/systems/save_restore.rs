@@ -5,9 +5,10 @@
 //! with every provider. Logs and exit records are neither saved nor restored.
 
 use async_trait::async_trait;
-use harness_lab::{Exec, Node, capability::CapabilityError};
+use harness_capabilities::CapabilityError;
+use harness_lab::{Exec, Node, shell::quote};
 
-use super::{SystemError, scripts, supervised};
+use super::{SystemError, supervised};
 
 /// Where copies are kept on a node. Not below a system's own folder, which is removed when a node is wiped.
 const COPIES_FOLDER: &str = "/srv/harness/fresh";
@@ -44,12 +45,12 @@ pub(super) async fn save(
     folder: &str,
     stamp: &str,
 ) -> Result<(), CapabilityError> {
-    let kept = scripts::quote(&format!("{COPIES_FOLDER}/{system}"));
+    let kept = quote(&format!("{COPIES_FOLDER}/{system}"));
     // Mounts below the folder are the system's own, and are made again when it starts.
     let text = format!(
         "set -e\nkept={kept}\nrm -rf \"$kept\"\nmkdir -p \"$kept\"\ncp -a -x --reflink=auto --sparse=always {folder} \"$kept/data\"\nprintf '%s' {stamp} >\"$kept/stamp\"\n",
-        folder = scripts::quote(folder),
-        stamp = scripts::quote(stamp),
+        folder = quote(folder),
+        stamp = quote(stamp),
     );
     supervised::script(node, "keep a copy of its data", text, COPY_TIMEOUT)
         .await
@@ -61,7 +62,7 @@ pub(super) async fn saved_stamp(
     node: &Node,
     system: &str,
 ) -> Result<Option<String>, CapabilityError> {
-    let stamp = scripts::quote(&format!("{COPIES_FOLDER}/{system}/stamp"));
+    let stamp = quote(&format!("{COPIES_FOLDER}/{system}/stamp"));
     let exec = Exec::shell(format!(
         "[ -e {stamp} ] || exit 3\nhead -c {STAMP_BYTES} {stamp}"
     ));
@@ -73,7 +74,7 @@ pub(super) async fn saved_stamp(
 pub(super) fn restore_command(system: &str, folder: &str) -> String {
     format!(
         "mkdir -p \"$(dirname {1})\" && cp -a --reflink=auto --sparse=always {0} {1}",
-        scripts::quote(&format!("{COPIES_FOLDER}/{system}/data")),
-        scripts::quote(folder)
+        quote(&format!("{COPIES_FOLDER}/{system}/data")),
+        quote(folder)
     )
 }

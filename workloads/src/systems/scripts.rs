@@ -8,6 +8,8 @@
 //! [`super::supervised`] parses their output:
 //! `running PID`, `absent`, `gone PID`, `alive PID`, `state PID S`.
 
+use harness_lab::shell::quote;
+
 /// How long a killed process may take to vanish.
 pub const KILL_WAIT_S: u32 = 10;
 /// How long SIGSTOP and SIGCONT may take to change the process state.
@@ -238,14 +240,4 @@ pub fn release(base: &str, release: &str) -> String {
         "{find}\nif alive; then echo \"alive $pid\"; exit 0; fi\n{release}\necho absent\n",
         find = find(base)
     )
-}
-
-/// Quotes a word for a POSIX shell.
-pub fn quote(word: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=,@+".contains(&byte);
-    if !word.is_empty() && word.bytes().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }

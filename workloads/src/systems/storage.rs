@@ -1,10 +1,11 @@
 //! The storage behind a data folder: the node's disk, a size-limited file system, or a fault-injecting layer.
 
-use harness_lab::{Node, capability::CapabilityError};
+use harness_capabilities::CapabilityError;
+use harness_config::options::{OptionError, OptionSpec, Type, Values};
+use harness_lab::Node;
 use serde::{Deserialize, Serialize};
 
 use super::{data_layer, data_mount, supervised::Supervised};
-use crate::options::{OptionError, OptionSpec, Type, Values};
 
 pub const SIZE_OPTION: OptionSpec = OptionSpec::new(
     "data-size",

@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use harness_config::options::{OptionSpec, Type};
 use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
 use rand::Rng;
 use serde::Serialize;
@@ -19,7 +20,6 @@ use serde_json::{Value, json};
 use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    options::{OptionSpec, Type},
     sql::{
         SqlWorkload,
         session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction, integer},

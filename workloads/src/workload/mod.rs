@@ -3,6 +3,7 @@
 
 use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
 
+use harness_config::options::{OptionError, OptionSpec, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, each_thread, repeat},
     meta::Meta,
@@ -11,10 +12,7 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-use crate::{
-    options::{OptionError, OptionSpec, Values},
-    sql::SqlWorkload,
-};
+use crate::sql::SqlWorkload;
 
 pub mod append;
 pub mod bank;

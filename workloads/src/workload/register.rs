@@ -13,6 +13,7 @@
 use std::{str::FromStr, sync::Arc};
 
 use async_trait::async_trait;
+use harness_config::options::{OptionSpec, Type};
 use harness_core::{
     format::MISMATCH,
     generator::{BoxGenerator, Combine, OpSpec, from_fn, per_key},
@@ -26,7 +27,6 @@ use serde_json::{Value, json};
 use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
-    options::{OptionSpec, Type},
     sql::{
         SqlWorkload,
         session::{BeginMode, Row, Sql, SqlError, SqlSession, integer},

@@ -6,11 +6,9 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_capabilities::{CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence};
 use harness_core::{event::OpError, membership::FailBy};
-use harness_lab::{
-    Node,
-    capability::{CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence},
-};
+use harness_lab::Node;
 use harness_workloads::{
     client::{Client, Clients, Completion, Invocation, OpenError},
     membership::{MemberTracker, MembershipClients, client::ClientCapabilities, digest},
@@ -441,7 +439,7 @@ async fn disallowed_changes_are_refused_before_sending() {
     let nodes = sim::nodes(5);
     struct Sim1;
     #[async_trait]
-    impl harness_lab::capability::Leader for Sim1 {
+    impl harness_capabilities::Leader for Sim1 {
         async fn leader(&self, nodes: &[Node]) -> Option<Node> {
             nodes
                 .iter()
@@ -453,7 +451,7 @@ async fn disallowed_changes_are_refused_before_sending() {
         }
     }
     #[async_trait]
-    impl harness_lab::capability::Start for Sim1 {
+    impl harness_capabilities::Start for Sim1 {
         async fn start(&self, _node: &Node) -> Result<ProcessEvidence, CapabilityError> {
             unreachable!("this test starts no process")
         }

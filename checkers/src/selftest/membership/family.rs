@@ -10,7 +10,6 @@ use crate::membership::{INVARIANTS, judge_membership};
 const LAYOUTS: [Layout; 3] = [REPLICATED_TRUST, LOCAL_TRUST, RAFT_ONLY];
 
 /// A consistent run; layouts and profiles take turns.
-#[must_use]
 pub fn consistent(seed: u64) -> ModelRun {
     let layout = LAYOUTS[(seed % LAYOUTS.len() as u64) as usize];
     let profile = match seed % 10 {

@@ -67,13 +67,11 @@ pub struct ModelRun {
 }
 
 impl ModelRun {
-    #[must_use]
     pub fn history(&self) -> History {
         pair(self.events.clone()).unwrap()
     }
 
     /// The results of all invariants.
-    #[must_use]
     pub fn judge(&self) -> Vec<CheckResult> {
         let history = self.history();
         crate::membership::judge_membership(
@@ -239,7 +237,6 @@ fn options(initial: usize) -> Value {
 /// A consistent run. In the rich profile: n1 to n4 stay members; n5 has an indeterminate remove without
 /// effect; n6 a refused remove; n7 is removed; n8 joins while a voter is down; n9 has a refused join; n10 an
 /// indeterminate join without effect; n11 is the canary.
-#[must_use]
 pub fn run(seed: u64, layout: Layout, profile: Profile) -> ModelRun {
     match profile {
         Profile::Rich => {
@@ -326,7 +323,6 @@ fn random(seed: u64, layout: Layout) -> ModelRun {
 /// LXD: n4's daemon is killed between the leader's Accept and its own raft add. Its row stays pending, its
 /// certificate stays in the global truststore and in the leader's local one; raft and `cluster list` do not
 /// know it; joining and removing it again are refused.
-#[must_use]
 pub fn killed_joiner(seed: u64) -> ModelRun {
     let mut world = ModelCluster::new(seed, REPLICATED_TRUST, 3);
     world.quiet();

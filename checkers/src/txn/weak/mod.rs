@@ -107,7 +107,6 @@ impl WeakLevel {
 }
 
 /// The names of the levels, weak before strong.
-#[must_use]
 pub fn models() -> Vec<&'static str> {
     WeakLevel::ALL.iter().map(|(_, name)| *name).collect()
 }
@@ -147,7 +146,6 @@ enum WeakViolation {
 
 impl WeakIsolation {
     /// None if there is no such level.
-    #[must_use]
     pub fn new(options: &Options) -> Option<Self> {
         let name = options.model.as_deref().unwrap_or(DEFAULT_MODEL);
         let (level, _) = WeakLevel::ALL.iter().find(|(_, known)| *known == name)?;

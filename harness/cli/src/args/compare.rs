@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use super::ResultsFolder;
+
 #[derive(clap::Args, Debug)]
 pub struct CompareArgs {
     /// The run to compare with: its folder, a unique part of its id, or latest
@@ -12,14 +14,8 @@ pub struct CompareArgs {
     /// Also write the comparison as an HTML page
     #[arg(long, short, value_name = "PAGE")]
     pub output: Option<PathBuf>,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use super::ResultsFolder;
+
 #[derive(clap::Args, Debug)]
 pub struct ExportArgs {
     /// A run: its folder, a unique part of its id, or latest
@@ -13,14 +15,8 @@ pub struct ExportArgs {
     /// Also remove this text, for secrets that are not recognized; can be repeated
     #[arg(long, value_name = "TEXT")]
     pub redact: Vec<String>,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

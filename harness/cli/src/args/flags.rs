@@ -8,14 +8,12 @@ use clap::{
     builder::{BoolishValueParser, NonEmptyStringValueParser, StringValueParser, TypedValueParser},
     parser::ValueSource,
 };
+use harness_config::options::{OptionOrigin, OptionSpec, Type, Values, unquoted, variable};
 use harness_engine::{
     failure::Failure,
     options::{ChosenSystem, declared},
 };
-use harness_workloads::{
-    options::{OptionOrigin, OptionSpec, Type, Values, unquoted, variable},
-    systems, workload,
-};
+use harness_workloads::{systems, workload};
 use serde_json::Value;
 
 const OF_SYSTEM: &str = "Options of the system";

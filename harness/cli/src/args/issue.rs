@@ -1,6 +1,6 @@
 //! Arguments of `harness issue`.
 
-use std::path::PathBuf;
+use super::ResultsFolder;
 
 #[derive(clap::Args, Debug)]
 pub struct IssueArgs {
@@ -10,14 +10,8 @@ pub struct IssueArgs {
     /// Also remove this text, for secrets that are not recognized; can be repeated
     #[arg(long, value_name = "TEXT")]
     pub redact: Vec<String>,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

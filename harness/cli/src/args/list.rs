@@ -1,6 +1,6 @@
 //! Arguments of `harness list`.
 
-use std::path::PathBuf;
+use super::ResultsFolder;
 
 #[derive(clap::Args, Debug)]
 pub struct ListArgs {
@@ -28,14 +28,8 @@ pub struct ListArgs {
     /// Also write index.html in the results folder, as after copying runs into it
     #[arg(long)]
     pub write_index: bool,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

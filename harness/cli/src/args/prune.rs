@@ -1,6 +1,6 @@
 //! Arguments of `harness prune`.
 
-use std::path::PathBuf;
+use super::ResultsFolder;
 
 #[derive(clap::Args, Debug)]
 pub struct PruneArgs {
@@ -11,14 +11,8 @@ pub struct PruneArgs {
     /// Print what would be removed, and remove nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

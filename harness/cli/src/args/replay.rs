@@ -1,10 +1,8 @@
 //! Arguments of `harness replay`.
 
-use std::path::PathBuf;
-
 use harness_engine::recorded::RecordedRunChoice;
 
-use super::consent::ConsentArgs;
+use super::{ResultsFolder, consent::ConsentArgs};
 
 /// A stored run, and where to run it again.
 #[derive(clap::Args, Debug)]
@@ -23,14 +21,8 @@ pub struct RecordedRunArgs {
     pub with_file: Vec<String>,
     #[command(flatten)]
     pub consent: ConsentArgs,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Print results as JSON
     #[arg(long)]
     pub json: bool,
@@ -40,7 +32,7 @@ impl RecordedRunArgs {
     pub fn choice(&self) -> RecordedRunChoice {
         RecordedRunChoice {
             run: self.run.clone(),
-            results: self.results.clone(),
+            results: self.results.to_path_buf(),
             lab: self.lab.clone(),
             suite: self.suite.clone(),
             with_file: self.with_file.clone(),

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, value_parser};
 use harness_engine::tries::TryOptions;
 
+use super::ResultsFolder;
+
 const EXAMPLES: &str = "\
 Examples:
   harness scenario run lxd-join-ghost --suite trixie --repeat 5
@@ -94,14 +96,8 @@ pub struct TryArgs {
     /// Number of tries at once, each in a lab of its own
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u8).range(1..=harness_engine::pool::MAX_JOBS as i64))]
     pub jobs: u8,
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsFolder,
     /// Validate, print what would run, and exit
     #[arg(long)]
     pub dry_run: bool,
@@ -114,7 +110,7 @@ impl TryArgs {
             with_file: self.with_file.clone(),
             lab: self.lab.clone(),
             jobs: self.jobs.into(),
-            results: self.results.clone(),
+            results: self.results.to_path_buf(),
         }
     }
 }

@@ -2,12 +2,13 @@
 
 use std::{path::Path, time::Duration};
 
+use harness_config::options::positive_time;
 use harness_core::{exit::Exit, length, seed::Seed};
 use harness_engine::{
     campaign::{
         absolute, execute,
         file::CampaignFile,
-        merge, milliseconds,
+        merge,
         plan::{self, PlanOptions},
         stored::{self, StoredCampaign},
     },
@@ -22,7 +23,6 @@ use harness_report::{
     text::shell_word,
 };
 use harness_run::clock;
-use harness_workloads::options::positive_time;
 use serde_json::json;
 
 use super::consent;
@@ -119,7 +119,7 @@ fn open(which: &Path, output: &CampaignOutput) -> Result<StoredCampaign, Failure
 /// Settles time budget, lab and the number of runs at once.
 fn allot(args: &CampaignArgs, plan: &mut CampaignPlan) -> Result<Labs, Failure> {
     if let Some(budget) = &args.budget {
-        plan.budget_ms = Some(milliseconds(positive_time("budget", budget)?));
+        plan.budget_ms = Some(length::ms(positive_time("budget", budget)?));
     }
     plan.lab = args.lab.as_deref().map(absolute).or(plan.lab.take());
     let labs = Labs::of(

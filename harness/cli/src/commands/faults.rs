@@ -113,7 +113,7 @@ async fn query_support(
     system: &str,
     wanted: &[&'static Fault],
 ) -> Result<BTreeMap<&'static str, LabSupport>, Failure> {
-    let can = system_capabilities(system, &lab.nodes)?;
+    let capabilities = system_capabilities(system, &lab.nodes)?;
     let mut all = BTreeMap::new();
     // Otherwise each fault would wait for the same dead node.
     if let Err(error) = lab.connect().await {
@@ -125,14 +125,14 @@ async fn query_support(
         return Ok(all);
     }
     for fault in wanted {
-        let missing = fault.missing(&can, false);
+        let missing = fault.missing(&capabilities, false);
         let lacking = systems::named(system)
             .ok()
             .and_then(|system| lacking_option(system, fault));
         let support = if let Some((reason, remedy)) = lacking {
             LabSupport::Unsupported(vec![("every node".to_owned(), reason)], Some(remedy))
         } else if missing.is_empty() {
-            merge_offers(fault.offers(&lab.nodes, &can).await)
+            merge_offers(fault.offers(&lab.nodes, &capabilities).await)
         } else {
             let reason = format!("{system} offers no {}", missing.join(" and no "));
             LabSupport::Unsupported(vec![("every node".to_owned(), reason)], None)

@@ -2,13 +2,14 @@
 
 use std::{future::Future, path::PathBuf};
 
+use harness_capabilities::Capabilities;
 use harness_core::exit::Exit;
 use harness_engine::{
     failure::{Failure, chain},
     lab::{elevate_to_read, failure as lab_failure, state},
     options::{default_system, parse_time},
 };
-use harness_lab::{Node, capability::Capabilities, lab::Lab};
+use harness_lab::{Node, lab::Lab};
 use harness_nemesis::{
     points::{PointError, ProgramFile, Programs},
     symbols::Function,

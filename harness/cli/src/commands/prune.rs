@@ -152,6 +152,8 @@ pub fn prune(args: PruneArgs) -> Result<Exit, Failure> {
     let (stubs, stored): (Vec<_>, Vec<_>) = Catalog::open(&args.results)
         .runs()?
         .into_iter()
+        // The points of a sweep stay with it.
+        .filter(|run| !Path::new(&run.folder).starts_with(harness_run::store::SWEEPS))
         .partition(|run| !run.running && never_began(&folder_of(run)));
     let (runs, others): (Vec<_>, Vec<_>) = stored
         .into_iter()

@@ -13,13 +13,13 @@ use std::{
     net::Ipv4Addr,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use harness_core::exit::Exit;
+use harness_core::{exit::Exit, sync::Lock};
 use harness_engine::{
     failure::{Failure, chain},
     options::CHECK_MEMORY_MIB,
@@ -77,7 +77,7 @@ struct Site {
 }
 
 pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
-    let root = fs::read_dir(&args.results).and_then(|_| fs::canonicalize(&args.results));
+    let root = fs::read_dir(&*args.results).and_then(|_| fs::canonicalize(&*args.results));
     let root = root.map_err(|error| {
         Failure::usage(format!(
             "{}: {error}; name the folder that contains runs/ with --results DIR",
@@ -90,7 +90,12 @@ pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
         answering: Semaphore::new(ANSWERS_MAX),
     });
     harness_engine::lab::runtime()?.block_on(async {
-        let refused = |error: io::Error| Failure::usage(format!("port: cannot listen on {}: {error}; --port 0 takes a free one", args.port));
+        let refused = |error: io::Error| {
+            Failure::usage(format!(
+                "port: cannot listen on {}: {error}; --port 0 takes a free one",
+                args.port
+            ))
+        };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(refused)?;
         let url = format!("http://{}/", listener.local_addr().map_err(refused)?);
         terminal::eprint(&format!("serving {} until Ctrl-C", args.results.display()));
@@ -239,12 +244,7 @@ impl Site {
     }
 
     fn resource(&self, path: &Path) -> anyhow::Result<Option<Reply>> {
-        let index = || {
-            self.catalog
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .index()
-        };
+        let index = || self.catalog.locked().index();
         match path.to_str() {
             Some("" | catalog::PAGE) => {
                 return Ok(Some(reply(StatusCode::OK, HTML, index()?.page(true)?)));

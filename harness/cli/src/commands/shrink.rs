@@ -2,6 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
+use harness_config::options::positive_time;
 use harness_core::{exit::Exit, length};
 use harness_engine::{
     failure::Failure,
@@ -14,7 +15,6 @@ use harness_run::shrink::{
     candidate::{Candidate, Dimension},
     search::{RemainingStep, SearchLimits},
 };
-use harness_workloads::options::positive_time;
 use serde_json::json;
 
 use super::consent;

@@ -1,201 +1,55 @@
 //! `harness trace --op`: the functions that one join or remove calls on each node, in time order.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use harness_core::{
     event::ANSWERED_ERROR,
     exit::Exit,
-    sweep::{self, OpEnd, SweepFault, SweepHead, SweepOp, Victim},
+    sweep::{OpEnd, SweepHead, SweepOp},
 };
 use harness_engine::{
-    failure::{Failure, chain},
-    lab::{self, heal},
-    observer,
-    options::{ChosenSystem, default_restorable_system, parse_time},
-};
-use harness_lab::lab::Lab;
-use harness_nemesis::points::Programs;
-use harness_run::{
-    cancel::Cancel,
-    clock,
-    files::FileOwner,
-    store::RunStore,
-    sweep::{
-        Cell, OperationTrace, PointSelection, SweepContext, SweepError, SweepProgress,
-        SweepRequest, nodes_needed, traced as watch,
-    },
+    failure::Failure,
+    options::{default_restorable_system, parse_time},
+    sweep::{self, OperationTrace, SweepChoice, SweepRequest},
 };
 use serde_json::json;
 
-use super::sweep::{
-    RECOVERY_TIMEOUT, UNCHANGED_HEARTBEATS, UNCHANGED_MARGIN, fail_by, members, meta, op, points,
-    versions,
-};
 use crate::{args::TraceArgs, terminal};
 
-const DEFAULT_OP_TIMEOUT: &str = "45s";
-/// Maximum wait for the membership sources to be stable after the operation.
-const SETTLE_LIMIT: Duration = Duration::from_secs(90);
-/// Interval between reads of the membership sources.
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Validated arguments.
-struct ValidatedTraceArgs {
-    system: ChosenSystem,
-    head: SweepHead,
-    points: PointSelection,
-    op_timeout: Duration,
-    keep_idle: bool,
-    json: bool,
-}
-
 pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
-    let options = validate(&args)?;
-    let choice = &lab::LabChoice::from(args.lab.clone());
-    let software = options.system.configured.software;
-    let spec = lab::spec_with(choice, software)?;
-    let (needed, has) = (nodes_needed(&options.head), spec.node_names().len());
-    if has < needed {
-        return Err(Failure::usage(format!(
-            "nodes: a {} with {} members needs {needed}; the lab has {has}",
-            options.head.op, options.head.members
-        )));
-    }
-    lab::elevate_for(&spec)?;
-    let request = lab::LabRequest {
-        command: "trace",
-        spec: &spec,
-        inventory: choice.lab.as_deref(),
-        afterwards: lab::Afterwards::Reuse,
-        on_signal: |_, _| "harness: interrupted; stopping the trace",
-    };
-    lab::with_lab(&request, async |state, up, cancel| {
-        heal::before_sweep(state, up).await?;
-        on_lab(options, up, cancel).await
-    })
-}
-
-fn validate(args: &TraceArgs) -> Result<ValidatedTraceArgs, Failure> {
-    let name = args
-        .choice
-        .system
-        .as_deref()
-        .unwrap_or(default_restorable_system());
+    let name = args.choice.system.as_deref();
+    let name = name.unwrap_or(default_restorable_system());
     let system = args
         .choice
         .system_options
         .configure(name)?
         .restorable("--op")?;
-    let op = op(args.op.as_deref())?;
-    // No fault is injected, but `SweepHead` needs a victim: use the operation's subject.
-    let victim = match op {
-        SweepOp::Remove => Victim::Removed,
-        SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
+    let choice = SweepChoice {
+        op: args.op.as_deref().unwrap_or_default(),
+        fail_by: args.fail_by.as_deref(),
+        members: args.members,
+        pattern: Some(args.choice.pattern.as_str()).filter(|pattern| !pattern.is_empty()),
+        ..SweepChoice::default()
     };
-    let members = members(op, args.members)?;
-    let pattern = Some(args.choice.pattern.as_str()).filter(|pattern| !pattern.is_empty());
-    let points = points(pattern, &[])?;
-    let op_timeout = args.op_timeout.as_deref().unwrap_or(DEFAULT_OP_TIMEOUT);
-    Ok(ValidatedTraceArgs {
-        points,
-        head: SweepHead {
-            format_version: sweep::FORMAT_VERSION,
-            system: system.descriptor.name.to_owned(),
-            system_arguments: system.arguments.clone(),
-            system_config: system.configured.stored.clone(),
-            system_versions: std::collections::BTreeMap::new(),
-            suite: String::new(),
-            op,
-            fail_by: fail_by(&system, op, args.fail_by.as_deref())?,
-            victim,
-            fault: SweepFault::Kill,
-            members,
-            pattern: pattern.map(ToOwned::to_owned),
-            named: Vec::new(),
-            started_wall_ns: clock::wall_ns(),
-            unchanged_ms: 0,
-        },
-        op_timeout: parse_time("op-timeout", op_timeout)?,
-        keep_idle: args.keep_idle,
-        json: args.json,
-        system,
+    let mut request = SweepRequest::new(system, &choice, args.lab.clone().into())?;
+    if let Some(text) = &args.op_timeout {
+        request.op_timeout = parse_time("op-timeout", text)?;
+    }
+    sweep::trace(request, args.keep_idle, &mut |head, traced| {
+        if args.json {
+            print_json(head, traced);
+        } else {
+            print_table(traced);
+        }
+        for line in remarks(head, traced) {
+            terminal::eprint(&line);
+        }
+        if has_intended_outcome(head.op, &traced.outcome) {
+            Exit::Valid
+        } else {
+            Exit::Unknown
+        }
     })
-}
-
-async fn on_lab(
-    mut options: ValidatedTraceArgs,
-    up: &Lab,
-    cancel: &Cancel,
-) -> Result<Exit, Failure> {
-    let needed = nodes_needed(&options.head);
-    let nodes = &up.nodes[..needed];
-    let system = options.system.configured.on(nodes);
-    let heartbeat = system
-        .timing()
-        .map_or(Duration::from_secs(5), |timing| timing.heartbeat);
-    options.head.system_versions = versions(&options.system, up).await?;
-    let folder = tempfile::tempdir()
-        .map_err(|error| Failure::because("a temporary folder cannot be made", &error))?;
-    let works = SweepContext {
-        request: SweepRequest {
-            points: options.points,
-            unchanged: heartbeat * UNCHANGED_HEARTBEATS + UNCHANGED_MARGIN,
-            settle_limit: SETTLE_LIMIT,
-            op_timeout: options.op_timeout,
-            fault_on: Duration::ZERO,
-            recovery_timeout: RECOVERY_TIMEOUT,
-            sample_interval: SAMPLE_INTERVAL,
-            first: None,
-            try_repairs: false,
-            meta: meta(&options.system, &options.head, up),
-            head: options.head.clone(),
-        },
-        runs: RunStore::new(folder.path(), FileOwner::from_sudo()),
-        folder: folder.path().to_owned(),
-        programs: Arc::new(Programs::default()),
-        on_progress: Arc::new(move |update| {
-            if let SweepProgress::Status(text) = update {
-                observer::status(&text);
-            }
-        }),
-        cancel: cancel.clone(),
-    };
-    let cell = Cell {
-        system,
-        nodes: nodes.to_vec(),
-        active_ledger: None,
-        described: Vec::new(),
-        shown: Vec::new(),
-    };
-    let traced = watch(works, cell, options.keep_idle).await;
-    observer::clear();
-    let traced = match traced {
-        Ok(traced) => traced,
-        Err(SweepError::Interrupted) => return Ok(Exit::Interrupted),
-        Err(error) if is_refusal(&error) => return Err(Failure::usage(chain(&error))),
-        Err(error) => return Err(Failure::harness(chain(&error))),
-    };
-    if options.json {
-        print_json(&options.head, &traced)
-    } else {
-        print_table(&traced)
-    }
-    for line in remarks(&options.head, &traced) {
-        terminal::eprint(&line);
-    }
-    Ok(if has_intended_outcome(options.head.op, &traced.outcome) {
-        Exit::Valid
-    } else {
-        Exit::Unknown
-    })
-}
-
-fn is_refusal(error: &SweepError) -> bool {
-    match error {
-        SweepError::Refused(_) => true,
-        SweepError::Point(error) => error.is_refusal(),
-        _ => false,
-    }
 }
 
 /// Whether the operation had the intended outcome. For `failed-join`, an error response counts as a failure

@@ -3,11 +3,9 @@
 //! indicatif's own target leaves the cursor at the end of a full-width line. A terminal that shrinks wraps
 //! that line, and only its last row is erased. This target leaves the cursor at the start and erases downwards.
 
-use std::{
-    io,
-    sync::{Mutex, PoisonError},
-};
+use std::{io, sync::Mutex};
 
+use harness_core::sync::Lock;
 use indicatif::TermLike;
 
 use crate::terminal;
@@ -23,10 +21,7 @@ impl TermLike for StatusRow {
     }
 
     fn write_str(&self, text: &str) -> io::Result<()> {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push_str(text);
+        self.0.locked().push_str(text);
         Ok(())
     }
 
@@ -35,7 +30,7 @@ impl TermLike for StatusRow {
     }
 
     fn flush(&self) -> io::Result<()> {
-        let mut frame = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut frame = self.0.locked();
         terminal::draw_status(std::mem::take(&mut *frame).trim_end())
     }
 

@@ -5,65 +5,43 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use serde_json::Value;
 
-/// Each workspace crate with the workspace crates it may depend on.
-const ALLOWED: [(&str, &[&str]); 12] = [
-    ("harness-core", &[]),
-    ("dqlite-wire", &[]),
-    ("harness-test-runner", &[]),
-    ("harness-checkers", &["harness-core"]),
-    ("harness-report", &["harness-core"]),
-    ("harness-lab", &["harness-core"]),
-    ("harness-agent", &["harness-core"]),
-    ("harness-nemesis", &["harness-core", "harness-lab"]),
+/// Each workspace crate with the workspace crates it may depend on, without their prefix `harness-`.
+const ALLOWED: [(&str, &str); 14] = [
+    ("core", ""),
+    ("dqlite-wire", ""),
+    ("test-runner", ""),
+    ("checkers", "core"),
+    ("report", "core"),
+    ("config", "core"),
+    ("agent", "core"),
+    ("lab", "core config"),
+    ("capabilities", "core lab"),
+    ("nemesis", "core config lab capabilities"),
     (
-        "harness-workloads",
-        &[
-            "harness-core",
-            "harness-lab",
-            "harness-checkers",
-            "dqlite-wire",
-        ],
+        "workloads",
+        "core config lab capabilities checkers dqlite-wire",
     ),
     (
-        "harness-run",
-        &[
-            "harness-core",
-            "harness-lab",
-            "harness-nemesis",
-            "harness-workloads",
-            "harness-checkers",
-        ],
+        "run",
+        "core config lab capabilities checkers nemesis workloads",
     ),
     (
-        "harness-engine",
-        &[
-            "harness-core",
-            "harness-run",
-            "harness-report",
-            "harness-workloads",
-            "harness-nemesis",
-            "harness-checkers",
-            "harness-lab",
-        ],
+        "engine",
+        "core config lab capabilities checkers nemesis workloads run report",
     ),
     (
         "harness",
-        &[
-            "harness-engine",
-            "harness-core",
-            "harness-run",
-            "harness-report",
-            "harness-workloads",
-            "harness-nemesis",
-            "harness-checkers",
-            "harness-lab",
-            "dqlite-wire",
-        ],
+        "core config lab capabilities checkers nemesis workloads run report engine dqlite-wire",
     ),
 ];
 
+fn short_name(package: &Value) -> &str {
+    let name = package["name"].as_str().unwrap_or_default();
+    name.trim_start_matches("harness-")
+}
+
 /// Crates without I/O or a clock. They must not depend on `IMPURE`.
-const PURE: [&str; 3] = ["harness-core", "harness-checkers", "harness-report"];
+const PURE: [&str; 3] = ["core", "checkers", "report"];
 const IMPURE: [&str; 4] = ["tokio", "ssh2", "rustix", "memmap2"];
 
 #[test]
@@ -86,28 +64,25 @@ fn crates_depend_on_each_other_as_the_design_says() {
     );
     let metadata: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let packages = metadata["packages"].as_array().expect("packages");
-    let ours: BTreeSet<&str> = packages
-        .iter()
-        .filter_map(|package| package["name"].as_str())
-        .collect();
+    let ours: BTreeSet<&str> = packages.iter().map(short_name).collect();
     assert_eq!(
         ours,
         ALLOWED.iter().map(|(name, _)| *name).collect(),
         "a crate is missing in this table, or gone"
     );
     for package in packages {
-        let name = package["name"].as_str().unwrap_or_default();
+        let name = short_name(package);
         let (_, allowed) = ALLOWED
             .iter()
             .find(|(known, _)| *known == name)
             .expect("listed above");
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
-            let on = dependency["name"].as_str().unwrap_or_default();
+            let on = short_name(dependency);
             if dependency["kind"] == "dev" {
                 continue;
             }
             assert!(
-                !ours.contains(on) || allowed.contains(&on),
+                !ours.contains(on) || allowed.split(' ').any(|one| one == on),
                 "{name} must not depend on {on}"
             );
             assert!(

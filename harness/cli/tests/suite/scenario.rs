@@ -3,8 +3,8 @@
 use std::{fs, process::Output};
 
 use crate::support::{Folder, expect_code, harness, stderr, stdout};
+use harness_config::yaml::Document;
 use harness_core::verdict::{CheckResult, Verdict, VerdictFile};
-use harness_lab::yaml::Document;
 use harness_run::{
     load::LoadedRun,
     scenario::{Scenario, outcome},

@@ -56,24 +56,20 @@ impl Atom {
     pub const NULL: Self = Self(0);
 
     /// Returns `None` if the integer is too large.
-    #[must_use]
     pub fn integer(number: i64) -> Option<Self> {
         (number.abs() < INTEGER_LIMIT).then_some(Self(((number as u64) << TAG_BITS) | TAG_INTEGER))
     }
 
     /// The interned string with this id.
-    #[must_use]
     pub fn text(id: u32) -> Self {
         Self((u64::from(id) << TAG_BITS) | TAG_TEXT)
     }
 
-    #[must_use]
     pub fn as_integer(self) -> Option<i64> {
         (self.0 & 3 == TAG_INTEGER).then_some((self.0 as i64) >> TAG_BITS)
     }
 
     /// The id of the interned string, if this is one.
-    #[must_use]
     pub fn as_text(self) -> Option<usize> {
         (self.0 & 3 == TAG_TEXT).then_some((self.0 >> TAG_BITS) as usize)
     }
@@ -122,7 +118,6 @@ impl CompactRow {
     /// It is not an observer, and ended `ok` with a value that is neither null nor its argument.
     pub const OTHER_VALUE: u8 = 16;
 
-    #[must_use]
     pub fn has(&self, bit: u8) -> bool {
         self.bits & bit != 0
     }
@@ -156,7 +151,6 @@ pub struct CompactOptions<'a> {
 }
 
 /// Reads a history of simple values. Returns `None` for unsupported or malformed input.
-#[must_use]
 pub fn read<'a>(
     bytes: &'a [u8],
     format: Format,

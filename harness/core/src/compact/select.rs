@@ -15,7 +15,6 @@ use crate::{
 /// Reads these operations, by their number in [`super::Compact::rows`], as [`crate::format::read`] would:
 /// indices and times are those of the whole history. `rows` must be sorted. None: the bytes are not those
 /// that were read before.
-#[must_use]
 pub fn select(
     bytes: &[u8],
     format: Format,

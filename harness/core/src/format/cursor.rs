@@ -24,23 +24,19 @@ pub struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    #[must_use]
     pub fn new(bytes: &'a [u8], at: usize, syntax: Syntax) -> Self {
         Self { bytes, at, syntax }
     }
 
     /// The current byte offset.
-    #[must_use]
     pub fn at(&self) -> usize {
         self.at
     }
 
-    #[must_use]
     pub fn syntax(&self) -> Syntax {
         self.syntax
     }
 
-    #[must_use]
     pub fn peek(&self) -> Option<u8> {
         self.bytes.get(self.at).copied()
     }

@@ -26,7 +26,6 @@ const LOG_BYTES: usize = 64 * 1024 * 1024;
 const LOG_WORD: &str = "jepsen.util - ";
 
 /// Strips a UTF-8 byte order mark.
-#[must_use]
 pub fn strip_bom(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(BOM).unwrap_or(bytes)
 }

@@ -39,19 +39,16 @@ pub struct EdnError {
 
 impl EdnError {
     /// With line and column.
-    #[must_use]
     pub fn located(&self, bytes: &[u8]) -> FormatError {
         FormatError::at(bytes, self.offset, self.detail.clone())
     }
 }
 
 impl<'a> EdnReader<'a> {
-    #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self::starting_at(bytes, 0)
     }
 
-    #[must_use]
     pub fn starting_at(bytes: &'a [u8], at: usize) -> Self {
         Self {
             bytes,
@@ -65,7 +62,6 @@ impl<'a> EdnReader<'a> {
         self.at = at;
     }
 
-    #[must_use]
     pub fn offset(&self) -> usize {
         self.at
     }

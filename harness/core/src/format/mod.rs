@@ -97,7 +97,6 @@ impl Format {
         (Self::Dbcop, "dbcop"),
     ];
 
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL
             .iter()
@@ -105,7 +104,6 @@ impl Format {
             .map(|(format, _)| *format)
     }
 
-    #[must_use]
     pub fn name(self) -> &'static str {
         Self::ALL
             .iter()
@@ -114,7 +112,6 @@ impl Format {
     }
 
     /// Detects the format from the first bytes.
-    #[must_use]
     pub fn detect(bytes: &[u8]) -> Self {
         detect::detect(bytes)
     }

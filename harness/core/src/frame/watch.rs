@@ -67,7 +67,6 @@ impl FileEvent {
         (Self::Removed, "removed"),
     ];
 
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Created => "created",

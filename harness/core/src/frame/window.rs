@@ -46,7 +46,6 @@ impl Default for SendWindow {
 
 impl SendWindow {
     /// Bytes that may be sent now.
-    #[must_use]
     pub fn available_bytes(&self) -> usize {
         self.available_bytes as usize
     }

@@ -7,16 +7,11 @@ use std::time::Duration;
 use rand::Rng;
 
 use super::{BoxGenerator, Context, Generator, Next, Op};
-use crate::{event::Event, seed::Stream};
+use crate::{event::Event, length, seed::Stream};
 
 /// Maximum lag that a spaced generator catches up on. Millisecond timers must not lower the rate, but a burst
 /// after a long stall would change the workload.
 pub const CATCH_UP_NS: u64 = 100_000_000;
-
-/// Nanoseconds of a duration; 584 years at most.
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
-}
 
 /// Replaces an operation or wake-up at or after `end_ns` with a wait until `end_ns`.
 fn before(next: Next, end_ns: u64) -> Next {
@@ -45,7 +40,7 @@ impl<G> TimeLimit<G> {
     pub(super) fn new(inner: G, limit: Duration) -> Self {
         Self {
             inner,
-            limit_ns: nanos(limit),
+            limit_ns: length::ns(limit),
             start_ns: None,
         }
     }
@@ -113,16 +108,16 @@ impl<G> Spaced<G> {
     }
 
     pub(super) fn delay(inner: G, interval: Duration) -> Self {
-        Self::new(inner, Gap::Delay, nanos(interval))
+        Self::new(inner, Gap::Delay, length::ns(interval))
     }
 
     pub(super) fn stagger(inner: G, mean: Duration, stream: Stream) -> Self {
-        Self::new(inner, Gap::Exponential(stream), nanos(mean))
+        Self::new(inner, Gap::Exponential(stream), length::ns(mean))
     }
 
     pub(super) fn rate(inner: G, per_second: f64) -> Self {
         let interval = Duration::try_from_secs_f64(1.0 / per_second).unwrap_or(Duration::MAX);
-        Self::new(inner, Gap::Even, nanos(interval))
+        Self::new(inner, Gap::Even, length::ns(interval))
     }
 
     fn gap_ns(&self) -> u64 {
@@ -188,7 +183,7 @@ pub struct Sleep {
 #[must_use]
 pub fn sleep(duration: Duration) -> Sleep {
     Sleep {
-        duration_ns: nanos(duration),
+        duration_ns: length::ns(duration),
         start_ns: None,
     }
 }
@@ -224,7 +219,7 @@ pub struct CycleTimes {
 pub fn cycle_times(spans: impl IntoIterator<Item = (Duration, BoxGenerator)>) -> CycleTimes {
     let spans: Vec<_> = spans
         .into_iter()
-        .map(|(duration, generator)| (nanos(duration), generator))
+        .map(|(duration, generator)| (length::ns(duration), generator))
         .collect();
     let total_ns = spans
         .iter()

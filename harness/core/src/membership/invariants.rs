@@ -25,7 +25,6 @@ impl InvariantGroup {
         Self::Liveness,
     ];
 
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Safety => "Safety",
@@ -36,7 +35,6 @@ impl InvariantGroup {
     }
 
     /// When its invariants must hold.
-    #[must_use]
     pub fn help(self) -> &'static str {
         match self {
             Self::Safety => "at all times",
@@ -61,7 +59,6 @@ pub struct Invariant {
 }
 
 impl Invariant {
-    #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         INVARIANTS.into_iter().find(|one| one.name == name)
     }

@@ -43,7 +43,6 @@ pub struct KnownCrash {
 }
 
 impl KnownCrash {
-    #[must_use]
     pub fn new(
         id: &str,
         change: ChangeKind,
@@ -63,7 +62,6 @@ impl KnownCrash {
 
 impl KnownBehaviour {
     /// A sentence that names the crashes known to leave a member as it was `found`, if there are any.
-    #[must_use]
     pub fn explain_leftovers(
         &self,
         change: Option<ChangeKind>,
@@ -87,7 +85,6 @@ impl KnownBehaviour {
 }
 
 /// Rewrites an explanation from an older `verdict.json`, which lists crashes by id. Other text is unchanged.
-#[must_use]
 pub fn without_crash_ids(explanation: &str) -> String {
     let rewritten = || {
         let list =

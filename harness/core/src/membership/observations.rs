@@ -54,7 +54,6 @@ pub enum CopyContents<'a> {
 
 impl<'a> CopyContents<'a> {
     /// The members that it holds, if it was read.
-    #[must_use]
     pub fn members(&self) -> Option<&[MemberEntry<'a>]> {
         match self {
             Self::Members(members) => Some(members),
@@ -63,7 +62,6 @@ impl<'a> CopyContents<'a> {
     }
 
     /// Whether it holds a member; none if it was not read.
-    #[must_use]
     pub fn lists(&self, id: Id) -> Option<bool> {
         let members = self.members()?;
         Some(members.binary_search_by_key(&id, |entry| entry.id).is_ok())
@@ -269,7 +267,6 @@ impl<'a> Observations<'a> {
     }
 
     /// Intervals up to `until_ns` in which the node was found stopped.
-    #[must_use]
     pub fn stopped(&self, node: Id, until_ns: u64) -> Vec<(u64, u64)> {
         // All copies of a stopped node are marked as stopped, so one is enough.
         let Some(copy) = self.copies.iter().position(|copy| copy.node == Some(node)) else {
@@ -293,7 +290,6 @@ impl<'a> Observations<'a> {
     }
 
     /// The last reading of each copy.
-    #[must_use]
     pub fn last(&self) -> Vec<Option<&ReadingRun<'a>>> {
         let mut last = vec![None; self.copies.len()];
         for reading in &self.readings {
@@ -325,7 +321,6 @@ impl<'a> Observations<'a> {
     }
 
     /// The sources that were read anywhere, in the order in which they are shown.
-    #[must_use]
     pub fn sources(&self) -> Vec<Source> {
         let has = |source: &Source| self.copies.iter().any(|copy| copy.source == *source);
         Source::ALL.into_iter().filter(has).collect()

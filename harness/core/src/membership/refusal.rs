@@ -44,14 +44,12 @@ words! {
 }
 
 impl Refusal {
-    #[must_use]
     pub fn of(error: Option<&OpError>) -> Option<Self> {
         Self::from_word(&error?.kind)
     }
 }
 
 /// Whether the system itself answered the operation with an error.
-#[must_use]
 pub fn is_refused(operation: &Operation) -> bool {
     let kind = operation.error.as_ref().map_or("", |error| &error.kind);
     match operation.outcome {

@@ -10,7 +10,6 @@ const MEMBERS_FOR_VOTERS: usize = 3;
 
 /// The voters and stand-bys that a cluster of this size settles on. `None` if it is so small that it has one
 /// voter, and the other member keeps any role.
-#[must_use]
 pub fn wanted(members: usize, max_voters: usize, max_standby: usize) -> Option<(usize, usize)> {
     (members >= MEMBERS_FOR_VOTERS).then(|| {
         let voters = members.min(max_voters);
@@ -60,7 +59,6 @@ impl RaftRoles {
 /// These are the members that every voter lists as spares. A node counts as a voter if its own view says so,
 /// unless a newer configuration makes it a spare: the entry that demotes a voter is not sent to it. A
 /// configuration is newer if it has a later entry, or if it is the leader's.
-#[must_use]
 pub fn spares(rafts: &[RaftRoles]) -> BTreeSet<Id> {
     let demoted = |node: Id| {
         let own = || rafts.iter().filter(move |raft| raft.node == node);

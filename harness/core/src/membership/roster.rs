@@ -68,7 +68,6 @@ impl Roster {
     }
 
     /// The roster of a run: its nodes, its initial members, and every member that a join or remove names.
-    #[must_use]
     pub fn of_run(
         meta: &Meta,
         first_members: &[String],
@@ -135,7 +134,6 @@ impl Roster {
     }
 
     /// The member that an entry refers to; `None` if it is foreign.
-    #[must_use]
     pub fn known(&self, member: &Member) -> Option<Id> {
         self.by_name_or_host(member).or_else(|| {
             let fingerprint = member.fingerprint.as_ref()?;
@@ -172,20 +170,17 @@ impl Roster {
     }
 
     /// The node or member of that name.
-    #[must_use]
     pub fn named(&self, name: &str) -> Option<Id> {
         self.by_name.get(name).copied()
     }
 
     /// The member that the product's list names so. A system without names lists an unknown member's address.
-    #[must_use]
     pub fn listed(&self, name: &str) -> Option<Id> {
         self.named(name)
             .or_else(|| self.by_host.get(host(name)).copied())
     }
 
     /// The name of a foreign member starts with `foreign `.
-    #[must_use]
     pub fn name(&self, id: Id) -> &str {
         self.members
             .get(id)
@@ -193,12 +188,10 @@ impl Roster {
     }
 
     /// Whether it matches no node of the lab, and no operation names it.
-    #[must_use]
     pub fn is_foreign(&self, id: Id) -> bool {
         self.members.get(id).is_none_or(|person| person.foreign)
     }
 
-    #[must_use]
     pub fn ids(&self) -> std::ops::Range<Id> {
         0..self.members.len()
     }
@@ -213,7 +206,6 @@ fn cut(text: &str) -> String {
 }
 
 /// The address without its port: `10.0.3.11:8443`, `[fd00::1]:8443` and bare ones.
-#[must_use]
 pub fn host(address: &str) -> &str {
     if let Some(rest) = address.strip_prefix('[') {
         return rest.split(']').next().unwrap_or(rest);

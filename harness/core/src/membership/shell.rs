@@ -6,7 +6,6 @@ use crate::meta::Meta;
 pub const OPTION: &str = "shell_steps_ns";
 
 /// Start and end of each `shell` step, in the order of their starts.
-#[must_use]
 pub fn steps_ns(meta: &Meta) -> Vec<(u64, u64)> {
     let stored = meta.workload_options.get(OPTION).cloned();
     let steps = stored.and_then(|steps| serde_json::from_value(steps).ok());

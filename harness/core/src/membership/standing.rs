@@ -29,7 +29,6 @@ pub struct Change<'a> {
 
 impl Change<'_> {
     /// When it completed or was abandoned; `u64::MAX` if neither was recorded.
-    #[must_use]
     pub fn end_ns(&self) -> u64 {
         self.operation.completed_ns.unwrap_or(u64::MAX)
     }
@@ -39,7 +38,6 @@ impl Change<'_> {
         self.operation.completed_index.unwrap_or(u64::MAX)
     }
 
-    #[must_use]
     pub fn is(&self, kind: ChangeKind, outcome: Outcome) -> bool {
         self.kind == kind && self.operation.outcome == outcome
     }
@@ -81,7 +79,6 @@ pub struct Changes<'a> {
 impl<'a> Changes<'a> {
     /// `first_members` are the members at time 0. If `None`, they come from the views before the first
     /// change.
-    #[must_use]
     pub fn new(
         operations: &'a [Operation],
         first_members: Option<&[String]>,
@@ -138,7 +135,6 @@ impl<'a> Changes<'a> {
     }
 
     /// The member's status at `at_ns`. Operations invoked later are ignored.
-    #[must_use]
     pub fn status_at(&self, member: Id, at_ns: u64) -> StatusWithCause<'a> {
         let past: Vec<&Change<'a>> = self
             .of(member)
@@ -199,7 +195,6 @@ impl<'a> Changes<'a> {
     }
 
     /// Whether a node was certainly a member throughout.
-    #[must_use]
     pub fn stayed(&self, node: Id, from_ns: u64, until_ns: u64) -> bool {
         self.status_at(node, from_ns).status == MemberStatus::In
             && self
@@ -211,7 +206,6 @@ impl<'a> Changes<'a> {
     ///
     /// A node is certainly a member from the end of its ok join until the start of a remove that is not
     /// refused. Its own views during a join, or after a join that ended `info`, do not count.
-    #[must_use]
     pub fn certain_transitions(&self, member: Id) -> Vec<(u64, bool)> {
         let Some(first) = self.was_first(member) else {
             return vec![(0, true)];

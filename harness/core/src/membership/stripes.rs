@@ -28,7 +28,6 @@ pub enum Presence {
 }
 
 impl Presence {
-    #[must_use]
     pub fn words(self) -> &'static str {
         match self {
             Self::Nowhere => "not listed",
@@ -71,13 +70,11 @@ pub struct Stripe {
 
 impl Stripe {
     /// The interval that contains `at_ns`.
-    #[must_use]
     pub fn at(&self, at_ns: u64) -> Option<&ValueInterval<Presence>> {
         self.intervals.get(index_at(&self.intervals, at_ns)?)
     }
 
     /// When the state at `at_ns` started. Intervals in which no copy was read do not interrupt a state.
-    #[must_use]
     pub fn since(&self, at_ns: u64) -> Option<u64> {
         let index = index_at(&self.intervals, at_ns)?;
         let now = self.intervals[index].value;
@@ -115,7 +112,6 @@ pub enum CombinedRole {
 }
 
 impl CombinedRole {
-    #[must_use]
     pub fn words(self) -> &'static str {
         match self {
             Self::None => "",
@@ -137,7 +133,6 @@ pub struct Stripes {
 
 impl Stripes {
     /// The role interval that contains `at_ns`, if any.
-    #[must_use]
     pub fn role_at(&self, at_ns: u64) -> Option<&ValueInterval<CombinedRole>> {
         let interval = self.roles.get(index_at(&self.roles, at_ns)?)?;
         (at_ns <= interval.to_ns).then_some(interval)

@@ -22,7 +22,6 @@ pub struct PointSummary {
 }
 
 impl PointSummary {
-    #[must_use]
     pub fn of(result: &PointResult) -> Self {
         Self {
             struck: result.struck,
@@ -54,7 +53,6 @@ pub struct PointRange {
 }
 
 /// Groups results sorted by number. Unfinished points do not split a range.
-#[must_use]
 pub fn fold(results: &[PointResult]) -> Vec<PointRange> {
     let mut ranges: Vec<PointRange> = Vec::new();
     for result in results {

@@ -124,7 +124,6 @@ pub struct SweepHead {
 
 impl SweepHead {
     /// How the join is made to fail; `None` for other operations.
-    #[must_use]
     pub fn fails_by(&self) -> Option<FailBy> {
         (self.op == SweepOp::FailedJoin).then(|| self.fail_by.unwrap_or(FailBy::NameClash))
     }
@@ -152,7 +151,6 @@ pub struct CrashPoint {
 }
 
 /// A function's name without the path of its package: `cluster.Join`.
-#[must_use]
 pub fn short_name(function: &str) -> &str {
     let end = function.find(['(', '[']).unwrap_or(function.len());
     let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
@@ -169,7 +167,6 @@ pub struct TraceCoverage {
 
 impl TraceCoverage {
     /// Whether each trace has it.
-    #[must_use]
     pub fn always(self) -> bool {
         self.entered == self.of
     }
@@ -221,7 +218,6 @@ pub struct OpEnd {
 impl Trace {
     /// Merges traces of one operation, each from a fresh cluster. Points are ordered by first appearance, and
     /// the outcome is that of the first trace. `None` if there are no traces.
-    #[must_use]
     pub fn union(traces: Vec<Self>) -> Option<Self> {
         let of = u32::try_from(traces.len()).unwrap_or(u32::MAX);
         let mut traces = traces.into_iter();
@@ -259,7 +255,6 @@ impl Trace {
 }
 
 impl OpEnd {
-    #[must_use]
     pub fn of(operation: &crate::history::Operation) -> Self {
         let error = operation.error.as_ref();
         Self {
@@ -325,7 +320,6 @@ pub struct PointResult {
 impl PointResult {
     /// The repair that worked, if any; a restart if nothing else was needed. If the sources agree but the
     /// change did not happen, a repair must also succeed: a name that stays unusable is not repaired.
-    #[must_use]
     pub fn repaired_by(&self) -> Option<RepairKind> {
         if !self.agrees {
             let repaired = self.mends.iter().find(|repair| repair.agrees);
@@ -369,7 +363,6 @@ pub struct Sweep {
 
 impl Sweep {
     /// Folds what is finished.
-    #[must_use]
     pub fn new(head: SweepHead, trace: Trace, mut results: Vec<PointResult>) -> Self {
         results.sort_by_key(|result| result.point.number);
         let ranges = fold(&results);

@@ -86,7 +86,6 @@ fn source_name(source: Source, label: Option<&str>) -> String {
 }
 
 /// Summarizes the newest view of each source. `members` are the permanent members, without `subject`.
-#[must_use]
 pub fn remains(
     views: &[View],
     nodes: &[SweepNode<'_>],
@@ -206,7 +205,6 @@ impl Remains {
     }
 
     /// Whether the subject is a member. [`Remains::is_clean`] covers the other entries.
-    #[must_use]
     pub fn subject_status(&self) -> SubjectStatus {
         let mut core = self.core().peekable();
         if core.peek().is_none() {
@@ -239,20 +237,17 @@ impl Remains {
     }
 
     /// Whether there are no unknown, duplicate or missing entries.
-    #[must_use]
     pub fn is_clean(&self) -> bool {
         self.odd.is_empty() && self.missing.is_empty()
     }
 
     /// Whether all sources agree on who is a member.
-    #[must_use]
     pub fn agrees(&self) -> bool {
         self.is_clean() && self.subject_status() != SubjectStatus::Between
     }
 
     /// Describes the state: `database (pending) + truststore, not raft`. Merges a source's labels if they
     /// agree.
-    #[must_use]
     pub fn words(&self) -> String {
         match self.subject_status() {
             SubjectStatus::In if self.is_clean() => return "a full member".to_owned(),
@@ -314,7 +309,6 @@ impl Remains {
     }
 
     /// Describes the subject's own sources: `4 members`, or `database unread, raft/socket 3 members`.
-    #[must_use]
     pub fn own_words(&self) -> String {
         let mut by_count: BTreeMap<Option<usize>, Vec<&str>> = BTreeMap::new();
         for (place, count) in &self.own {

@@ -6,14 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::{exit::Exit, seed::Seed, verdict::Verdict};
+use harness_core::{exit::Exit, length, seed::Seed, verdict::Verdict};
 use harness_report::campaign::{
     CampaignPlan, CampaignRun, CampaignState, PlannedRun, text::duration,
 };
 use harness_run::{clock, load::LoadedRun, store::RunFolder};
 
 use super::{
-    milliseconds, plan,
+    plan,
     stored::{StoredCampaign, copy_verdict},
 };
 use crate::{
@@ -87,7 +87,7 @@ impl<'a> Scheduler<'a> {
 
     fn spent_ms(&self) -> u64 {
         self.spent_before_ms
-            .saturating_add(milliseconds(self.started.elapsed()))
+            .saturating_add(length::ms(self.started.elapsed()))
     }
 
     fn left_ms(&self) -> Option<u64> {
@@ -208,7 +208,7 @@ fn note_duration(shortest_ms: &mut BTreeMap<usize, u64>, run: &CampaignRun) {
 }
 
 fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> CampaignRun {
-    run.duration_ms = milliseconds(end.elapsed);
+    run.duration_ms = length::ms(end.elapsed);
     if let Some(folder) = &end.folder
         && let Ok(stored) = LoadedRun::load_without_history(RunFolder::at(folder))
     {

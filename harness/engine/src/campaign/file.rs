@@ -8,10 +8,12 @@ use std::{
     time::Duration,
 };
 
+use harness_config::{
+    options::{Type, positive_time},
+    yaml::{Document, YamlError, YamlStep},
+};
 use harness_core::seed::Seed;
-use harness_lab::yaml::{Document, YamlError, YamlStep};
 use harness_report::text::{VALUE_CHARS, one_line, slug};
-use harness_workloads::options::{Type, positive_time};
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
 

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use harness_core::seed::Seed;
+use harness_core::{length, seed::Seed};
 use harness_report::campaign::{CampaignPlan, Configuration, FORMAT_VERSION, PlannedRun, Shard};
 use harness_workloads::systems;
 
@@ -65,7 +65,7 @@ pub fn plan(file: &CampaignFile, options: &PlanOptions<'_>) -> Result<CampaignPl
         configurations,
         runs: runs.take(max_runs.unwrap_or(usize::MAX)).collect(),
         shard: options.shard,
-        budget_ms: budget.map(super::milliseconds),
+        budget_ms: budget.map(length::ms),
         fail_on_known: true,
         known: file.known(),
         ..CampaignPlan::default()

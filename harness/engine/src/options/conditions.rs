@@ -3,11 +3,11 @@
 //! These checks apply to the scenario that a command names, not to the copy in a stored try, which must open.
 
 use harness_checkers::{logs::patterns::PATTERNS, registry, txn};
+use harness_config::yaml::YamlError;
 use harness_core::{
     meta::Meta,
     verdict::{COMPLETENESS, Severity},
 };
-use harness_lab::yaml::YamlError;
 use harness_report::{
     glossary::{ANOMALIES, FINDINGS},
     signature::ID_DIGITS,

@@ -1,9 +1,7 @@
 //! The options that every run has, and the list of all options with those of systems and workloads.
 
-use harness_workloads::{
-    options::{OptionSpec, Type},
-    systems, workload,
-};
+use harness_config::options::{OptionSpec, Type};
+use harness_workloads::{systems, workload};
 
 pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(

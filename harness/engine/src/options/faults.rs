@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use harness_config::yaml::{Document, YamlError};
 use harness_core::{membership, seed::Seed};
-use harness_lab::yaml::{Document, YamlError};
 use harness_nemesis::{
     exec::PrepareError,
     fault::Fault,

@@ -9,8 +9,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_lab::yaml::{Document, YamlError};
-use harness_workloads::options::{OptionOrigin, OptionSpec, Type, Values, variable};
+use harness_config::{
+    options::{OptionOrigin, OptionSpec, Type, Values, variable},
+    yaml::{Document, YamlError},
+};
 use serde::{
     Deserialize, Deserializer, Serialize,
     de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor},

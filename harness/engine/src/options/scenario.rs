@@ -3,16 +3,16 @@
 use std::{
     collections::BTreeMap,
     path::Path,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, Mutex, OnceLock},
 };
 
-use harness_core::text::Position;
-use harness_lab::yaml::{Document, YamlError, YamlStep};
-use harness_run::scenario::{Scenario, unknown};
-use harness_workloads::{
+use harness_config::{
     options::{OptionOrigin, Values},
-    systems,
+    yaml::{Document, YamlError, YamlStep},
 };
+use harness_core::{sync::Lock, text::Position};
+use harness_run::scenario::{Scenario, unknown};
+use harness_workloads::systems;
 use serde::Deserialize;
 
 use super::{conditions, default_system, file::ConfigEntries};
@@ -59,7 +59,7 @@ impl NamedScenario {
     /// Commands validate each variant as a run of its own, and must not parse the file for each.
     fn read_once(source: &str) -> Result<Self, Failure> {
         static READ: Mutex<BTreeMap<String, NamedScenario>> = Mutex::new(BTreeMap::new());
-        let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut read = READ.locked();
         if let Some(named) = read.get(source) {
             return Ok(named.clone());
         }

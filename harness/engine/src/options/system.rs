@@ -1,8 +1,8 @@
 //! Choosing the system of a command, and refusing options that belong to another.
 
+use harness_config::options::{OptionError, OptionOrigin, OptionSpec, Values};
 use harness_core::suggest::nearest;
 use harness_workloads::{
-    options::{OptionError, OptionOrigin, OptionSpec, Values},
     systems::{self, Configured, SystemDescriptor},
     workload,
 };

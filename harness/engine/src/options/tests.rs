@@ -1,6 +1,6 @@
 //! Tests of [`super`].
 
-use harness_lab::yaml::Document;
+use harness_config::yaml::Document;
 use harness_workloads::systems::lxd;
 
 use super::*;

@@ -9,11 +9,11 @@ use std::{
     os::unix::{fs::FileExt as _, process::CommandExt as _},
     path::PathBuf,
     process::{self, Command, ExitStatus},
-    sync::{Mutex, PoisonError},
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
-use harness_core::exit::Exit;
+use harness_core::{exit::Exit, sync::Lock};
 use harness_lab::{
     patience,
     provider::LabProgress,
@@ -286,7 +286,7 @@ struct ImageMessages(Mutex<Option<Instant>>);
 
 impl Observer for ImageMessages {
     fn lab_step(&self, step: &LabProgress) {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.locked();
         if let LabProgress::Image(step) = step
             && last.is_none_or(|at| at.elapsed() >= IMAGE_MESSAGE_INTERVAL)
         {

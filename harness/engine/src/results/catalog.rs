@@ -30,8 +30,6 @@ const CACHE: &str = ".index-cache.json";
 const MARKER_WITHIN_BYTES: u64 = 512;
 const LOCK_WAIT: Duration = Duration::from_secs(5);
 const LOCK_POLL: Duration = Duration::from_millis(20);
-/// From `runs/KIND/ID` up to the results folder.
-const RUN_DEPTH: usize = 3;
 
 /// Size and time of the last change; `None` for a missing file.
 type FileStamp = Option<(u64, i64, i64)>;
@@ -72,7 +70,7 @@ impl Catalog {
 
     /// All runs as they are now, including broken ones, newest first.
     pub fn runs(&mut self) -> Result<Vec<IndexedRun>, Failure> {
-        let folders = RunStore::new(&self.results, None).folders();
+        let folders = RunStore::new(&self.results, None).folders_with_points();
         let folders = folders.map_err(|error| Failure::usage(chain(&error)))?;
         let mut cached = std::mem::take(&mut self.cache.runs);
         let mut runs = Vec::new();
@@ -255,13 +253,20 @@ pub fn refresh_index(results: &Path) {
     }
 }
 
+/// Brings the index of the results folder that holds this run up to date.
+pub(crate) fn refresh_index_of(run: &RunFolder) {
+    if let Some(results) = store::results_folder(run.folder()) {
+        refresh_index(results);
+    }
+}
+
 /// Refreshes each existing index that lists one of these runs, once.
 pub fn refresh_indexes_of(runs: impl IntoIterator<Item = RunFolder>) {
     let runs: Vec<_> = runs
         .into_iter()
         .filter_map(|run| fs::canonicalize(run.folder()).ok())
         .collect();
-    let above = runs.iter().filter_map(|run| run.ancestors().nth(RUN_DEPTH));
+    let above = runs.iter().filter_map(|run| store::results_folder(run));
     for results in BTreeSet::from_iter(above) {
         if has_our_index(results) {
             refresh_index(results);

@@ -5,11 +5,9 @@
 
 use std::{fmt, path::Path, sync::LazyLock};
 
+use harness_config::yaml::{Document, YamlError};
 use harness_core::suggest::nearest;
-use harness_lab::{
-    image::Suite,
-    yaml::{Document, YamlError},
-};
+use harness_lab::image::Suite;
 use harness_report::{campaign::CampaignRun, signature::ID_DIGITS, text};
 use harness_run::{
     load::LoadedRun,

@@ -1,5 +1,6 @@
 //! What a report shows of scenarios: the one that a run tried, and smaller ones from `harness shrink`.
 
+use harness_config::options::unquoted;
 use harness_core::verdict::{Verdict, VerdictFile};
 use harness_report::{
     Model,
@@ -18,14 +19,13 @@ use harness_run::{
         outcome::{self, Reproduction, StepLog},
     },
 };
-use harness_workloads::options::unquoted;
 use serde_json::json;
 
 use super::display_path;
 use crate::{failure::chain, options::scenario::BUILT_IN};
 
 /// `None` unless the run is a try of a scenario. An unreadable scenario does not prevent the report.
-pub(super) fn tried(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Option<ScenarioView> {
+pub(super) fn view(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Option<ScenarioView> {
     // `judge_with` reports an unreadable log.
     let log = StepLog::read(&run.folder)
         .ok()

@@ -1,10 +1,10 @@
 //! Signatures of stored runs, and the shortest command that repeats a run.
 
+use harness_config::options::{Values, unquoted};
 use harness_core::meta::Meta;
 pub use harness_report::signature::Signature;
 use harness_report::{signature::signatures, text::shell_word};
 use harness_run::load::LoadedRun;
-use harness_workloads::options::{Values, unquoted};
 
 use crate::options::RunConfig;
 

@@ -2,8 +2,9 @@
 
 use std::{fs, path::Path};
 
+use harness_config::options::Type;
 use harness_run::scenario;
-use harness_workloads::{options::Type, systems};
+use harness_workloads::systems;
 
 use super::PAGE;
 use crate::failure::Failure;

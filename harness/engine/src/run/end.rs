@@ -30,6 +30,16 @@ pub struct RunEnd {
 }
 
 impl RunEnd {
+    fn unjudged(folder: &RunFolder, seed: Seed) -> Self {
+        Self {
+            seed,
+            exit: Exit::Interrupted,
+            folder: folder.clone(),
+            report: None,
+            problems: Vec::new(),
+        }
+    }
+
     /// Unknown if the run was not judged.
     pub fn verdict(&self) -> Verdict {
         self.report
@@ -83,19 +93,15 @@ impl PreparedRun {
         folder: &RunFolder,
         seed: Seed,
     ) -> (Option<RunEnd>, Option<Failure>) {
-        let unjudged = RunEnd {
-            seed,
-            exit: Exit::Interrupted,
-            folder: folder.clone(),
-            report: None,
-            problems: Vec::new(),
-        };
+        if error.is_none() {
+            observer::status("check: running the checkers");
+        }
         match error {
-            None => match self.judge(unjudged).await {
+            None => match self.judge(folder, seed).await {
                 Ok(end) => (Some(end), None),
                 Err(failure) => (None, Some(failure)),
             },
-            Some(ConductError::Abandoned) => (Some(unjudged), None),
+            Some(ConductError::Abandoned) => (Some(RunEnd::unjudged(folder, seed)), None),
             Some(
                 error
                 @ (ConductError::Store(_) | ConductError::Record(_) | ConductError::Sample(_)),
@@ -109,21 +115,21 @@ impl PreparedRun {
                     return (None, Some(failure));
                 }
                 // An error here has the same cause.
-                (self.judge(unjudged).await.ok(), Some(failure))
+                (self.judge(folder, seed).await.ok(), Some(failure))
             }
             Some(error) => (None, Some(failure_with_logs(&error, folder))),
         }
     }
 
     /// Checks the run, and stores the verdict with the reports.
-    async fn judge(&self, mut end: RunEnd) -> Result<RunEnd, Failure> {
+    pub(crate) async fn judge(&self, folder: &RunFolder, seed: Seed) -> Result<RunEnd, Failure> {
+        let mut end = RunEnd::unjudged(folder, seed);
         let limits = Limits {
             time: self.config.check_timeout,
             memory_bytes: self.config.check_memory_bytes,
             memory_set_by: "--check-memory",
         };
         tokio::task::spawn_blocking(move || {
-            observer::status("check: running the checkers");
             let JudgedRun { run, verdict, .. } =
                 results::judge_run(end.folder.clone(), &Judging::new(limits))?;
             let mut report = results::model(&run, &verdict);

@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use harness_config::options::OptionOrigin;
 use harness_core::{
     length,
     meta::{self, Meta, Setting},
     seed::Seed,
 };
-use harness_lab::{Node, lab::Lab, patience, provider::LabSpec};
+use harness_lab::{
+    Node, patience,
+    provider::{LabRecord, LabSpec},
+};
 use harness_run::{clock, store::RunFolder};
-use harness_workloads::options::OptionOrigin;
 use serde_json::{Value, json};
 
 use super::PreparedRun;
@@ -97,7 +100,7 @@ impl PreparedRun {
         seed: Seed,
         nemesis: Vec<String>,
         folder: &RunFolder,
-        lab: Option<&Lab>,
+        record: Option<&LabRecord>,
         nodes: &[Node],
     ) -> Meta {
         let mut options = self.config.workload.options();
@@ -107,7 +110,6 @@ impl PreparedRun {
         if self.config.workload.membership().is_none() {
             options["live_nodes"] = json!(names);
         }
-        let record = lab.map(|lab| &lab.record);
         let image = record
             .and_then(|record| record.image.clone())
             .unwrap_or_default();
@@ -143,12 +145,7 @@ impl PreparedRun {
 
 fn environment() -> BTreeMap<String, String> {
     let read = |path: &str| std::fs::read_to_string(path).map(|text| text.trim().to_owned());
-    let memory = read("/proc/meminfo").ok().and_then(|text| {
-        text.lines().find_map(|line| {
-            line.strip_prefix("MemTotal:")
-                .map(|rest| rest.trim().to_owned())
-        })
-    });
+    let memory = harness_lab::memory_bytes("MemTotal").map(|bytes| format!("{} kB", bytes >> 10));
     let processors = std::thread::available_parallelism().map(|count| count.to_string());
     [
         ("kernel", read("/proc/sys/kernel/osrelease").ok()),

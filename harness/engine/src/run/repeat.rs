@@ -12,10 +12,10 @@
 
 use std::path::Path;
 
+use harness_config::options::Values;
 use harness_core::{meta::Meta, seed::Seed};
 use harness_lab::{inventory, provider::LabSpec};
 use harness_run::store::{RunFolder, StoreError};
-use harness_workloads::options::Values;
 
 use super::PreparedRun;
 use crate::{options::file::NO_FILE, results::origin};

@@ -1,9 +1,9 @@
 //! What `--scenario` adds to a run, and what `harness scenario` needs to know about a run before it starts.
 
+use harness_config::options::OptionOrigin;
 use harness_lab::{image::Suite, provider::LabSpec};
 use harness_nemesis::plan::Lane;
 use harness_run::scenario::script::{self, Script, ScriptTarget};
-use harness_workloads::options::OptionOrigin;
 use serde_json::{Value, json};
 
 use super::PreparedRun;
@@ -17,7 +17,7 @@ const BUILD_DIGITS: usize = 8;
 
 /// Whether the suite has the system that a scenario tests there.
 pub fn suite_has_system(scenario: &str, suite: Suite) -> Result<bool, Failure> {
-    let mut values = harness_workloads::options::Values::default();
+    let mut values = harness_config::options::Values::default();
     values.set("scenario", scenario);
     values.set("suite", suite.name());
     let given = values.clone();

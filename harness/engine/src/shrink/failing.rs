@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use harness_config::yaml::Document;
 use harness_core::meta::PlannedFault;
-use harness_lab::yaml::Document;
 use harness_nemesis::plan::lanes::recorded::awaited_phase;
 use harness_report::signature::with_witnesses;
 use harness_run::{
@@ -74,6 +74,9 @@ impl FailingRun {
             .filter(|kind| !config.skipped_operations.contains(kind))
             .chain(changes.map(ToString::to_string))
             .collect();
+        if let Some(only) = config.workload.membership().and_then(|it| it.only.as_ref()) {
+            operations = vec![only.f().to_owned()];
+        }
         // The history only improves the order, so one that is too large or damaged is done without.
         let store = results::store(&choice.results);
         let loaded = results::load(&store, &choice.run, CHECK_MEMORY_MIB, "--check-memory");
@@ -109,6 +112,9 @@ impl FailingRun {
                 "time-limit".into(),
                 format!("{}s", candidate.time_limit_s).into(),
             );
+        }
+        if self.recorded.config.has_single_change() {
+            return options;
         }
         let mut skipped = workload.descriptor().operations.to_vec();
         skipped.retain(|kind| !candidate.operations.contains(*kind));
@@ -157,6 +163,9 @@ impl FailingRun {
     }
 
     pub fn is_runnable(&self, candidate: &Candidate) -> bool {
+        if self.recorded.config.has_single_change() && candidate.operations.is_empty() {
+            return false;
+        }
         let faults = self.faults(candidate);
         let nodes = match (&self.recorded.config.lab, usize::try_from(candidate.nodes)) {
             _ if candidate.nodes == self.original.nodes => self.recorded.nodes.clone(),

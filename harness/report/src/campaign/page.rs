@@ -52,7 +52,6 @@ struct RunLink<'a> {
 }
 
 /// `report_of` gives the relative address of a run's report, if that still exists.
-/// Fails if the template fails.
 pub fn render(
     summary: &CampaignSummary,
     report_of: &dyn Fn(&CampaignRun) -> Option<String>,

@@ -86,8 +86,8 @@ pub struct Model {
     pub sentences_left_out: usize,
     /// The path of the page, for the short outputs. The caller clears it if the page was not written.
     pub page: Option<String>,
-    /// Set by the caller if the run lies in a results folder, whose index the page then links to.
-    pub has_index: bool,
+    /// How far below a results folder the run lies. If the caller sets it, the page links to that folder's index.
+    pub depth_in_results: Option<usize>,
     /// How to repeat it.
     pub commands: Vec<headline::SuggestedCommand>,
     /// False if the history was not read: then nothing is known about operations.
@@ -154,7 +154,7 @@ impl Model {
                 "{}/report.html",
                 headline.folder.trim_end_matches('/')
             )),
-            has_index: false,
+            depth_in_results: None,
             headline,
             findings,
             sentences: statements.sentences,

@@ -394,7 +394,6 @@ impl RunComparison {
     }
 
     /// One file, without scripts.
-    /// Fails if the template cannot be filled in.
     pub fn page(&self) -> Result<String, RenderError> {
         let page = ComparisonPage {
             policy: super::policy(None),

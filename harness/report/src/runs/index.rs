@@ -166,7 +166,6 @@ struct IndexPage {
 
 impl ResultsIndex {
     /// A `live` page asks its own server for `index.json` again and again; any other loads nothing.
-    /// Fails if the template cannot be filled in.
     pub fn page(&self, live: bool) -> Result<String, RenderError> {
         let connect = if live { "; connect-src 'self'" } else { "" };
         let page = IndexPage {

@@ -45,6 +45,7 @@ struct PointRow<'a> {
     mends: Vec<RepairRow>,
     invalid: String,
     command: String,
+    run_address: String,
 }
 
 struct RepairRow {
@@ -56,7 +57,6 @@ struct RepairRow {
 }
 
 /// Writes the page.
-/// Fails if the template fails.
 pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
     let versions = sweep.head.system_versions.iter();
     let versions: Vec<String> = versions
@@ -119,6 +119,7 @@ fn row<'a>(sweep: &Sweep, result: &'a PointResult) -> PointRow<'a> {
         mends: mends.collect(),
         invalid: result.invalid.join(", "),
         command: command(&sweep.head, &result.point),
+        run_address: crate::text::in_address(&result.run),
         came,
         result,
     }

@@ -130,7 +130,7 @@ impl ActiveRun<'_> {
         .await
     }
 
-    /// Digests each node's copy of the database. A point of a sweep is judged by its membership alone.
+    /// Digests each node's copy of the database. A single change is judged by its membership alone.
     pub(super) async fn dump_replicas(&mut self) {
         if let (Some(database), None) = (self.setup.system.replicas(), &self.setup.point) {
             let nodes = self.setup.nodes.iter();

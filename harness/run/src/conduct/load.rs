@@ -1,10 +1,8 @@
 //! The `load` phase.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use harness_core::sync::Lock;
 use harness_nemesis::{
     exec::{Executor, GuardSetting, Setup},
     points::Programs,
@@ -159,8 +157,7 @@ impl ActiveRun<'_> {
             };
             loop {
                 let now = leader.leader(&nodes).await;
-                *shared.lock().unwrap_or_else(PoisonError::into_inner) =
-                    now.map(|node| node.name.to_string());
+                *shared.locked() = now.map(|node| node.name.to_string());
                 tokio::time::sleep(LEADER_INTERVAL).await;
             }
         })

@@ -2,9 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_capabilities::Membership;
 use harness_checkers::membership::RestRule;
-use harness_core::{generator::Combine, view::Source};
-use harness_lab::{Node, capability::Membership};
+use harness_core::{generator::Combine, length, view::Source};
+use harness_lab::Node;
 use harness_nemesis::exec::Members;
 use harness_workloads::{
     client::Clients,
@@ -105,7 +106,7 @@ impl MembershipRun {
         options["initial_members"] = json!(self.cast.initial);
         options["settle_ms"] = json!(u64::try_from(settle_ms).unwrap_or(u64::MAX));
         if let Some(point) = &setup.point {
-            options["settle_ms"] = json!(point.unchanged_ms());
+            options["settle_ms"] = json!(length::ms(point.unchanged));
         } else if let Some(rest) = self.timing.rest {
             options["rest"] = json!(rest);
         }

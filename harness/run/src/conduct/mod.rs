@@ -11,7 +11,7 @@
 //! Checking is separate: [`crate::judge`] works from the run's folder alone, for new and stored runs alike.
 //!
 //! This file orders the phases; `form`, `load`, `finish`, `settle` and `membership` implement them. `point` is the
-//! shorter sequence for one crash point of a sweep.
+//! shorter sequence for a single change, as at a crash point of a sweep.
 
 use std::{
     path::PathBuf,
@@ -22,6 +22,7 @@ use std::{
 use harness_core::{
     event::Event,
     generator::BoxGenerator,
+    length,
     meta::{Meta, Phase},
     seed::Seed,
 };
@@ -107,7 +108,7 @@ pub struct RunSetup {
     pub folder: RunFolder,
     /// The ledger's mirror in the state folder.
     pub active_ledger: Option<PathBuf>,
-    /// One point of a sweep instead of a whole run.
+    /// Set if the load is a single change.
     pub point: Option<PointSetup>,
     /// Resolves and probes functions using cached symbols. `None` reads the program again.
     pub functions: Option<Arc<dyn Functions>>,
@@ -152,7 +153,7 @@ pub struct CompletedRun {
     pub meta: Meta,
     /// Whether all faults were undone.
     pub heal: HealReport,
-    /// Set only for a crash point of a sweep.
+    /// Set only for a single change.
     pub settled: Option<SettleOutcome>,
 }
 
@@ -264,7 +265,7 @@ impl<'a> ActiveRun<'a> {
     fn now_ns(&self) -> i64 {
         let since = match self.clock {
             Some(clock) => clock.now_ns(),
-            None => u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX),
+            None => length::ns(self.began.elapsed()),
         };
         i64::try_from(since).unwrap_or(i64::MAX)
     }

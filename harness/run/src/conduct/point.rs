@@ -1,4 +1,4 @@
-//! The run of one crash point: one operation on an existing cluster, with a fault at a function entry.
+//! The run of a single change, as at a crash point: one operation, with a fault at a function entry.
 //!
 //! ```text
 //! arm ──► operation ──► heal ──► every member accepts a write ──► all sources stay unchanged ──► collect
@@ -6,13 +6,13 @@
 //!
 //! 1. The operation starts only after the probe is armed.
 //! 2. Settling is measured: after the heal, every source must stay unchanged for the required time.
-//! 3. The system keeps running afterwards, so the caller can try repairs.
 
 use std::time::{Duration, Instant};
 
 use harness_core::meta::NodeMeta;
 use harness_lab::patience::scaled;
 use harness_nemesis::exec::{HealReport, Stage};
+use harness_workloads::systems::System;
 use tokio::time::sleep;
 
 use super::{ActiveRun, ConductError, form};
@@ -25,11 +25,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often to check whether the sources changed.
 const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The inputs of a crash point's run, which does not form a cluster.
+/// Heartbeats over which all sources must be unchanged.
+const UNCHANGED_HEARTBEATS: u32 = 2;
+/// Extra wait, so that the last heartbeat reaches every node.
+const UNCHANGED_MARGIN: Duration = Duration::from_millis(500);
+/// For a system that does not state its timing.
+const HEARTBEAT: Duration = Duration::from_secs(5);
+const SETTLE_LIMIT: Duration = Duration::from_secs(90);
+
+/// The further inputs of a run with a single change.
 #[derive(Clone, Debug)]
 pub struct PointSetup {
-    /// The nodes as they were described when the cluster was formed.
-    pub nodes: Vec<NodeMeta>,
+    /// The nodes of a cluster that the caller has made ready. Without them, the run forms one.
+    pub ready: Option<Vec<NodeMeta>>,
     /// How long all sources must stay unchanged.
     pub unchanged: Duration,
     /// Timeout for settling.
@@ -37,8 +45,13 @@ pub struct PointSetup {
 }
 
 impl PointSetup {
-    pub(super) fn unchanged_ms(&self) -> u64 {
-        u64::try_from(self.unchanged.as_millis()).unwrap_or(u64::MAX)
+    pub fn new(system: &dyn System) -> Self {
+        let heartbeat = system.timing().map_or(HEARTBEAT, |timing| timing.heartbeat);
+        Self {
+            ready: None,
+            unchanged: heartbeat * UNCHANGED_HEARTBEATS + UNCHANGED_MARGIN,
+            settle_limit: SETTLE_LIMIT,
+        }
     }
 }
 
@@ -52,8 +65,13 @@ pub struct SettleOutcome {
 
 impl ActiveRun<'_> {
     pub(super) async fn point(&mut self, setup: PointSetup) -> Result<HealReport, ConductError> {
-        form::record_versions(&mut self.meta, &*self.setup.system, &setup.nodes);
-        self.meta.nodes.clone_from(&setup.nodes);
+        match &setup.ready {
+            Some(nodes) => {
+                form::record_versions(&mut self.meta, &*self.setup.system, nodes);
+                self.meta.nodes.clone_from(nodes);
+            }
+            None => self.form().await?,
+        }
         let (recorder, heal) = self.load_and_heal().await?;
         if !self.cancel.is_raised() {
             self.recover(&recorder).await?;
@@ -63,13 +81,16 @@ impl ActiveRun<'_> {
         Ok(heal)
     }
 
-    /// Waits until every probe is armed or the nemesis has given up on it.
+    /// Waits until the first faults of the plan are armed or injected, or the nemesis has given up on them.
     pub(super) async fn wait_until_armed(&self) -> Result<(), ConductError> {
         let Some(executor) = &self.executor else {
             return Ok(());
         };
-        let (live, until) = (executor.live(), Instant::now() + scaled(ARM_LIMIT));
-        let waits = self.setup.plan.faults.len();
+        let starts_ms = self.setup.plan.faults.iter().map(|fault| fault.inject_ms);
+        let first_ms = starts_ms.clone().min().unwrap_or(0);
+        let waits = starts_ms.filter(|start_ms| *start_ms == first_ms).count();
+        let until = Instant::now() + Duration::from_millis(first_ms) + scaled(ARM_LIMIT);
+        let live = executor.live();
         while Instant::now() < until && !self.cancel.is_raised() {
             let started = live.snapshot();
             let ready = |stage: Stage| stage != Stage::Injecting;

@@ -9,17 +9,14 @@ use std::{
     time::Duration,
 };
 
+use harness_capabilities::{ChangeError, NOT_OFFERED};
 use harness_core::{
     event::{Event, EventType, OpError, Process},
     history::Outcome,
     membership::{DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE, refusal::NoAnswer},
     view::Role,
 };
-use harness_lab::{
-    Node,
-    capability::{ChangeError, NOT_OFFERED},
-    remedy::chain,
-};
+use harness_lab::{Node, remedy::chain};
 use harness_nemesis::exec::Members;
 use harness_workloads::{
     client::{Clients, Completion, Invocation},

@@ -8,13 +8,16 @@ use std::{
     time::Duration,
 };
 
+use harness_config::{
+    options::unquoted,
+    yaml::{YamlError, YamlStep, field_name},
+};
 use harness_core::membership::DATA_WRITE;
-use harness_lab::yaml::{YamlError, YamlStep, field_name};
 use harness_nemesis::{
     plan::{Lane, TriggerSpec, phase::range_ms},
     targeting::{Selector, Target},
 };
-use harness_workloads::{options::unquoted, systems::SystemDescriptor, workload::Workload};
+use harness_workloads::{systems::SystemDescriptor, workload::Workload};
 
 use super::{
     FieldPath, FieldTable, Scenario, below,

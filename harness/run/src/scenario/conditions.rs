@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use harness_checkers::registry;
+use harness_config::yaml::{YamlError, YamlStep};
 use harness_core::membership::invariants::INVARIANTS;
-use harness_lab::yaml::{YamlError, YamlStep};
 
 use super::{FieldPath, FieldTable, Scenario, below, file::Condition, pattern, unknown};
 

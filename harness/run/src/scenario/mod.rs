@@ -19,11 +19,9 @@ use std::{
     sync::Arc,
 };
 
+use harness_config::yaml::{Document, YamlError, YamlStep};
 use harness_core::{meta::Meta, suggest::nearest};
-use harness_lab::{
-    image::Suite,
-    yaml::{Document, YamlError, YamlStep},
-};
+use harness_lab::image::Suite;
 use serde::Serialize;
 use serde_json::{Value, json};
 

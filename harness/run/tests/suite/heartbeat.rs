@@ -13,6 +13,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_capabilities::LogFiles;
 use harness_core::{
     meta::{Meta, ProcessExit},
     seed::Seed,
@@ -20,7 +21,7 @@ use harness_core::{
 };
 use harness_lab::{
     Address, ClockOffset, Daemon, Exec, ExitStatus, Node, NodeStream, Output, TransportError,
-    capability::LogFiles, transport::Transport,
+    transport::Transport,
 };
 use harness_nemesis::plan::Schedule;
 use harness_run::{
@@ -165,10 +166,10 @@ impl System for OnMachines {
         "sim"
     }
 
-    fn capabilities(&self) -> harness_lab::capability::Capabilities {
-        harness_lab::capability::Capabilities {
+    fn capabilities(&self) -> harness_capabilities::Capabilities {
+        harness_capabilities::Capabilities {
             log_files: Some(Arc::new(self.clone())),
-            ..harness_lab::capability::Capabilities::default()
+            ..harness_capabilities::Capabilities::default()
         }
     }
 
@@ -206,7 +207,7 @@ impl System for OnMachines {
         }
         let asked = node.transport.exec(Exec::new(["exits"])).await;
         asked.map_err(|error| {
-            SystemError::from(harness_lab::capability::CapabilityError::from(error))
+            SystemError::from(harness_capabilities::CapabilityError::from(error))
         })?;
         Ok(vec![ProcessExit {
             pid: 7,

@@ -11,11 +11,9 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_capabilities::{ReadCost, SourceStore, Sources, StoreReading};
 use harness_core::view::{self, Member, Reading, Source, UnreadKind, View};
-use harness_lab::{
-    Node,
-    capability::{ReadCost, SourceStore, Sources, StoreReading},
-};
+use harness_lab::Node;
 use harness_run::{
     clock::RunClock,
     sampler::{COSTLY_ONE_IN, SampleError, Sampler, Sampling},

@@ -209,7 +209,6 @@ fn the_ledger_is_mirrored_and_open_faults_are_kept() {
         fault::decode(&fs::read(&active).unwrap()).unwrap(),
         [intend(1)]
     );
-    assert!(!ledger.retire_active().unwrap());
     let other = folder.path().join("other.jsonl");
     let refused = LedgerWriter::create(&other, Some(&active), None, &Value::Null);
     assert!(matches!(
@@ -244,9 +243,7 @@ fn the_ledger_is_mirrored_and_open_faults_are_kept() {
     let next = LedgerWriter::create(&other, Some(&active), None, &Value::Null).unwrap();
     next.append(&intend(1)).unwrap();
     next.append(&healed(1)).unwrap();
-    assert!(next.retire_active().unwrap());
-    assert!(!active.exists());
-    assert!(next.retire_active().unwrap());
+    assert_eq!(fs::read(&other).unwrap(), fs::read(&active).unwrap());
 }
 
 #[test]

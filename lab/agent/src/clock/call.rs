@@ -21,9 +21,7 @@ pub struct VdsoCopy {
 
 impl VdsoCopy {
     /// Maps the image if it contains all recorded patches. Otherwise returns `None`.
-    ///
-    /// # Errors
-    /// Mapping fails, or the recorded code is not what this agent generates.
+    /// Errors: mapping fails, or the recorded code is not what this agent generates.
     pub fn of(image: &[u8], notes: &PatchRecord) -> io::Result<Option<Self>> {
         if !notes.matches_generated_code() {
             return Err(io::Error::other(
@@ -70,9 +68,7 @@ impl VdsoCopy {
     }
 
     /// Calls the copy's `clock_gettime` and returns nanoseconds.
-    ///
-    /// # Errors
-    /// The errno that the function returned.
+    /// Errors: the errno that the function returned.
     pub fn gettime(&self, clock: libc::clockid_t) -> io::Result<i64> {
         // SAFETY: by the contract of `map`, a function of this type starts there. It lives as long as `self`.
         let function: Gettime = unsafe { std::mem::transmute(self.start.byte_add(self.gettime)) };

@@ -41,9 +41,7 @@ pub struct Halted {
 
 impl Halted {
     /// Stops all threads of the process.
-    ///
-    /// # Errors
-    /// `EPERM` if tracing is not permitted or the process is already traced; `ESRCH` if it is gone.
+    /// Errors: `EPERM` if tracing is not permitted or the process is already traced; `ESRCH` if it is gone.
     pub fn new(pid: i32) -> io::Result<Self> {
         let give_up = Instant::now() + HALT_LIMIT;
         let mut halted = Self {
@@ -112,9 +110,7 @@ impl Halted {
     }
 
     /// The stack and instruction pointers of each thread.
-    ///
-    /// # Errors
-    /// A thread's `syscall` file in `/proc` cannot be read or parsed.
+    /// Errors: a thread's `syscall` file in `/proc` cannot be read or parsed.
     pub fn positions(&self) -> io::Result<Vec<ThreadPosition>> {
         let mut positions = Vec::new();
         for thread in self.threads.keys() {

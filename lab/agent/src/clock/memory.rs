@@ -22,9 +22,7 @@ pub struct Memory {
 
 impl Memory {
     /// Opens the memory for reading and writing.
-    ///
-    /// # Errors
-    /// `EACCES` or `EPERM` without permission to trace the process.
+    /// Errors: `EACCES` or `EPERM` without permission to trace the process.
     pub fn open(pid: i32) -> io::Result<Self> {
         let file = OpenOptions::new()
             .read(true)
@@ -34,9 +32,7 @@ impl Memory {
     }
 
     /// Returns the address and contents of the vDSO.
-    ///
-    /// # Errors
-    /// Reading fails, or the vDSO is missing or too large.
+    /// Errors: reading fails, or the vDSO is missing or too large.
     pub fn vdso(&self) -> io::Result<(u64, Vec<u8>)> {
         let maps = fs::read_to_string(format!("/proc/{}/maps", self.pid))?;
         let line = maps.lines().find(|line| line.ends_with(" [vdso]"));
@@ -54,8 +50,7 @@ impl Memory {
         Ok((start, image))
     }
 
-    /// # Errors
-    /// The range is not readable.
+    /// Errors: the range is not readable.
     pub fn read(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let mut read = vec![0; bytes];
         self.file.read_exact_at(&mut read, at)?;
@@ -63,9 +58,6 @@ impl Memory {
     }
 
     /// Writes the bytes and verifies them by reading back.
-    ///
-    /// # Errors
-    /// Writing or verification fails.
     pub fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all_at(bytes, at)?;
         if self.read(at, bytes.len())? != bytes {

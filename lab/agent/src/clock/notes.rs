@@ -70,9 +70,6 @@ impl PatchRecord {
     }
 
     /// Saves the record atomically.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         let new = path.with_extension("new");
         let mut file = File::create(&new)?;
@@ -82,9 +79,7 @@ impl PatchRecord {
     }
 
     /// Returns `None` if the file does not exist.
-    ///
-    /// # Errors
-    /// The file is unreadable, too large or malformed.
+    /// Errors: the file is unreadable, too large or malformed.
     pub fn read(path: &Path) -> io::Result<Option<Self>> {
         match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -77,9 +77,7 @@ impl ClockObservation {
 }
 
 /// Patches the process's vDSO. First saves the patch record to `keep`, if given.
-///
-/// # Errors
-/// The vDSO cannot be patched. The saved record covers any partial change.
+/// Errors: the vDSO cannot be patched. The saved record covers any partial change.
 pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<PatchRecord> {
     let start_time = ProcessStat::read(pid)?.start_time;
     let memory = Memory::open(pid).map_err(|error| access_error(pid, &error))?;
@@ -127,9 +125,7 @@ pub fn shift(pid: i32, shift: Shift, keep: Option<&Path>) -> io::Result<PatchRec
 }
 
 /// Restores the process's vDSO. Returns whether there was anything to restore.
-///
-/// # Errors
-/// The memory cannot be written, or another program has modified the vDSO.
+/// Errors: the memory cannot be written, or another program has modified the vDSO.
 pub fn restore(notes: &PatchRecord) -> io::Result<bool> {
     if !is_alive(notes) {
         return Ok(false);
@@ -165,9 +161,6 @@ fn restore_there(notes: &PatchRecord) -> io::Result<bool> {
 }
 
 /// Measures the process's clock by running a copy of its vDSO.
-///
-/// # Errors
-/// The vDSO cannot be read or run.
 pub fn observe(notes: &PatchRecord) -> io::Result<ClockObservation> {
     if !is_alive(notes) {
         return Ok(ClockObservation::Gone);

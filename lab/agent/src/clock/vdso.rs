@@ -37,9 +37,7 @@ pub struct Vdso {
 
 impl Vdso {
     /// Parses the mapped image.
-    ///
-    /// # Errors
-    /// The image is not a usable x86-64 vDSO. The message is a sentence fragment.
+    /// Errors: the image is not a usable x86-64 vDSO. The message is a sentence fragment.
     pub fn parse(image: &[u8]) -> Result<Self, String> {
         if image.get(..6) != Some(b"\x7fELF\x02\x01") {
             return Err("its vDSO is not an ELF file of 64 bits".to_owned());
@@ -86,9 +84,7 @@ impl Vdso {
     }
 
     /// Returns the offset of `bytes` unused bytes, near the end to spare the section headers if possible.
-    ///
-    /// # Errors
-    /// There is not enough space.
+    /// Errors: there is not enough space.
     pub fn room(&self, bytes: usize) -> Result<usize, String> {
         let free = self.mapped_bytes.saturating_sub(self.loaded_end);
         let start = self.mapped_bytes.checked_sub(bytes);

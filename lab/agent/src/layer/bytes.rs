@@ -10,11 +10,12 @@
 
 use std::{
     io::IoSlice,
-    sync::{Arc, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     thread,
     time::{Duration, Instant},
 };
 
+use harness_core::sync::Lock;
 use rustix::{
     fs::{
         Dir, FallocateFlags, FileType, OFlags, SeekFrom, fallocate, fdatasync, fsync, ftruncate,
@@ -91,7 +92,7 @@ impl Layer {
         let FuseHandle::Folder { inode, entries } = &*handle else {
             return Err(Errno::NOTDIR);
         };
-        let mut entries = entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = entries.locked();
         if offset == 0 {
             entries.clear();
             for entry in Dir::new(inode.open(false)?)? {

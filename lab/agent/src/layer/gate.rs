@@ -5,11 +5,12 @@
 use std::{
     fmt,
     sync::{
-        Mutex, PoisonError,
+        Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use harness_core::sync::Lock;
 use rustix::io::Errno;
 
 use crate::random::mix;
@@ -113,7 +114,7 @@ pub struct Gate {
 impl Gate {
     /// Sets or clears the rule. Setting one resets the counters.
     pub fn set(&self, rule: Option<IoErrorRule>) {
-        let mut held = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.rule.locked();
         if rule.is_some() {
             self.refused_ours.store(0, Ordering::Relaxed);
             for count in &self.refused {
@@ -125,7 +126,7 @@ impl Gate {
 
     /// Returns the error to inject, if any. `ours` marks a file of the harness.
     pub fn pass(&self, work: IoKind, ours: bool) -> Result<(), Errno> {
-        let rule = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
+        let rule = self.rule.locked();
         let Some(rule) = rule.as_ref().filter(|rule| rule.fails[work.index()]) else {
             return Ok(());
         };
@@ -145,7 +146,7 @@ impl Gate {
     /// `rule EIO write+sync 100` or `rule none`, and `refused READS WRITES SYNCS` of the system since it was
     /// set.
     pub fn status(&self) -> String {
-        let rule = self.rule.lock().unwrap_or_else(PoisonError::into_inner);
+        let rule = self.rule.locked();
         let rule = rule
             .as_ref()
             .map_or("none".to_owned(), IoErrorRule::to_string);

@@ -34,10 +34,11 @@ use std::{
     io::IoSlice,
     os::fd::OwnedFd,
     path::PathBuf,
-    sync::{Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
+    sync::{Mutex, MutexGuard, atomic::AtomicU64},
 };
 
 pub use control::main_control;
+use harness_core::sync::Lock;
 pub use mount::{main_mount, main_serve};
 use rustix::{
     fs::AtFlags,
@@ -85,12 +86,12 @@ impl Layer {
 
     /// Hold this lock only briefly.
     fn table(&self) -> MutexGuard<'_, InodeTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.locked()
     }
 
     /// Hold this lock only briefly.
     fn capabilities(&self) -> MutexGuard<'_, Handles> {
-        self.handles.lock().unwrap_or_else(PoisonError::into_inner)
+        self.handles.locked()
     }
 
     /// Answers requests until the mount is gone.

@@ -4,11 +4,12 @@
 //! dropped. Each held write occupies a worker; beyond [`HELD_MAX`] writes pass, so that other files stay usable.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     thread,
     time::Duration,
 };
 
+use harness_core::sync::Lock;
 use rustix::io::Errno;
 
 use super::mount::WORKERS;
@@ -35,7 +36,7 @@ pub struct Stall(Mutex<StallState>);
 
 impl Stall {
     fn state(&self) -> MutexGuard<'_, StallState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Sets or clears the pattern. Setting one resets the counters.

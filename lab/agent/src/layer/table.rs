@@ -14,6 +14,7 @@ use std::{
     },
 };
 
+use harness_core::sync::Lock;
 use rustix::{
     fs::{Mode, OFlags, Stat, fstat, open},
     io::Errno,
@@ -61,7 +62,7 @@ impl Inode {
 
     /// Locks the rollback data. Hold the lock while changing or syncing the file.
     pub fn undo(&self) -> MutexGuard<'_, Option<Undo>> {
-        self.undo.lock().unwrap_or_else(PoisonError::into_inner)
+        self.undo.locked()
     }
 
     /// A path by which it can be opened, whatever it is called now.

@@ -24,10 +24,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::frame::{
-    CHUNK_BYTES, FrameKind,
-    message::{End, Failure},
-    probe::{MAX_SITES, ProbeArmed, ProbeEnd, ProbeHit, ProbeReport, ProbeRequest},
+use harness_core::{
+    frame::{
+        CHUNK_BYTES, FrameKind,
+        message::{End, Failure},
+        probe::{MAX_SITES, ProbeArmed, ProbeEnd, ProbeHit, ProbeReport, ProbeRequest},
+    },
+    length,
 };
 use rustix::{
     event::{PollFd, PollFlags, poll},
@@ -186,7 +189,7 @@ impl Armed {
             report: ProbeArmed {
                 method: attached.method,
                 unprobed: attached.unprobed,
-                attach_ns: u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX),
+                attach_ns: length::ns(started.elapsed()),
                 monotonic_ns: clock.monotonic_ns,
                 wall_ns: clock.wall_ns,
                 kept: false,

@@ -18,13 +18,13 @@ pub use self::shell_checks::CLOCK_SERVICES;
 use self::shell_checks::ShellCheck;
 use super::{Check, CheckStatus};
 use crate::{
+    TransportError,
     access::Credential,
     host::in_parallel,
     marker::{MARKER, Marker},
     provider::{LabRecord, NodeRecord, SshSpec, ssh::IDENTITY},
     remedy,
     ssh::{keyfile, plain::PlainSession, sudo_remedy},
-    transport::TransportError,
 };
 
 /// Timeout per machine for all checks except ports.

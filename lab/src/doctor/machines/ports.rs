@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{CheckStatus, ConnectedMachine, GRACE, MachineFinding, SystemNeeds};
-use crate::host::{in_parallel, shell_quote};
+use crate::{host::in_parallel, shell::quote};
 
 /// Time for a machine to start listening.
 const LISTEN_LIMIT: Duration = Duration::from_secs(8);
@@ -51,7 +51,7 @@ print "$_->[1] no answer\n" for values %open;"#;
 
 /// `program` must not contain single quotes.
 fn perl(program: &str, arguments: &[String]) -> String {
-    let words: Vec<String> = arguments.iter().map(|word| shell_quote(word)).collect();
+    let words: Vec<String> = arguments.iter().map(|word| quote(word)).collect();
     format!("exec env LC_ALL=C perl -e '{program}' {}", words.join(" "))
 }
 

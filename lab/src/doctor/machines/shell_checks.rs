@@ -7,7 +7,7 @@ use super::{
     },
     Check, CheckStatus, MachineFinding, SystemNeeds, VersionCheck,
 };
-use crate::{cores, host::shell_quote, provider::ssh::NEEDS};
+use crate::{cores, provider::ssh::NEEDS, shell::quote};
 
 /// Prefix of result lines. Other output, such as a login banner, is ignored.
 const LINE: &str = "harness-look";
@@ -77,7 +77,7 @@ fn programs(needs: &SystemNeeds) -> ShellCheck {
     let words: Vec<String> = needs
         .programs
         .iter()
-        .map(|program| shell_quote(program))
+        .map(|program| quote(program))
         .collect();
     ShellCheck {
         name: needs.name.clone(),
@@ -100,7 +100,7 @@ pub(super) fn version(needs: &SystemNeeds) -> Option<ShellCheck> {
         name: format!("{} version", needs.name),
         script: format!(
             "command -v {} >/dev/null || exit 0\n{}",
-            shell_quote(needs.programs.first()?),
+            quote(needs.programs.first()?),
             version.command
         ),
         needs_root: false,
@@ -113,7 +113,7 @@ pub(super) fn version(needs: &SystemNeeds) -> Option<ShellCheck> {
 
 /// Space where the system's folder is, or will be made.
 fn space(needs: &SystemNeeds) -> [ShellCheck; 2] {
-    let folder = shell_quote(&needs.folder.to_string_lossy());
+    let folder = quote(&needs.folder.to_string_lossy());
     let check = |least_kib: u64, without| ShellCheck {
         name: "disk".to_owned(),
         script: format!(
@@ -190,7 +190,7 @@ fn trial(trial: &NamespaceCheck, remedy: &str) -> ShellCheck {
         name: trial.name.to_owned(),
         script: format!(
             "{loadable}unshare --net -- /bin/sh -c {}",
-            shell_quote(trial.script)
+            quote(trial.script)
         ),
         needs_root: true,
         pass_detail: PassDetail::Fixed(trial.detail),
@@ -235,7 +235,7 @@ pub(super) fn script(checks: &[(usize, &ShellCheck)]) -> String {
          printf '%s\\n' \"{LINE} $1 $code $(printf '%s\\n' \"$said\" | tail -n 1)\"; }}\n"
     );
     for (number, check) in checks {
-        script.push_str(&format!("look {number} {}\n", shell_quote(&check.script)));
+        script.push_str(&format!("look {number} {}\n", quote(&check.script)));
     }
     // The shell reads the script as it goes: nothing may end it early.
     format!("{{\n{script}exit 0\n}}\n")

@@ -274,7 +274,7 @@ impl ApiClient {
     ) -> Result<(StatusCode, Bytes), ServerError> {
         let broken = |error: &dyn std::error::Error| ServerError::BadResponse {
             call: name.to_owned(),
-            detail: with_source(error),
+            detail: crate::remedy::chain(error),
         };
         let stream = stream::connect(&self.remote).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
@@ -336,13 +336,6 @@ fn envelope(name: &str, status: StatusCode, bytes: &[u8]) -> Result<Envelope, Se
             |envelope| envelope.error,
         ),
     })
-}
-
-fn with_source(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
-    }
 }
 
 /// The body of a change of an instance's state.

@@ -17,7 +17,7 @@
 //!
 //! Source: the kernel's "Control Group v2", sections "Top-down Constraint" and "No Internal Process Constraint".
 
-use crate::fault::script::{ScriptEnv, Scripts, noted, process};
+use crate::fault::script::{ScriptEnv, Scripts, process, read_notes};
 
 pub(crate) struct Controller {
     pub name: &'static str,
@@ -184,7 +184,7 @@ pub(crate) fn render(
         find = find_group(controller.name),
         enable = enable(controller.name),
     );
-    let notes = noted("v group ours");
+    let notes = read_notes("v group ours");
     let tighten = tighten.as_ref().map_or_else(String::new, |tighten| {
         format!(
             "echo >>\"$notes/polls\"\n[ \"$(wc -l <\"$notes/polls\")\" -gt {POLLS_AT_DEFAULT} ] || exit 0\n{tighten}"

@@ -13,12 +13,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use harness_config::yaml::{YamlError, YamlStep};
 use harness_core::{
     length,
     meta::{OperationPhase, PlannedFault, Trigger},
     trigger::FaultStep,
 };
-use harness_lab::yaml::{YamlError, YamlStep};
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 

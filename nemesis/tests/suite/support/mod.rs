@@ -15,6 +15,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_capabilities::Capabilities;
 use harness_core::{
     fault::{LedgerLine, LedgerStep},
     frame::{
@@ -27,7 +28,6 @@ use harness_lab::{
     Address, ClockOffset, Daemon, Exec, ExitStatus, Node, NodeName, NodeStream, Output, Transport,
     TransportError,
     agent::Agent,
-    capability::Capabilities,
     probe::{
         Fire, Keep, Probe, ProbeArmed, ProbeDriver, ProbeEnd, ProbeError, ProbeHit, ProbeMethod,
         ProbeSignal,

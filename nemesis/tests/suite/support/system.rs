@@ -3,13 +3,11 @@
 use std::{path::PathBuf, time::Duration};
 
 use async_trait::async_trait;
-use harness_lab::{
-    Kill, Leader, Node, Pause, Start, Stop,
-    capability::{
-        CapabilityError, ChangeError, DataFolder, Invitation, Membership, ProcessEvidence, Program,
-        Transfer, Wipe,
-    },
+use harness_capabilities::{
+    CapabilityError, ChangeError, DataFolder, Invitation, Kill, Leader, Membership, Pause,
+    ProcessEvidence, Program, Start, Stop, Transfer, Wipe,
 };
+use harness_lab::Node;
 
 use super::{NodeBehaviour, Sim, SimNode, SimTransport};
 

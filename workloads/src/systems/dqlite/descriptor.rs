@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::meta::Meta;
 use harness_lab::image::{Software, Suite};
 use serde::Deserialize;
@@ -13,7 +14,6 @@ use super::{
     facts,
 };
 use crate::{
-    options::{OptionError, OptionSpec, Type, Values},
     systems::{
         Configured, Symptom, SystemDescriptor,
         storage::{self, Storage},

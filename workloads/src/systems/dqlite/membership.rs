@@ -24,14 +24,12 @@ use dqlite_wire::{
     client::{ClientError, Deadline, Limits, connect},
     outcome::Sent,
 };
+use harness_capabilities::{
+    CapabilityError, ChangeError, Invitation, Kill, Membership, ProcessEvidence, Start,
+};
 use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_core::view::Role;
-use harness_lab::{
-    Node,
-    capability::{
-        CapabilityError, ChangeError, Invitation, Kill, Membership, ProcessEvidence, Start,
-    },
-};
+use harness_lab::{Node, remedy};
 
 use super::{
     super::supervised,
@@ -213,7 +211,7 @@ impl Dqlite {
         let limit = SCRIPT_TIMEOUT.min(left(deadline) / 2);
         let script = paths::end_join_script(member);
         if let Err(error) = supervised::script(member, "end its join", script, limit).await {
-            tracing::debug!("{}: {}", member.name, outcome::with_sources(&error));
+            tracing::debug!("{}: {}", member.name, remedy::chain(&error));
         }
     }
 
@@ -233,7 +231,7 @@ impl Dqlite {
             Err(ClientError::Rejected { .. }) => Ok(false),
             Err(error) if outcome::is_no_listener(&error) => Ok(false),
             Err(error) => {
-                let message = outcome::with_sources(&error);
+                let message = remedy::chain(&error);
                 Err(outcome::indeterminate("not-told", message))
             }
         }
@@ -279,7 +277,7 @@ impl Membership for Dqlite {
         drop(leader);
         // An error before the process starts proves that the join had no effect.
         let not_begun = |error: CapabilityError| {
-            outcome::refused(NoAnswer::NotBegun.as_str(), outcome::with_sources(&error))
+            outcome::refused(NoAnswer::NotBegun.as_str(), remedy::chain(&error))
         };
         let prior = self.prior_state(member).await.map_err(not_begun)?;
         let known = find_member(&members, member).ok().map(|found| found.id);
@@ -329,7 +327,7 @@ impl Membership for Dqlite {
             Err(error) => {
                 let message = format!(
                     "the member was removed, but its stop was not observed: {}",
-                    outcome::with_sources(&error)
+                    remedy::chain(&error)
                 );
                 Err(outcome::indeterminate("not-stopped", message))
             }
@@ -398,7 +396,7 @@ impl Membership for Dqlite {
         match self.is_running(node).await {
             Ok(true) => {}
             Ok(false) => return Ok(false),
-            Err(error) => return indeterminate(outcome::with_sources(&error)),
+            Err(error) => return indeterminate(remedy::chain(&error)),
         }
         self.serves_by_socket(node, deadline).await
     }
@@ -424,7 +422,7 @@ impl Dqlite {
                     }
                     Err(error) => last = error.to_string(),
                 },
-                Err(error) => last = outcome::with_sources(&error),
+                Err(error) => last = remedy::chain(&error),
             }
             if watched.elapsed() >= LOG_INTERVAL {
                 self.check_joiner(member, log_from).await?;

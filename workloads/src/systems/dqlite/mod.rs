@@ -14,14 +14,10 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_capabilities::{Capabilities, CapabilityError, Leader, LogFiles, Start};
 use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
-use harness_lab::{
-    Exec, Node,
-    capability::{Capabilities, CapabilityError, Leader, LogFiles, Start},
-    doctor::SystemNeeds,
-    patience::scaled,
-};
+use harness_lab::{Exec, Node, doctor::SystemNeeds, patience::scaled};
 use serde::{Deserialize, Serialize};
 
 use self::origin::NodeOrigin;

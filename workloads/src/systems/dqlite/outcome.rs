@@ -20,8 +20,9 @@ use dqlite_wire::{
     client::{ClientError, DiscoverError, LostCause, NotSentCause},
     outcome::{self, Outcome, Sent},
 };
+use harness_capabilities::{CapabilityError, ChangeError};
 use harness_core::membership::refusal::NoAnswer;
-use harness_lab::capability::{CapabilityError, ChangeError};
+use harness_lab::remedy;
 
 use crate::client::op_error;
 
@@ -41,17 +42,6 @@ pub fn refused(kind: &str, message: impl Into<String>) -> ChangeError {
 /// It may have taken effect.
 pub fn indeterminate(kind: &str, message: impl Into<String>) -> ChangeError {
     ChangeError::Indeterminate(op_error(kind, message))
-}
-
-/// Formats an error with its chain of causes.
-pub fn with_sources(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(&format!(": {cause}"));
-        source = cause.source();
-    }
-    text
 }
 
 pub fn is_no_listener(error: &ClientError) -> bool {
@@ -79,7 +69,7 @@ fn error_kind(error: &ClientError) -> &'static str {
 }
 
 pub fn from_wire_error(error: &ClientError, sent: Sent) -> ChangeError {
-    let cause = op_error(error_kind(error), with_sources(error));
+    let cause = op_error(error_kind(error), remedy::chain(error));
     match error.outcome(sent) {
         Outcome::Failed => ChangeError::Refused(cause),
         Outcome::Indeterminate => ChangeError::Indeterminate(cause),
@@ -93,7 +83,7 @@ pub fn from_discovery_error(error: &DiscoverError) -> ChangeError {
 
 /// A command on a node failed, but anything it started may still run.
 pub fn from_node_error(error: &CapabilityError) -> ChangeError {
-    indeterminate("node", with_sources(error))
+    indeterminate("node", remedy::chain(error))
 }
 
 /// Whether a retry is safe and useful: the request had no effect, and the cause is transient.

@@ -5,7 +5,7 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use harness_lab::Node;
+use harness_lab::{Node, shell::quote};
 
 use super::origin::NodeOrigin;
 use crate::systems::{scripts, supervised::Supervised};
@@ -99,7 +99,7 @@ pub fn retire_script(wait_s: u32) -> String {
 pub fn end_join_script(node: &Node) -> String {
     format!(
         "[ -e {folder}/join ] || exit 0\nrm -f {BASE}/origin\n{kill}",
-        folder = scripts::quote(&data_folder(node).display().to_string()),
+        folder = quote(&data_folder(node).display().to_string()),
         kill = scripts::kill(BASE),
     )
 }
@@ -116,7 +116,7 @@ cd {folder} 2>/dev/null && {{
 echo "log $(stat -c %s {log} 2>/dev/null || echo 0)"
 "#,
         probe = scripts::probe(BASE),
-        folder = scripts::quote(&data_folder(node).display().to_string()),
+        folder = quote(&data_folder(node).display().to_string()),
         log = PROCESS.log_file().display(),
     )
 }

@@ -3,12 +3,10 @@
 use std::path::PathBuf;
 
 use async_trait::async_trait;
-use harness_lab::{
-    Node,
-    capability::{
-        CapabilityError, DataFolder, Kill, Pause, ProcessEvidence, Program, Start, Stop, Wipe,
-    },
+use harness_capabilities::{
+    CapabilityError, DataFolder, Kill, Pause, ProcessEvidence, Program, Start, Stop, Wipe,
 };
+use harness_lab::Node;
 
 use super::{Dqlite, origin::NodeOrigin, paths};
 use crate::systems::{scripts, supervised};

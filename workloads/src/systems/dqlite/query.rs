@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use dqlite_wire::{Value as Wire, client::Deadline};
-use harness_lab::{
-    Address, Node,
-    capability::{CapabilityError, Query},
-};
+use harness_capabilities::{CapabilityError, Query};
+use harness_lab::{Address, Node};
 use serde_json::{Value, json};
 
 use super::{Dqlite, paths, session};

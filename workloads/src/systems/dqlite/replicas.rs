@@ -7,17 +7,17 @@ use dqlite_wire::{
 };
 
 use super::{
-    Dqlite, outcome, paths,
+    Dqlite, paths,
     session::{self, NodeConnector},
 };
 use crate::{
     replicas::{Dump, REQUEST_TIMEOUT, ReplicatedDatabase},
     sql::DATABASE,
 };
-use harness_lab::patience::scaled;
+use harness_lab::{patience::scaled, remedy};
 
 fn message(error: ClientError) -> String {
-    outcome::with_sources(&error)
+    remedy::chain(&error)
 }
 
 #[async_trait]

@@ -6,11 +6,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use async_trait::async_trait;
 use dqlite_wire::{Role, client::Deadline, outcome::Sent};
+use harness_capabilities::{CapabilityError, ChangeError, ProcessEvidence, Transfer};
 use harness_core::membership::refusal::Refusal;
-use harness_lab::{
-    Node,
-    capability::{CapabilityError, ChangeError, ProcessEvidence, Transfer},
-};
+use harness_lab::Node;
 
 use super::{
     Dqlite, outcome, paths,
@@ -22,9 +20,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Dqlite {
     /// Assigns a role to `member` through `via`, and waits until the change is committed.
-    ///
-    /// # Errors
-    /// [`ChangeError::Refused`] if the node is not a member, already has that role, or the leader refuses;
+    /// Errors: [`ChangeError::Refused`] if the node is not a member, already has that role, or the leader refuses;
     /// otherwise indeterminate.
     pub async fn assign_role(
         &self,
@@ -46,9 +42,7 @@ impl Dqlite {
 
     /// Transfers leadership to `to`, or to any other voter, through `via`. Returns the new leader's address
     /// once that node reports itself as leader.
-    ///
-    /// # Errors
-    /// [`ChangeError::Refused`] if there is no such voter or no leader; otherwise indeterminate.
+    /// Errors: [`ChangeError::Refused`] if there is no such voter or no leader; otherwise indeterminate.
     pub async fn transfer_leadership(
         &self,
         via: &Node,

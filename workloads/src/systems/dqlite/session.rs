@@ -16,7 +16,8 @@ use dqlite_wire::{
     outcome::Sent,
     wire::response::Server,
 };
-use harness_lab::{Address, Node, TransportError, capability::ChangeError};
+use harness_capabilities::ChangeError;
+use harness_lab::{Address, Node, TransportError};
 
 use super::{outcome, paths, sources};
 use crate::{
@@ -143,9 +144,7 @@ pub async fn members_at(node: &Node, deadline: Deadline) -> Result<Vec<RaftMembe
 }
 
 /// The members as the leader lists them.
-///
-/// # Errors
-/// Always a refusal, since the request is read-only.
+/// Errors: always a refusal, since the request is read-only.
 pub async fn members(
     leader: &mut LeaderSession,
     deadline: Deadline,
@@ -159,9 +158,7 @@ pub async fn members(
 }
 
 /// Connects from `via` to its cluster's leader, retrying until the deadline as go-dqlite does.
-///
-/// # Errors
-/// Always a refusal, since all requests are read-only.
+/// Errors: always a refusal, since all requests are read-only.
 pub async fn leader_via(via: &Node, deadline: Deadline) -> Result<LeaderSession, ChangeError> {
     loop {
         let last = match discover_via(via, deadline).await {

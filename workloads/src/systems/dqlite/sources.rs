@@ -20,11 +20,9 @@ use dqlite_wire::{
     client::{ClientError, Deadline, Limits, LostCause, NotSentCause, connect},
     raft::{Metadata, metadata::METADATA_BYTES},
 };
+use harness_capabilities::{ReadCost, SourceStore, Sources, Start, StoreReading};
 use harness_core::view::{Member, RaftPosition, Reading, Source, UnreadKind};
-use harness_lab::{
-    Node,
-    capability::{ReadCost, SourceStore, Sources, Start, StoreReading},
-};
+use harness_lab::{Node, remedy};
 
 use super::{Dqlite, outcome, paths, session::NodeConnector};
 use crate::systems::{cluster_yaml, raft_disk};
@@ -132,7 +130,7 @@ impl Dqlite {
             }
             Err(error) => error,
         };
-        let mut reading = unread(kind(&error), outcome::with_sources(&error));
+        let mut reading = unread(kind(&error), remedy::chain(&error));
         if outcome::is_no_listener(&error) && matches!(self.is_running(node).await, Ok(false)) {
             let message = format!("no {} runs on {}", paths::PROGRAM, node.name);
             reading = unread(UnreadKind::Stopped, message);

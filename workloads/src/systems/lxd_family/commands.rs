@@ -4,9 +4,8 @@
 
 use std::time::Duration;
 
-use harness_lab::{
-    Exec, ExitStatus, Node, Output, TransportError, capability::CapabilityError, patience::scaled,
-};
+use harness_capabilities::CapabilityError;
+use harness_lab::{Exec, ExitStatus, Node, Output, TransportError, patience::scaled};
 
 use super::{Cluster, Flavor, flavor::Program};
 use crate::systems::rest_daemon::Product;
@@ -89,7 +88,6 @@ impl<F: Flavor> Cluster<F> {
 
     /// Addresses of the voters as the node has them in its own database: `lxd cluster list-database`. Works
     /// whether or not the daemon runs.
-    /// Fails if the command cannot be run, or does not succeed.
     pub async fn list_database(&self, node: &Node) -> Result<Vec<String>, CapabilityError> {
         let output = self.recovery(node, &["list-database"]).await?;
         Ok(table_column(&output.stdout_text()))
@@ -109,7 +107,6 @@ impl<F: Flavor> Cluster<F> {
 
     /// Makes this node the only voter of its cluster: `lxd cluster recover-from-quorum-loss -q`. Its daemon
     /// must be stopped, and no other old member may ever start again with its old data.
-    /// Fails if the command cannot be run, or does not succeed.
     pub async fn recover_from_quorum_loss(&self, node: &Node) -> Result<(), CapabilityError> {
         let arguments = ["recover-from-quorum-loss", "-q"];
         self.recovery(node, &arguments).await.map(drop)

@@ -2,13 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use harness_lab::yaml::Document;
+use harness_config::{
+    options::{OptionError, OptionOrigin, OptionSpec, Type, Values},
+    yaml::Document,
+};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{Cluster, FieldError, Flavor, Options};
 use crate::{
-    options::{OptionError, OptionOrigin, OptionSpec, Type, Values},
     systems::{Configured, SystemDescriptor},
     workload,
 };

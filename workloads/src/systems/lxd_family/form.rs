@@ -6,14 +6,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_lab::{Node, capability::CapabilityError, patience::scaled};
+use harness_capabilities::CapabilityError;
+use harness_lab::shell::quote;
+use harness_lab::{Node, patience::scaled};
 use serde_json::Value;
 
 use super::{Cluster, Flavor, Options, commands, flavor::Program, rest::Database};
 use crate::systems::{
     SystemError,
     rest_daemon::{Product, STEP_TIMEOUT, not_formed, rest::RestError},
-    scripts::quote,
     supervised::Supervised,
 };
 

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use harness_capabilities::{CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence};
 use harness_core::membership::FailBy;
 use harness_core::membership::refusal::NoAnswer;
-use harness_lab::{
-    Node,
-    capability::{CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence},
-};
+use harness_lab::Node;
 use hyper::Method;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -18,10 +16,13 @@ use super::{
     rest::{Database, UNAVAILABLE},
     token,
 };
-use crate::systems::rest_daemon::{
-    POLL_INTERVAL,
-    obstacle::{self, Obstacle},
-    rest::{RestError, op_error},
+use crate::{
+    client::op_error,
+    systems::rest_daemon::{
+        POLL_INTERVAL,
+        obstacle::{self, Obstacle},
+        rest::RestError,
+    },
 };
 
 /// The address that LXD stores for an unclustered daemon.

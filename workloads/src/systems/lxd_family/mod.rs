@@ -17,9 +17,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
+use harness_capabilities::Capabilities;
 use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
-use harness_lab::{Node, capability::Capabilities, doctor::SystemNeeds};
+use harness_lab::{Node, doctor::SystemNeeds};
 
 use super::{
     CoreDump, System, SystemError, SystemTiming, rest_daemon::RestDaemon, save_restore::SaveRestore,

@@ -15,7 +15,7 @@
 
 use std::{collections::BTreeMap, marker::PhantomData, path::PathBuf, time::Duration};
 
-use harness_lab::yaml::Document;
+use harness_config::yaml::Document;
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 use thiserror::Error;
@@ -108,9 +108,6 @@ fn field_error(field: &'static str, message: impl Into<String>) -> FieldError {
 
 impl<F: Flavor> Options<F> {
     /// Validates the options.
-    ///
-    /// # Errors
-    /// The first invalid field.
     pub fn check(&self) -> Result<(), FieldError> {
         let threshold = MIN_OFFLINE_THRESHOLD_S..=MAX_OFFLINE_THRESHOLD_S;
         if !threshold.contains(&self.offline_threshold_s) {

@@ -11,9 +11,10 @@
 //! - `Put "http://unix.socket/1.0": EOF`: the daemon's handler panicked, after it had stored what it was
 //!   given.
 
+use harness_capabilities::ChangeError;
 use harness_core::event::ANSWERED_ERROR;
 use harness_core::membership::refusal::{NoAnswer, Refusal};
-use harness_lab::{ExitStatus, Output, TransportError, capability::ChangeError};
+use harness_lab::{ExitStatus, Output, TransportError};
 
 use super::commands::error_message;
 use crate::client::op_error;
@@ -143,19 +144,16 @@ fn classify(table: &[RefusalRule], output: &Output) -> Result<(), ChangeError> {
 }
 
 /// Classifies the result of `lxd init --preseed`.
-/// Fails if the join was refused or is indeterminate.
 pub fn join(output: &Output) -> Result<(), ChangeError> {
     classify(&JOIN, output)
 }
 
 /// Classifies the result of `lxc cluster remove`.
-/// Fails if the remove was refused or is indeterminate.
 pub fn remove(output: &Output) -> Result<(), ChangeError> {
     classify(&REMOVE, output)
 }
 
 /// Classifies the result of a command that does not change membership: any reported error is a refusal.
-/// Fails if it did not succeed.
 pub fn without_membership_change(output: &Output) -> Result<(), ChangeError> {
     match classify(&[], output) {
         Err(ChangeError::Indeterminate(error)) if error.kind == ANSWERED_ERROR => {

@@ -65,9 +65,7 @@ impl<F: Flavor> Cluster<F> {
     }
 
     /// Sets the description of the probe's project through a node's daemon, creating the project if needed.
-    ///
-    /// # Errors
-    /// See [`RestError`]; `not-sent` proves that nothing was written.
+    /// Errors: see [`RestError`]; `not-sent` proves that nothing was written.
     pub async fn write_description(
         &self,
         node: &Node,

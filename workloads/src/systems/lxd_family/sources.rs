@@ -18,11 +18,9 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use harness_capabilities::{ReadCost, SourceStore, Sources, StoreReading};
 use harness_core::view::{Reading, Source, UnreadKind};
-use harness_lab::{
-    Node,
-    capability::{ReadCost, SourceStore, Sources, StoreReading},
-};
+use harness_lab::Node;
 
 use super::{
     Cluster, Flavor,

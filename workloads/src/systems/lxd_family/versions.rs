@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use harness_lab::{ExitStatus, Node, capability::CapabilityError, doctor::VersionCheck};
+use harness_capabilities::CapabilityError;
+use harness_lab::{ExitStatus, Node, doctor::VersionCheck};
 
 use super::{Cluster, Flavor};
 use crate::systems::{SystemError, packages};

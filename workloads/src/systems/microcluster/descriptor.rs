@@ -2,7 +2,8 @@
 
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
-use harness_core::membership::FailBy;
+use harness_config::options::{OptionError, OptionSpec, Type, Values};
+use harness_core::{length, membership::FailBy};
 use harness_lab::image::{GoProgram, Software, Suite};
 use serde::Deserialize;
 use serde_json::json;
@@ -12,7 +13,6 @@ use super::{
     options::{DaemonOptions, HookAction, MicroclusterOptions, PROGRAM},
 };
 use crate::{
-    options::{OptionError, OptionSpec, Type, Values},
     systems::{
         Configured, SystemDescriptor,
         storage::{self, Storage},
@@ -137,7 +137,7 @@ const OPTIONS: &[OptionSpec] = &[
 
 fn configure(values: &mut Values) -> Result<Configured, OptionError> {
     let heartbeat = values.time("heartbeat")?.unwrap_or_default();
-    let heartbeat_ms = u64::try_from(heartbeat.as_millis()).unwrap_or(u64::MAX);
+    let heartbeat_ms = length::ms(heartbeat);
     if !HEARTBEAT_MS.contains(&heartbeat_ms) {
         let message = format!("{heartbeat:?} is out of range; choose 500ms to 60s");
         return Err(OptionError::new("heartbeat", message));

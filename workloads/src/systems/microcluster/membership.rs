@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use harness_capabilities::{
+    CapabilityError, ChangeError, Invitation, Leader, Membership, ProcessEvidence,
+};
 use harness_core::membership::FailBy;
 use harness_core::membership::refusal::{NoAnswer, Refusal};
-use harness_lab::{
-    Node,
-    capability::{CapabilityError, ChangeError, Invitation, Leader, Membership, ProcessEvidence},
-};
+use harness_lab::Node;
 use hyper::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -17,10 +17,13 @@ use super::{
     Microcluster,
     options::{MicroclusterOptions, hook_file},
 };
-use crate::systems::rest_daemon::{
-    POLL_INTERVAL, Product,
-    obstacle::{self, Obstacle},
-    rest::{RestError, op_error},
+use crate::{
+    client::op_error,
+    systems::rest_daemon::{
+        POLL_INTERVAL, Product,
+        obstacle::{self, Obstacle},
+        rest::RestError,
+    },
 };
 
 /// The library reverts a failed join, and resets a removed member, after it has answered. The operation stays

@@ -12,14 +12,10 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_capabilities::{Capabilities, CapabilityError};
 use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
-use harness_lab::{
-    Exec, Node,
-    capability::{Capabilities, CapabilityError},
-    doctor::SystemNeeds,
-    patience::scaled,
-};
+use harness_lab::{Exec, Node, doctor::SystemNeeds, patience::scaled};
 use hyper::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

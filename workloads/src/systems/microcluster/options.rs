@@ -8,14 +8,12 @@ use std::{
     time::Duration,
 };
 
+use harness_config::options::positive_time;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    options::positive_time,
-    systems::{
-        rest_daemon::{check_state_folder, is_variable},
-        storage::Storage,
-    },
+use crate::systems::{
+    rest_daemon::{check_state_folder, is_variable},
+    storage::Storage,
 };
 
 /// Everything that the harness puts on a node for this system. `microd` has it in the defaults of its flags.

@@ -12,11 +12,9 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use harness_capabilities::{ReadCost, SourceStore, Sources, StoreReading};
 use harness_core::view::{Member, MemberState, Role, Source, UnreadKind};
-use harness_lab::{
-    Exec, Node,
-    capability::{ReadCost, SourceStore, Sources, StoreReading},
-};
+use harness_lab::{Exec, Node};
 use hyper::Method;
 use openssl::x509::X509;
 use serde::Deserialize;

@@ -4,8 +4,8 @@ use dqlite_wire::{
     Role as WireRole,
     raft::{ConfigurationAt, ConfigurationOrigin, Folder},
 };
+use harness_capabilities::StoreReading;
 use harness_core::view::{LOG, Member, RaftPosition, Reading, Role};
-use harness_lab::capability::StoreReading;
 
 use super::LABEL;
 

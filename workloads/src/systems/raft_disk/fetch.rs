@@ -9,9 +9,7 @@ use dqlite_wire::raft::{
     File, FileName, Folder, Segment, SegmentRange, Severity, segment, snapshot::DATA_HEADER_BYTES,
 };
 use harness_core::view::UnreadKind;
-use harness_lab::{Exec, Node, TransportError};
-
-use crate::systems::scripts::quote;
+use harness_lab::{Exec, Node, TransportError, shell::quote};
 
 /// Size of the first read of an open segment; its first word shows whether it is unused.
 const FIRST_BYTES: usize = 16 * 1024;

@@ -31,8 +31,9 @@ use std::{
 };
 
 use dqlite_wire::raft::Folder;
+use harness_capabilities::StoreReading;
 use harness_core::view::{Reading, UnreadKind};
-use harness_lab::{Node, capability::StoreReading};
+use harness_lab::Node;
 use tokio::sync::Mutex;
 
 use self::fetch::{FetchError, SegmentCache};

@@ -12,12 +12,11 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_core::membership::roles;
-use harness_lab::{
-    Node,
-    capability::{CapabilityError, ChangeError, Kill, Membership, ProcessEvidence, Start},
-    patience::scaled,
+use harness_capabilities::{
+    CapabilityError, ChangeError, Kill, Membership, ProcessEvidence, Start,
 };
+use harness_core::membership::roles;
+use harness_lab::{Node, patience::scaled};
 use serde_json::Value;
 use tokio::task::JoinSet;
 

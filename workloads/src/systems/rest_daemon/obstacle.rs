@@ -9,10 +9,10 @@ use std::{
     time::Duration,
 };
 
-use harness_lab::{Exec, Node, capability::ChangeError, patience::scaled};
-
-use super::rest::op_error;
-use crate::systems::scripts::quote;
+use crate::client::op_error;
+use harness_capabilities::ChangeError;
+use harness_lab::shell::quote;
+use harness_lab::{Exec, Node, patience::scaled};
 
 /// The folder of the heal script, next to those of the nemesis.
 const NOTES: &str = "/var/lib/harness/faults/join";

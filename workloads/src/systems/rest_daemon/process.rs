@@ -3,13 +3,10 @@
 use std::path::PathBuf;
 
 use async_trait::async_trait;
-use harness_lab::{
-    Node,
-    capability::{
-        CapabilityError, DataFolder, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop,
-        Wipe,
-    },
+use harness_capabilities::{
+    CapabilityError, DataFolder, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop, Wipe,
 };
+use harness_lab::{Node, shell::quote};
 
 use super::{Product, RestDaemon};
 use crate::systems::scripts;
@@ -23,7 +20,7 @@ impl<P: Product> RestDaemon<P> {
     /// A script that removes the state folder, with the mounts in it that outlive the daemon, and any
     /// obstacle.
     pub(crate) fn release(&self) -> String {
-        let state = scripts::quote(&self.state_text());
+        let state = quote(&self.state_text());
         format!(
             r#"state={state}
 cut -d' ' -f2 /proc/mounts | while read -r at; do case "$at" in "$state"/*) echo "$at" ;; esac; done | sort -r | while read -r at; do umount -l "$at"; done

@@ -3,14 +3,12 @@
 use std::{fmt::Debug, time::Duration};
 
 use dqlite_wire::client::{ClientError, LostCause, NotSentCause};
+use harness_capabilities::{ReadCost, SourceStore, StoreReading};
 use harness_core::{
     event::ANSWERED_ERROR,
     view::{Member, RaftPosition, Reading, Source, UnreadKind},
 };
-use harness_lab::{
-    Node,
-    capability::{ReadCost, SourceStore, StoreReading},
-};
+use harness_lab::Node;
 
 use super::{Product, RestDaemon, rest::RestError, wire};
 use crate::systems::raft_disk;

@@ -6,21 +6,18 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use harness_capabilities::{CapabilityError, ChangeError, Query};
 use harness_core::event::{ANSWERED_ERROR, OpError};
 use harness_core::membership::refusal::NoAnswer;
-use harness_lab::{
-    Address, Node, TransportError,
-    capability::{CapabilityError, ChangeError, Query},
-};
+use harness_lab::{Address, Node, TransportError};
 use hyper::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use thiserror::Error;
 
 use super::{Product, RestDaemon};
-pub(crate) use crate::client::op_error;
 use crate::{
-    client::{Client, Clients, Completion, Invocation, PerNode},
+    client::{Client, Clients, Completion, Invocation, PerNode, op_error},
     systems::{
         http::{self, HttpError},
         node_queries::{get, query_failed},
@@ -64,11 +61,7 @@ impl RestError {
     /// The message with its causes.
     pub fn describe(&self) -> String {
         match self {
-            Self::Unanswered(HttpError::Connect(source)) => match std::error::Error::source(source)
-            {
-                Some(cause) => format!("{self}: {source}: {cause}"),
-                None => format!("{self}: {source}"),
-            },
+            Self::Unanswered(HttpError::Connect(_)) => harness_lab::remedy::chain(self),
             _ => self.to_string(),
         }
     }

@@ -7,9 +7,10 @@ use std::{
     collections::HashMap,
     io,
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
+use harness_core::sync::Lock;
 use openssl::{
     pkey::PKey,
     ssl::{Ssl, SslContext, SslMethod, SslVerifyMode, SslVersion},
@@ -71,7 +72,7 @@ pub(super) struct Clients(Mutex<HashMap<usize, Arc<Client>>>);
 
 impl Clients {
     pub(super) fn of(&self, node: usize, credentials: Credentials) -> io::Result<Arc<Client>> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.locked();
         if let Some(client) = known.get(&node).filter(|it| it.credentials == credentials) {
             return Ok(Arc::clone(client));
         }

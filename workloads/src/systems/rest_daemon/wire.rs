@@ -16,10 +16,9 @@ use dqlite_wire::client::{
     ClientError, Connection, Connector, Deadline, DiscoverError, DiscoverOptions, LeaderConnection,
     Limits, NotSentCause, connect, connect_leader,
 };
-use harness_lab::{
-    Address, Node, NodeStream, TransportError,
-    capability::{CapabilityError, Leader, ProcessEvidence, Transfer},
-};
+use harness_capabilities::{CapabilityError, Leader, ProcessEvidence, Transfer};
+use harness_core::length;
+use harness_lab::{Address, Node, NodeStream, TransportError};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     task::JoinSet,
@@ -305,7 +304,7 @@ impl<P: Product> Transfer for RestDaemon<P> {
         Err(CapabilityError::NotObserved {
             what: format!("most members to call {address} the leader"),
             node: to.name.to_string(),
-            waited_ms: u64::try_from(CONFIRM_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
+            waited_ms: length::ms(CONFIRM_TIMEOUT),
         })
     }
 }

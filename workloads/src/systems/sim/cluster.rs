@@ -5,23 +5,24 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard},
     time::Duration,
 };
 
 use async_trait::async_trait;
-use harness_core::membership::refusal::{NoAnswer, Refusal};
+use harness_capabilities::{
+    CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence, ReadCost, SourceStore,
+    Sources, StoreReading,
+};
 use harness_core::{
     event::OpError,
     view::{Member, MemberState, Reading, Role, Source, UnreadKind},
 };
-use harness_lab::{
-    Node,
-    capability::{
-        CapabilityError, ChangeError, Invitation, Membership, ProcessEvidence, ReadCost,
-        SourceStore, Sources, StoreReading,
-    },
+use harness_core::{
+    membership::refusal::{NoAnswer, Refusal},
+    sync::Lock,
 };
+use harness_lab::Node;
 use tokio::time::{Instant, sleep};
 
 use super::{SimBug, VOTERS};
@@ -155,7 +156,7 @@ impl SimCluster {
     }
 
     fn lock(&self) -> MutexGuard<'_, SimMembership> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.locked();
         state.resurrect_due();
         state
     }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use serde_json::json;
 
 use super::{Sim, SimBug};
 use crate::{
-    options::{OptionError, OptionSpec, Type, Values},
     systems::{Configured, SystemDescriptor},
     workload,
 };

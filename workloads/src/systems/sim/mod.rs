@@ -10,13 +10,14 @@ use std::{
     any::Any,
     collections::BTreeMap,
     str::FromStr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use async_trait::async_trait;
-use harness_core::{event::OpError, format::MISMATCH, seed::Seed};
-use harness_lab::{Node, capability::Capabilities};
+use harness_capabilities::Capabilities;
+use harness_core::{event::OpError, format::MISMATCH, seed::Seed, sync::Lock};
+use harness_lab::Node;
 use rand::Rng;
 use serde_json::{Value, json};
 
@@ -208,7 +209,7 @@ impl System for Sim {
         _nodes: &[Node],
         workload: &Arc<dyn Workload>,
     ) -> Result<(), SystemError> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.locked();
         *state = SimData::default();
         let data_type = SimDataType::of(&**workload).ok_or_else(|| SystemError::NotPrepared {
             detail: format!(
@@ -287,11 +288,7 @@ impl Client for SimClient {
         let completion = if info && !effect {
             None
         } else {
-            let mut state = self
-                .sim
-                .state
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.sim.state.locked();
             let plant = self.sim.plant.filter(|_| buggy);
             Some(apply(
                 &mut state,

@@ -1,7 +1,8 @@
 //! How supervised processes ended: the exit records and core dumps on a node.
 
+use harness_capabilities::CapabilityError;
 use harness_core::meta::ProcessExit;
-use harness_lab::{Node, capability::CapabilityError, cores::FIND_NAMES};
+use harness_lab::{Node, cores::FIND_NAMES};
 use serde::Deserialize;
 
 use super::{SCRIPT_TIMEOUT, Supervised, script};

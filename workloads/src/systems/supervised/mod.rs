@@ -1,6 +1,6 @@
 //! The process of a system on a node, under the agent's supervisor: start, stop, kill, pause and wipe.
 //!
-//! See [`harness_lab::capability`] for the contract. Every result is an effect that a script of
+//! See [`harness_capabilities`] for the contract. Every result is an effect that a script of
 //! [`super::scripts`] observed on the node, never just a request.
 
 use std::{
@@ -8,11 +8,9 @@ use std::{
     time::Duration,
 };
 
+use harness_capabilities::{CapabilityError, ProcessEvidence};
 use harness_lab::{
-    Daemon, Exec, Node, TransportError,
-    capability::{CapabilityError, ProcessEvidence},
-    patience::scaled,
-    provider::ssh::kill_systems,
+    Daemon, Exec, Node, TransportError, patience::scaled, provider::ssh::kill_systems,
 };
 
 use self::exits::{ExitFile, exits_in};

@@ -3,13 +3,11 @@
 use std::{path::PathBuf, sync::Arc};
 
 use async_trait::async_trait;
-use harness_core::meta::ProcessExit;
-use harness_lab::{
-    Node,
-    capability::{
-        Capabilities, CapabilityError, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop,
-    },
+use harness_capabilities::{
+    Capabilities, CapabilityError, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop,
 };
+use harness_core::meta::ProcessExit;
+use harness_lab::Node;
 
 use super::Supervised;
 use crate::systems::{SystemError, scripts};

@@ -20,6 +20,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use harness_core::{
     event::{Event, EventType},
     generator::{Context, Generator, Next, OpSpec},
+    length,
     membership::{ChangeKind, FailBy, JOIN, JoinValue, REMOVE, RemoveValue},
     seed::{Seed, Stream},
 };
@@ -258,7 +259,7 @@ impl ChangeGenerator {
         let uniform: f64 = self.pauses.draw(self.count).random();
         let mean = self.parameters.change_interval.as_secs_f64();
         let pause = Duration::try_from_secs_f64(-(1.0 - uniform).ln() * mean);
-        nanos(pause.unwrap_or(Duration::ZERO))
+        length::ns(pause.unwrap_or(Duration::ZERO))
     }
 
     fn ended(&mut self, time_ns: u64, change: &PlannedChange, event_type: EventType) {
@@ -271,7 +272,7 @@ impl ChangeGenerator {
             node.not_before_ns = 0;
         } else {
             node.tries += 1;
-            let pause_ns = nanos(PAUSE).saturating_mul(u64::from(node.tries));
+            let pause_ns = length::ns(PAUSE).saturating_mul(u64::from(node.tries));
             node.not_before_ns = time_ns.saturating_add(pause_ns);
         }
         let before = node.status;
@@ -293,10 +294,6 @@ impl ChangeGenerator {
             }
         };
     }
-}
-
-fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 fn spec(change: &PlannedChange, failure: Option<(FailBy, &str)>) -> OpSpec {

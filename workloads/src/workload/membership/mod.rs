@@ -12,6 +12,7 @@
 use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc, time::Duration};
 
 use harness_checkers::membership::INVARIANTS;
+use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
     length,
@@ -24,14 +25,14 @@ use super::{
     Checkers, Load, Workload, WorkloadDescriptor,
     set::{self, Set},
 };
-use crate::{
-    options::{OptionError, OptionSpec, Type, Values},
-    sql::SqlWorkload,
-};
+use crate::sql::SqlWorkload;
 
 pub mod changes;
 pub mod probes;
 pub mod roster;
+mod single;
+
+pub use single::SingleChange;
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "membership",
@@ -76,6 +77,11 @@ const OPTIONS: &[OptionSpec] = &[
         "Make the first join fail, so that the system reverts it; the values are those of `sweep --fail-by`",
     ),
     OptionSpec::new(
+        "only",
+        Type::Text("CHANGE"),
+        "One change in place of the load, as at a point of a sweep: join, remove, or join:NODE for a token from that member",
+    ),
+    OptionSpec::new(
         "change-timeout",
         Type::Text("TIME"),
         "Deadline of each join and remove [default: 60s]",
@@ -108,7 +114,7 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
         change_interval: values.time("change-interval")?.unwrap_or_default(),
         // The caller has checked that the system offers it.
         fail_by: values.text("fail-by").and_then(FailBy::from_word),
-        only: None,
+        only: values.parse("only")?,
     }))
 }
 
@@ -135,6 +141,8 @@ pub const CHANGE_INTERVAL: Duration = Duration::from_secs(2);
 const LIST_INTERVAL: Duration = Duration::from_secs(2);
 /// Threads besides those that join: one that removes, one that lists, one for data.
 const THREADS_BESIDE_JOINS: usize = 3;
+/// One member may be the subject of a change, and another receives the request.
+pub const SINGLE_CHANGE_MEMBERS_MIN: usize = 2;
 
 /// A change that the load may make besides joining new nodes and removing running members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -240,13 +248,13 @@ pub struct MembershipParameters {
     /// How to make the load's first join fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_by: Option<FailBy>,
-    /// A single operation that replaces the whole load. No node is then reserved as the canary.
+    /// Replaces the whole load. No node is then reserved as the canary.
     #[serde(skip)]
-    pub only: Option<OpSpec>,
+    pub only: Option<SingleChange>,
 }
 
 fn as_ms<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_u64(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+    serializer.serialize_u64(length::ms(*time))
 }
 
 impl Default for MembershipParameters {
@@ -283,9 +291,25 @@ impl MembershipParameters {
         let [others @ .., canary] = nodes else {
             return Err("nodes: there are none".to_owned());
         };
-        if self.only.is_some() {
-            let initial = self.initial.unwrap_or(count);
-            let (initial, standing_by) = nodes.split_at(initial.min(count));
+        if let Some(only) = &self.only {
+            let initial = self.initial.unwrap_or(count - only.joiners());
+            if initial < SINGLE_CHANGE_MEMBERS_MIN {
+                return Err(format!(
+                    "initial: a single change needs at least {SINGLE_CHANGE_MEMBERS_MIN} members, and there are {initial}"
+                ));
+            }
+            let needed = initial.saturating_add(only.joiners());
+            if needed > count {
+                return Err(format!("nodes: {needed} are needed, and there are {count}"));
+            }
+            let (initial, standing_by) = nodes.split_at(initial);
+            let is_member = |name: &&String| initial.iter().any(|member| **member == ***name);
+            if let Some(issuer) = only.issuer.as_ref().filter(|name| !is_member(name)) {
+                return Err(format!(
+                    "only: {issuer:?} is no initial member; there are {}",
+                    initial.join(", ")
+                ));
+            }
             return Ok(NodeAssignment {
                 initial: initial.to_vec(),
                 standing_by: standing_by.to_vec(),
@@ -338,7 +362,10 @@ impl MembershipParameters {
 
     /// The fewest clients that this needs.
     pub fn clients_needed(&self) -> usize {
-        self.parallel_join + THREADS_BESIDE_JOINS
+        match self.only {
+            Some(_) => 1,
+            None => self.parallel_join + THREADS_BESIDE_JOINS,
+        }
     }
 
     pub fn allows(&self, change: AllowedChange) -> bool {
@@ -356,21 +383,26 @@ impl Workload for MembershipParameters {
     }
 
     fn options(&self) -> Value {
-        json!({
+        let mut options = json!({
             "parallel_join": self.parallel_join,
             "changes": self.changes,
-        })
+        });
+        if let Some(only) = &self.only {
+            options[single::STORED_AS] = json!(only.kind);
+        }
+        options
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {
-        if let Some(only) = &self.only {
-            return only.clone().once().boxed();
-        }
         let data = Set.load(load);
         let Ok(assignment) = self.assign_nodes(&load.names) else {
             // The run's setup has already rejected these parameters.
             return data;
         };
+        if let Some(only) = &self.only {
+            let operation = only.operation(&load.names, assignment.initial.len(), self.fail_by);
+            return operation.once().boxed();
+        }
         let changes = changes::ChangeGenerator::new(self, &assignment, load.seed);
         reserve(
             [(self.parallel_join + 1, changes.boxed()), (1, lists(load))],

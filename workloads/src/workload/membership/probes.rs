@@ -23,6 +23,7 @@ use std::{collections::VecDeque, time::Duration};
 use harness_core::{
     event::{Event, EventType},
     generator::{Context, Generator, Next, Op, OpSpec},
+    length,
     membership::{
         CANARY_JOIN, CANARY_REMOVE, JoinValue, LIST, REMOVED_PROBE, RETRY_JOIN, RETRY_REMOVE,
         RETRY_UNWIPED, RemoveValue, refusal::Refusal,
@@ -117,7 +118,7 @@ impl FinalProbes {
     }
 
     fn pause(&mut self, duration: Duration, event: &Event) {
-        let duration_ns = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+        let duration_ns = length::ns(duration);
         let until_ns = event.time_ns.saturating_add(duration_ns);
         self.not_before_ns = self.not_before_ns.max(until_ns);
     }

@@ -10,14 +10,12 @@ use std::{
 };
 
 use dqlite_wire::Role;
+use harness_capabilities::{
+    ChangeError, Kill, Leader, Membership, Pause, SourceStore, Sources, Start, Stop, StoreReading,
+};
 use harness_core::view::{LOG, Member, Reading, Source, UnreadKind};
 use harness_lab::{
-    Lab, Node, UpOptions,
-    capability::{
-        ChangeError, Kill, Leader, Membership, Pause, SourceStore, Sources, Start, Stop,
-        StoreReading,
-    },
-    inventory, lab,
+    Lab, Node, UpOptions, inventory, lab,
     provider::{LabSpec, LxcSpec, ProgressFn},
     state::StateFolder,
 };

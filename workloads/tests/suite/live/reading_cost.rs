@@ -4,10 +4,8 @@
 
 use std::time::{Duration, Instant};
 
-use harness_lab::{
-    Exec, Node,
-    capability::{ReadCost, Sources},
-};
+use harness_capabilities::{ReadCost, Sources};
+use harness_lab::{Exec, Node};
 use harness_workloads::systems::sampling::{CORE_SHARE_LIMIT, COSTLY_ONE_IN, IDLE_USE_LIMIT};
 
 /// Rounds of reading in one measurement.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use harness_config::options::unquoted;
 use harness_core::{exit::Exit, meta::Setting};
 use harness_engine::{
     failure::Failure,
@@ -11,7 +12,6 @@ use harness_engine::{
         offered::{self, UnsupportedFaults},
     },
 };
-use harness_workloads::options::unquoted;
 use serde_json::{Value, json};
 
 use crate::terminal;

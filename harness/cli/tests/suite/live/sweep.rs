@@ -124,6 +124,75 @@ fn an_interrupted_sweep_resumes_and_finds_the_known_states() {
         assert!(latest.join(name).is_file(), "{name}");
     }
     assert_eq!(lines(&journal, "point").len(), 3);
+
+    // The points are ordinary runs.
+    let index = std::fs::read_to_string(folder.path().join("index.html")).expect("an index");
+    let (id, on_run) = (run_id(&results[1]), |it| answer(folder.path(), it));
+    assert!(index.contains(id), "{id}");
+    let report = latest.join(results[1]["run"].as_str().expect("a run"));
+    assert!(report.join("report.html").is_file());
+    assert_eq!(on_run(format!("check {id}"))["verdict"], "invalid");
+    assert_eq!(
+        on_run(format!("check {}", run_id(&results[2])))["verdict"],
+        "unknown"
+    );
+    let issue = on_run(format!("issue {id}")).to_string();
+    assert!(
+        issue.contains("--only join") && issue.contains("pending"),
+        "{issue}"
+    );
+    let replay = on_run(format!("replay {id} --dry-run")).to_string();
+    assert!(replay.contains(JOIN), "{replay}");
+    let plan = on_run("run --system lxd --only join --nemesis kill,partition --dry-run".to_owned());
+    assert_eq!(
+        plan["plan"]["faults"].as_array().map(Vec::len),
+        Some(2),
+        "{plan}"
+    );
+    on_run("prune --keep 0".to_owned());
+    assert!(report.is_dir());
+}
+
+fn run_id(point: &Value) -> &str {
+    let folder = point["run"].as_str().expect("a run");
+    folder.rsplit('/').next().unwrap_or(folder)
+}
+
+/// What a command prints with `--json`.
+fn answer(results: &Path, line: String) -> Value {
+    let mut command = harness();
+    command.args(line.split(' ')).args(["--json", "--results"]);
+    let output = command.arg(results).output().expect("the binary starts");
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{line}: {}", stderr(&output)))
+}
+
+#[test]
+#[ignore = "needs --full"]
+fn a_point_of_a_second_cluster_is_replayed_and_shrunk() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let (points, on_run) = (folder.path().join("points"), |it| answer(folder.path(), it));
+    std::fs::write(&points, format!("{JOIN}\n{JOIN}\n")).expect("written");
+    let sweep = on_run(format!(
+        "sweep --op join --victim joiner --no-mends --jobs 2 --points {}",
+        points.display()
+    ));
+    let results = sweep["results"].as_array().expect("results");
+    let is_on_n8 = |point: &&Value| {
+        point["evidence"]
+            .as_str()
+            .is_some_and(|it| it.starts_with("n8:"))
+    };
+    let id = run_id(results.iter().find(is_on_n8).expect("a point on n5 to n8"));
+
+    let replay = on_run(format!("replay {id}"));
+    let signature = &replay["signatures"][0];
+    assert_eq!(
+        (&signature["recorded"], &signature["rate"]["seen"]),
+        (&json!(true), &json!(1)),
+        "{replay}"
+    );
+    let shrunk = on_run(format!("shrink {id}")).to_string();
+    assert!(shrunk.contains("shrunk.yaml"), "{shrunk}");
 }
 
 /// Returns the command that sweeps one point of a failed join, without repairs.

@@ -10,7 +10,7 @@ use harness_core::{
     fault::{self, FaultRecord, LedgerLine},
     sweep::Sweep,
 };
-use harness_run::sweep::Journal;
+use harness_engine::sweep::Journal;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -32,20 +32,17 @@ pub struct FastPathLine<'f, 'a> {
 
 impl<'a> FastPathLine<'_, 'a> {
     /// As [`Head::event_type`].
-    #[must_use]
     pub fn event_type(&self) -> EventType {
         self.event_type
     }
 
     /// Whether it is a client's event of this kind of operation.
-    #[must_use]
     pub fn is_clients(&self, f: &str) -> bool {
         matches!(self.fields.process, Some(Process::Client(_)))
             && self.fields.f == Some(f.as_bytes())
     }
 
     /// The unparsed value.
-    #[must_use]
     pub fn text(&self) -> &ValueText<'a> {
         &self.text
     }

@@ -49,25 +49,21 @@ impl<'a> ValueText<'a> {
     }
 
     /// A cursor at the first byte.
-    #[must_use]
     pub fn cursor(&self) -> Cursor<'a> {
         Cursor::new(&self.bytes[..self.end], self.start, self.syntax)
     }
 
     /// Whether the cursor has consumed the whole range.
-    #[must_use]
     pub fn is_over(&self, cursor: &Cursor<'_>) -> bool {
         cursor.at() == self.end
     }
 
     /// The start offset in the history.
-    #[must_use]
     pub fn offset(&self) -> usize {
         self.start
     }
 
     /// Line and column of the first byte, from 1. Scans all preceding input.
-    #[must_use]
     pub fn line_and_column(&self) -> (usize, usize) {
         line_and_column(self.bytes, self.start)
     }

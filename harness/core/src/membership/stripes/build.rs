@@ -51,7 +51,6 @@ struct StripePass<'s, 'a> {
 }
 
 /// Stripes of these members, up to `until_ns`.
-#[must_use]
 pub fn stripes(
     observations: &Observations<'_>,
     roster: &Roster,

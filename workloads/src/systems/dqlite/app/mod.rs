@@ -4,11 +4,11 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
+use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_lab::image::{GoProgram, Software, Suite};
 use serde::{Deserialize, Serialize};
 
 use super::{ROLES_PERIOD, VOTER_TARGET};
-use crate::options::{OptionError, OptionSpec, Type, Values};
 
 const NAME: &str = "dqlite@app";
 pub(super) const PROGRAM: &str = "dqlite-app";

@@ -12,10 +12,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use harness_capabilities::{ChangeError, Invitation, Membership, SourceStore, Sources};
 use harness_core::view::{Member, MemberState, Reading, Role, Source, UnreadKind};
 use harness_lab::{
     Exec, Lab, Node, UpOptions,
-    capability::{ChangeError, Invitation, Membership, SourceStore, Sources},
     image::{Recipe, Suite},
     inventory, lab,
     provider::{LabSpec, LxcSpec, ProgressFn},

@@ -5,11 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use harness_capabilities::{Membership, Sources};
 use harness_core::view::{Member, Reading, Role, Source};
-use harness_lab::{
-    Node,
-    capability::{Membership, Sources},
-};
+use harness_lab::Node;
 use harness_workloads::systems::{System, lxd::Lxd, lxd_family::rest::Database};
 use serde_json::json;
 

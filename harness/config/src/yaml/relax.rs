@@ -47,10 +47,11 @@ pub fn readable_comments(bytes: &[u8]) -> Cow<'_, [u8]> {
         readable.extend(text);
         match std::str::from_utf8(comment) {
             Ok(_) => readable.extend(comment),
-            Err(_) => readable.extend(comment.iter().map(|byte| match byte.is_ascii() {
-                true => *byte,
-                false => b'?',
-            })),
+            Err(_) => readable.extend(
+                comment
+                    .iter()
+                    .map(|byte| if byte.is_ascii() { *byte } else { b'?' }),
+            ),
         }
     }
     Cow::Owned(readable)

@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{CaseError, script};
-use crate::transport::{Address, Daemon, Exec, Output, Transport};
+use harness_lab::transport::{Address, Daemon, Exec, Output, Transport};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -11,21 +11,21 @@ use harness_core::{
     meta::NodeMeta,
     sweep::Victim,
 };
-use harness_lab::Node;
+use harness_lab::{Node, lab::Lab, state::StateFolder};
 use harness_nemesis::exec::{JournalClock, Ledger, heal_ledger};
-use harness_workloads::systems::System;
-use tokio::task::JoinSet;
-
-use super::{SweepContext, SweepError, SweepRequest, needed, nodes_needed, subject};
-use crate::{
+use harness_run::{
     clock::RunClock,
     collect,
     ledger::LedgerWriter,
-    saved::{SavedCluster, names},
+    saved::{self, SavedCluster, names},
 };
+use harness_workloads::systems::System;
+use tokio::task::JoinSet;
 
-#[derive(Clone)]
-pub struct Cell {
+use super::{SweepContext, SweepError, SweepRequest, needed};
+use crate::{lab::heal, observer};
+
+pub(super) struct Cell {
     /// Members first, then the node that will join.
     pub nodes: Vec<Node>,
     pub system: Arc<dyn System>,
@@ -44,7 +44,7 @@ impl Cell {
 
     /// The members other than the operation's subject.
     pub(super) fn others(&self, request: &SweepRequest) -> Vec<Node> {
-        let subject = &subject(request, &self.nodes).name;
+        let subject = &request.subject(&self.nodes).name;
         let others = self
             .members(request)
             .iter()
@@ -60,7 +60,7 @@ impl Cell {
 
     /// The target of the fault.
     pub(super) async fn victim(&self, request: &SweepRequest) -> Result<Node, SweepError> {
-        let subject = subject(request, &self.nodes);
+        let subject = request.subject(&self.nodes);
         let (victim, system) = (request.head.victim, &*self.system);
         if matches!(victim, Victim::Joiner | Victim::Removed) {
             return Ok(subject.clone());
@@ -84,6 +84,8 @@ impl Cell {
     /// Restores the saved cluster and tries to make the first node its leader. Returns the time taken.
     pub(super) async fn restore(&self, request: &SweepRequest) -> Result<Duration, SweepError> {
         let began = Instant::now();
+        // A restore would keep the logs and exits of earlier points.
+        saved::wipe(&self.system, &self.nodes).await?;
         self.saved(request)?.restore().await?;
         Ok(began.elapsed())
     }
@@ -96,6 +98,13 @@ impl Cell {
             nodes: &self.nodes,
             members: request.head.members,
         })
+    }
+
+    /// The name that the first cell has in this node's place.
+    pub(super) fn shown_name<'a>(&'a self, node: &'a Node) -> &'a str {
+        let mut pairs = self.nodes.iter().zip(&self.shown);
+        let found = pairs.find(|(own, _)| own.name == node.name);
+        found.map_or(node.name.as_str(), |(_, shown)| shown)
     }
 
     /// Heals faults that an earlier point left in the ledger, such as a daemon that did not restart.
@@ -120,14 +129,36 @@ impl Cell {
             (Arc::new(ledger), Arc::new(RunClock::start()));
         let report = heal_ledger(&lines, &self.nodes, &ledger, &clock, None).await;
         // The restore has replaced any damaged data.
-        match report.is_clean() || report.only_data_left() {
-            true => Ok(()),
-            false => Err(broken(
-                "the faults of an earlier point cannot be healed; run `harness lab heal`"
-                    .to_owned(),
-            )),
+        if report.is_clean() || report.only_data_left() {
+            return Ok(());
         }
+        let detail = "the faults of an earlier point cannot be healed; run `harness lab heal`";
+        Err(broken(detail.to_owned()))
     }
+}
+
+/// Divides the lab's first nodes into cells. With `state`, each has an active ledger there.
+pub(super) fn cells(
+    request: &SweepRequest,
+    up: &Lab,
+    count: usize,
+    state: Option<&StateFolder>,
+) -> Vec<Cell> {
+    let size = request.nodes_per_cluster();
+    let shown = || up.nodes.iter().take(size).map(|node| node.name.to_string());
+    let cell = |(number, nodes): (usize, &[Node])| Cell {
+        system: request.system.configured.on(nodes),
+        nodes: nodes.to_vec(),
+        active_ledger: state.map(|state| state.root().join(heal::cell_ledger(number))),
+        described: Vec::new(),
+        shown: shown().collect(),
+    };
+    up.nodes
+        .chunks_exact(size)
+        .take(count)
+        .enumerate()
+        .map(cell)
+        .collect()
 }
 
 /// Reads the node metadata of all cells and ensures that each has a saved cluster.
@@ -136,20 +167,13 @@ pub(super) async fn make_ready(
     cells: Vec<Cell>,
 ) -> Result<Vec<Cell>, SweepError> {
     let mut making = JoinSet::new();
-    let first = cells.first().map(|cell| cell.nodes.iter());
-    let shown: Vec<String> = first
-        .into_iter()
-        .flatten()
-        .map(|node| node.name.to_string())
-        .collect();
-    for (index, mut cell) in cells.into_iter().enumerate() {
-        cell.shown.clone_from(&shown);
+    for (index, cell) in cells.into_iter().enumerate() {
         let context = Arc::clone(context);
         making.spawn(async move { Ok::<_, SweepError>((index, ready(&context, cell).await?)) });
     }
     let mut made = Vec::new();
     while let Some(ended) = making.join_next().await {
-        made.push(ended.map_err(|error| SweepError::Panicked(error.to_string()))??);
+        made.push(ended??);
     }
     made.sort_by_key(|(index, _)| *index);
     Ok(made.into_iter().map(|(_, cell)| cell).collect())
@@ -157,13 +181,6 @@ pub(super) async fn make_ready(
 
 async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepError> {
     let request = &context.request;
-    if cell.nodes.len() != nodes_needed(&request.head) {
-        let needed = nodes_needed(&request.head);
-        return Err(SweepError::Refused(format!(
-            "nodes: a cell needs {needed}, and this one has {}",
-            cell.nodes.len()
-        )));
-    }
     needed(
         "membership",
         &*cell.system,
@@ -175,16 +192,19 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
     }
     cell.described = described;
     let saved = cell.saved(request)?;
-    let key = saved.key(&cell.described, &request.meta.config.to_string());
+    let key = saved.key(
+        &cell.described,
+        &request.system.configured.stored.to_string(),
+    );
     if saved.exists(&key).await? {
         return Ok(cell);
     }
     context.check_cancelled()?;
-    context.report_status(format!(
+    observer::status(&format!(
         "form: a cluster of {} on {}",
         request.head.members,
         names(&cell.nodes)
     ));
-    saved.create(&key, request.unchanged).await?;
+    saved.create(&key, request.unchanged()).await?;
     Ok(cell)
 }

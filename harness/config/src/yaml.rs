@@ -105,9 +105,6 @@ impl Document {
     }
 
     /// Reads a file; `None` if there is none.
-    ///
-    /// # Errors
-    /// As for [`Document::read`].
     pub fn read_if_there(file: &Path) -> Result<Option<Self>, YamlError> {
         match read_bytes(file, LIMIT_BYTES)? {
             Some(bytes) => Self::from_bytes(file, &bytes).map(Some),
@@ -154,9 +151,6 @@ impl Document {
     }
 
     /// Reads the text as a value. An empty text is a mapping without fields.
-    ///
-    /// # Errors
-    /// At the first field that does not fit.
     pub fn parse<T: DeserializeOwned>(&self) -> Result<T, YamlError> {
         let mut text = Cow::Borrowed(self.text());
         let mut left = (RELAXED_BYTES / text.len().max(1)).min(RELAXED_MAX);

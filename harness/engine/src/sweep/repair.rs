@@ -11,16 +11,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_capabilities::{ChangeError, Membership};
 use harness_core::{
     history::Outcome,
     sweep::{OpEnd, Remains, RepairAttempt, RepairKind, SubjectStatus, SweepOp},
 };
-use harness_lab::{
-    Node,
-    capability::{CapabilityError, ChangeError, Membership},
-};
+use harness_lab::Node;
 
-use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, needed, subject};
+use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, needed};
 
 /// Timeout of a repair's join or remove.
 const CHANGE_LIMIT: Duration = Duration::from_secs(60);
@@ -79,7 +77,7 @@ async fn try_repair(
     let heartbeat = cell
         .system
         .timing()
-        .map_or(request.unchanged, |timing| timing.heartbeat);
+        .map_or(request.unchanged(), |timing| timing.heartbeat);
     let heartbeats = match changed {
         Ok(()) => HEARTBEATS_OK,
         Err(_) => HEARTBEATS_FAILED,
@@ -113,7 +111,7 @@ async fn change(
 ) -> Result<Result<(), ChangeError>, SweepError> {
     let system = &*cell.system;
     let membership = needed("membership", system, system.capabilities().membership)?;
-    let subject = subject(request, &cell.nodes);
+    let subject = request.subject(&cell.nodes);
     let via = answering(request, cell, &membership).await;
     let removes = request.head.op == SweepOp::Remove;
     Ok(match kind {
@@ -121,15 +119,11 @@ async fn change(
         RepairKind::Retry if removes => membership.remove(&via, subject, false, CHANGE_LIMIT).await,
         RepairKind::Retry => join(&membership, &via, subject).await,
         RepairKind::ForcedRemoval => membership.remove(&via, subject, true, CHANGE_LIMIT).await,
-        RepairKind::FreshJoin => match membership.stand_by(subject).await {
-            Ok(_) => join(&membership, &via, subject).await,
-            Err(error) => return Err(not_ready(error)),
-        },
+        RepairKind::FreshJoin => {
+            membership.stand_by(subject).await?;
+            join(&membership, &via, subject).await
+        }
     })
-}
-
-fn not_ready(error: CapabilityError) -> SweepError {
-    SweepError::Capability(error)
 }
 
 async fn join(

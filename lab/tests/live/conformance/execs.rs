@@ -6,7 +6,10 @@ use super::{
     CaseError, ensure, script,
     support::{TestNode, noise},
 };
-use crate::transport::{Exec, ExitStatus, TIMEOUT_GRACE, TransportError};
+use harness_lab::{
+    TransportError,
+    transport::{Exec, ExitStatus, TIMEOUT_GRACE},
+};
 
 /// From errno(3).
 const ENOENT: i32 = 2;

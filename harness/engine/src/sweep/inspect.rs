@@ -2,15 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_capabilities::Sources;
 use harness_core::{
     sweep::{Remains, SweepNode, remains},
     view::View,
 };
-use harness_lab::{Node, capability::Sources};
+use harness_lab::Node;
+use harness_run::sampler::READ_TIMEOUT;
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{Cell, SweepError, SweepRequest, needed, subject};
-use crate::sampler::READ_TIMEOUT;
+use super::{Cell, SweepError, SweepRequest, needed};
 
 /// Pause between polls.
 const PAUSE: Duration = Duration::from_millis(1000);
@@ -32,7 +33,7 @@ pub(super) async fn views(
     }
     let mut found = Vec::new();
     while let Some(ended) = reading.join_next().await {
-        let (node, place, read) = ended.map_err(|error| SweepError::Panicked(error.to_string()))?;
+        let (node, place, read) = ended?;
         found.extend(read.into_iter().map(|read| View {
             sample: 0,
             source: place.source,
@@ -71,7 +72,7 @@ pub(super) fn left(request: &SweepRequest, cell: &Cell, views: &[View]) -> Remai
         views,
         &nodes,
         &members,
-        subject(request, &cell.nodes).name.as_str(),
+        request.subject(&cell.nodes).name.as_str(),
     )
 }
 

@@ -11,7 +11,10 @@ use super::{
     CaseError, ensure, script,
     support::{TestNode, noise},
 };
-use crate::transport::{Address, NodeStream, TransportError};
+use harness_lab::{
+    TransportError,
+    transport::{Address, NodeStream},
+};
 
 /// From errno(3).
 const ENOENT: i32 = 2;

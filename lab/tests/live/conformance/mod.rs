@@ -1,4 +1,4 @@
-//! Conformance suite for the contract of [`crate::transport`].
+//! Conformance suite for the contract of [`harness_lab::transport`].
 //!
 //! The same suite runs against a loopback sshd, against containers of each provider, and against
 //! existing machines. Nodes need only `/bin/sh` and coreutils: the agent is the echo server
@@ -21,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::transport::{Exec, Transport};
+use harness_lab::transport::{Exec, Transport};
 use support::TestNode;
 
 /// Only ends a case that hangs. A case that is about time has a limit of its own.
@@ -93,7 +93,7 @@ pub async fn run_matching(transport: Arc<dyn Transport>, part: &str) -> Vec<Case
 async fn case(name: &'static str, body: impl Future<Output = Result<(), CaseError>>) -> CaseResult {
     let started_at = Instant::now();
     let outcome = match tokio::time::timeout(CASE_LIMIT, body).await {
-        Ok(result) => result.map_err(|error| with_sources(error.as_ref())),
+        Ok(result) => result.map_err(|error| harness_lab::remedy::chain(error.as_ref())),
         Err(_) => Err(format!("it hung for {} s", CASE_LIMIT.as_secs())),
     };
     CaseResult {
@@ -101,16 +101,6 @@ async fn case(name: &'static str, body: impl Future<Output = Result<(), CaseErro
         outcome,
         duration: started_at.elapsed(),
     }
-}
-
-fn with_sources(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
 }
 
 /// Fails the case with a message unless the condition holds.

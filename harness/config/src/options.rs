@@ -13,9 +13,10 @@ use std::{
 };
 
 use harness_core::{length, meta::Setting, text::Position};
-use harness_lab::yaml::Document;
 use serde_json::Value;
 use thiserror::Error;
+
+use crate::yaml::Document;
 
 /// How an option's value is written. The text is its placeholder in `--help`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -268,9 +269,10 @@ pub fn unquoted(value: &Value) -> String {
 /// Parses a duration: `60`, `60s`, `1.5m`, `200ms`, `2h`, `1h30`.
 pub fn parse_time(option: &str, text: &str) -> Result<Duration, OptionError> {
     length::parse(text).ok_or_else(|| {
-        let problem = match text.contains(':') {
-            true => "may be hours or minutes; write it as 1h30m or 1m30s",
-            false => "is not a duration; write seconds such as 60, or 200ms, 90s, 10m, 1h30m",
+        let problem = if text.contains(':') {
+            "may be hours or minutes; write it as 1h30m or 1m30s"
+        } else {
+            "is not a duration; write seconds such as 60, or 200ms, 90s, 10m, 1h30m"
         };
         OptionError::new(option, format!("{text:?} {problem}"))
     })

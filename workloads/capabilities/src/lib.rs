@@ -13,10 +13,9 @@ use harness_core::{
     membership::FailBy,
     view::{RaftPosition, Reading, Role, Source},
 };
+use harness_lab::{Node, TransportError};
 use serde_json::Value;
 use thiserror::Error;
-
-use crate::{node::Node, transport::TransportError};
 
 /// The capabilities of one system. `None` means that it lacks one.
 #[derive(Clone, Default)]

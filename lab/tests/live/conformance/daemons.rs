@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{CaseError, ensure, script, support::TestNode};
-use crate::transport::TransportError;
+use harness_lab::TransportError;
 
 /// From errno(3).
 const ENOENT: i32 = 2;

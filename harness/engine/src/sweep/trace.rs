@@ -13,18 +13,19 @@ use std::{
     time::{Duration, Instant},
 };
 
+use harness_capabilities::Program;
 use harness_core::sweep::{CrashPoint, OpEnd, SweepOp, Trace};
-use harness_lab::{BoxFuture, Node, capability};
+use harness_lab::Node;
 use harness_nemesis::{
     points::{ArmedTrace as Watch, ProgramFile},
     symbols::Function,
 };
+use harness_run::store::TRACE_PREFIX;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::{
-    Cell, PointSelection, SweepContext, SweepError, cell, inspect, named, needed, point, subject,
-};
+use super::{Cell, PointSelection, SweepContext, SweepError, inspect, needed, point};
+use crate::observer;
 
 /// Pause between two reads of an idle cluster.
 const IDLE_PAUSE: Duration = Duration::from_millis(500);
@@ -88,32 +89,21 @@ pub struct OperationTrace {
     pub entered: Vec<EnteredFunction>,
 }
 
-/// Forms or restores the cluster, and traces the operation on every node.
-///
-/// # Errors
-/// [`SweepError::Refused`] if no function matches or the system lacks a capability; others if the cluster or
-/// a probe fails.
-pub fn traced(
-    context: SweepContext,
-    cell: Cell,
+/// Traces the operation on every node.
+pub(super) async fn on_all_nodes(
+    context: &SweepContext,
+    cell: &Cell,
     keep_idle: bool,
-) -> BoxFuture<'static, Result<OperationTrace, SweepError>> {
-    Box::pin(async move {
-        let context = Arc::new(context);
-        let ready = cell::make_ready(&context, vec![cell]).await?;
-        let cell = ready
-            .first()
-            .ok_or_else(|| SweepError::Refused("nodes: there is no cell".to_owned()))?;
-        let mut tracer = Tracer::new(&context, cell).await?;
-        if !keep_idle {
-            tracer.restore("a fresh cluster, left idle").await?;
-            tracer.learn_idle(&cell.nodes).await?;
-        }
-        tracer
-            .restore(&format!("a {}", context.request.head.op))
-            .await?;
-        tracer.operation(&cell.nodes, "trace").await
-    })
+) -> Result<OperationTrace, SweepError> {
+    let mut tracer = Tracer::new(context, cell).await?;
+    if !keep_idle {
+        tracer.restore("a fresh cluster, left idle").await?;
+        tracer.learn_idle(&cell.nodes).await?;
+    }
+    tracer
+        .restore(&format!("a {}", context.request.head.op))
+        .await?;
+    tracer.operation(&cell.nodes, TRACE_PREFIX).await
 }
 
 /// The crash points of a sweep, in the order in which the victim first enters them.
@@ -137,10 +127,29 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
         tracer
             .restore(&format!("a {}, {number} of {TRACES}", request.head.op))
             .await?;
-        let (victim, name) = (cell.victim(request).await?, format!("000-trace-{number}"));
+        let (victim, name) = (
+            cell.victim(request).await?,
+            format!("{TRACE_PREFIX}-{number}"),
+        );
         traces.push(crash_points(tracer.operation(&[victim], &name).await?));
     }
     Ok(Trace::union(traces).unwrap_or_default())
+}
+
+fn named(names: &[String]) -> Trace {
+    let point = |(name, number): (&String, u32)| CrashPoint {
+        number,
+        function: name.clone(),
+        at_ns: None,
+        hits: 0,
+        nth: 1,
+        traced: None,
+    };
+    Trace {
+        points: names.iter().zip(1..).map(point).collect(),
+        watched: names.len(),
+        ..Trace::default()
+    }
 }
 
 fn crash_points(traced: OperationTrace) -> Trace {
@@ -169,7 +178,7 @@ fn crash_points(traced: OperationTrace) -> Trace {
 struct Tracer<'a> {
     context: &'a SweepContext,
     cell: &'a Cell,
-    daemon: Arc<dyn capability::Program>,
+    daemon: Arc<dyn Program>,
     program: ProgramFile,
     functions: Vec<Function>,
     /// Addresses of the functions that an idle cluster enters.
@@ -184,7 +193,7 @@ impl<'a> Tracer<'a> {
             system,
             system.capabilities().program,
         )?;
-        context.report_status("trace: reading the program");
+        observer::status("trace: reading the program");
         let program = context
             .programs
             .read(&cell.nodes[0], &daemon.program())
@@ -222,7 +231,7 @@ impl<'a> Tracer<'a> {
 
     async fn restore(&self, step: &str) -> Result<(), SweepError> {
         self.context.check_cancelled()?;
-        self.context.report_status(format!("trace: {step}"));
+        observer::status(&format!("trace: {step}"));
         self.cell.restore(&self.context.request).await.map(drop)
     }
 
@@ -239,7 +248,7 @@ impl<'a> Tracer<'a> {
         for node in nodes {
             watches.push(self.watch(node, 1).await?);
         }
-        let until = Instant::now() + request.unchanged;
+        let until = Instant::now() + request.unchanged();
         while Instant::now() < until {
             self.context.check_cancelled()?;
             inspect::views(&self.cell.nodes, &sources).await?;
@@ -271,7 +280,7 @@ impl<'a> Tracer<'a> {
             let before = self.daemon.newest_process(node).await?;
             watches.push((node, before, self.watch(node, REPORTED_HITS).await?));
         }
-        let done = point::conduct(context, cell, name, point::no_faults()).await?;
+        let done = point::conduct(context, cell, name, None).await?;
         let (invoked_ns, completed_ns) = done.span_ns;
         let took_ns = completed_ns.saturating_sub(invoked_ns);
         let signed = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
@@ -340,15 +349,16 @@ fn full_name(function: &Function, all: &[Function]) -> String {
 /// The node's role in the operation.
 fn role(context: &SweepContext, cell: &Cell, node: &Node, leader: Option<&Node>) -> &'static str {
     let request = &context.request;
-    if node.name == subject(request, &cell.nodes).name {
+    if node.name == request.subject(&cell.nodes).name {
         return match request.head.op {
             SweepOp::Remove => "removed",
             SweepOp::Join | SweepOp::FailedJoin => "joiner",
         };
     }
-    match leader.is_some_and(|leader| leader.name == node.name) {
-        true => "leader",
-        false => "member",
+    if leader.is_some_and(|leader| leader.name == node.name) {
+        "leader"
+    } else {
+        "member"
     }
 }
 

@@ -8,7 +8,7 @@ use super::{
     CaseError, ensure,
     support::{TestNode, noise},
 };
-use crate::transport::TransportError;
+use harness_lab::TransportError;
 
 /// From errno(3).
 const ENOENT: i32 = 2;

@@ -139,12 +139,12 @@ impl Visitor<'_> for NewKey<'_> {
 
     fn visit_str<E: serde::de::Error>(self, key: &str) -> Result<(), E> {
         spend::<E>(&self.1.text_bytes, key.len())?;
-        match self.0.insert(key.to_owned()) {
-            true => Ok(()),
-            false => Err(E::custom(format_args!(
-                "`{key}` appears a second time; keep one"
-            ))),
+        if self.0.insert(key.to_owned()) {
+            return Ok(());
         }
+        Err(E::custom(format_args!(
+            "`{key}` appears a second time; keep one"
+        )))
     }
 }
 
@@ -208,11 +208,10 @@ impl<'de> Visitor<'de> for Seek<'_> {
                 last: rest.is_empty().then_some(self.found),
             };
             while let Some(this) = entries.next_key_seed(wanted())? {
-                match this {
-                    true => entries.next_value_seed(Self { path: rest, ..self })?,
-                    false => {
-                        entries.next_value::<IgnoredAny>()?;
-                    }
+                if this {
+                    entries.next_value_seed(Self { path: rest, ..self })?;
+                } else {
+                    entries.next_value::<IgnoredAny>()?;
                 }
             }
         }

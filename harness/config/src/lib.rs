@@ -1,0 +1,4 @@
+//! What users write: YAML files, and options that are flags, variables and keys of those files.
+
+pub mod options;
+pub mod yaml;

@@ -1,0 +1,143 @@
+//! The folder of a sweep: `sweeps/<sweep>/<UTC time>/` with its journal, `sweep.json` and page.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use harness_core::sweep::{Sweep, SweepHead};
+use harness_run::{
+    files::{self, FileOwner},
+    store::{LATEST, SWEEPS},
+    utc,
+};
+
+use super::Journal;
+use crate::{
+    failure::{Failure, chain, write_remedy},
+    results::{self, PAGE},
+};
+
+pub struct StoredSweep {
+    pub folder: PathBuf,
+    pub journal: Journal,
+}
+
+impl StoredSweep {
+    /// Opens a folder, or `latest`, to resume it.
+    pub fn open(results: &Path, given: &Path) -> Result<Self, Failure> {
+        let folder = match given.to_str() {
+            Some(LATEST) => results.join(SWEEPS).join(LATEST),
+            _ => given.to_owned(),
+        };
+        let folder = std::fs::canonicalize(&folder).map_err(|error| {
+            Failure::usage(format!(
+                "resume: {}: {error}; name the folder of a sweep (they are in {}), or latest",
+                folder.display(),
+                results.join(SWEEPS).display()
+            ))
+        })?;
+        let journal = Journal::resume(&folder).map_err(|error| Failure::usage(chain(&error)))?;
+        Ok(Self { folder, journal })
+    }
+
+    pub(super) fn create(results: &Path, head: SweepHead) -> Result<Self, Failure> {
+        let owner = FileOwner::from_sudo();
+        let by = head
+            .fails_by()
+            .map_or_else(String::new, |by| format!("-{by}"));
+        let kind = format!(
+            "{}-{}{by}-{}-{}",
+            head.system, head.op, head.victim, head.fault
+        );
+        let root = results.join(SWEEPS);
+        let below = Path::new(&kind).join(utc::compact(head.started_wall_ns));
+        let folder = root.join(&below);
+        let make = || -> std::io::Result<PathBuf> {
+            files::make_folder(&folder, owner)?;
+            files::link_atomic(&below, &root.join(LATEST), owner)?;
+            std::fs::canonicalize(&folder)
+        };
+        let folder = make()
+            .map_err(|error| Failure::usage(format!("results: {}: {error}", folder.display())))?;
+        results::origin::mark(&folder);
+        let journal =
+            Journal::create(&folder, head).map_err(|error| Failure::usage(chain(&error)))?;
+        Ok(Self { folder, journal })
+    }
+
+    /// Refuses to resume with other versions, because crash points are specific to a binary.
+    pub(super) fn with_versions(
+        self,
+        versions: &BTreeMap<String, String>,
+    ) -> Result<Self, Failure> {
+        require_same_versions(self.journal.head(), versions).map(|()| self)
+    }
+}
+
+fn require_same_versions(
+    head: &SweepHead,
+    versions: &BTreeMap<String, String>,
+) -> Result<(), Failure> {
+    if head.system_versions == *versions {
+        return Ok(());
+    }
+    let listed = |versions: &BTreeMap<String, String>| {
+        let each = versions
+            .iter()
+            .map(|(name, version)| format!("{name} {version}"));
+        each.collect::<Vec<_>>().join(", ")
+    };
+    Err(Failure::usage(format!(
+        "resume: the sweep is of {} ({}), and the lab has {}; use a lab with the original versions, or start a new sweep without --resume",
+        head.suite,
+        listed(&head.system_versions),
+        listed(versions)
+    )))
+}
+
+pub(super) fn write_results(folder: &Path, sweep: &Sweep) -> Result<(), Failure> {
+    let owner = FileOwner::from_sudo();
+    let message = |name: &str, error: &(dyn std::error::Error + 'static)| {
+        Failure::harness(format!(
+            "{name} was not written: {}; {}, then harness sweep --resume {}",
+            chain(error),
+            write_remedy(error),
+            results::display_path(folder).display()
+        ))
+    };
+    files::write_json(&folder.join("sweep.json"), sweep, owner)
+        .map_err(|error| message("sweep.json", &error))?;
+    let page = harness_report::sweep::page(sweep).map_err(|error| message(PAGE, &error))?;
+    files::write_atomic(&folder.join(PAGE), page.as_bytes(), owner)
+        .map_err(|error| message(PAGE, &error))?;
+    if let Some(owner) = owner {
+        owner
+            .chown_tree(folder)
+            .map_err(|error| message("the folder", &error))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resume_requires_the_original_versions() {
+        let golden = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../results/golden/sweep/trixie-remove-removed-kill.json"
+        );
+        let text = std::fs::read(golden).expect("a golden sweep");
+        let sweep: Sweep = serde_json::from_slice(&text).expect("a sweep");
+        let head = sweep.head;
+        let mut versions = head.system_versions.clone();
+        assert!(require_same_versions(&head, &versions).is_ok());
+        versions.insert("lxd".to_owned(), "5.0.2-5+deb12u6".to_owned());
+        let refused = require_same_versions(&head, &versions).unwrap_err();
+        let message = refused.to_string();
+        assert!(message.contains("the sweep is of trixie"), "{message}");
+        assert!(message.contains("lxd 5.0.2-5+deb12u6"), "{message}");
+    }
+}

@@ -1,0 +1,244 @@
+//! Runs one crash point: restores the cluster, runs the operation with the fault, checks, and tries repairs.
+//!
+//! The run is described as `harness run --only` would make it on the nodes of the first cell, so that it can be
+//! repeated on a lab of one cluster. It is conducted on its own cell, whose cluster is restored already.
+
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use harness_core::{
+    length,
+    membership::{ChangeKind, FailBy, JOIN, REMOVE},
+    meta::FunctionEntry,
+    sweep::{CrashPoint, OpEnd, PointResult, SweepFault, SweepOp, Victim, short_name},
+    verdict::Verdict,
+};
+use harness_lab::Node;
+use harness_nemesis::{
+    faults,
+    plan::{Schedule, lanes::recorded::RecordedLane},
+};
+use harness_run::{
+    clock,
+    conduct::{self, PointSetup, RunSetup, SettleOutcome},
+    live::LiveProgress,
+    load::LoadedRun,
+};
+use harness_workloads::workload::membership::{MembershipParameters, SingleChange};
+
+use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair};
+use crate::{
+    failure::Failure, lab::Afterwards, options::SAMPLE_INTERVAL_MIN, recorded::lanes_text,
+    request::RunRequest, results, run::PreparedRun,
+};
+
+/// A finished run of the operation.
+pub(super) struct OperationRun {
+    prepared: PreparedRun,
+    settled: Option<SettleOutcome>,
+    pub(super) run: LoadedRun,
+    pub(super) operation: OpEnd,
+    /// When it was invoked and completed, nanoseconds since the run started.
+    pub(super) span_ns: (u64, u64),
+}
+
+/// The plan of one fault at one function, on one node.
+fn plan(request: &SweepRequest, victim: &str, point: &CrashPoint) -> Schedule {
+    let kind = match request.head.fault {
+        SweepFault::Kill => &faults::kill::FAULT,
+        SweepFault::PausePartition => &faults::partition::FAULT,
+    };
+    let entry = FunctionEntry {
+        name: point.function.clone(),
+        nth: point.nth,
+        after: None,
+    };
+    Schedule::at_function(
+        kind,
+        victim,
+        entry,
+        length::ms(request.fault_on),
+        request.nodes_per_cluster(),
+    )
+}
+
+/// The run of the operation without faults, on the system with its default options.
+fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
+    let only = match (request.head.op, issuer) {
+        (SweepOp::Remove, _) => REMOVE.to_owned(),
+        (_, None) => JOIN.to_owned(),
+        (_, Some(issuer)) => format!("{JOIN}:{issuer}"),
+    };
+    // A sweep takes shorter times than a run does.
+    let time = |time: Duration| length::write(time.max(SAMPLE_INTERVAL_MIN));
+    let mut run = RunRequest::default()
+        .with("system", request.system.descriptor.name)
+        .with("workload", "membership")
+        .with("only", only)
+        .with("initial", request.head.members)
+        .with("saved-cluster", true)
+        .with("concurrency", 1)
+        .with("seed", 0)
+        .with("time-limit", time(request.fault_on))
+        .with("change-timeout", time(request.op_timeout))
+        .with("sample-interval", time(request.sample_interval));
+    if let Some(by) = request.head.fails_by() {
+        run = run.with("fail-by", by.as_str());
+    }
+    if let Some(file) = &request.lab.lab {
+        run = run.with("lab", file.to_string_lossy());
+    }
+    // Repairs need the system to keep running.
+    run.afterwards = Afterwards::Keep;
+    run
+}
+
+/// The run, and whether its options say all about it. They do not if a file of the system's options has changed
+/// since the sweep began, or if the journal is too old to have them.
+fn prepare(
+    context: &SweepContext,
+    plain: &RunRequest,
+    plan: &Schedule,
+) -> Result<(PreparedRun, bool), Failure> {
+    let (system, lab) = (&context.request.system, || context.lab_of_point.clone());
+    let mut whole = plain.clone();
+    let own = || system.descriptor.options.iter().map(|option| option.name);
+    for pair in context.request.head.system_arguments.chunks_exact(2) {
+        let name = pair[0].trim_start_matches('-');
+        if own().chain(["system"]).any(|known| known == name) {
+            whole = whole.with(name, pair[1].as_str());
+        }
+    }
+    let lane = RecordedLane {
+        name: "point".to_owned(),
+        is_drawn: false,
+    };
+    whole.lanes = lanes_text(&plan.to_plan().faults, &BTreeMap::from([(0, lane)]));
+    match PreparedRun::on_lab(&whole, lab()) {
+        Ok(run) if run.config.configured.stored == system.configured.stored => Ok((run, true)),
+        _ => {
+            let mut run = PreparedRun::on_lab(plain, lab())?;
+            run.config.configured = system.configured.clone();
+            Ok((run, false))
+        }
+    }
+}
+
+/// Runs the operation on the restored cluster, with a fault at the point if there is one.
+pub(super) async fn conduct(
+    context: &SweepContext,
+    cell: &Cell,
+    name: &str,
+    point: Option<&CrashPoint>,
+) -> Result<OperationRun, SweepError> {
+    let request = &context.request;
+    let victim = cell.victim(request).await?;
+    let issuer = (request.head.victim == Victim::Issuer).then_some(&victim);
+    let leader = match request.head.fails_by() {
+        Some(FailBy::UnreachableMember) => Some(cell.leader(request).await?),
+        _ => None,
+    };
+    let plan_on = |victim| point.map_or_else(Schedule::default, |it| plan(request, victim, it));
+    let plain = run_request(request, issuer.map(|node| cell.shown_name(node)));
+    let (prepared, is_repeatable) = prepare(context, &plain, &plan_on(cell.shown_name(&victim)))?;
+
+    let folder = results::store(&context.folder).create(name, clock::wall_ns())?;
+    let (plan, nodes) = (plan_on(victim.name.as_str()), cell.nodes.clone());
+    let mut setup = prepared.setup(prepared.seed, plan, nodes, &folder, Some(&context.record))?;
+    if let (false, Some(fault)) = (is_repeatable, setup.plan.faults.first()) {
+        setup.meta.nemesis = vec![fault.kind.to_string()];
+        setup.meta.repeat.clear();
+    }
+    let name_of = |node: &Node| node.name.to_string();
+    let setup = RunSetup {
+        workload: Arc::new(MembershipParameters {
+            only: Some(SingleChange {
+                kind: match request.head.op {
+                    SweepOp::Remove => ChangeKind::Remove,
+                    SweepOp::Join | SweepOp::FailedJoin => ChangeKind::Join,
+                },
+                issuer: issuer.map(name_of),
+                leader: leader.as_ref().map(name_of),
+            }),
+            ..setup.workload.membership().cloned().unwrap_or_default()
+        }),
+        point: Some(PointSetup {
+            ready: Some(cell.described.clone()),
+            unchanged: request.unchanged(),
+            settle_limit: request.settle_limit,
+        }),
+        active_ledger: cell.active_ledger.clone(),
+        functions: Some(Arc::clone(&context.programs) as _),
+        ..setup
+    };
+    let conducted = conduct::conduct(setup, &LiveProgress::default(), &context.cancel).await?;
+    context.check_cancelled()?;
+    let run = tokio::task::spawn_blocking(move || LoadedRun::load(folder)).await??;
+    let mut operations = run.history.operations.iter();
+    let found = operations
+        .find(|operation| matches!(&*operation.f, JOIN | REMOVE))
+        .ok_or_else(|| SweepError::Refused("the operation is not in the history".to_owned()))?;
+    Ok(OperationRun {
+        prepared,
+        settled: conducted.settled,
+        operation: OpEnd::of(found),
+        span_ns: (found.invoked_ns, found.completed_ns.unwrap_or(u64::MAX)),
+        run,
+    })
+}
+
+/// Tries one point.
+pub(super) async fn attempt(
+    context: &SweepContext,
+    cell: &Cell,
+    point: &CrashPoint,
+) -> Result<PointResult, SweepError> {
+    let (request, began) = (&context.request, Instant::now());
+    context.check_cancelled()?;
+    let fresh = cell.restore(request).await?;
+    cell.close_ledger().await?;
+    context.check_cancelled()?;
+    let name = format!("{:03}-{}", point.number, short_name(&point.function));
+    let done = conduct(context, cell, &name, Some(point)).await?;
+    let (run, settled) = (done.run, done.settled);
+    let end = done.prepared.judge(&run.folder, done.prepared.seed).await?;
+    let left = inspect::left(request, cell, &run.views);
+    let fault = run.faults.iter().find(|fault| fault.planned == Some(1));
+    let struck = fault.is_some_and(|fault| fault.observed_ns.is_some());
+    let evidence = fault.map_or_else(
+        || "the fault is not in the ledger".to_owned(),
+        |fault| match fault.evidence.first() {
+            Some(seen) if struck => format!("{}: {}", seen.node, seen.text),
+            _ => fault.problems.join("; "),
+        },
+    );
+    let mut mends = Vec::new();
+    if request.try_repairs && struck {
+        mends = repair::try_repairs(context, cell, &left).await?;
+    }
+    let invalid = end.checkers_with(Verdict::Invalid).into_iter();
+    let folder = run.folder.folder();
+    Ok(PointResult {
+        point: point.clone(),
+        struck,
+        evidence,
+        outcome: done.operation,
+        settled: settled.is_some_and(|settled| settled.unchanged),
+        settle_ms: settled.map_or(0, |settled| length::ms(settled.took)),
+        agrees: left.agrees(),
+        left,
+        verdict: end.verdict(),
+        invalid: invalid.map(str::to_owned).collect(),
+        mends,
+        run: folder
+            .strip_prefix(&context.folder)
+            .unwrap_or(folder)
+            .display()
+            .to_string(),
+        took_ms: length::ms(began.elapsed()),
+        fresh_ms: length::ms(fresh),
+    })
+}

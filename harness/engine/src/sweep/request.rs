@@ -1,0 +1,305 @@
+//! What a sweep or a trace is to do, validated before anything is changed.
+
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+use harness_config::yaml::read_text;
+use harness_core::{
+    length,
+    sweep::{FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
+};
+use harness_lab::{Node, lab::Lab, provider::LabSpec};
+use harness_run::{clock, conduct::PointSetup};
+use harness_workloads::workload::membership::SINGLE_CHANGE_MEMBERS_MIN;
+use regex::Regex;
+
+use crate::{
+    failure::{Failure, chain},
+    lab::{self, LabChoice},
+    options::ChosenSystem,
+};
+
+/// Default initial cluster size for a join.
+const MEMBERS_JOIN: usize = 3;
+/// Default initial cluster size for a remove: three voters and the member to remove.
+const MEMBERS_REMOVE: usize = 4;
+/// Maximum number of names in a `--points` file.
+const POINTS_LIMIT: usize = 10_000;
+const POINTS_FILE_LIMIT_BYTES: u64 = 8 * 1024 * 1024;
+const OP_TIMEOUT: Duration = Duration::from_secs(45);
+const FAULT_ON: Duration = Duration::from_secs(20);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The options of `harness sweep` that define it, as the user wrote them.
+#[derive(Default)]
+pub struct SweepChoice<'a> {
+    pub op: &'a str,
+    pub fail_by: Option<&'a str>,
+    /// The default is the node that joins or is removed.
+    pub victim: Option<&'a str>,
+    /// The default is `kill`.
+    pub fault: Option<&'a str>,
+    pub members: Option<usize>,
+    pub pattern: Option<&'a str>,
+    /// A file that names functions.
+    pub points: Option<&'a Path>,
+}
+
+/// How many clusters work at once.
+#[derive(Clone, Copy)]
+pub enum ClusterCount {
+    /// A built-in lab whose size is not given gets the nodes for them.
+    Jobs(usize),
+    Parallel(usize),
+}
+
+/// How the points are chosen.
+#[derive(Clone, Debug)]
+pub enum PointSelection {
+    /// The functions of the system's own packages that the operation enters and an idle cluster does not.
+    Own,
+    /// Like `Own`, but among all functions of the program that match.
+    Matching(Regex),
+    /// These, in this order; nothing is traced.
+    Named(Vec<String>),
+}
+
+pub struct SweepRequest {
+    pub system: ChosenSystem,
+    /// Operation, victim, fault, members.
+    pub head: SweepHead,
+    pub points: PointSelection,
+    pub lab: LabChoice,
+    /// Timeout for settling.
+    pub settle_limit: Duration,
+    pub op_timeout: Duration,
+    /// How long the fault is active, unless the operation completes first.
+    pub fault_on: Duration,
+    pub sample_interval: Duration,
+    /// Try only the first n points.
+    pub first: Option<usize>,
+    pub try_repairs: bool,
+}
+
+impl SweepRequest {
+    pub fn new(
+        system: ChosenSystem,
+        choice: &SweepChoice<'_>,
+        lab: LabChoice,
+    ) -> Result<Self, Failure> {
+        let op = one_of("op", choice.op, SweepOp::ALL, SweepOp::as_str)?;
+        let fail_by = match (op, choice.fail_by) {
+            (SweepOp::FailedJoin, given) => Some(system.descriptor.join_failure(given)?),
+            (_, None) => None,
+            (op, Some(_)) => {
+                return Err(Failure::usage(format!(
+                    "fail-by: a {op} is expected to succeed; leave it out, or use --op failed-join"
+                )));
+            }
+        };
+        let victim = victim(op, choice.victim)?;
+        let fault = choice.fault.unwrap_or(SweepFault::Kill.as_str());
+        let fault = one_of("fault", fault, SweepFault::ALL, SweepFault::as_str)?;
+        let members = choice.members.unwrap_or(match op {
+            SweepOp::Remove => MEMBERS_REMOVE,
+            SweepOp::Join | SweepOp::FailedJoin => MEMBERS_JOIN,
+        });
+        let named = choice.points.map(names_in).transpose()?.unwrap_or_default();
+        let unchanged = PointSetup::new(&*system.configured.on(&[])).unchanged;
+        let head = SweepHead {
+            format_version: FORMAT_VERSION,
+            system: system.descriptor.name.to_owned(),
+            system_arguments: [system.arguments.clone(), image_arguments(&lab)].concat(),
+            system_config: system.configured.stored.clone(),
+            system_versions: BTreeMap::new(),
+            suite: String::new(),
+            op,
+            fail_by,
+            victim,
+            fault,
+            members,
+            pattern: choice
+                .pattern
+                .filter(|_| named.is_empty())
+                .map(str::to_owned),
+            named,
+            started_wall_ns: 0,
+            unchanged_ms: length::ms(unchanged),
+        };
+        Self::of_head(system, head, lab)
+    }
+
+    /// The sweep that a journal began.
+    pub fn of_head(system: ChosenSystem, head: SweepHead, lab: LabChoice) -> Result<Self, Failure> {
+        if head.members < SINGLE_CHANGE_MEMBERS_MIN {
+            return Err(Failure::usage(format!(
+                "members: {} is too few; use at least {SINGLE_CHANGE_MEMBERS_MIN}",
+                head.members
+            )));
+        }
+        let points = match &head.pattern {
+            _ if !head.named.is_empty() => PointSelection::Named(head.named.clone()),
+            None => PointSelection::Own,
+            Some(pattern) => Regex::new(pattern)
+                .map(PointSelection::Matching)
+                .map_err(|error| Failure::usage(format!("match: {}", chain(&error))))?,
+        };
+        Ok(Self {
+            settle_limit: PointSetup::new(&*system.configured.on(&[])).settle_limit,
+            system,
+            head,
+            points,
+            lab,
+            op_timeout: OP_TIMEOUT,
+            fault_on: FAULT_ON,
+            sample_interval: SAMPLE_INTERVAL,
+            first: None,
+            try_repairs: true,
+        })
+    }
+
+    /// Completes the head of a new sweep, and returns it.
+    pub(super) fn begin(&mut self, versions: BTreeMap<String, String>, up: &Lab) -> SweepHead {
+        let recipe = up.record.spec.recipe();
+        self.head.suite = recipe.map_or_else(String::new, |recipe| recipe.suite().to_string());
+        self.head.system_versions = versions;
+        self.head.started_wall_ns = clock::wall_ns();
+        self.head.clone()
+    }
+
+    pub(super) async fn versions(&self, up: &Lab) -> Result<BTreeMap<String, String>, Failure> {
+        let system = self.system.configured.on(&up.nodes[..1]);
+        let versions = system.versions(&up.nodes[0]).await;
+        versions.map_err(|error| Failure::usage(chain(&error)))
+    }
+
+    /// How long all sources must stay unchanged.
+    pub(super) fn unchanged(&self) -> Duration {
+        Duration::from_millis(self.head.unchanged_ms)
+    }
+
+    pub(super) fn nodes_per_cluster(&self) -> usize {
+        let joiners = usize::from(self.head.op != SweepOp::Remove);
+        self.head.members.saturating_add(joiners)
+    }
+
+    /// The node of a cell that joins or is removed.
+    pub(super) fn subject<'a>(&self, nodes: &'a [Node]) -> &'a Node {
+        &nodes[self.nodes_per_cluster() - 1]
+    }
+
+    /// The lab of a sweep, and the number of its clusters.
+    pub(super) fn lab_for(
+        &mut self,
+        clusters: Option<ClusterCount>,
+    ) -> Result<(LabSpec, usize), Failure> {
+        let needed = self.nodes_per_cluster();
+        let (flag, given) = match clusters {
+            Some(ClusterCount::Jobs(jobs)) => {
+                if jobs > 0 && self.lab.lab.is_none() {
+                    self.lab.nodes.get_or_insert(jobs.saturating_mul(needed));
+                }
+                ("jobs", Some(jobs))
+            }
+            Some(ClusterCount::Parallel(count)) => ("parallel", Some(count)),
+            None => ("parallel", None),
+        };
+        let spec = lab::spec_with(&self.lab, self.system.configured.software)?;
+        let nodes = spec.node_names().len();
+        match given.unwrap_or((nodes / needed).max(1)) {
+            0 => Err(Failure::usage(format!(
+                "{flag}: 0 is too few; use at least 1, or leave it out"
+            ))),
+            count if count > nodes / needed => Err(Failure::usage(format!(
+                "nodes: a sweep of {} with {} members, {count} at once, needs {} nodes ({needed} for each cluster), and the lab has {nodes}; \
+                 use a larger lab, a smaller --{flag}, or fewer --members",
+                self.head.op,
+                self.head.members,
+                needed.saturating_mul(count)
+            ))),
+            count => Ok((spec, count)),
+        }
+    }
+
+    pub(super) fn lab_for_trace(&self) -> Result<LabSpec, Failure> {
+        let spec = lab::spec_with(&self.lab, self.system.configured.software)?;
+        let (needed, nodes) = (self.nodes_per_cluster(), spec.node_names().len());
+        if nodes < needed {
+            return Err(Failure::usage(format!(
+                "nodes: a {} with {} members needs {needed}; the lab has {nodes}",
+                self.head.op, self.head.members
+            )));
+        }
+        Ok(spec)
+    }
+}
+
+fn one_of<T: Copy>(
+    field: &str,
+    given: &str,
+    all: &[T],
+    word: fn(T) -> &'static str,
+) -> Result<T, Failure> {
+    let found = all.iter().copied().find(|one| word(*one) == given);
+    found.ok_or_else(|| {
+        let words: Vec<&str> = all.iter().copied().map(word).collect();
+        Failure::usage(format!(
+            "{field}: unknown value {given:?}; there are {}",
+            words.join(", ")
+        ))
+    })
+}
+
+fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
+    let own = match op {
+        SweepOp::Remove => Victim::Removed,
+        SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
+    };
+    let victim = one_of(
+        "victim",
+        given.unwrap_or(own.as_str()),
+        Victim::ALL,
+        Victim::as_str,
+    )?;
+    let fits = match victim {
+        Victim::Joiner | Victim::Issuer => op != SweepOp::Remove,
+        Victim::Removed => op == SweepOp::Remove,
+        Victim::Leader | Victim::Follower => true,
+    };
+    if !fits {
+        return Err(Failure::usage(format!(
+            "victim: a {op} has no {victim}; there are {own}, {}, {}",
+            Victim::Leader,
+            Victim::Follower
+        )));
+    }
+    Ok(victim)
+}
+
+/// The options that chose the system's build. Crash points are specific to it, so their commands repeat them.
+fn image_arguments(choice: &LabChoice) -> Vec<String> {
+    let suite = choice.suite.iter().map(|suite| ("--suite", suite.clone()));
+    let builds = choice.with_file.iter();
+    let builds = builds.map(|path| ("--with-file", path.display().to_string()));
+    let flags = suite.chain(builds);
+    flags
+        .flat_map(|(flag, value)| [flag.to_owned(), value])
+        .collect()
+}
+
+fn names_in(file: &Path) -> Result<Vec<String>, Failure> {
+    let file_error = |what: String| Failure::usage(format!("points: {}: {what}", file.display()));
+    let text = read_text(file, POINTS_FILE_LIMIT_BYTES)
+        .map_err(|error| Failure::usage(format!("points: {error}")))?;
+    let lines = text.lines().map(str::trim);
+    let names: Vec<String> = lines
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(ToOwned::to_owned)
+        .collect();
+    match names.len() {
+        0 => Err(file_error("the file lists no functions".to_owned())),
+        count if count > POINTS_LIMIT => Err(file_error(format!(
+            "{count} names exceed the limit of {POINTS_LIMIT}"
+        ))),
+        _ => Ok(names),
+    }
+}

@@ -1,0 +1,137 @@
+//! `--only`: one join or remove in place of the load, as at a crash point of a sweep.
+
+use std::{str::FromStr, sync::Arc};
+
+use harness_core::{
+    generator::OpSpec,
+    membership::{ChangeKind, FailBy, JOIN, JoinValue, REMOVE, RemoveValue},
+    meta::Meta,
+};
+
+/// The key in a run's `workload_options`.
+pub(super) const STORED_AS: &str = "only";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SingleChange {
+    pub kind: ChangeKind,
+    /// The member that issues a joiner's token; otherwise the client chooses.
+    pub issuer: Option<String>,
+    /// The member that a failing join cannot reach; otherwise the first, which leads a fresh cluster.
+    pub leader: Option<String>,
+}
+
+impl SingleChange {
+    /// Whether the run's load was a single change.
+    pub fn is_of(meta: &Meta) -> bool {
+        !meta.workload_options[STORED_AS].is_null()
+    }
+
+    /// The kind of its operation in the history.
+    pub fn f(&self) -> &'static str {
+        match self.kind {
+            ChangeKind::Join => JOIN,
+            ChangeKind::Remove => REMOVE,
+        }
+    }
+
+    /// The nodes that it needs besides the initial members.
+    pub(super) fn joiners(&self) -> usize {
+        usize::from(self.kind == ChangeKind::Join)
+    }
+
+    /// The node after the initial members joins, or the last of them is removed. There are at least two.
+    pub(super) fn operation(
+        &self,
+        nodes: &[Arc<str>],
+        initial: usize,
+        fail_by: Option<FailBy>,
+    ) -> OpSpec {
+        let member = nodes[initial + self.joiners() - 1].to_string();
+        if self.kind == ChangeKind::Remove {
+            let force = false;
+            return OpSpec::new(REMOVE, RemoveValue { member, force });
+        }
+        let mut join = JoinValue {
+            member,
+            issuer: self.issuer.clone(),
+            ..JoinValue::default()
+        };
+        match fail_by {
+            None => {}
+            Some(by @ FailBy::UnreachableMember) => {
+                join.make_fail(by, self.leader.as_deref().unwrap_or(&nodes[0]));
+            }
+            // A member that neither leads nor is asked for the token.
+            Some(by) => join.make_fail(by, &nodes[1]),
+        }
+        OpSpec::new(JOIN, join)
+    }
+}
+
+impl FromStr for SingleChange {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (kind, issuer) = match (text, text.split_once(':')) {
+            (JOIN, _) => (ChangeKind::Join, None),
+            (REMOVE, _) => (ChangeKind::Remove, None),
+            (_, Some((JOIN, issuer))) => (ChangeKind::Join, Some(issuer.to_owned())),
+            _ => {
+                return Err(format!(
+                    "unknown change {text:?}; write join, remove, or join:n2 for a token from n2"
+                ));
+            }
+        };
+        Ok(Self {
+            kind,
+            issuer,
+            leader: None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::workload::membership::MembershipParameters;
+
+    fn operation(text: &str, initial: Option<usize>) -> Result<serde_json::Value, String> {
+        let nodes: Vec<Arc<str>> = ["a", "b", "c", "d"].map(Arc::from).into();
+        let only: SingleChange = text.parse()?;
+        let parameters = MembershipParameters {
+            initial,
+            only: Some(only.clone()),
+            ..MembershipParameters::default()
+        };
+        let initial = parameters.assign_nodes(&nodes)?.initial.len();
+        Ok(only.operation(&nodes, initial, None).value)
+    }
+
+    #[test]
+    fn the_next_node_joins_or_the_last_member_is_removed() {
+        for (text, initial, member) in [
+            ("join", None, "d"),
+            ("join", Some(2), "c"),
+            ("remove", None, "d"),
+            ("remove", Some(3), "c"),
+        ] {
+            assert_eq!(operation(text, initial).unwrap()["member"], member);
+        }
+        assert_eq!(operation("join:b", None).unwrap()["issuer"], json!("b"));
+    }
+
+    #[test]
+    fn a_change_that_does_not_fit_is_refused() {
+        for (text, initial, refusal) in [
+            ("leave", None, "write join, remove"),
+            ("join:d", None, "only: \"d\" is no initial member"),
+            ("join", Some(4), "nodes: 5 are needed"),
+            ("remove", Some(1), "initial: "),
+        ] {
+            let error = operation(text, initial).unwrap_err();
+            assert!(error.contains(refusal), "{error}");
+        }
+    }
+}
