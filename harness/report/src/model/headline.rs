@@ -125,11 +125,14 @@ fn gap(input: &ReportInput<'_>) -> Option<String> {
     (result.verdict == Verdict::Unknown).then(|| text::clip(&result.summary, 200))
 }
 
-/// The planned duration of the load, and the actual one if the run was interrupted.
+/// The planned duration of the load, and the actual one if the run was interrupted or had a single change.
 fn duration(meta: &Meta) -> String {
     let asked = number::configured_seconds(meta.time_limit_s);
     let load = meta.phases.iter().find(|phase| phase.name == "load");
     let lasted_ns = load.and_then(|load| u64::try_from(load.end_ns? - load.start_ns).ok());
+    if let (Some(lasted_ns), true) = (lasted_ns, meta.workload_options["only"].is_string()) {
+        return number::duration(lasted_ns);
+    }
     match lasted_ns.filter(|_| meta.interrupted) {
         Some(lasted_ns) if (lasted_ns as f64) < meta.time_limit_s * number::NS_PER_S as f64 => {
             format!("{} of {asked}", number::duration(lasted_ns))
