@@ -12,6 +12,7 @@
 //! - removes never take the certain members below the floor; nodes in doubt or being removed do not count;
 //! - a possible member never joins: a node in doubt is removed first, and skipped after [`TRIES`] refusals
 //!   (the final phase retries it);
+//! - a forced removal that was refused because the member leads is followed by a plain one;
 //! - changes are sequential unless `concurrent` is allowed; a batch of joins counts as one change;
 //! - the joins of a batch are invoked back to back, once each has a free thread.
 
@@ -21,7 +22,7 @@ use harness_core::{
     event::{Event, EventType},
     generator::{Context, Generator, Next, OpSpec},
     length,
-    membership::{ChangeKind, FailBy, JOIN, JoinValue, REMOVE, RemoveValue},
+    membership::{ChangeKind, FailBy, JOIN, JoinValue, REMOVE, RemoveValue, refusal::Refusal},
     seed::{Seed, Stream},
 };
 use rand::{Rng, seq::IndexedRandom};
@@ -57,6 +58,8 @@ struct NodeModel {
     busy: bool,
     /// Consecutive unsuccessful changes.
     tries: u32,
+    /// Its last change was refused because it leads.
+    leads: bool,
     not_before_ns: u64,
 }
 
@@ -97,6 +100,7 @@ impl ChangeGenerator {
             status,
             busy: false,
             tries: 0,
+            leads: false,
             not_before_ns: 0,
         };
         let members = cast.initial.iter().map(|name| (name, ExpectedStatus::In));
@@ -249,7 +253,7 @@ impl ChangeGenerator {
         let remove = PlannedChange {
             kind: ChangeKind::Remove,
             member: Arc::clone(member),
-            force: node.status == ExpectedStatus::InDoubt || refused || drawn,
+            force: !node.leads && (node.status == ExpectedStatus::InDoubt || refused || drawn),
             batch: None,
         };
         Decision::Do(remove, Vec::new())
@@ -262,11 +266,13 @@ impl ChangeGenerator {
         length::ns(pause.unwrap_or(Duration::ZERO))
     }
 
-    fn ended(&mut self, time_ns: u64, change: &PlannedChange, event_type: EventType) {
+    fn ended(&mut self, change: &PlannedChange, event: &Event) {
+        let (time_ns, event_type) = (event.time_ns, event.event_type);
         let Some(node) = self.nodes.get_mut(&change.member) else {
             return;
         };
         node.busy = false;
+        node.leads = Refusal::of(event.error.as_ref()) == Some(Refusal::Leads);
         if event_type == EventType::Ok {
             node.tries = 0;
             node.not_before_ns = 0;
@@ -364,7 +370,46 @@ impl Generator for ChangeGenerator {
             return;
         }
         if let Some(change) = self.in_flight.remove(&thread) {
-            self.ended(event.time_ns, &change, event.event_type);
+            self.ended(&change, event);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::event::Process;
+
+    use super::*;
+    use crate::client::op_error;
+
+    #[test]
+    fn a_leader_in_doubt_is_removed_without_force() {
+        let nodes = ["n1", "n2", "n3", "n4", "n5"].map(Arc::from);
+        let parameters = MembershipParameters::default();
+        let assignment = parameters.assign_nodes(&nodes).unwrap();
+        let mut generator = ChangeGenerator::new(&parameters, &assignment, Seed(1));
+        for (event_type, kind, is_forced) in [
+            (EventType::Info, "leadership-lost", false),
+            (EventType::Fail, Refusal::Leads.as_str(), true),
+            (EventType::Fail, "busy", false),
+            (EventType::Ok, "", true),
+        ] {
+            let mut rng = generator.stream.draw(0);
+            let Decision::Do(remove, _) = generator.decide_remove(Some(&nodes[1]), &mut rng) else {
+                panic!("no removal");
+            };
+            assert_eq!(remove.force, is_forced, "{kind}");
+            let end = Event {
+                index: 0,
+                time_ns: 0,
+                process: Process::Client(0),
+                node: None,
+                event_type,
+                f: REMOVE.into(),
+                value: serde_json::Value::Null,
+                error: Some(op_error(kind, String::new())),
+            };
+            generator.ended(&remove, &end);
         }
     }
 }
