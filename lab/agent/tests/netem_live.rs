@@ -22,7 +22,7 @@ const PEER: &str = "127.0.0.2";
 const OTHER: &str = "127.0.0.3";
 /// After this much silence, no more packets are expected.
 const QUIET: Duration = Duration::from_millis(500);
-/// A delay that a busy machine does not cause by itself, so that it tells held packets from others.
+/// A delay that a busy machine does not cause by itself, so that it distinguishes held packets from others.
 const HOLD: Duration = Duration::from_millis(1500);
 
 fn run(program: &str, arguments: &[&str]) {
