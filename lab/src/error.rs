@@ -85,13 +85,13 @@ pub enum LabError {
         /// The apparent owner.
         owner: String,
     },
-    /// A container did not start.
+    /// A node did not start.
     #[error(
         "node {node} did not start: {detail} (remedy: harness doctor reports what is missing here; then harness lab down, and this command again)"
     )]
     Start {
         node: String,
-        /// The last lines of LXC's log.
+        /// The last lines that LXC or QEMU wrote.
         detail: String,
     },
     /// A node started, and cannot be reached.
@@ -114,6 +114,12 @@ pub enum LabError {
         /// The attempts to stop it.
         detail: String,
     },
+    #[error(
+        "virtual machine {machine} does not stop (remedy: wait until process {pid} has ended, then harness lab down)"
+    )]
+    MachineStuck { machine: String, pid: u32 },
+    #[error("the machine of {node} is off; {} may say why (remedy: harness lab up)", .log.display())]
+    MachineOff { node: String, log: PathBuf },
     /// A machine has no marker and `--adopt` was not given.
     #[error(
         "{node} at {address} was not given to the harness yet; adopting it allows the harness to change it (remedy: harness lab up --lab {inventory} --adopt)"

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::{
     Address, Lab, TransportError,
     host::{self, QUICK_TIMEOUT},
-    provider::{LabError, LabSpec, blocking},
+    provider::{LabError, SSH_PORT, blocking},
     shell::quote,
 };
 
@@ -53,10 +53,8 @@ pub(crate) fn suspicion(bridge: &str) -> Option<Suspicion> {
 
 /// Fails if the nodes are on a bridge of this machine whose firewall keeps them apart.
 pub(crate) async fn check_lab(lab: &Lab) -> Result<(), LabError> {
-    let bridge = match &lab.record.spec {
-        LabSpec::Lxc(spec) => spec.bridge.clone(),
-        LabSpec::Lxd(spec) if spec.remote.is_local() => spec.network_of_nodes().to_owned(),
-        _ => return Ok(()),
+    let Some(bridge) = lab.record.spec.local_bridge().map(str::to_owned) else {
+        return Ok(());
     };
     let ([from, ..], [_, to, ..]) = (&lab.nodes[..], &lab.record.nodes[..]) else {
         return Ok(());
@@ -64,7 +62,7 @@ pub(crate) async fn check_lab(lab: &Lab) -> Result<(), LabError> {
     let Some(suspicion) = blocking(move || Ok(suspicion(&bridge))).await? else {
         return Ok(());
     };
-    let sshd = Address::Tcp(SocketAddr::new(to.address, to.access.port));
+    let sshd = Address::Tcp(SocketAddr::new(to.address, SSH_PORT));
     match from.transport.connect(&sshd, CONNECT_TIMEOUT).await {
         Err(TransportError::Refused { .. }) => Err(LabError::Firewall {
             from: from.name.to_string(),

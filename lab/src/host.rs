@@ -36,7 +36,7 @@ const SYSTEM_FOLDERS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HostError {
-    #[error("{tool} is not installed (remedy: lab/install, or apt-get install {package})")]
+    #[error("{tool} is not installed (remedy: {})", install_remedy(.package))]
     Missing {
         tool: String,
         /// Debian's package that holds it.
@@ -229,8 +229,20 @@ pub(crate) fn package(tool: &str) -> &'static str {
         "ip" | "tc" => "iproute2",
         "ssh" | "ssh-keygen" => "openssh-client",
         "sudo" => "sudo",
+        "qemu-system-x86_64" => "qemu-system-x86",
+        "qemu-img" => "qemu-utils",
+        "mkfs.ext4" => "e2fsprogs",
+        "zstd" => "zstd",
         _ => "util-linux",
     }
+}
+
+pub(crate) fn install_remedy(package: &str) -> String {
+    let part = match package {
+        "qemu-system-x86" | "qemu-utils" | "e2fsprogs" | "zstd" => " qemu",
+        _ => "",
+    };
+    format!("lab/install{part}, or apt-get install {package}")
 }
 
 /// A command as one line, for messages.

@@ -17,7 +17,7 @@
 //! ```
 //!
 //! or `provider: lxc` with `nodes: 5`, `suite`, `with`, `packages`, `bridge` and `subnet`, each with a
-//! default; or `provider: lxd` (see `inventory/lxd.rs`).
+//! default; or `provider: qemu` with those, `memory` and `cpus`; or `provider: lxd` (see `inventory/lxd.rs`).
 //!
 //! Unknown fields are errors. An error names the file, line, field and remedy. Relative paths are relative
 //! to the inventory. Every host needs a `host_key` or `known_hosts`.
@@ -37,12 +37,13 @@ use std::{
 };
 
 use harness_config::yaml::{Document, YamlError, YamlStep};
+use harness_core::length;
 use serde::Deserialize;
 
 use self::endpoint::Lookup;
 use crate::{
     image::{Catalog, Recipe, Suite},
-    provider::{DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, LxcSpec},
+    provider::{BuiltInSpec, DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, QemuSpec},
     subnet::{Subnet, SubnetError},
 };
 
@@ -56,12 +57,13 @@ struct InventoryHead {
 enum RawProvider {
     Lxc,
     Lxd,
+    Qemu,
     Ssh,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RawLxc {
+struct RawBuiltIn {
     #[serde(rename = "provider")]
     _provider: RawProvider,
     nodes: Option<usize>,
@@ -71,6 +73,8 @@ struct RawLxc {
     packages: BTreeSet<String>,
     bridge: Option<String>,
     subnet: Option<String>,
+    memory: Option<String>,
+    cpus: Option<u32>,
 }
 
 /// Reads an inventory.
@@ -118,11 +122,12 @@ impl<'a> InventoryReader<'a> {
     fn spec(&self) -> Result<LabSpec, YamlError> {
         match self.document.parse::<InventoryHead>()?.provider {
             Some(RawProvider::Lxc) => self.lxc().map(LabSpec::Lxc),
+            Some(RawProvider::Qemu) => self.qemu().map(LabSpec::Qemu),
             Some(RawProvider::Lxd) => self.lxd().map(Box::new).map(LabSpec::Lxd),
             Some(RawProvider::Ssh) => self.machines().map(LabSpec::Ssh),
             None => Err(self.at(
                 "provider",
-                "is missing; write `provider: ssh` for machines that exist, `lxc` or `lxd` for nodes that are made",
+                "is missing; write `provider: ssh` for machines that exist, `lxc`, `qemu` or `lxd` for nodes that are made",
             )),
         }
     }
@@ -144,10 +149,46 @@ impl<'a> InventoryReader<'a> {
         self.document.error(&[YamlStep::Field(field)], problem)
     }
 
-    fn lxc(&self) -> Result<LxcSpec, YamlError> {
-        let raw: RawLxc = self.document.parse()?;
+    fn lxc(&self) -> Result<BuiltInSpec, YamlError> {
+        let raw: RawBuiltIn = self.document.parse()?;
+        for (field, is_given) in [
+            ("memory", raw.memory.is_some()),
+            ("cpus", raw.cpus.is_some()),
+        ] {
+            if is_given {
+                return Err(self.at(
+                    field,
+                    "is for virtual machines; leave it out, or write `provider: qemu`",
+                ));
+            }
+        }
+        self.built_in(raw)
+    }
+
+    fn qemu(&self) -> Result<QemuSpec, YamlError> {
+        let mut raw: RawBuiltIn = self.document.parse()?;
+        let (memory, cpus) = (raw.memory.take(), raw.cpus);
+        let mut spec = QemuSpec::new(self.built_in(raw)?);
+        if let Some(text) = memory {
+            let bytes = length::parse_bytes(&text);
+            let problem = || {
+                self.at(
+                    "memory",
+                    format!("{text:?} is not a size; write it as in 512MiB or 2GiB"),
+                )
+            };
+            spec.memory_mib = bytes.filter(|bytes| bytes >> 20 > 0).ok_or_else(problem)? >> 20;
+        }
+        spec.cpus = cpus.unwrap_or(spec.cpus);
+        spec.check_memory()
+            .map_err(|error| self.at("memory", error))?;
+        spec.check_cpus().map_err(|error| self.at("cpus", error))?;
+        Ok(spec)
+    }
+
+    fn built_in(&self, raw: RawBuiltIn) -> Result<BuiltInSpec, YamlError> {
         let image = self.recipe(raw.suite, raw.with, raw.packages)?;
-        let spec = LxcSpec {
+        let spec = BuiltInSpec {
             nodes: raw.nodes.unwrap_or(DEFAULT_NODES),
             image,
             bridge: raw.bridge.unwrap_or_else(|| DEFAULT_BRIDGE.to_owned()),

@@ -19,8 +19,8 @@ use crate::{
     patience,
     provider::{
         DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
-        NodeStatus, ProgressFn, Provider, lxc::LxcProvider, lxd::LxdProvider, plan_nodes,
-        random_hex, ssh::SshProvider,
+        NodeStatus, ProgressFn, Provider, lxc::LxcProvider, lxd::LxdProvider, qemu::QemuProvider,
+        random_hex, remove_all, ssh::SshProvider,
     },
     state::{self, RunLock, STATE_FORMAT_VERSION, StateError, StateFolder},
 };
@@ -72,10 +72,10 @@ pub enum UpAction {
 pub fn next(recorded: &LabRecord, wanted: &LabSpec, options: &UpOptions) -> UpAction {
     let goes_down = recorded.phase == LabPhase::GoingDown;
     // Machines outlive their lab; their markers show which are not released yet.
-    if recorded.spec.is_same_lab(wanted) && (!goes_down || matches!(wanted, LabSpec::Ssh(_))) {
+    if recorded.spec.is_same_lab(wanted) && (!goes_down || !wanted.traits().makes_nodes) {
         return UpAction::Reuse;
     }
-    let made_for_itself = recorded.on_demand && matches!(recorded.spec, LabSpec::Lxc(_));
+    let made_for_itself = recorded.on_demand && recorded.spec.built_in().is_some();
     if recorded.phase != LabPhase::Up || options.recreate || made_for_itself {
         return UpAction::Replace;
     }
@@ -108,11 +108,16 @@ impl Lab {
             .filter(|record| record.phase == LabPhase::Up);
         let record = record.ok_or(LabError::NoLab)?;
         patience::note_slowness(record.slowness.unwrap_or(1));
-        Ok(Self::of(record))
+        Ok(Self::of(state, record))
     }
 
-    pub(crate) fn of(record: LabRecord) -> Self {
-        let nodes = record.nodes.iter().map(NodeRecord::node).collect();
+    pub(crate) fn of(state: &StateFolder, record: LabRecord) -> Self {
+        let provider = provider(state, &record.spec, &UpOptions::default());
+        let node = |recorded: &NodeRecord| Node {
+            machine: provider.machine(recorded),
+            ..recorded.node()
+        };
+        let nodes = record.nodes.iter().map(node).collect();
         Self { record, nodes }
     }
 
@@ -148,10 +153,19 @@ impl Lab {
 }
 
 fn provider(state: &StateFolder, spec: &LabSpec, options: &UpOptions) -> Box<dyn Provider> {
-    match spec {
-        LabSpec::Lxc(_) => Box::new(LxcProvider::new(state.clone())),
-        LabSpec::Lxd(_) => Box::new(LxdProvider::new(state.clone())),
-        LabSpec::Ssh(_) => Box::new(SshProvider::new(options.adopt, options.inventory.clone())),
+    let state = state.clone();
+    match spec.clone() {
+        LabSpec::Lxc(spec) => Box::new(LxcProvider { state, spec }),
+        LabSpec::Lxd(spec) => Box::new(LxdProvider { state, spec: *spec }),
+        LabSpec::Qemu(spec) => {
+            let build = options.build.clone();
+            Box::new(QemuProvider { state, spec, build })
+        }
+        LabSpec::Ssh(spec) => Box::new(SshProvider::new(
+            spec,
+            options.adopt,
+            options.inventory.clone(),
+        )),
     }
 }
 
@@ -182,28 +196,27 @@ async fn bring_up(
     }
     // Build the image first, so that a failed build leaves the old lab intact.
     let image = make_image(state, spec, options, progress).await?;
+    let provider = provider(state, spec, options);
     let mut record = match recorded.filter(|_| next == Some(UpAction::Reuse)) {
-        Some(record) => with_access_of(record, spec),
+        Some(record) => with_access_of(record, spec, &*provider),
         None => {
             if next == Some(UpAction::Replace) {
                 down(state, lock).await?;
             }
-            plan(state, spec)?
+            plan(spec, &*provider)?
         }
     };
     // An explicitly requested lab never becomes on-demand.
     record.on_demand = options.on_demand && (record.on_demand || record.phase != LabPhase::Up);
     record.image = image;
-    if !matches!(spec, LabSpec::Ssh(_)) {
+    if spec.traits().makes_nodes {
         patience::measure_controller().await;
     }
     let write = |record: &LabRecord| Ok(state.write_lab(lock, record)?);
-    provider(state, spec, options)
-        .up(&mut record, &write, progress)
-        .await?;
-    let mut lab = Lab::of(record);
+    provider.up(&mut record, &write, progress).await?;
+    let mut lab = Lab::of(state, record);
     lab.connect().await?;
-    if !matches!(spec, LabSpec::Lxc(_)) {
+    if !spec.traits().shares_kernel {
         patience::measure_nodes(&lab.nodes).await;
     }
     lab.record.slowness = Some(patience::slowness()).filter(|times| *times > 1);
@@ -249,16 +262,8 @@ async fn image_of(
 }
 
 /// The recorded lab with the access settings of `spec`.
-fn with_access_of(mut record: LabRecord, spec: &LabSpec) -> LabRecord {
-    match spec {
-        LabSpec::Ssh(spec) => record.nodes.clone_from(&spec.nodes),
-        LabSpec::Lxd(spec) => {
-            for node in &mut record.nodes {
-                node.access.jump.clone_from(&spec.jump);
-            }
-        }
-        LabSpec::Lxc(_) => {}
-    }
+fn with_access_of(mut record: LabRecord, spec: &LabSpec, provider: &dyn Provider) -> LabRecord {
+    provider.update_access(&mut record.nodes);
     if record.phase == LabPhase::GoingDown {
         record.phase = LabPhase::ComingUp;
     }
@@ -294,7 +299,7 @@ pub fn keep(state: &StateFolder, lock: &RunLock) -> Result<(), LabError> {
     Ok(())
 }
 
-fn plan(state: &StateFolder, spec: &LabSpec) -> Result<LabRecord, LabError> {
+fn plan(spec: &LabSpec, provider: &dyn Provider) -> Result<LabRecord, LabError> {
     Ok(LabRecord {
         format_version: STATE_FORMAT_VERSION,
         id: random_hex(ID_BYTES)?,
@@ -304,11 +309,8 @@ fn plan(state: &StateFolder, spec: &LabSpec) -> Result<LabRecord, LabError> {
         on_demand: false,
         image: None,
         slowness: None,
-        nodes: match spec {
-            LabSpec::Lxc(spec) => plan_nodes(state, spec.nodes, spec.subnet, None),
-            LabSpec::Lxd(spec) => plan_nodes(state, spec.nodes, spec.subnet, spec.jump.as_ref()),
-            LabSpec::Ssh(spec) => spec.nodes.clone(),
-        },
+        note: None,
+        nodes: provider.plan_nodes(),
     })
 }
 
@@ -379,10 +381,9 @@ async fn tear_down(
         }
         Err(error) => return Err(error.into()),
     }
-    // Also remove containers and bridges whose record was lost.
+    // Also remove nodes and bridges whose record was lost.
     if rustix::process::geteuid().is_root() {
-        let swept = LxcProvider::new(state.clone()).sweep(None).await?;
-        gone.removed.extend(swept);
+        gone.removed.extend(remove_all(state, None).await?);
     }
     state.forget_lab(lock)?;
     Ok(gone)
@@ -402,7 +403,7 @@ async fn find_status(state: &StateFolder) -> Result<Option<LabStatus>, LabError>
     let mut nodes = provider(state, &record.spec, &options)
         .status(&record)
         .await?;
-    let lab = Lab::of(record);
+    let lab = Lab::of(state, record);
     let mut checking = JoinSet::new();
     for (index, status) in nodes.iter().enumerate() {
         if status.state == NodeState::Up {

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use super::*;
-use crate::{inventory, provider::LxcSpec};
+use crate::{inventory, provider::BuiltInSpec};
 
 fn containers(nodes: usize) -> LabSpec {
-    LabSpec::Lxc(LxcSpec {
+    LabSpec::Lxc(BuiltInSpec {
         nodes,
-        ..LxcSpec::default()
+        ..BuiltInSpec::default()
     })
 }
 
@@ -32,6 +32,7 @@ fn record(spec: &LabSpec, phase: LabPhase, on_demand: bool) -> LabRecord {
     let folder = tempfile::tempdir().unwrap();
     let state = StateFolder::at(folder.path()).unwrap();
     LabRecord {
+        note: None,
         phase,
         on_demand,
         ..plan(&state, spec).unwrap()

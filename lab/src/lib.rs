@@ -20,6 +20,7 @@ pub mod image;
 pub mod inventory;
 mod keys;
 pub mod lab;
+pub mod machine;
 pub mod marker;
 pub mod node;
 pub mod patience;

@@ -4,7 +4,7 @@ use std::{fmt, net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use crate::transport::Transport;
+use crate::{machine::Machine, transport::Transport};
 
 /// The name of a node inside a lab: `n1`, `n2`, … for the built-in providers, free for an inventory.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,6 +37,8 @@ pub struct Node {
     /// The address that the *other nodes* reach it at; systems under test bind here.
     pub address: IpAddr,
     pub transport: Arc<dyn Transport>,
+    /// `None` if its provider cannot turn it off.
+    pub machine: Option<Arc<dyn Machine>>,
 }
 
 impl fmt::Debug for Node {

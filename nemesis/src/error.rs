@@ -49,6 +49,10 @@ pub enum PrepareError {
     },
     #[error("{node} cannot be rebooted ({detail}); leave reboot out, or use other nodes")]
     NoReboot { node: String, detail: String },
+    #[error(
+        "{kind} is not supported here: it needs virtual machines that the harness runs; give the run --provider qemu, or write `provider: qemu` in lab.yaml"
+    )]
+    NoMachines { kind: &'static str },
     /// A node's guard does not answer.
     #[error(
         "the guard of {node} cannot be reset ({detail}); `harness lab heal --purge` removes it"
@@ -102,6 +106,7 @@ impl PrepareError {
             | Self::Missing { .. }
             | Self::NotOffered { .. }
             | Self::NoReboot { .. }
+            | Self::NoMachines { .. }
             | Self::WipeAmongChanges { .. } => true,
             Self::Function { source, .. } => source.is_refusal(),
             Self::Watch { source, .. } => matches!(source, TransportError::Refused { .. }),

@@ -368,6 +368,9 @@ pub struct DoctorArgs {
     /// A lab.yaml to check [default: the running lab, else the built-in one]
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
+    /// Check the built-in lab of this provider: lxc or qemu
+    #[arg(long, env = "HARNESS_PROVIDER", value_name = "NAME")]
+    pub provider: Option<String>,
     /// The system that the nodes will run
     #[arg(
         long,

@@ -95,6 +95,9 @@ pub struct Intent {
     pub connections: Option<Vec<NodeConnection>>,
     /// How to undo it.
     pub heals: Vec<Heal>,
+    /// The nodes whose machines the controller must turn on or thaw, before any script can run there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<String>,
 }
 
 /// A step in a fault's life cycle.

@@ -34,6 +34,8 @@ use thiserror::Error;
 pub const MAGIC: [u8; 8] = *b"\0HRNS/1\n";
 /// Covers both frames and messages. Controller and agent must match.
 pub const PROTOCOL_VERSION: u32 = 1;
+/// Exists on a node whose power can be cut. There, the harness syncs the files that it writes.
+pub const POWER_CUT_FLAG: &str = "/etc/harness-power-cuts";
 pub const HEAD_BYTES: usize = 9;
 pub const MAX_PAYLOAD_BYTES: usize = 1024 * 1024;
 /// Maximum data that a sender puts in one frame, so that streams interleave.

@@ -11,13 +11,14 @@ use std::{
 
 use harness_config::options::{Values, unquoted};
 use harness_core::fault::{self, LedgerHeader};
-use harness_lab::{inventory, provider::LabSpec};
+use harness_lab::inventory;
 use harness_run::scenario::{Scenario, file::WrittenStep};
 use harness_workloads::systems::{self, catalog};
 use serde_json::Value;
 
 use crate::{
     failure::{Failure, chain},
+    lab,
     options::{self, RunConfig, scenario::BUILT_IN},
     request::RunRequest,
     results::{display_path, origin},
@@ -78,17 +79,24 @@ impl StoredEffects {
             self.add(format!("installs and runs the build {builds}"));
         }
         let Some(file) = &config.lab else {
-            if !config.system.simulated {
+            let provider = config
+                .values
+                .text("provider")
+                .map(lab::provider)
+                .transpose()?;
+            if provider.is_some_and(|kind| !kind.traits().shares_kernel) {
+                "the built-in lab's virtual machines".clone_into(&mut self.place);
+            } else if !config.system.simulated {
                 self.place = format!("the built-in lab's containers, {PRIVILEGED}");
             }
             return Ok(());
         };
         let spec =
             inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
-        self.place = match spec {
-            LabSpec::Lxc(_) => format!("{}, {PRIVILEGED}", spec.summary()),
-            _ => spec.summary(),
-        };
+        self.place = spec.summary();
+        if spec.traits().shares_kernel {
+            self.place += &format!(", {PRIVILEGED}");
+        }
         if !given.contains(&"lab") {
             self.add(format!(
                 "takes over this lab, and deletes the system's data in it:\n{}",

@@ -22,7 +22,7 @@ use crate::{
     observer,
 };
 pub use choice::{
-    LabChoice, complete, own_builds, recipe, spec_to_inspect, spec_with, spec_with_only,
+    LabChoice, complete, own_builds, provider, recipe, spec_to_inspect, spec_with, spec_with_only,
 };
 pub use session::{Afterwards, LabRequest, interruptible, with_lab};
 
@@ -40,7 +40,7 @@ pub fn up_options(inventory: Option<&Path>) -> UpOptions {
 }
 
 pub fn elevate_for(spec: &LabSpec) -> Result<(), Failure> {
-    if spec.kind().needs_root() {
+    if spec.traits().makes_nodes {
         return elevate::require_root("managing the lab's containers");
     }
     Ok(())
@@ -112,6 +112,9 @@ pub async fn bring_up(
     };
     let made = made.await;
     observer::clear();
+    if let Some(note) = made.as_ref().ok().and_then(|lab| lab.record.note.as_ref()) {
+        observer::note(&format!("lab: {note}"));
+    }
     if let Some(times) = made.as_ref().ok().and_then(|lab| lab.record.slowness) {
         observer::note(&format!(
             "the lab is slow: the harness waits {times} times as long for its own steps"
@@ -132,8 +135,8 @@ async fn remove_replaced_lab(
     let Some(record) = record.filter(|it| lab::next(it, spec, options) == UpAction::Replace) else {
         return Ok(());
     };
-    // Removing containers also removes their faults, but discarding that state requires `--recreate`.
-    let discards_faults = options.recreate && !matches!(record.spec, LabSpec::Ssh(_));
+    // Removing nodes also removes their faults, but discarding that state requires `--recreate`.
+    let discards_faults = options.recreate && record.spec.traits().makes_nodes;
     if !discards_faults && let Some(fault) = heal::unhealed_fault(state)? {
         return Err(Failure::usage(format!(
             "the lab that is up ({}) must be replaced, but a fault is left on it ({fault}) (remedy: harness lab heal, then this command again)",

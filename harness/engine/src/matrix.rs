@@ -21,12 +21,13 @@ use crate::{
 };
 
 /// Options that a try may get from outside its scenario, and still count.
-const NEUTRAL_OPTIONS: [&str; 7] = [
+const NEUTRAL_OPTIONS: [&str; 8] = [
     "scenario",
     "variant",
     "suite",
     "with-file",
     "lab",
+    "provider",
     "results",
     "seed",
 ];

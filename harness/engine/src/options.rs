@@ -139,7 +139,7 @@ impl RunConfig {
         }
         let more = match (&self.lab, lab) {
             (Some(file), _) => format!("list more nodes in {}", file.display()),
-            (None, Some(LabSpec::Ssh(_))) => {
+            (None, Some(up)) if !up.traits().makes_nodes => {
                 "list more machines in the lab.yaml of the lab that is up, and name it with --lab"
                     .to_owned()
             }
@@ -197,7 +197,7 @@ fn configure_workload(
 
 /// A simulation has no lab. Variables that name one are ignored: they are meant for other runs.
 fn refuse_lab(values: &mut Values) -> Result<(), OptionError> {
-    for name in ["lab", "suite", "with-file"] {
+    for name in ["lab", "provider", "suite", "with-file"] {
         if !matches!(values.origin(name), None | Some(OptionOrigin::Variable)) {
             let message = "the simulated system has no lab, only --nodes; leave it out";
             return Err(OptionError::new(name, message));

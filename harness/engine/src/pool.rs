@@ -21,7 +21,7 @@ use std::{
     thread,
 };
 
-use harness_lab::{inventory, provider::LabSpec, state::StateFolder};
+use harness_lab::{inventory, provider::ProviderKind, state::StateFolder};
 use harness_run::{
     cancel::{Cancel, CancelLevel},
     signals::{self, Signals},
@@ -45,6 +45,9 @@ pub const MAX_JOBS: usize = 64;
 /// A membership run mostly waits for timers; `results/figures.md` has its measured cost.
 const LABS_PER_TWO_PROCESSORS: usize = 5;
 const MEMORY_PER_LAB_KIB: usize = 1024 * 1024;
+/// Emulated machines keep their processors busy.
+const PROCESSORS_PER_MACHINE_LAB: usize = 4;
+const MEMORY_PER_MACHINE_LAB_KIB: usize = 5 * 1024 * 1024;
 
 /// The labs that the runs of a pool need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +55,7 @@ pub enum Labs {
     /// Simulations need neither a lab nor root.
     None,
     /// Each slot makes its own.
-    PerSlot,
+    PerSlot { are_machines: bool },
     /// Existing machines or an existing network: one run at a time, in the state folder itself.
     Single { needs_root: bool },
 }
@@ -64,11 +67,31 @@ impl Labs {
             return Ok(Self::None);
         }
         let spec = lab.map(|file| inventory::read(file, catalog())).transpose();
-        Ok(match spec.map_err(|error| Failure::usage(chain(&error)))? {
-            Some(LabSpec::Ssh(_)) => Self::Single { needs_root: false },
-            Some(LabSpec::Lxd(spec)) if spec.attach.is_some() => Self::Single { needs_root: true },
-            _ => Self::PerSlot,
+        let Some(mut spec) = spec.map_err(|error| Failure::usage(chain(&error)))? else {
+            return Ok(Self::PerSlot {
+                are_machines: false,
+            });
+        };
+        let traits = spec.traits();
+        Ok(match spec.own_network_mut() {
+            Some(_) => Self::PerSlot {
+                are_machines: traits.has_machines,
+            },
+            None => Self::Single {
+                needs_root: traits.makes_nodes,
+            },
         })
+    }
+
+    /// The labs if some of the runs have this value of `--provider`.
+    pub fn with_provider(self, provider: Option<&str>) -> Self {
+        let kind = provider.and_then(ProviderKind::named);
+        match self {
+            Self::PerSlot { .. } if kind.is_some_and(|kind| kind.traits().has_machines) => {
+                Self::PerSlot { are_machines: true }
+            }
+            other => other,
+        }
     }
 
     /// Starts the command again under sudo if these labs need it. Call it before writing or printing anything.
@@ -83,14 +106,16 @@ impl Labs {
     #[must_use]
     pub fn default_jobs(self) -> usize {
         let processors = thread::available_parallelism().map_or(1, usize::from);
+        let available_kib = harness_lab::memory_bytes("MemAvailable")
+            .map_or(usize::MAX, |bytes| (bytes >> 10) as usize);
         let jobs = match self {
             Self::None => processors,
             Self::Single { .. } => 1,
-            Self::PerSlot => (processors * LABS_PER_TWO_PROCESSORS / 2).min(
-                harness_lab::memory_bytes("MemAvailable").map_or(usize::MAX, |bytes| {
-                    (bytes >> 10) as usize / MEMORY_PER_LAB_KIB
-                }),
-            ),
+            Self::PerSlot { are_machines: true } => (processors / PROCESSORS_PER_MACHINE_LAB)
+                .min(available_kib / MEMORY_PER_MACHINE_LAB_KIB),
+            Self::PerSlot { .. } => {
+                (processors * LABS_PER_TWO_PROCESSORS / 2).min(available_kib / MEMORY_PER_LAB_KIB)
+            }
         };
         jobs.clamp(1, MAX_JOBS)
     }
@@ -121,7 +146,7 @@ impl Pool {
         }
         labs.elevate()?;
         let slots = match labs {
-            Labs::PerSlot => {
+            Labs::PerSlot { .. } => {
                 let state = StateFolder::from_environment()
                     .map_err(|error| Failure::usage(chain(&error)))?;
                 slots::remove_abandoned(&state, false)?;

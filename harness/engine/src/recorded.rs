@@ -12,10 +12,7 @@ use harness_core::{
     seed::Seed,
     verdict::{Verdict, VerdictFile},
 };
-use harness_lab::{
-    inventory,
-    provider::{LabSpec, LxcSpec},
-};
+use harness_lab::inventory;
 use harness_nemesis::{
     plan::{
         self,
@@ -117,7 +114,8 @@ impl RecordedRun {
     }
 
     pub fn labs(&self) -> Result<Labs, Failure> {
-        Labs::of(self.config.system.simulated, self.config.lab.as_deref())
+        let labs = Labs::of(self.config.system.simulated, self.config.lab.as_deref())?;
+        Ok(labs.with_provider(self.config.values.text("provider")))
     }
 
     /// What the run's files would make its tries execute and delete.
@@ -209,11 +207,7 @@ pub(crate) fn lanes_text(
 
 /// The nodes of the built-in lab. For a simulation, which has no faults, only their number matters.
 pub fn node_names(nodes: usize) -> Vec<String> {
-    LabSpec::Lxc(LxcSpec {
-        nodes,
-        ..LxcSpec::default()
-    })
-    .node_names()
+    (1..=nodes).map(|number| format!("n{number}")).collect()
 }
 
 pub fn configure(options: &OptionMap) -> Result<RunConfig, Failure> {
@@ -278,7 +272,7 @@ fn recorded_options(run: &LoadedRun) -> Result<OptionMap, String> {
 /// Applies the command's own options, and names the size and suite of a built-in lab.
 fn choose_lab(options: &mut OptionMap, args: &RecordedRunChoice, meta: &Meta) {
     if args.lab.is_some() {
-        options.retain(|name, _| name != "nodes" && name != "suite");
+        options.retain(|name, _| !["nodes", "suite", "provider"].contains(&name.as_str()));
     }
     let with_file = (!args.with_file.is_empty()).then(|| args.with_file.join(","));
     for (name, given) in [

@@ -62,7 +62,7 @@ impl Registry {
         self.install()?;
         let prepared = PreparedRun::new(request)?;
         let lab = prepared.lab.as_ref();
-        if lab.is_some_and(|lab| lab.kind().needs_root()) && !elevate::is_root() {
+        if lab.is_some_and(|lab| lab.traits().makes_nodes) && !elevate::is_root() {
             return Err(Failure::usage(
                 "the lab's containers need root; start this program as root, or name existing machines with the option lab",
             ));

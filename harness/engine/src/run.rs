@@ -86,6 +86,7 @@ fn lab_of(config: &RunConfig, lanes: &[Lane], in_pool: bool) -> Result<Option<La
     let with_file = config.values.text("with-file").unwrap_or_default();
     let choice = LabChoice {
         lab: config.lab.clone(),
+        provider: config.values.text("provider").map(str::to_owned),
         nodes: config.nodes,
         suite: config.values.text("suite").map(str::to_owned),
         with_file: with_file
@@ -170,8 +171,13 @@ impl PreparedRun {
         let plan = run.plan(seed)?;
         let capabilities = run.config.configured.on(&[]).capabilities();
         let of_steps = run.script.example_faults(seed, names.len());
+        let has_machines = run
+            .lab
+            .as_ref()
+            .is_some_and(|lab| lab.traits().has_machines);
         for planned in plan.faults.iter().chain(&of_steps) {
             check_capabilities(&capabilities, planned)
+                .and_then(|()| planned.kind.check_machines(has_machines))
                 .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
         }
         Ok(run)

@@ -4,8 +4,8 @@
 //!    with the run, since the state of an unreachable node is unknown.
 //! 2. It is **lost** after [`HeartbeatTiming::lost_after`]: all waits for it give up. Polling continues, to detect its
 //!    return.
-//! 3. An injected reboot explains an absence and a restart. No other fault affects the agent or its
-//!    connection.
+//! 3. A fault that boots or halts a node explains an absence and a restart. No other fault affects the agent or its
+//!    connection. A node whose machine is off without such a fault is lost at once.
 //! 4. Silence accumulates only while the harness runs, so a stopped or CPU-starved harness does not blame a
 //!    node.
 //! 5. Any response counts, even an error from the node's kernel. Process 1 and the boot id reveal a restart,
@@ -18,8 +18,15 @@ use std::{
 };
 
 use harness_core::{meta::Outage, sync::Lock};
-use harness_lab::{Node, TransportError, patience::scaled};
-use harness_nemesis::exec::{ActiveFaults as Faults, Stage};
+use harness_lab::{
+    Node, TransportError,
+    machine::{Machine, MachineState},
+    patience::scaled,
+};
+use harness_nemesis::{
+    exec::{ActiveFault, ActiveFaults as Faults, Stage},
+    fault::NodeAbsence,
+};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep, timeout},
@@ -74,10 +81,16 @@ struct HeartbeatState {
     faults: OnceLock<Arc<Faults>>,
 }
 
-#[derive(Debug)]
 struct MonitoredNode {
     name: String,
+    machine: Option<Arc<dyn Machine>>,
     liveness: Mutex<NodeLiveness>,
+}
+
+impl std::fmt::Debug for MonitoredNode {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {:?}", self.name, self.liveness)
+    }
 }
 
 #[derive(Debug)]
@@ -90,6 +103,8 @@ struct NodeLiveness {
     boot: Option<String>,
     /// Whether an injected reboot was active since the last response.
     is_rebooted: bool,
+    /// Its machine went off without a fault, which no later fault excuses.
+    has_died: bool,
     outages: Vec<Outage>,
 }
 
@@ -98,11 +113,13 @@ impl Heartbeat {
     pub fn start(nodes: &[Node], clock: RunClock, timing: HeartbeatTiming) -> Self {
         let pulse = |node: &Node| MonitoredNode {
             name: node.name.to_string(),
+            machine: node.machine.clone(),
             liveness: Mutex::new(NodeLiveness {
                 last_ns: clock.now_ns(),
                 silence: Duration::ZERO,
                 boot: None,
                 is_rebooted: false,
+                has_died: false,
                 outages: Vec::new(),
             }),
         };
@@ -183,26 +200,53 @@ impl Heartbeat {
 }
 
 impl HeartbeatState {
-    /// Excuses the silence of nodes during an injected reboot.
-    fn note_reboots(&self) {
-        let Some(faults) = self.faults.get() else {
-            return;
+    /// Excuses the silence of nodes that a fault has made absent, and gives up on machines that died.
+    fn note_absences(&self) {
+        // A heal turns the machine on before its fault leaves the list, so the machines are read second.
+        let mut faults = self.active_faults();
+        let is_off = |node: &MonitoredNode| {
+            node.machine
+                .as_ref()
+                .is_some_and(|it| it.state() == MachineState::Off)
         };
-        for fault in faults.snapshot() {
-            if !fault.kind.boots_node {
+        let off: Vec<bool> = self.nodes.iter().map(is_off).collect();
+        // And a fault enters the list before it turns a machine off.
+        faults.extend(self.active_faults());
+        for (node, is_off) in self.nodes.iter().zip(off) {
+            let mut liveness = node.liveness.locked();
+            if liveness.has_died {
                 continue;
             }
-            let is_target = |node: &&MonitoredNode| fault.nodes.contains(&node.name);
-            for node in self.nodes.iter().filter(is_target) {
-                let mut liveness = node.liveness.locked();
-                liveness.is_rebooted = true;
-                // The injection ends when the node is back, or is given up.
-                if fault.stage == Stage::Injecting {
-                    liveness.last_ns = self.clock.now_ns();
-                    liveness.silence = Duration::ZERO;
-                }
+            let mut is_excused = false;
+            for fault in faults
+                .iter()
+                .filter(|fault| fault.nodes.contains(&node.name))
+            {
+                liveness.is_rebooted |= fault.kind.absence != NodeAbsence::Never;
+                is_excused |= match fault.kind.absence {
+                    NodeAbsence::Never => false,
+                    // The injection ends when the node is back, or is given up.
+                    NodeAbsence::WhileInjecting => fault.stage == Stage::Injecting,
+                    NodeAbsence::UntilHealed => {
+                        !matches!(fault.stage, Stage::Armed | Stage::HealFailed)
+                    }
+                };
+            }
+            if is_excused {
+                liveness.last_ns = self.clock.now_ns();
+                liveness.silence = Duration::ZERO;
+            } else if is_off {
+                tracing::warn!(node = node.name, "its machine has ended by itself");
+                liveness.has_died = true;
+                liveness.silence = self.timing.lost_after;
             }
         }
+    }
+
+    fn active_faults(&self) -> Vec<ActiveFault> {
+        self.faults
+            .get()
+            .map_or_else(Vec::new, |faults| faults.snapshot())
     }
 
     fn note_answer(&self, at: usize, boot: Option<String>) {
@@ -221,6 +265,7 @@ impl HeartbeatState {
         liveness.last_ns = now_ns;
         liveness.silence = Duration::ZERO;
         liveness.is_rebooted = false;
+        liveness.has_died = false;
         if boot.is_some() {
             liveness.boot = boot;
         }
@@ -236,7 +281,7 @@ async fn count_silence(shared: Arc<HeartbeatState>) {
         for node in &shared.nodes {
             node.liveness.locked().silence += passed;
         }
-        shared.note_reboots();
+        shared.note_absences();
     }
 }
 

@@ -110,6 +110,10 @@ fn receive(stream: &Stream, path: &Path, mode: u32) -> io::Result<u64> {
     let partial = PartialFile(temporary);
     let bytes = fill(stream, &partial.0, mode)?;
     fs::rename(&partial.0, path)?;
+    if Path::new(harness_core::frame::POWER_CUT_FLAG).exists() {
+        fs::File::open(path)?.sync_all()?;
+        fs::File::open(Path::new(".").join(folder))?.sync_all()?;
+    }
     Ok(bytes)
 }
 

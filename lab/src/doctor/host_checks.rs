@@ -38,7 +38,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
         check_tool(
             tool,
             why,
-            *needed && (*tool != "lxc-start" || subject.is_built_in()),
+            *needed && (*tool != "lxc-start" || subject.needs_lxc()),
         )
     }));
     checks.push(scripts());
@@ -94,11 +94,11 @@ const TOOLS: [(&str, &str, bool); 7] = [
     ("ssh", "is needed for manual logins", false),
 ];
 
-fn check_tool(tool: &str, why: &str, needed: bool) -> Check {
+pub(super) fn check_tool(tool: &str, why: &str, needed: bool) -> Check {
     if let Some(path) = host::find(tool) {
         return Check::pass(tool, path.display().to_string());
     }
-    let remedy = format!("lab/install, or apt-get install {}", host::package(tool));
+    let remedy = host::install_remedy(host::package(tool));
     let detail = format!("not installed; it {why}");
     if needed {
         Check::fail(tool, detail, remedy)

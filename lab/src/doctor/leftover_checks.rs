@@ -5,7 +5,7 @@ use std::fs;
 use super::{Check, Subject};
 use crate::{
     host::{self, QUICK_TIMEOUT},
-    provider::{LabPhase, down_command, links, lxc::container_names, routes, stray_blackholes},
+    provider::{LabPhase, down_command, links, node_folders, routes, stray_blackholes},
     remedy,
     state::{StateError, StateFolder},
 };
@@ -78,7 +78,7 @@ fn ledger(state: &StateFolder) -> Check {
 
 fn containers(state: &StateFolder) -> Check {
     const NAME: &str = "left containers";
-    let names = container_names(state);
+    let names = node_folders(state);
     if names.is_empty() || matches!(state.read_lab(), Ok(Some(_))) {
         return Check::pass(NAME, "none");
     }

@@ -13,6 +13,7 @@ mod kernel_checks;
 mod leftover_checks;
 mod lxd_checks;
 mod machines;
+mod qemu_checks;
 
 use std::path::Path;
 
@@ -109,7 +110,7 @@ pub struct Subject<'a> {
 
 impl Subject<'_> {
     /// Whether nodes are to be containers that the harness makes by itself.
-    fn is_built_in(&self) -> bool {
+    fn needs_lxc(&self) -> bool {
         self.lab.is_none_or(|lab| lab.kind() == ProviderKind::Lxc)
     }
 }
@@ -124,7 +125,11 @@ pub fn examine(subject: &Subject<'_>) -> Vec<Check> {
         return checks;
     }
     let mut checks = host_checks::all(subject);
-    checks.extend(kernel_checks::all(subject));
+    checks.extend(match subject.lab {
+        // Virtual machines bring their own kernel.
+        Some(LabSpec::Qemu(spec)) => qemu_checks::all(spec),
+        _ => kernel_checks::all(subject),
+    });
     checks.extend(lxd_checks::all(subject));
     if let (Some(system), Ok(Some(up))) = (subject.system, subject.state.read_lab())
         && subject.lab == Some(&up.spec)

@@ -3,6 +3,7 @@
 //! ```text
 //! images/bookworm-0f3a5c7d9e1b/rootfs       the lower layer of every node's overlay: never written to
 //! images/bookworm-0f3a5c7d9e1b/image.json   recipe, full hash, versions of all packages
+//! images/bookworm-0f3a5c7d9e1b/disk-….raw   the same as a disk, once a virtual machine needed it
 //! images/.building-…                        a build in progress, or one that was killed
 //! images/.lock-…                            held by the build of that name
 //! ```
@@ -12,6 +13,7 @@
 //! - two builds of one recipe do not happen at once: the second waits, then finds the image;
 //! - an image that a node uses is not removed.
 
+mod boot;
 mod debootstrap;
 mod finish;
 mod go;
@@ -32,7 +34,10 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub(crate) use self::debootstrap::script;
+pub(crate) use self::{
+    boot::{BootFiles, MACHINE_INIT},
+    debootstrap::script,
+};
 pub use self::{
     finish::INIT,
     go::GoProgram,
@@ -99,6 +104,10 @@ pub enum ImageError {
     Waited { name: String },
     #[error("there is no image {name}; `harness lab image list` shows the cached images")]
     NotFound { name: String },
+    #[error(
+        "image {name} has no kernel that can be unpacked (remedy: harness lab image remove {name}, then this command again)"
+    )]
+    Kernel { name: String },
     /// A node uses the image.
     #[error("image {name} is in use by a lab; take that down first: harness lab down")]
     InUse { name: String },
@@ -310,7 +319,7 @@ impl ImageStore {
         }
         let _lock = self.lock(name, &mut |_| ())?;
         let folder = self.folder.join(name);
-        if is_mounted(&folder.join("rootfs")) {
+        if is_mounted(&folder.join("rootfs")) || boot::is_open(&folder) {
             return Err(ImageError::InUse {
                 name: name.to_owned(),
             });

@@ -15,7 +15,7 @@
 //! network_config: {}            # further keys of that bridge
 //! attach: ovn0                  # or a network that exists, on which `subnet` is free; one that spans machines, for nodes on several
 //! subnet: 10.85.0.0/24
-//! target: [m1, m2]              # members of a cluster, one node each in turn
+//! target: [m1, m2]              # members of a cluster: one gets the lab, or with `attach` each a node in turn
 //! instance: container           # or virtual-machine, which needs
 //! image: debian/12/cloud        # an image of the server that has cloud-init and an SSH server
 //! config: { limits.memory: 2GiB }

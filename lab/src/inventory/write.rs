@@ -6,22 +6,21 @@ use serde_yaml::{Mapping, Value};
 use crate::{
     access::{Access, Credential, HostVerification, JumpAccess},
     image::Recipe,
-    provider::{LabSpec, lxd::Remote},
+    provider::{BuiltInSpec, LabSpec, lxd::Remote},
 };
 
 /// The text of a `lab.yaml` that [`super::parse`] reads as this lab.
 pub fn write(spec: &LabSpec) -> String {
     let mut fields = MappingBuilder::default();
+    fields.add("provider", spec.kind().name());
     match spec {
-        LabSpec::Lxc(spec) => {
-            fields.add("provider", "lxc");
-            fields.add("nodes", spec.nodes);
-            fields.recipe(&spec.image);
-            fields.add("bridge", &spec.bridge);
-            fields.add("subnet", spec.subnet.to_string());
+        LabSpec::Lxc(lab) => fields.built_in(lab),
+        LabSpec::Qemu(spec) => {
+            fields.built_in(&spec.lab);
+            fields.add("memory", format!("{}MiB", spec.memory_mib));
+            fields.add("cpus", spec.cpus);
         }
         LabSpec::Lxd(spec) => {
-            fields.add("provider", "lxd");
             fields.add("nodes", spec.nodes);
             fields.add("instance", spec.instance);
             match &spec.server_image {
@@ -45,7 +44,6 @@ pub fn write(spec: &LabSpec) -> String {
             fields.add("jump", spec.jump.as_ref().map(hop));
         }
         LabSpec::Ssh(spec) => {
-            fields.add("provider", "ssh");
             let nodes = spec.nodes.iter().map(|node| {
                 let mut fields = MappingBuilder::default();
                 fields.add("name", node.name.as_str());
@@ -75,6 +73,13 @@ impl MappingBuilder {
         if value != Value::Null {
             self.0.insert(name.into(), value);
         }
+    }
+
+    fn built_in(&mut self, lab: &BuiltInSpec) {
+        self.add("nodes", lab.nodes);
+        self.recipe(&lab.image);
+        self.add("bridge", &lab.bridge);
+        self.add("subnet", lab.subnet.to_string());
     }
 
     fn recipe(&mut self, recipe: &Recipe) {
@@ -143,6 +148,8 @@ mod tests {
         for text in [
             "provider: lxc".to_owned(),
             "provider: lxc\nnodes: 7\nsuite: trixie\nwith: [dqlite, lxd]\npackages: [strace]\nbridge: b0\nsubnet: 10.90.0.0/24".to_owned(),
+            "provider: qemu".to_owned(),
+            "provider: qemu\nnodes: 2\nsuite: forky\nbridge: b0\nmemory: 2GiB\ncpus: 3".to_owned(),
             "provider: lxd\nremote: socket".to_owned(),
             format!("provider: lxd\nnodes: 4\nsuite: trixie\nwith: [lxd]\npackages: [strace]\nremote: https://[2001:db8::1]:8444\ncertificate: a.crt\nkey: a.key\nfingerprint: {}\nproject: p\npool: q\nnetwork: r\nnetwork_config: {{ipv4.firewall: 'false'}}\nsubnet: 10.91.0.0/24\ntarget: [m1, m2]\nconfig: {{limits.memory: 2GiB}}\njump: {{host: j, port: 23, user: ops, key: id, host_key: {key}}}", "0c".repeat(32)),
             "provider: lxd\nremote: socket\ninstance: virtual-machine\nimage: debian/12/cloud\nattach: ovn0".to_owned(),

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::{LabError, LxcSpec};
+use super::{BuiltInSpec, LabError};
 use crate::{
     host::{self, HostError, QUICK_TIMEOUT},
     shell::quote,
@@ -97,7 +97,7 @@ pub(crate) fn check_subnet(subnet: Subnet, bridge: &str, routes: &[Route]) -> Re
 }
 
 /// Makes the bridge and its blackhole, as far as they are missing.
-pub(super) fn up(spec: &LxcSpec, state: &Path, lab: &str) -> Result<(), LabError> {
+pub(super) fn up(spec: &BuiltInSpec, state: &Path, lab: &str) -> Result<(), LabError> {
     let bridge = spec.bridge.as_str();
     let existing = check_owner(bridge, state, lab)?;
     let routes = routes()?;
@@ -167,8 +167,16 @@ pub(super) fn attach(bridge: &str, veth: &str) -> Result<(), HostError> {
     ip(&["link", "set", "dev", veth, "master", bridge, "up"])
 }
 
+/// Makes the interface of a virtual machine unless it exists, and attaches it.
+pub(super) fn attach_tap(bridge: &str, tap: &str) -> Result<(), HostError> {
+    if links()?.iter().all(|link| link.ifname != tap) {
+        ip(&["tuntap", "add", "dev", tap, "mode", "tap"])?;
+    }
+    attach(bridge, tap)
+}
+
 /// Removes a state folder's bridges and blackhole routes, and lists them.
-pub(super) fn down(state: &Path, spec: Option<&LxcSpec>) -> Result<Vec<String>, LabError> {
+pub(super) fn down(state: &Path, spec: Option<&BuiltInSpec>) -> Result<Vec<String>, LabError> {
     let mut removed = Vec::new();
     let links = links()?;
     for link in &links {

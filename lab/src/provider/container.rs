@@ -6,19 +6,15 @@
 
 use std::{
     fs,
-    io::Read as _,
-    net::{SocketAddr, TcpStream},
-    os::fd::OwnedFd,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
-    process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal},
+use super::{
+    BuiltInSpec, LabError,
+    built_in::{CONSOLE_LOG, node_label},
+    process::{children, kill, processes, still_there},
 };
-
-use super::{LabError, LxcSpec, NodeRecord, identity::SSH_PORT};
 use crate::{
     host::{self, QUICK_TIMEOUT},
     node::NodeName,
@@ -26,11 +22,7 @@ use crate::{
     state::{self, StateFolder},
 };
 
-/// How long a started node may take until its SSH server answers.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long one attempt to connect may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// Interval of polling for the SSH server and for a container's exit.
+/// Interval of polling for a container's exit.
 const POLL: Duration = Duration::from_millis(10);
 /// How long a killed container may take to be gone.
 const END_TIMEOUT: Duration = Duration::from_secs(15);
@@ -38,21 +30,6 @@ const END_TIMEOUT: Duration = Duration::from_secs(15);
 const INTERFACE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many errors of LXC's log go into the error of a failed start.
 const START_ERROR_LINES: usize = 3;
-
-/// Connects and reads the first bytes that an SSH server sends.
-pub(super) fn ssh_banner(address: SocketAddr) -> std::io::Result<()> {
-    let mut stream = TcpStream::connect_timeout(&address, scaled(CONNECT_TIMEOUT))?;
-    stream.set_read_timeout(Some(scaled(CONNECT_TIMEOUT)))?;
-    let mut banner = [0; 4];
-    stream.read_exact(&mut banner)?;
-    if &banner == b"SSH-" {
-        return Ok(());
-    }
-    Err(std::io::Error::new(
-        std::io::ErrorKind::InvalidData,
-        "the peer is not an SSH server",
-    ))
-}
 
 /// One container, running or not.
 pub(super) struct Container {
@@ -63,8 +40,8 @@ pub(super) struct Container {
 }
 
 impl Container {
-    pub(super) fn new(state: &StateFolder, spec: &LxcSpec, node: &NodeName) -> Self {
-        Self::named(state, &format!("{}-{node}", spec.bridge))
+    pub(super) fn new(state: &StateFolder, spec: &BuiltInSpec, node: &NodeName) -> Self {
+        Self::named(state, &node_label(spec, node))
     }
 
     pub(super) fn named(state: &StateFolder, name: &str) -> Self {
@@ -91,7 +68,7 @@ impl Container {
 
     pub(super) fn start(&self) -> Result<(), LabError> {
         let log = self.folder.join("lxc.log");
-        let console = self.folder.join("console.log");
+        let console = self.folder.join(CONSOLE_LOG);
         state::remove_file(&log)?;
         let (log_path, console_path) = (log.to_string_lossy(), console.to_string_lossy());
         let ran = self.lxc(
@@ -114,26 +91,6 @@ impl Container {
             node: self.name.clone(),
             detail: start_failure(&log),
         })
-    }
-
-    pub(super) fn wait_for_answer(&self, node: &NodeRecord) -> Result<(), LabError> {
-        let address = SocketAddr::new(node.address, SSH_PORT);
-        let deadline = Instant::now() + scaled(ANSWER_TIMEOUT);
-        loop {
-            match ssh_banner(address) {
-                Ok(()) => return Ok(()),
-                Err(error) if Instant::now() >= deadline => {
-                    let console = fs::read_to_string(self.folder.join("console.log"));
-                    let output = host::last_lines(&console.unwrap_or_default());
-                    let detail = format!("{address}: {error}; its console says: {output}");
-                    return Err(LabError::Unresponsive {
-                        node: node.name.to_string(),
-                        detail,
-                    });
-                }
-                Err(_) => std::thread::sleep(POLL),
-            }
-        }
     }
 
     /// Kills the container, waits until nothing of it is left, and removes its folder.
@@ -228,36 +185,6 @@ impl Container {
         }
         Ok(())
     }
-}
-
-fn processes() -> impl Iterator<Item = u32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-}
-
-/// Sends SIGKILL and returns a pidfd to wait on; `None` if the process is already gone.
-fn kill(pid: u32) -> Option<OwnedFd> {
-    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw)?;
-    let process = pidfd_open(pid, PidfdFlags::empty()).ok()?;
-    pidfd_send_signal(&process, Signal::KILL).ok()?;
-    Some(process)
-}
-
-fn still_there(process: &OwnedFd) -> bool {
-    let mut ended = [PollFd::new(process, PollFlags::IN)];
-    !matches!(poll(&mut ended, Some(&Timespec::default())), Ok(1))
-}
-
-fn children(parent: u32) -> impl Iterator<Item = u32> {
-    processes().filter(move |pid| {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        // The name is in parentheses and may hold anything; the parent is the second word after it.
-        let after = stat.rsplit_once(") ").map(|(_, rest)| rest);
-        let its_parent = after
-            .and_then(|rest| rest.split(' ').nth(1))
-            .and_then(|ppid| ppid.parse().ok());
-        its_parent == Some(parent)
-    })
 }
 
 /// The cause of a failed start. LXC logs it first; the last lines are the same for every cause.

@@ -23,12 +23,12 @@ use crate::{
 };
 
 /// Port of a node's SSH server.
-pub(super) const SSH_PORT: u16 = 22;
+pub(crate) const SSH_PORT: u16 = 22;
 /// Random bytes of a machine's identity.
 const MACHINE_ID_BYTES: usize = 16;
 
 /// The addresses and names of nodes, before they exist; host keys come later.
-pub(crate) fn plan_nodes(
+pub(super) fn plan_nodes(
     state: &StateFolder,
     count: usize,
     subnet: Subnet,
@@ -175,8 +175,14 @@ fn ssh_config(state: &StateFolder, nodes: &[NodeRecord]) -> String {
     for node in nodes {
         text.push_str(&format!(
             "Host {}\n  HostName {}\n",
-            node.name, node.address
+            node.name, node.access.host
         ));
+        if node.access.port != SSH_PORT {
+            text.push_str(&format!(
+                "  Port {}\n  HostKeyAlias {}\n",
+                node.access.port, node.name
+            ));
+        }
         if let Some(hop) = &node.access.jump {
             text.push_str(&format!(
                 "  ProxyJump {}@{}:{}\n",

@@ -8,32 +8,39 @@
 //! - `down` is idempotent, works on a half-made lab, and removes only what is recorded or marked as ours;
 //! - `status` changes nothing.
 
+mod answer;
 mod bridge;
+mod built_in;
 mod container;
 mod identity;
 pub mod lxc;
 mod lxc_config;
 pub mod lxd;
+mod process;
+pub(crate) mod qemu;
 pub mod ssh;
 
 use std::{net::IpAddr, sync::Arc};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
 
 pub use self::lxd::LxdSpec;
 pub(crate) use self::{
     bridge::{check_subnet, down_command, links, routes, stray_blackholes},
-    identity::{plan_nodes, random_hex},
+    built_in::{node_folders, remove_all},
+    identity::{SSH_PORT, random_hex},
 };
 pub use crate::{
     error::LabError,
     record::{
-        DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec, LxcSpec,
-        MAX_BRIDGE_BYTES, MAX_NODES, NodeRecord, ProviderKind, SshSpec,
+        BuiltInSpec, DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec,
+        MAX_BRIDGE_BYTES, MAX_NODES, NodeRecord, ProviderKind, ProviderTraits, SshSpec,
+        qemu::QemuSpec,
     },
 };
-use crate::{image, node::NodeName};
+use crate::{image, machine::Machine, node::NodeName};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -87,7 +94,16 @@ pub struct DownOutcome {
 /// A way to obtain nodes. See the module's contract.
 #[async_trait]
 pub trait Provider: Send + Sync {
-    fn kind(&self) -> ProviderKind;
+    /// The nodes of a lab that does not exist yet.
+    fn plan_nodes(&self) -> Vec<NodeRecord>;
+
+    /// Applies the requested keys, ports and jump hosts to the nodes of a lab that exists.
+    fn update_access(&self, _nodes: &mut Vec<NodeRecord>) {}
+
+    /// Set if [`ProviderTraits::has_machines`] is.
+    fn machine(&self, _node: &NodeRecord) -> Option<Arc<dyn Machine>> {
+        None
+    }
 
     /// Creates the missing parts of the lab and completes `lab` (host keys). Calls `record` after its checks
     /// and before any change, so a wrong key or address leaves no record.
@@ -114,4 +130,20 @@ where
     tokio::task::spawn_blocking(work)
         .await
         .map_err(|error| LabError::Panicked(error.to_string()))?
+}
+
+/// Waits for all tasks, even after a failure; then returns the first error, if any.
+async fn join_all<T: 'static>(mut tasks: JoinSet<Result<T, LabError>>) -> Result<Vec<T>, LabError> {
+    let mut done = Vec::new();
+    let mut failed = None;
+    while let Some(ended) = tasks.join_next().await {
+        match ended
+            .map_err(|error| LabError::Panicked(error.to_string()))
+            .and_then(|ended| ended)
+        {
+            Ok(value) => done.push(value),
+            Err(error) => failed = Some(failed.unwrap_or(error)),
+        }
+    }
+    failed.map_or(Ok(done), Err)
 }

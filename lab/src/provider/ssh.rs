@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use super::{
     DownOutcome, LabError, LabPhase, LabProgress, LabRecord, NodeRecord, NodeState, NodeStatus,
-    ProgressFn, Provider, ProviderKind, Record,
+    ProgressFn, Provider, ProviderKind, Record, SshSpec,
 };
 use crate::{
     TransportError,
@@ -146,7 +146,8 @@ rm -f /etc/harness-node
 "#;
 
 #[derive(Clone, Debug)]
-pub struct SshProvider {
+pub(crate) struct SshProvider {
+    spec: SshSpec,
     adopt: bool,
     /// Path of lab.yaml, shell-quoted.
     inventory: String,
@@ -154,9 +155,10 @@ pub struct SshProvider {
 
 impl SshProvider {
     /// `adopt` permits marking unmarked machines. `inventory` is the path of lab.yaml, for messages.
-    pub fn new(adopt: bool, inventory: Option<PathBuf>) -> Self {
+    pub fn new(spec: SshSpec, adopt: bool, inventory: Option<PathBuf>) -> Self {
         let inventory = inventory.unwrap_or_else(|| "lab.yaml".into());
         Self {
+            spec,
             adopt,
             inventory: quote(&inventory.to_string_lossy()),
         }
@@ -165,8 +167,12 @@ impl SshProvider {
 
 #[async_trait]
 impl Provider for SshProvider {
-    fn kind(&self) -> ProviderKind {
-        ProviderKind::Ssh
+    fn plan_nodes(&self) -> Vec<super::NodeRecord> {
+        self.spec.nodes.clone()
+    }
+
+    fn update_access(&self, nodes: &mut Vec<super::NodeRecord>) {
+        nodes.clone_from(&self.spec.nodes);
     }
 
     async fn up(

@@ -51,7 +51,7 @@ pub struct LxdSpec {
     /// An existing network to use instead of a new bridge; it is never changed.
     pub attach: Option<String>,
     pub subnet: Subnet,
-    /// Cluster members that get the nodes, round-robin. If empty, the server chooses.
+    /// The members of a cluster that may get the lab; with `attach` its nodes, round-robin. If empty, any.
     pub target: Vec<String>,
     /// Further configuration of the instances.
     pub config: BTreeMap<String, String>,

@@ -1,12 +1,15 @@
 //! A lab's specification, and its record in the state folder.
 
+mod kind;
 pub(crate) mod lxd;
+pub(crate) mod qemu;
 
 use std::{net::IpAddr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use self::lxd::LxdSpec;
+pub use self::kind::{ProviderKind, ProviderTraits};
+use self::{lxd::LxdSpec, qemu::QemuSpec};
 use crate::{
     access::Access,
     error::LabError,
@@ -29,42 +32,9 @@ pub const DEFAULT_BRIDGE: &str = "harness0";
 /// Longest name of a bridge, in bytes: `-n16` is added to it, and an interface's name has 15 at most.
 pub const MAX_BRIDGE_BYTES: usize = 11;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ProviderKind {
-    /// Containers that we make.
-    Lxc,
-    /// Instances that a server of LXD or Incus makes.
-    Lxd,
-    /// Existing machines.
-    Ssh,
-}
-
-impl ProviderKind {
-    /// Its name, as in `lab.yaml`.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Lxc => "lxc",
-            Self::Lxd => "lxd",
-            Self::Ssh => "ssh",
-        }
-    }
-
-    /// Whether its `up` and `down` must be root on the controller.
-    #[must_use]
-    pub fn needs_root(self) -> bool {
-        match self {
-            // Building images and adding routes need root.
-            Self::Lxc | Self::Lxd => true,
-            Self::Ssh => false,
-        }
-    }
-}
-
-/// The built-in lab: containers on a bridge of our own.
+/// A built-in lab: nodes on the controller, on a bridge of our own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LxcSpec {
+pub struct BuiltInSpec {
     /// How many nodes, 1 to [`MAX_NODES`].
     pub nodes: usize,
     pub image: Recipe,
@@ -73,7 +43,7 @@ pub struct LxcSpec {
     pub subnet: Subnet,
 }
 
-impl Default for LxcSpec {
+impl Default for BuiltInSpec {
     fn default() -> Self {
         Self {
             nodes: DEFAULT_NODES,
@@ -84,7 +54,7 @@ impl Default for LxcSpec {
     }
 }
 
-impl LxcSpec {
+impl BuiltInSpec {
     /// Whether such a lab can be made.
     pub fn check(&self) -> Result<(), LabError> {
         check_nodes(self.nodes, self.subnet)?;
@@ -140,9 +110,11 @@ impl SshSpec {
 #[serde(tag = "provider", rename_all = "kebab-case")]
 pub enum LabSpec {
     /// Containers that we make.
-    Lxc(LxcSpec),
+    Lxc(BuiltInSpec),
     /// Instances that a server of LXD or Incus makes.
     Lxd(Box<LxdSpec>),
+    /// Virtual machines that we make.
+    Qemu(QemuSpec),
     /// Existing machines.
     Ssh(SshSpec),
 }
@@ -150,7 +122,7 @@ pub enum LabSpec {
 impl Default for LabSpec {
     /// Five containers of bookworm with dqlite.
     fn default() -> Self {
-        Self::Lxc(LxcSpec::default())
+        Self::Lxc(BuiltInSpec::default())
     }
 }
 
@@ -159,7 +131,56 @@ impl LabSpec {
         match self {
             Self::Lxc(_) => ProviderKind::Lxc,
             Self::Lxd(_) => ProviderKind::Lxd,
+            Self::Qemu(_) => ProviderKind::Qemu,
             Self::Ssh(_) => ProviderKind::Ssh,
+        }
+    }
+
+    pub fn traits(&self) -> ProviderTraits {
+        self.kind().traits()
+    }
+
+    /// The default lab of a provider; `None` if the provider needs a `lab.yaml`.
+    pub fn built_in_of(kind: ProviderKind) -> Option<Self> {
+        match kind {
+            ProviderKind::Lxc => Some(Self::default()),
+            ProviderKind::Qemu => Some(Self::Qemu(QemuSpec::new(BuiltInSpec::default()))),
+            ProviderKind::Lxd | ProviderKind::Ssh => None,
+        }
+    }
+
+    /// `None` for a lab that flags cannot describe.
+    pub fn built_in(&self) -> Option<&BuiltInSpec> {
+        match self {
+            Self::Lxc(lab) | Self::Qemu(QemuSpec { lab, .. }) => Some(lab),
+            Self::Lxd(_) | Self::Ssh(_) => None,
+        }
+    }
+
+    /// The name and subnet of the nodes' network; `None` for existing machines.
+    pub fn network(&self) -> Option<(&str, Subnet)> {
+        match self {
+            Self::Lxd(spec) => Some((spec.network_of_nodes(), spec.subnet)),
+            _ => self.built_in().map(|lab| (lab.bridge.as_str(), lab.subnet)),
+        }
+    }
+
+    /// The nodes' network, if it is a bridge of the controller.
+    pub(crate) fn local_bridge(&self) -> Option<&str> {
+        match self {
+            Self::Lxd(spec) if !spec.remote.is_local() => None,
+            _ => self.network().map(|(name, _)| name),
+        }
+    }
+
+    /// The name and subnet of the network that is made for the lab. Only such a lab can have copies beside it.
+    pub fn own_network_mut(&mut self) -> Option<(&mut String, &mut Subnet)> {
+        match self {
+            Self::Lxc(lab) | Self::Qemu(QemuSpec { lab, .. }) => {
+                Some((&mut lab.bridge, &mut lab.subnet))
+            }
+            Self::Lxd(spec) if spec.attach.is_none() => Some((&mut spec.network, &mut spec.subnet)),
+            Self::Lxd(_) | Self::Ssh(_) => None,
         }
     }
 
@@ -168,6 +189,7 @@ impl LabSpec {
         match self {
             Self::Lxc(spec) => spec.check(),
             Self::Lxd(spec) => spec.check(),
+            Self::Qemu(spec) => spec.check(),
             // An inventory is checked where it is read.
             Self::Ssh(_) => Ok(()),
         }
@@ -176,7 +198,9 @@ impl LabSpec {
     /// The node count and recipe; `None` for existing machines.
     pub fn made_mut(&mut self) -> Option<(&mut usize, &mut Recipe)> {
         match self {
-            Self::Lxc(spec) => Some((&mut spec.nodes, &mut spec.image)),
+            Self::Lxc(lab) | Self::Qemu(QemuSpec { lab, .. }) => {
+                Some((&mut lab.nodes, &mut lab.image))
+            }
             Self::Lxd(spec) => Some((&mut spec.nodes, &mut spec.image)),
             Self::Ssh(_) => None,
         }
@@ -185,7 +209,7 @@ impl LabSpec {
     /// The recipe, if the harness builds the image.
     pub fn recipe(&self) -> Option<&Recipe> {
         match self {
-            Self::Lxc(spec) => Some(&spec.image),
+            Self::Lxc(lab) | Self::Qemu(QemuSpec { lab, .. }) => Some(&lab.image),
             Self::Lxd(spec) if spec.server_image.is_none() => Some(&spec.image),
             Self::Lxd(_) | Self::Ssh(_) => None,
         }
@@ -195,7 +219,7 @@ impl LabSpec {
     pub fn node_names(&self) -> Vec<String> {
         let numbered = |nodes: usize| (1..=nodes).map(|number| format!("n{number}")).collect();
         match self {
-            Self::Lxc(spec) => numbered(spec.nodes),
+            Self::Lxc(lab) | Self::Qemu(QemuSpec { lab, .. }) => numbered(lab.nodes),
             Self::Lxd(spec) => numbered(spec.nodes),
             Self::Ssh(spec) => spec
                 .nodes
@@ -216,11 +240,15 @@ impl LabSpec {
 
     /// In a few words, for messages.
     pub fn summary(&self) -> String {
+        let built_in = |lab: &BuiltInSpec, nodes: &str| {
+            format!(
+                "{} {nodes} of {} on {} {}",
+                lab.nodes, lab.image, lab.bridge, lab.subnet
+            )
+        };
         match self {
-            Self::Lxc(spec) => format!(
-                "{} containers of {} on {} {}",
-                spec.nodes, spec.image, spec.bridge, spec.subnet
-            ),
+            Self::Lxc(lab) => built_in(lab, "containers"),
+            Self::Qemu(spec) => built_in(&spec.lab, "virtual machines"),
             Self::Lxd(spec) => spec.to_string(),
             Self::Ssh(_) => format!("the machines {}", self.node_names().join(", ")),
         }
@@ -246,6 +274,7 @@ impl NodeRecord {
             ordinal: self.ordinal,
             address: self.address,
             transport: Arc::new(transport) as Arc<dyn Transport>,
+            machine: None,
         }
     }
 
@@ -284,6 +313,9 @@ pub struct LabRecord {
     /// How many times slower than usual it was when it last came up; absent for an ordinary lab.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slowness: Option<u32>,
+    /// What the provider chose when the lab last came up, such as `machines run under KVM`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
     pub nodes: Vec<NodeRecord>,
 }
 

@@ -16,7 +16,7 @@ use crate::{conformance, same_lab::assert_same_lab};
 use harness_lab::{
     Exec, Lab, TransportError, UpOptions, inventory, lab,
     marker::MARKER,
-    provider::{LabError, LabSpec, LxcSpec, NodeState, ProgressFn, lxc},
+    provider::{BuiltInSpec, LabError, LabSpec, NodeState, ProgressFn, lxc},
     state::StateFolder,
 };
 use tempfile::TempDir;
@@ -28,7 +28,7 @@ const CHILD_BRIDGE: &str = "hltkill";
 
 struct Fixture {
     state: StateFolder,
-    spec: LxcSpec,
+    spec: BuiltInSpec,
     folder: TempDir,
 }
 
@@ -45,11 +45,11 @@ impl Fixture {
             .to_owned();
         let state = StateFolder::at(folder.path()).unwrap().with_images(images);
         let subnet = subnet.parse().unwrap();
-        let spec = LxcSpec {
+        let spec = BuiltInSpec {
             nodes,
             bridge: bridge.into(),
             subnet,
-            ..LxcSpec::default()
+            ..BuiltInSpec::default()
         };
         Self {
             state,
@@ -198,7 +198,7 @@ async fn containers_come_up_conform_and_leave_nothing() {
     // `up` is idempotent, and refuses a different lab.
     let again = fixture.up().await.unwrap();
     assert_same_lab(&again, &lab);
-    let other = LabSpec::Lxc(LxcSpec {
+    let other = LabSpec::Lxc(BuiltInSpec {
         nodes: 2,
         ..fixture.spec.clone()
     });
@@ -431,11 +431,11 @@ async fn child_of_the_kill_test() {
         .to_owned();
     let state = StateFolder::at(folder).unwrap().with_images(images);
     let (bridge, subnet) = (CHILD_BRIDGE.into(), CHILD_SUBNET.parse().unwrap());
-    let spec = LabSpec::Lxc(LxcSpec {
+    let spec = LabSpec::Lxc(BuiltInSpec {
         nodes: 3,
         bridge,
         subnet,
-        ..LxcSpec::default()
+        ..BuiltInSpec::default()
     });
     let lock = state.lock("test").unwrap();
     let options = crate::software::up_options();

@@ -19,8 +19,9 @@ use std::{
 };
 
 use harness_capabilities::Capabilities;
+use harness_core::sync::Lock;
 use harness_lab::Node;
-use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use tokio::sync::{Mutex, OwnedRwLockWriteGuard, RwLock, RwLockReadGuard};
 
 use self::{
     action::Members, guard::Guards, network::PartitionState, process::Processes, reach::Connections,
@@ -37,7 +38,9 @@ pub(crate) struct FaultCluster {
     /// One for each node; locked while a script injects or heals there.
     pub scripted: Vec<Mutex<ScriptedFaults>>,
     /// One for each node; locked for writing while a fault boots it.
-    boots: Vec<RwLock<()>>,
+    boots: Vec<Arc<RwLock<()>>>,
+    /// The faults that have halted machines, each with its locks of `boots`.
+    halted: std::sync::Mutex<BTreeMap<u32, Vec<OwnedRwLockWriteGuard<()>>>>,
     /// Locked from the permission for a wipe until its end, so that two cannot both count on the same voters.
     pub wiping: Mutex<()>,
 }
@@ -69,7 +72,8 @@ impl FaultCluster {
             network: PartitionState::new(nodes.clone(), Arc::clone(&connections)),
             processes: Processes::new(nodes.clone(), capabilities.clone(), members),
             scripted: nodes.iter().map(|_| Mutex::default()).collect(),
-            boots: nodes.iter().map(|_| RwLock::default()).collect(),
+            boots: nodes.iter().map(|_| Arc::default()).collect(),
+            halted: std::sync::Mutex::default(),
             wiping: Mutex::default(),
             nodes,
             capabilities,
@@ -109,11 +113,32 @@ impl FaultCluster {
     }
 
     /// Marks these nodes as booting until the result is dropped.
-    pub async fn begin_boot(&self, nodes: &[usize]) -> Vec<RwLockWriteGuard<'_, ()>> {
+    pub async fn begin_boot(&self, nodes: &[usize]) -> Vec<OwnedRwLockWriteGuard<()>> {
         let mut locks = Vec::new();
         for at in BTreeSet::from_iter(nodes) {
-            locks.push(self.boots[*at].write().await);
+            locks.push(Arc::clone(&self.boots[*at]).write_owned().await);
         }
         locks
+    }
+
+    /// Marks these nodes as booting until [`Self::release_machines`].
+    pub async fn hold_machines(&self, fault: u32, nodes: &[usize]) {
+        let locks = self.begin_boot(nodes).await;
+        self.halted.locked().insert(fault, locks);
+    }
+
+    /// Whether the fault's machines still have to be run again.
+    pub fn holds_machines(&self, fault: u32) -> bool {
+        self.halted.locked().contains_key(&fault)
+    }
+
+    /// Other faults stop waiting for these machines, even if they are not back.
+    pub fn release_machines(&self, fault: u32, are_back: bool) {
+        let mut halted = self.halted.locked();
+        if are_back {
+            halted.remove(&fault);
+        } else if let Some(locks) = halted.get_mut(&fault) {
+            locks.clear();
+        }
     }
 }

@@ -7,8 +7,10 @@
 use harness_core::fault::Heal;
 use harness_lab::{
     Exec, Node, Output, TransportError,
+    machine::MachineState,
     marker::{MARKER, read},
     patience::scaled,
+    remedy::chain,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -119,6 +121,34 @@ pub(crate) async fn run(node: &Node, exec: Exec) -> Result<Output, NodeFailure> 
         true => Ok(output),
         false => Err(failed(name, &output)),
     }
+}
+
+/// Turns the node's machine on or thaws it, waits until its agent answers, and returns the evidence.
+pub(crate) async fn run_machine(node: &Node) -> Result<String, NodeFailure> {
+    let name = node.name.as_str();
+    let machine = node.machine.as_ref();
+    let machine = machine.ok_or_else(|| NodeFailure::lab(name, "it has no machine in this lab"))?;
+    let (began, before) = (Instant::now(), machine.state());
+    machine
+        .run()
+        .await
+        .map_err(|error| NodeFailure::lab(name, chain(&error)))?;
+    // The first call can meet a session that is from before.
+    if assert_ours(node).await.is_err() {
+        node.transport.close().await;
+        assert_ours(node)
+            .await
+            .map_err(|error| NodeFailure::transport(name, &error))?;
+    }
+    let did = match before {
+        MachineState::Off => "booted",
+        MachineState::Frozen => "continues",
+        MachineState::Running => "runs",
+    };
+    Ok(format!(
+        "its machine {did}, and answers after {:.1} s",
+        began.elapsed().as_secs_f64()
+    ))
 }
 
 pub(crate) fn failed(name: &str, output: &Output) -> NodeFailure {

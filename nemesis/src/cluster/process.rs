@@ -34,6 +34,7 @@ use crate::instant::NodeInstant;
 
 /// Pause before a start or resume is retried on a node that did not answer.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const LOOK_LIMIT: Duration = Duration::from_secs(1);
 /// Evidence for a node that is not started again.
 const WIPED: &str = "was wiped since, and is left as it is";
 /// Grace period for a process whose stop timed out, before it is checked again.
@@ -116,6 +117,29 @@ impl Processes {
         let mut holds = self.holds[at].lock().await;
         if holds.in_state(state).insert(fault) && state == HeldState::Down {
             holds.wipe_count = self.wipe_count(at);
+        }
+    }
+
+    /// Whether the process runs, or may. Quick, because an injection waits for it.
+    pub async fn may_run(&self, at: usize) -> bool {
+        let Some(program) = &self.capabilities.program else {
+            return true;
+        };
+        let found = timeout(
+            LOOK_LIMIT,
+            signal::find_process(&self.nodes[at], &**program),
+        )
+        .await;
+        !matches!(found, Ok(Ok(None)))
+    }
+
+    /// Registers a fault that has ended all processes of a node. `ran` says whether the system's was one.
+    pub async fn hold_after_boot(&self, at: usize, fault: u32, ran: bool) {
+        let mut holds = self.holds[at].lock().await;
+        holds.down.insert(fault);
+        holds.wipe_count = self.wipe_count(at);
+        if !ran && holds.down.len() == 1 {
+            self.locked(at, fault, &mut holds, None).record_no_process();
         }
     }
 

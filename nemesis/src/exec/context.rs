@@ -38,7 +38,7 @@ use crate::{
         reach::Connections,
         report::{HealOutcome, reason},
     },
-    fault::{AtFunction, Injection, Observation},
+    fault::{AtFunction, Injection, NodeAbsence, Observation},
     plan::Planned,
     points::{ArmedPoint, Functions},
     targeting::{
@@ -293,6 +293,10 @@ impl LaneContext {
             hatch: planned.kind.hatch,
             connections: (!cut.is_empty()).then(|| self.cluster.network.connections(cut)),
             heals: fault.heal_scripts(),
+            machines: match planned.kind.absence {
+                NodeAbsence::UntilHealed => head.nodes.clone(),
+                _ => Vec::new(),
+            },
         };
         if let Err(error) = self.journal.write(head, LedgerStep::Intend(intent)).await {
             self.close(head.id);

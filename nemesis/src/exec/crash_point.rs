@@ -42,7 +42,7 @@ use crate::{
         signal::{confirm, effect, state},
     },
     error::PrepareError,
-    fault::{AtFunction, Observation},
+    fault::{AtFunction, NodeAbsence, Observation},
     plan::Planned,
     points::ArmedPoint,
 };
@@ -166,8 +166,14 @@ pub(super) async fn inject(
             return (failure(lost.to_string()), ProbeOutcome::Hit);
         }
     };
-    let (triggered, mut observation) =
-        tokio::join!(site.triggered(&hit, progress), site.observe(&hit));
+    let (triggered, mut observation) = match fault.injection.kind.absence {
+        NodeAbsence::Never => tokio::join!(site.triggered(&hit, progress), site.observe(&hit)),
+        // The node's clock cannot be read afterwards.
+        _ => (
+            site.triggered(&hit, progress).await,
+            site.observe(&hit).await,
+        ),
+    };
     context.record_injection(fault, Some(triggered)).await;
     if let Ok(evidence) = &mut observation {
         evidence.extend(gaps.into_iter().map(|text| site.evidence(text)));
@@ -179,6 +185,10 @@ pub(super) async fn inject(
 /// heal.
 pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<HealOutcome> {
     let (point, at) = (fault.point()?, fault.probed?);
+    if fault.injection.cluster.holds_machines(fault.head.id) {
+        // It has fired, and its node does not answer.
+        return None;
+    }
     let ended = timeout_at(deadline, point.probe.disarm()).await;
     match (ended, point.probe.fired()) {
         (_, Some(_)) => {
@@ -397,7 +407,13 @@ impl CrashSite<'_> {
             return Ok(evidence);
         }
         let method = fault.injection.kind.method.0;
+        self.context.live.stage(fault.head.id, Stage::Injecting);
         let injected = method.inject(&fault.injection).await;
+        if fault.injection.kind.keeps_node_down {
+            // The heal resumes the process, if there still is one.
+            evidence.extend(injected?);
+            return Ok(evidence);
+        }
         // The process resumes even if the injection failed.
         let processes = &self.context.cluster.processes;
         let deadline = Instant::now() + scaled(RESUME_LIMIT);

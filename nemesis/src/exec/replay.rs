@@ -1,6 +1,7 @@
 //! Healing outside a run: from its ledger after the controller was killed, or without one.
 //!
-//! - The guards stand down first, so no script runs twice at once. What they healed is recorded.
+//! - Machines that a fault halted are run again before anything else.
+//! - The guards stand down next, so no script runs twice at once. What they healed is recorded.
 //! - Open faults are healed by the scripts in their intents, which are idempotent. Nodes are healed
 //!   concurrently, the scripts of one node in the ledger's order.
 //! - A partition is healed once our table is gone and the nodes connect as they did before the
@@ -29,7 +30,7 @@ use crate::{
         journal::{JournalClock, Ledger},
         network::{has_table, remove_table},
         nft,
-        node::{assert_ours, failed, join_until, run},
+        node::{assert_ours, failed, heal_each, index_of, join_until, run, run_machine},
         reach::{PeerRoute, await_connectivity, note_unconnected, pairs_of, report_connectivity},
         rejoin::rejoin_damaged,
         report::{FaultHeal, HealOutcome, HealReport, NodeFailure, only_data_failures, reason},
@@ -87,6 +88,7 @@ async fn heal_recorded(
         .filter(FaultRecord::needs_heal)
         .collect();
     let mut report = HealReport::default();
+    let machines = run_machines(lines, &open, nodes).await;
     for (fault, step) in collect_self_heals(lines, &open, nodes).await {
         if let LedgerStep::SelfHealed { evidence } = &step {
             for seen in evidence {
@@ -105,7 +107,8 @@ async fn heal_recorded(
         .iter()
         .filter(|fault| !wipes(fault) || was_asked(lines, fault.id));
     let mut undone = run_scripts(jobs_by_node(to_undo), nodes).await;
-    for (fault, more) in confirm_partitions_healed(&open, nodes, &undone).await {
+    let partitions = confirm_partitions_healed(&open, nodes, &undone).await;
+    for (fault, more) in machines.into_iter().chain(partitions) {
         undone.entry(fault).or_default().extend(more);
     }
     rejoin_damaged(nodes, capabilities, &mut undone).await;
@@ -133,6 +136,35 @@ async fn heal_recorded(
     }
     tidy(&mut report);
     report
+}
+
+/// Turns on or thaws the machines that the open faults halted. Returns the results by fault.
+async fn run_machines(
+    lines: &[LedgerLine],
+    open: &[FaultRecord],
+    nodes: &[Node],
+) -> Vec<(u32, HealOutcome)> {
+    let mut results = Vec::new();
+    for line in lines {
+        if let LedgerStep::Intend(intent) = &line.step
+            && open.iter().any(|fault| fault.id == line.fault)
+        {
+            let halted = intent
+                .machines
+                .iter()
+                .filter_map(|name| index_of(nodes, name));
+            let run = |at: usize| {
+                let node = nodes[at].clone();
+                async move { Ok(vec![run_machine(&node).await?]) }
+            };
+            let deadline = Instant::now() + scaled(NODE_LIMIT);
+            results.push((
+                line.fault,
+                heal_each(nodes, &Vec::from_iter(halted), deadline, run).await,
+            ));
+        }
+    }
+    results
 }
 
 /// Makes the guards stand down, and returns what they healed of the open faults. An unreachable

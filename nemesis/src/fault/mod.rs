@@ -50,8 +50,7 @@ pub struct Fault {
     pub exclusive: Option<&'static str>,
     /// The system's process is gone or frozen until the heal. Recorded in the ledger for checkers.
     pub keeps_node_down: bool,
-    /// The node itself stops answering during the injection.
-    pub boots_node: bool,
+    pub absence: NodeAbsence,
     /// The node loses its data, so the heal removes it from the cluster and lets it join again.
     pub changes_membership: bool,
     /// Whether it accounts for an exit of the system's process on one of its nodes.
@@ -61,6 +60,15 @@ pub struct Fault {
     /// Its colour and pattern in plots, 0 to 7. `None` takes one that is free in that report.
     pub hatch: Option<u8>,
     pub method: FaultMethod,
+}
+
+/// When the node itself does not answer because of a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeAbsence {
+    Never,
+    WhileInjecting,
+    /// The fault halts the node's machine, and the controller runs it again.
+    UntilHealed,
 }
 
 /// How a fault acts on nodes. Another crate gets one from [`Fault::of_scripts`].
@@ -80,7 +88,7 @@ impl Fault {
             needs: FaultNeeds::NOTHING,
             exclusive: None,
             keeps_node_down: false,
-            boots_node: false,
+            absence: NodeAbsence::Never,
             changes_membership: false,
             explains_exit: |_| false,
             at_function: AtFunction::Refused(
@@ -130,6 +138,14 @@ impl Fault {
             missing.push(Capability::Pause.name());
         }
         missing
+    }
+
+    /// Refuses a fault from outside the node in a lab whose nodes have no machines.
+    pub fn check_machines(&self, has_machines: bool) -> Result<(), PrepareError> {
+        if self.absence == NodeAbsence::UntilHealed && !has_machines {
+            return Err(PrepareError::NoMachines { kind: self.name });
+        }
+        Ok(())
     }
 
     /// Checks whether each node supports the fault. Empty if the fault has no such check.

@@ -7,6 +7,7 @@ pub mod cpu;
 pub mod disk_full;
 pub mod duplicate;
 pub mod fds;
+pub mod freeze;
 pub mod io_error;
 pub mod kill;
 pub mod leader_transfer;
@@ -15,6 +16,7 @@ pub mod loss;
 pub mod memory;
 pub mod partition;
 pub mod pause;
+pub mod power_cut;
 pub mod rate;
 pub mod reboot;
 pub mod remove;
@@ -44,6 +46,8 @@ static BUILT_IN: &[&Fault] = &[
     &pause::FAULT,
     &restart::FAULT,
     &reboot::FAULT,
+    &power_cut::FAULT,
+    &freeze::FAULT,
     &wipe::FAULT,
     &leader_transfer::FAULT,
     &loss::FAULT,

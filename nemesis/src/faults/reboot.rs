@@ -16,7 +16,9 @@ use crate::{
         signal::{start_time, stat},
     },
     error::PrepareError,
-    fault::{Capability, Fault, FaultNeeds, Injection, Method, Observation, OnProcess},
+    fault::{
+        Capability, Fault, FaultNeeds, Injection, Method, NodeAbsence, Observation, OnProcess,
+    },
 };
 
 pub static FAULT: Fault = Fault {
@@ -25,7 +27,7 @@ pub static FAULT: Fault = Fault {
     heal: "starts the system; confirmed when its process runs",
     needs: FaultNeeds::system(&[Capability::Start]),
     keeps_node_down: true,
-    boots_node: true,
+    absence: NodeAbsence::WhileInjecting,
     explains_exit: |exit| {
         (exit.code == Some(0) || exit.by_sigkill || exit.by_sigterm) && exit.during_shutdown
     },

@@ -18,6 +18,9 @@ pub struct LabFlags {
     /// The lab: a lab.yaml; without it, the built-in lab of containers
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,
+    /// Nodes of the built-in lab: lxc for containers, or qemu for virtual machines [default: lxc]
+    #[arg(long, env = "HARNESS_PROVIDER", value_name = "NAME")]
+    pub provider: Option<String>,
     /// Number of nodes in the built-in lab
     #[arg(long, env = "HARNESS_NODES", value_name = "N")]
     pub nodes: Option<usize>,
@@ -38,6 +41,7 @@ impl From<LabFlags> for LabChoice {
     fn from(flags: LabFlags) -> Self {
         Self {
             lab: flags.lab,
+            provider: flags.provider,
             nodes: flags.nodes,
             suite: flags.suite,
             with_file: flags.with_file,

@@ -31,6 +31,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
         &[
             "nodes",
             "lab",
+            "provider",
             "suite",
             "with-file",
             "down",

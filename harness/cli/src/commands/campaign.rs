@@ -126,6 +126,11 @@ fn allot(args: &CampaignArgs, plan: &mut CampaignPlan) -> Result<Labs, Failure> 
         plan.configurations.iter().all(|it| it.simulated),
         plan.lab.as_deref(),
     )?;
+    let providers = plan
+        .configurations
+        .iter()
+        .map(|it| it.options.get("provider").map(String::as_str));
+    let labs = providers.fold(labs, Labs::with_provider);
     let jobs = match (args.jobs, plan.jobs) {
         (Some(jobs), _) => jobs,
         (None, 0) => labs.default_jobs(),

@@ -4,7 +4,7 @@ use harness_core::exit::Exit;
 use harness_engine::failure::{Failure, chain};
 use harness_lab::{
     doctor::{self, Check, CheckStatus, Subject},
-    provider::{DEFAULT_BRIDGE, LabSpec},
+    provider::DEFAULT_BRIDGE,
     state::StateFolder,
     subnet::Subnet,
 };
@@ -16,16 +16,12 @@ use crate::{args::DoctorArgs, terminal};
 pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
     let state =
         StateFolder::locate_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
-    let lab = harness_engine::lab::spec_to_inspect(args.lab.as_deref())?;
-    let (subnet, bridge) = match &lab {
-        LabSpec::Lxc(spec) => (spec.subnet, spec.bridge.as_str()),
-        LabSpec::Lxd(spec) => (spec.subnet, spec.network_of_nodes()),
-        LabSpec::Ssh(_) => (Subnet::default(), DEFAULT_BRIDGE),
-    };
-    // Containers are checked without the system, so a bad HARNESS_SYSTEM must not hide the other findings.
+    let lab = harness_engine::lab::spec_to_inspect(args.lab.as_deref(), args.provider.as_deref())?;
+    let (bridge, subnet) = lab.network().unwrap_or((DEFAULT_BRIDGE, Subnet::default()));
+    // Nodes that are made are checked without the system, so a bad HARNESS_SYSTEM must not hide the other findings.
     let (system, warning) = match args.system_options.configure(&args.system) {
         Ok(system) => (system.configured.on(&[]).needs(), None),
-        Err(failure) if matches!(lab, LabSpec::Ssh(_)) => return Err(failure),
+        Err(failure) if !lab.traits().makes_nodes => return Err(failure),
         Err(failure) => (None, Some(unusable_system(failure))),
     };
     let mut checks = doctor::examine(&Subject {

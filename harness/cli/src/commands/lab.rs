@@ -18,7 +18,7 @@ use harness_lab::{
     Exec, ExitStatus, Node,
     image::{BuildOptions, ImageStore},
     lab::{self, Lab, UpOptions},
-    provider::{DownOutcome, LabSpec, NodeState},
+    provider::{DownOutcome, NodeState},
     state::StateFolder,
 };
 use harness_workloads::systems::catalog;
@@ -280,9 +280,9 @@ fn down(forget: bool) -> Result<Exit, Failure> {
         }
     }
     let lock = lock(&state, "lab down")?;
-    let is_ssh =
-        matches!(state.read_lab(), Ok(Some(record)) if matches!(record.spec, LabSpec::Ssh(_)));
-    if is_ssh
+    let nodes_stay =
+        matches!(state.read_lab(), Ok(Some(record)) if !record.spec.traits().makes_nodes);
+    if nodes_stay
         && !forget
         && let Some(fault) = unhealed_fault(&state)?
     {

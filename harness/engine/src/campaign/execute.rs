@@ -181,7 +181,7 @@ impl Series for Scheduler<'_> {
             return Ok(());
         }
         self.add(completed(run, &end, &self.campaign.plan))?;
-        if end.exit == Exit::LabDirty && self.labs != Labs::PerSlot {
+        if end.exit == Exit::LabDirty && !matches!(self.labs, Labs::PerSlot { .. }) {
             return Err(Failure {
                 exit: Exit::LabDirty,
                 message: "faults are left on the nodes; harness lab heal, then resume".to_owned(),

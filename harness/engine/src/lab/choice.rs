@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use harness_lab::{
     image::{OwnBuild, Recipe, Software, Suite},
     inventory,
-    provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec},
+    provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec, ProviderKind},
     state::StateFolder,
 };
 use harness_workloads::systems::catalog;
@@ -17,6 +17,7 @@ use crate::failure::{Failure, chain};
 pub struct LabChoice {
     /// A lab.yaml.
     pub lab: Option<PathBuf>,
+    pub provider: Option<String>,
     pub nodes: Option<usize>,
     pub suite: Option<String>,
     pub with_file: Vec<PathBuf>,
@@ -24,18 +25,57 @@ pub struct LabChoice {
     pub ignores_running: bool,
 }
 
-/// The lab in the file `lab`; else the running lab if it matches `nodes` and `suite`; else the built-in one.
+/// The provider that `--provider` names.
+pub fn provider(name: &str) -> Result<ProviderKind, Failure> {
+    ProviderKind::named(name).ok_or_else(|| {
+        Failure::usage(format!(
+            "provider: there is no provider {name:?}; write lxc for containers or qemu for virtual machines, or give --lab FILE"
+        ))
+    })
+}
+
+fn built_in_lab(provider: Option<ProviderKind>) -> Result<LabSpec, Failure> {
+    let Some(kind) = provider else {
+        return Ok(LabSpec::default());
+    };
+    LabSpec::built_in_of(kind).ok_or_else(|| {
+        Failure::usage(format!(
+            "provider: {0} needs a lab.yaml with `provider: {0}`; give it with --lab FILE",
+            kind.name()
+        ))
+    })
+}
+
+/// `spec`, which is the lab in `file`, unless another provider was asked for.
+fn of_provider(
+    spec: LabSpec,
+    file: &Path,
+    provider: Option<ProviderKind>,
+) -> Result<LabSpec, Failure> {
+    match provider {
+        Some(kind) if kind != spec.kind() => Err(Failure::usage(format!(
+            "provider: {} describes a lab of provider {}, not {}; leave out --provider or --lab",
+            file.display(),
+            spec.kind().name(),
+            kind.name()
+        ))),
+        _ => Ok(spec),
+    }
+}
+
+/// The lab in the file `lab`; else the running lab if it matches `provider`, `nodes` and `suite`; else a built-in one.
 fn select_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
     let (lab, nodes, suite) = (&choice.lab, choice.nodes, choice.suite.as_deref());
+    let provider = choice.provider.as_deref().map(provider).transpose()?;
     if let Some(file) = lab {
-        let file =
+        let read =
             inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
-        return spec(file, nodes, suite);
+        return spec(of_provider(read, file, provider)?, nodes, suite);
     }
     let record = StateFolder::locate_from_environment().map(|state| state.read_lab());
     let up = match record {
         _ if choice.ignores_running => None,
-        Ok(Ok(Some(mut record))) if is_default_lab(&record) => {
+        Ok(Ok(Some(mut record))) if is_default_lab(&record, provider) => {
             // One command's --with-file must not decide what the next command tests.
             if record.on_demand
                 && let Some(image) = built_image(&mut record.spec)
@@ -49,7 +89,7 @@ fn select_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
     match up {
         Some(up) if nodes.is_none() && suite.is_none() => Ok(up),
         up => {
-            let requested = spec(LabSpec::default(), nodes, suite)?;
+            let requested = spec(built_in_lab(provider)?, nodes, suite)?;
             Ok(up
                 .filter(|up| satisfies(up, &requested))
                 .unwrap_or(requested))
@@ -81,29 +121,45 @@ pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
 }
 
 /// Selects the lab for inspection only, so files that the lab.yaml refers to may be missing.
-pub fn spec_to_inspect(lab: Option<&Path>) -> Result<LabSpec, Failure> {
-    match lab {
-        None => select_spec(&LabChoice::default()),
-        Some(file) => inventory::read_without_files(file, catalog())
-            .map_err(|error| Failure::usage(chain(&error))),
-    }
+pub fn spec_to_inspect(
+    lab: Option<&Path>,
+    provider_name: Option<&str>,
+) -> Result<LabSpec, Failure> {
+    let Some(file) = lab else {
+        return select_spec(&LabChoice {
+            provider: provider_name.map(str::to_owned),
+            ..LabChoice::default()
+        });
+    };
+    let read = inventory::read_without_files(file, catalog())
+        .map_err(|error| Failure::usage(chain(&error)))?;
+    of_provider(read, file, provider_name.map(provider).transpose()?)
 }
 
 /// Whether a command without `--lab` uses the recorded lab. An SSH or LXD lab that never came up is skipped,
 /// because its file may be wrong.
-fn is_default_lab(record: &LabRecord) -> bool {
-    match record.phase {
-        LabPhase::Up => true,
-        LabPhase::ComingUp => matches!(record.spec, LabSpec::Lxc(_)),
-        LabPhase::GoingDown => false,
-    }
+fn is_default_lab(record: &LabRecord, provider: Option<ProviderKind>) -> bool {
+    let is_built_in = record.spec.built_in().is_some();
+    let is_wanted = match provider {
+        Some(kind) => kind == record.spec.kind(),
+        // One command's --provider must not decide where the next command runs.
+        None => {
+            !(record.on_demand && is_built_in) || record.spec.kind() == LabSpec::default().kind()
+        }
+    };
+    is_wanted
+        && match record.phase {
+            LabPhase::Up => true,
+            LabPhase::ComingUp => is_built_in,
+            LabPhase::GoingDown => false,
+        }
 }
 
-/// Whether the running containers have the requested count, suite and systems. Their network and extra
+/// Whether the running built-in lab has the requested count, suite and systems. Their network and extra
 /// software are ignored, because a run's repeat command specifies neither.
 fn satisfies(up: &LabSpec, requested: &LabSpec) -> bool {
-    match (up, requested) {
-        (LabSpec::Lxc(up), LabSpec::Lxc(requested)) => {
+    match (up.built_in(), requested.built_in()) {
+        (Some(up), Some(requested)) => {
             up.nodes == requested.nodes
                 && up.image.suite() == requested.image.suite()
                 && up.image.systems().is_superset(requested.image.systems())
@@ -235,17 +291,17 @@ fn systems(names: &[String]) -> impl Iterator<Item = String> {
 
 #[cfg(test)]
 mod tests {
-    use harness_lab::provider::LxcSpec;
+    use harness_lab::provider::BuiltInSpec;
 
     use super::*;
 
     fn up(systems: &[&str]) -> LabSpec {
         let systems: Vec<String> = systems.iter().map(ToString::to_string).collect();
-        LabSpec::Lxc(LxcSpec {
+        LabSpec::Lxc(BuiltInSpec {
             nodes: 3,
             image: recipe("trixie", &systems, &[]).unwrap(),
             bridge: "other0".to_owned(),
-            ..LxcSpec::default()
+            ..BuiltInSpec::default()
         })
     }
 

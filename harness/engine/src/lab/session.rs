@@ -97,13 +97,13 @@ pub fn with_lab(
     })
 }
 
-/// Takes the lab down, unless it is an SSH lab with an unhealed fault.
+/// Takes the lab down, unless its machines would stay with an unhealed fault.
 async fn down_after_run(
     state: &StateFolder,
     lock: &RunLock,
     spec: &LabSpec,
 ) -> Result<(), Failure> {
-    if matches!(spec, LabSpec::Ssh(_))
+    if !spec.traits().makes_nodes
         && let Some(fault) = super::heal::unhealed_fault(state)?
     {
         observer::note(&format!(

@@ -93,6 +93,11 @@ pub const COMMON: &[OptionSpec] = &[
         "A lab.yaml that describes the nodes; without it, the running lab or else the built-in containers",
     ),
     OptionSpec::new(
+        "provider",
+        Type::Text("NAME"),
+        "Nodes of the built-in lab: lxc for containers, or qemu for virtual machines [default: lxc]",
+    ),
+    OptionSpec::new(
         "suite",
         Type::Text("SUITE"),
         "Debian suite of the built-in lab's nodes: bookworm, trixie or forky [default: bookworm, or the first that has the system]",

@@ -60,10 +60,8 @@ pub fn end_with_pool() {
 /// The lab on the network of this process's slot; unchanged outside a pool.
 pub fn relocated(spec: &LabSpec) -> Result<LabSpec, Failure> {
     let mut spec = spec.clone();
-    let (number, name, subnet) = match (current(), &mut spec) {
-        (Some(number), LabSpec::Lxc(lab)) => (number, &mut lab.bridge, &mut lab.subnet),
-        (Some(number), LabSpec::Lxd(lab)) => (number, &mut lab.network, &mut lab.subnet),
-        _ => return Ok(spec),
+    let (Some(number), Some((name, subnet))) = (current(), spec.own_network_mut()) else {
+        return Ok(spec);
     };
     // Controllers that share an LXD server keep apart by the names in their lab.yaml.
     let mix = |hash: u16, byte: u8| hash.wrapping_mul(31).wrapping_add(byte.into());
@@ -76,9 +74,9 @@ pub fn relocated(spec: &LabSpec) -> Result<LabSpec, Failure> {
     Ok(spec)
 }
 
-/// Lets the slots of a state folder bring LXD labs up one after the other; at once, each would upload the image.
+/// Lets the slots of a state folder bring their labs up one after the other, if the provider needs that.
 pub async fn turn_to_come_up(spec: &LabSpec, state: &StateFolder) -> Option<File> {
-    current().filter(|_| matches!(spec, LabSpec::Lxd(_)))?;
+    current().filter(|_| spec.traits().comes_up_in_turn)?;
     let pool = File::open(state.root().parent()?).ok()?;
     while flock(&pool, FlockOperation::NonBlockingLockExclusive)
         == Err(rustix::io::Errno::WOULDBLOCK)

@@ -30,9 +30,9 @@ impl PreparedRun {
             .unwrap_or(OptionOrigin::Implied("drawn".to_owned()));
         values.remove("seed");
         values.add("seed", seed.to_string(), origin);
-        match &self.lab {
+        match self.lab.as_ref().map(LabSpec::built_in) {
             None => values.set_default("nodes", nodes),
-            Some(LabSpec::Lxc(built_in)) if self.config.lab.is_none() => {
+            Some(Some(built_in)) if self.config.lab.is_none() => {
                 values.set_default("nodes", nodes);
                 values.set_default("suite", built_in.image.suite().name());
             }
@@ -137,18 +137,19 @@ impl PreparedRun {
             workload_options: options,
             command_line: self.command_line(),
             repeat: self.repeat_arguments(folder, seed),
-            environment: environment(),
+            environment: environment(record),
             ..Meta::default()
         }
     }
 }
 
-fn environment() -> BTreeMap<String, String> {
+fn environment(lab: Option<&LabRecord>) -> BTreeMap<String, String> {
     let read = |path: &str| std::fs::read_to_string(path).map(|text| text.trim().to_owned());
     let memory = harness_lab::memory_bytes("MemTotal").map(|bytes| format!("{} kB", bytes >> 10));
     let processors = std::thread::available_parallelism().map(|count| count.to_string());
     [
         ("kernel", read("/proc/sys/kernel/osrelease").ok()),
+        ("lab", lab.and_then(|record| record.note.clone())),
         ("memory", memory),
         ("processors", processors.ok()),
         (

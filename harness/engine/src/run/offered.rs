@@ -34,7 +34,7 @@ pub struct KernelSupport {
 
 /// Probes the kernel features that the lanes need, if the nodes will share this kernel.
 pub fn kernel_support(spec: Option<&LabSpec>, lanes: &[Lane]) -> KernelSupport {
-    if !matches!(spec, Some(LabSpec::Lxc(_))) {
+    if !spec.is_some_and(|spec| spec.traits().shares_kernel) {
         return KernelSupport::default();
     }
     let mut users: BTreeMap<KernelFeature, BTreeSet<&str>> = BTreeMap::new();

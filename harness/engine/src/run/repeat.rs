@@ -55,7 +55,7 @@ impl PreparedRun {
             inputs.push(input(option, "", option, document.text()));
         }
         match &self.lab {
-            Some(LabSpec::Lxc(_)) if self.config.lab.is_none() => {}
+            Some(spec) if spec.built_in().is_some() && self.config.lab.is_none() => {}
             Some(spec) => inputs.push(input("lab", "", "lab", &inventory::write(spec))),
             None => {}
         }
@@ -94,9 +94,14 @@ fn arguments(
     for name in ["nemesis", "workload"] {
         values.set(name, values.get(name).cloned());
     }
-    if let (None, Some(LabSpec::Lxc(containers))) = (values.get("lab"), spec) {
-        values.set("nodes", containers.nodes);
-        values.set("suite", containers.image.suite().name());
+    if let (None, Some(spec)) = (values.get("lab"), spec)
+        && let Some(built_in) = spec.built_in()
+    {
+        values.set("nodes", built_in.nodes);
+        values.set("suite", built_in.image.suite().name());
+        if spec.kind() != LabSpec::default().kind() {
+            values.set("provider", spec.kind().name());
+        }
     }
     if let Some(recipe) = spec.and_then(LabSpec::recipe)
         && !recipe.own_builds().is_empty()
@@ -146,7 +151,7 @@ pub fn relocated_as(meta: &Meta, folder: &Path) -> Vec<String> {
 mod tests {
     use harness_lab::{
         image::{Recipe, Suite},
-        provider::{LxcSpec, SshSpec},
+        provider::{BuiltInSpec, SshSpec},
     };
 
     use super::*;
@@ -158,10 +163,10 @@ mod tests {
 
     fn trixie() -> LabSpec {
         let systems = ["dqlite", "lxd"].map(str::to_owned);
-        LabSpec::Lxc(LxcSpec {
+        LabSpec::Lxc(BuiltInSpec {
             nodes: 7,
             image: Recipe::new(Suite::Trixie, systems, []).unwrap(),
-            ..LxcSpec::default()
+            ..BuiltInSpec::default()
         })
     }
 

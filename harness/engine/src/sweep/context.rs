@@ -42,8 +42,10 @@ impl SweepContext {
         cancel: &Cancel,
     ) -> Self {
         let mut lab_of_point = spec.clone();
-        if let (LabSpec::Lxc(built_in), None) = (&mut lab_of_point, &request.lab.lab) {
-            built_in.nodes = request.nodes_per_cluster();
+        if let (Some(_), None, Some((nodes, _))) =
+            (spec.built_in(), &request.lab.lab, lab_of_point.made_mut())
+        {
+            *nodes = request.nodes_per_cluster();
         }
         Self {
             request,

@@ -280,7 +280,11 @@ fn image_arguments(choice: &LabChoice) -> Vec<String> {
     let suite = choice.suite.iter().map(|suite| ("--suite", suite.clone()));
     let builds = choice.with_file.iter();
     let builds = builds.map(|path| ("--with-file", path.display().to_string()));
-    let flags = suite.chain(builds);
+    let provider = choice
+        .provider
+        .iter()
+        .map(|name| ("--provider", name.clone()));
+    let flags = provider.chain(suite).chain(builds);
     flags
         .flat_map(|(flag, value)| [flag.to_owned(), value])
         .collect()

@@ -259,6 +259,7 @@ impl Bench {
         let machines: Vec<Arc<Machine>> = (0..3).map(|_| Arc::default()).collect();
         let nodes = sim::nodes(3).into_iter().zip(&machines);
         let nodes = nodes.map(|(node, machine)| Node {
+            machine: None,
             transport: Arc::new(Wire(node.name.to_string(), Arc::clone(machine))),
             ..node
         });

@@ -5,14 +5,18 @@
 //! Source: LXD's documentation, "Instance options" and "Bridge network"; lxc.container.conf(5); cloud-init's
 //! "Module reference".
 
-use std::{collections::BTreeMap, fmt::Write as _, net::Ipv4Addr};
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    net::{Ipv4Addr, SocketAddr},
+};
 
 use serde_json::{Value, json};
 
 use super::{Instance, LxdSpec};
 use crate::{
     image,
-    provider::identity::{NodeFile, hardware_address},
+    provider::identity::{NodeFile, SSH_PORT, hardware_address},
 };
 
 /// Holds the id of the lab that owns an instance, profile or network.
@@ -21,6 +25,9 @@ pub(super) const LAB_KEY: &str = "user.harness-lab";
 pub(super) const HOST_KEY_KEY: &str = "user.harness-host-key";
 /// Set last: without it an instance is made again.
 pub(super) const PREPARED_KEY: &str = "user.harness-prepared";
+
+/// The device that forwards a port of the server to a container's sshd.
+pub(super) const SSH_DEVICE: &str = "harness-ssh";
 
 /// Prefix of the keys for resource limits.
 pub(super) const LIMIT_KEYS: &str = "limits.kernel.";
@@ -78,14 +85,19 @@ pub(super) fn profile(
     } else {
         json!({ "type": "nic", "name": "eth0", "nictype": "bridged", "parent": network })
     };
+    let mut devices = json!({
+        "eth0": nic,
+        "root": { "type": "disk", "path": "/", "pool": spec.pool },
+    });
+    if spec.instance == Instance::VirtualMachine {
+        // Without the server's agent in the guest, cloud-init finds its configuration only on this disk.
+        devices["cloud-init"] = json!({ "type": "disk", "source": "cloud-init:config" });
+    }
     json!({
         "name": spec.network,
         "description": format!("nodes of lab {lab}, made by harness"),
         "config": config,
-        "devices": {
-            "eth0": nic,
-            "root": { "type": "disk", "path": "/", "pool": spec.pool },
-        },
+        "devices": devices,
     })
 }
 
@@ -101,34 +113,43 @@ pub(super) struct NodeConfig<'a> {
     pub files: &'a [NodeFile],
     /// Whether the server accepts `lxc.cgroup.*`.
     pub cgroup_v1: bool,
+    /// The host and port at which the server forwards connections to its sshd.
+    pub forwarded: Option<(&'a str, u16)>,
 }
 
 impl NodeConfig<'_> {
     /// The instance. A container gets its files before it starts; a virtual machine finds them by cloud-init.
-    pub(super) fn instance(&self, fingerprint: Option<&str>) -> Value {
+    pub(super) fn instance(&self, fingerprint: &str) -> Value {
         let mut config = BTreeMap::from([
             (LAB_KEY, self.lab.to_owned()),
             (HOST_KEY_KEY, self.host_key.to_owned()),
             ("volatile.eth0.hwaddr", hardware_address(self.address)),
         ]);
-        let source = match (self.spec.instance, fingerprint) {
-            (Instance::Container, Some(fingerprint)) => {
-                config.insert("raw.lxc", self.raw_lxc());
-                json!({ "type": "image", "fingerprint": fingerprint })
-            }
-            _ => {
-                config.insert("cloud-init.network-config", self.network_config());
-                config.insert("cloud-init.user-data", self.user_data());
-                config.insert(PREPARED_KEY, "true".to_owned());
-                json!({ "type": "image", "alias": self.spec.server_image })
-            }
-        };
+        if self.spec.instance == Instance::Container {
+            config.insert("raw.lxc", self.raw_lxc());
+        } else {
+            config.insert("cloud-init.network-config", self.network_config());
+            config.insert("cloud-init.user-data", self.user_data());
+            config.insert(PREPARED_KEY, "true".to_owned());
+        }
+        let mut devices = json!({});
+        if let Some((host, port)) = self.forwarded {
+            // The server listens only at an IP address.
+            let listen =
+                SocketAddr::new(host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()), port);
+            devices[SSH_DEVICE] = json!({
+                "type": "proxy",
+                "listen": format!("tcp:{listen}"),
+                "connect": format!("tcp:127.0.0.1:{SSH_PORT}"),
+            });
+        }
         json!({
             "name": self.spec.instance_name(self.node),
             "type": self.spec.instance.name(),
             "profiles": [self.spec.network],
             "config": config,
-            "source": source,
+            "devices": devices,
+            "source": { "type": "image", "fingerprint": fingerprint },
         })
     }
 
@@ -212,7 +233,7 @@ mod tests {
     use super::*;
     use crate::provider::lxd::{DEFAULT_SUBNET, Remote};
 
-    fn instance(spec: &LxdSpec, fingerprint: Option<&str>, cgroup_v1: bool) -> Value {
+    fn instance(spec: &LxdSpec, fingerprint: &str, cgroup_v1: bool) -> Value {
         let files = [NodeFile {
             path: "/etc/harness-node",
             mode: 0o644,
@@ -226,6 +247,7 @@ mod tests {
             host_key: "ssh-ed25519 AAAA",
             files: &files,
             cgroup_v1,
+            forwarded: None,
         };
         config.instance(fingerprint)
     }
@@ -236,8 +258,8 @@ mod tests {
 
     #[test]
     fn a_container_is_as_in_the_golden_text_and_not_prepared_yet() {
-        let on_liblxc_7 = instance(&spec(), Some("0c3a"), false);
-        let instance = instance(&spec(), Some("0c3a"), true);
+        let on_liblxc_7 = instance(&spec(), "0c3a", false);
+        let instance = instance(&spec(), "0c3a", true);
         let golden = "\
 lxc.init.cmd = /usr/local/lib/harness/node-init
 lxc.uts.name = n1
@@ -265,10 +287,13 @@ lxc.net.0.ipv4.address = 10.85.0.11/24
         let mut spec = spec();
         spec.instance = Instance::VirtualMachine;
         spec.server_image = Some("debian/12/cloud".into());
-        let instance = instance(&spec, None, true);
+        let instance = instance(&spec, "77ab", true);
         assert!(instance["config"].get("raw.lxc").is_none());
         assert_eq!(instance["config"][PREPARED_KEY], "true");
-        assert_eq!(instance["source"]["alias"], "debian/12/cloud");
+        assert_eq!(
+            instance["source"],
+            json!({ "type": "image", "fingerprint": "77ab" })
+        );
         let text = instance["config"]["cloud-init.user-data"].as_str().unwrap();
         let yaml: Value =
             serde_yaml::from_str(text.strip_prefix("#cloud-config\n").unwrap()).unwrap();
@@ -292,6 +317,10 @@ lxc.net.0.ipv4.address = 10.85.0.11/24
         );
         let keys: Vec<&String> = profile["config"].as_object().unwrap().keys().collect();
         assert_eq!(keys, ["boot.autostart", LAB_KEY]);
+        assert_eq!(
+            profile["devices"]["cloud-init"]["source"],
+            "cloud-init:config"
+        );
     }
 
     #[test]

@@ -17,6 +17,7 @@ mod client;
 mod config;
 mod import;
 mod node;
+mod placement;
 mod server;
 mod settle;
 mod stream;
@@ -33,8 +34,8 @@ use tokio::task::JoinSet;
 
 use self::{client::ApiClient, config::LAB_KEY, node::InstanceSetup, server::NetworkInfo};
 use super::{
-    DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeStatus,
-    ProgressFn, Provider, ProviderKind, Record, blocking, bridge, identity,
+    DownOutcome, LabError, LabPhase, LabProgress, LabRecord, NodeRecord, NodeStatus, ProgressFn,
+    Provider, Record, blocking, bridge, identity, join_all,
 };
 use crate::{
     access::HostVerification,
@@ -56,8 +57,9 @@ const SETTLE: Duration = Duration::from_secs(2);
 const SETTLE_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
-pub struct LxdProvider {
-    state: StateFolder,
+pub(crate) struct LxdProvider {
+    pub state: StateFolder,
+    pub spec: LxdSpec,
 }
 
 /// Any resource whose configuration may hold the lab's id.
@@ -78,10 +80,6 @@ pub(crate) async fn inspect(spec: &LxdSpec) -> Result<ServerInspection, ServerEr
 }
 
 impl LxdProvider {
-    pub fn new(state: StateFolder) -> Self {
-        Self { state }
-    }
-
     /// Creates the bridge unless it exists or `attach` is set. Returns whether the server manages the
     /// network.
     async fn network_up(
@@ -161,16 +159,19 @@ impl LxdProvider {
         Ok(())
     }
 
-    /// Our image on the server; `None` for virtual machines, which are made from one that is there.
+    /// The fingerprint of the nodes' image on the server. That of containers is uploaded if it is missing.
     async fn image_up(
         &self,
         client: &ApiClient,
         spec: &LxdSpec,
         lab: &LabRecord,
         progress: &ProgressFn,
-    ) -> Result<Option<String>, LabError> {
-        if spec.server_image.is_some() {
-            return Ok(None);
+    ) -> Result<String, LabError> {
+        if let Some(name) = &spec.server_image {
+            let found = server::fingerprint_of(client, name).await?;
+            return found.ok_or_else(|| {
+                LabError::Spec(format!("the image `{name}`, which has left the server"))
+            });
         }
         let image = ImageStore::new(&self.state).get(lab.image.as_deref().unwrap_or_default())?;
         let sending = || {
@@ -182,8 +183,7 @@ impl LxdProvider {
             }));
         };
         let compress = !spec.remote.is_local();
-        let fingerprint = import::ensure(client, &self.state, &image, compress, sending).await?;
-        Ok(Some(fingerprint))
+        import::ensure(client, &self.state, &image, compress, sending).await
     }
 
     /// Starts stopped nodes in parallel, waits for their SSH servers, and records their host keys.
@@ -192,11 +192,21 @@ impl LxdProvider {
         client: ApiClient,
         spec: &LxdSpec,
         server: &server::LxdServerInfo,
-        fingerprint: Option<String>,
+        fingerprint: String,
         lab: &mut LabRecord,
         progress: &ProgressFn,
     ) -> Result<(), LabError> {
         let state = self.state.clone();
+        let existing = node::list_quiet(&client, spec).await?;
+        let members = server::members(&client, server).await?;
+        let placement = placement::choose(spec, &lab.id, server.own_name(), &members, &existing)?;
+        if let Some(placement) = &placement {
+            lab.note = Some(format!("instances run on the member {}", placement.member));
+            for node in &mut lab.nodes {
+                let name = spec.instance_name(node.name.as_str());
+                placement.update_access(node, existing.iter().find(|listed| listed.name == name));
+            }
+        }
         let plan = Arc::new(InstanceSetup {
             state: self.state.clone(),
             spec: spec.clone(),
@@ -205,7 +215,8 @@ impl LxdProvider {
             cgroup_v1: server.accepts_cgroup_v1(),
             authorized: blocking(move || keys::ensure(&state)).await?,
             hosts: identity::hosts_file(&lab.nodes),
-            existing: node::list_quiet(&client, spec).await?,
+            existing,
+            member: placement.map(|placement| placement.member),
             client,
         });
         let mut starting = JoinSet::new();
@@ -216,27 +227,11 @@ impl LxdProvider {
                 Ok((node.ordinal, key))
             });
         }
-        for (ordinal, key) in all(starting).await? {
+        for (ordinal, key) in join_all(starting).await? {
             lab.nodes[ordinal].access.known_by = HostVerification::HostKey(key);
         }
         Ok(())
     }
-}
-
-/// Waits for all tasks, even after a failure; then returns the first error, if any.
-async fn all<T: 'static>(mut tasks: JoinSet<Result<T, LabError>>) -> Result<Vec<T>, LabError> {
-    let mut done = Vec::new();
-    let mut failed = None;
-    while let Some(ended) = tasks.join_next().await {
-        match ended
-            .map_err(|error| LabError::Panicked(error.to_string()))
-            .and_then(|ended| ended)
-        {
-            Ok(value) => done.push(value),
-            Err(error) => failed = Some(failed.unwrap_or(error)),
-        }
-    }
-    failed.map_or(Ok(done), Err)
 }
 
 /// Whether a network is this lab's. A pending network in a cluster has no mark yet.
@@ -247,17 +242,22 @@ fn is_ours(network: &NetworkInfo, lab: &str) -> bool {
     }
 }
 
-fn spec_of(lab: &LabRecord) -> Result<LxdSpec, LabError> {
-    match &lab.spec {
-        LabSpec::Lxd(spec) => Ok((**spec).clone()),
-        _ => Err(LabError::Spec("other nodes as instances of LXD".into())),
-    }
-}
-
 #[async_trait]
 impl Provider for LxdProvider {
-    fn kind(&self) -> ProviderKind {
-        ProviderKind::Lxd
+    fn plan_nodes(&self) -> Vec<NodeRecord> {
+        let LxdSpec {
+            nodes,
+            subnet,
+            jump,
+            ..
+        } = &self.spec;
+        identity::plan_nodes(&self.state, *nodes, *subnet, jump.as_ref())
+    }
+
+    fn update_access(&self, nodes: &mut Vec<NodeRecord>) {
+        for node in nodes {
+            node.access.jump.clone_from(&self.spec.jump);
+        }
     }
 
     async fn up(
@@ -266,7 +266,7 @@ impl Provider for LxdProvider {
         record: &Record<'_>,
         progress: &ProgressFn,
     ) -> Result<(), LabError> {
-        let spec = spec_of(lab)?;
+        let spec = self.spec.clone();
         let client = ApiClient::new(spec.remote.clone(), &spec.project);
         let (server, lacks) = server::inspect(&client, &spec).await?;
         if let Some(lack) = lacks.into_iter().next() {
@@ -288,7 +288,7 @@ impl Provider for LxdProvider {
     }
 
     async fn down(&self, lab: &LabRecord, forget: bool) -> Result<DownOutcome, LabError> {
-        let spec = spec_of(lab)?;
+        let spec = self.spec.clone();
         let client = ApiClient::new(spec.remote.clone(), &spec.project);
         if let Err(error) = server::open(&client).await {
             let (detail, _) = remedy::split(&error);
@@ -326,7 +326,7 @@ impl Provider for LxdProvider {
     }
 
     async fn status(&self, lab: &LabRecord) -> Result<Vec<NodeStatus>, LabError> {
-        let spec = Arc::new(spec_of(lab)?);
+        let spec = Arc::new(self.spec.clone());
         let client = ApiClient::new(spec.remote.clone(), &spec.project);
         let listed = Arc::new(node::list(&client).await?);
         let mut asking = JoinSet::new();
@@ -337,7 +337,7 @@ impl Provider for LxdProvider {
                 Ok((record.ordinal, status))
             });
         }
-        let mut statuses = all(asking).await?;
+        let mut statuses = join_all(asking).await?;
         statuses.sort_by_key(|(ordinal, _)| *ordinal);
         Ok(statuses.into_iter().map(|(_, status)| status).collect())
     }
@@ -359,7 +359,7 @@ async fn remove_all(
             });
         }
     }
-    let mut removed = all(ending).await?;
+    let mut removed = join_all(ending).await?;
     removed.sort();
     let path = format!("/1.0/profiles/{}", spec.network);
     let profile: Option<Marked> = client.find(&path).await?;

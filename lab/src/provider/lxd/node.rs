@@ -6,7 +6,6 @@
 
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
     time::{Duration, Instant},
 };
 
@@ -24,16 +23,14 @@ use crate::{
     patience::scaled,
     provider::{
         NodeState, NodeStatus, ProviderKind,
-        container::ANSWER_TIMEOUT,
-        container::ssh_banner,
+        answer::{CONTAINER_START_TIMEOUT, MACHINE_START_TIMEOUT, ssh_banner},
+        built_in::ipv4,
         identity::{Identity, SSH_FOLDER, SSH_PORT},
     },
     state::StateFolder,
     transport::Exec,
 };
 
-/// How long a started virtual machine may take until its SSH server answers.
-const MACHINE_ANSWER_TIMEOUT: Duration = Duration::from_secs(180);
 /// Logged by liblxc if the server may not raise a limit.
 const LIMIT_REFUSED: &str = "Failed to set limit";
 /// How often a start is tried.
@@ -52,12 +49,21 @@ pub(super) struct ListedInstance {
     pub status: String,
     #[serde(default)]
     config: BTreeMap<String, String>,
+    /// The member of the cluster that has it.
+    #[serde(default)]
+    pub location: String,
+    #[serde(default)]
+    pub devices: BTreeMap<String, Value>,
 }
 
 impl ListedInstance {
     /// Whether it is marked as this lab's.
     pub(super) fn is_of(&self, lab: &str) -> bool {
         self.config.get(LAB_KEY).is_some_and(|its| its == lab)
+    }
+
+    pub(super) fn is_of_any_lab(&self) -> bool {
+        self.config.contains_key(LAB_KEY)
     }
 
     fn runs(&self) -> bool {
@@ -91,8 +97,10 @@ pub(super) struct InstanceSetup {
     pub(super) state: StateFolder,
     pub(super) spec: LxdSpec,
     pub(super) lab: String,
-    /// Our image on the server; containers only.
-    pub(super) fingerprint: Option<String>,
+    /// The image on the server.
+    pub(super) fingerprint: String,
+    /// The member of a cluster that gets all nodes.
+    pub(super) member: Option<String>,
     /// Whether the server accepts `lxc.cgroup.*`.
     pub(super) cgroup_v1: bool,
     pub(super) authorized: String,
@@ -210,12 +218,14 @@ impl InstanceSetup {
             host_key: &host_key.public,
             files: &files,
             cgroup_v1: self.cgroup_v1,
+            forwarded: (node.access.port != SSH_PORT)
+                .then_some((&node.access.host, node.access.port)),
         };
-        let path = match self.spec.target_of(node.ordinal) {
+        let path = match self.member.as_deref().or(self.spec.target_of(node.ordinal)) {
             Some(target) => format!("/1.0/instances?target={target}"),
             None => "/1.0/instances".to_owned(),
         };
-        let instance = config.instance(self.fingerprint.as_deref());
+        let instance = config.instance(&self.fingerprint);
         self.client.post(&path, &instance).await?;
         if self.spec.instance == Instance::Container {
             let (folder, mode) = SSH_FOLDER;
@@ -234,8 +244,8 @@ impl InstanceSetup {
 
     async fn wait_for_answer(&self, node: &NodeRecord, host_key: &str) -> Result<(), LabError> {
         let timeout = match self.spec.instance {
-            Instance::Container => ANSWER_TIMEOUT,
-            Instance::VirtualMachine => MACHINE_ANSWER_TIMEOUT,
+            Instance::Container => CONTAINER_START_TIMEOUT,
+            Instance::VirtualMachine => MACHINE_START_TIMEOUT,
         };
         let deadline = Instant::now() + scaled(timeout);
         loop {
@@ -268,9 +278,7 @@ impl InstanceSetup {
     /// Checks the node's SSH server. Behind a jump host this needs a login.
     async fn answers(&self, node: &NodeRecord, host_key: &str) -> Result<(), String> {
         if self.spec.jump.is_none() {
-            return banner(node.address)
-                .await
-                .map_err(|error| error.to_string());
+            return banner(node).await.map_err(|error| error.to_string());
         }
         let mut node = node.clone();
         node.access.known_by = crate::access::HostVerification::HostKey(host_key.to_owned());
@@ -281,19 +289,11 @@ impl InstanceSetup {
     }
 }
 
-async fn banner(address: IpAddr) -> std::io::Result<()> {
-    tokio::task::spawn_blocking(move || ssh_banner(SocketAddr::new(address, SSH_PORT)))
+async fn banner(node: &NodeRecord) -> std::io::Result<()> {
+    let node = node.clone();
+    tokio::task::spawn_blocking(move || ssh_banner(&node))
         .await
         .map_err(std::io::Error::other)?
-}
-
-fn ipv4(node: &NodeRecord) -> Result<Ipv4Addr, LabError> {
-    match node.address {
-        IpAddr::V4(address) => Ok(address),
-        IpAddr::V6(address) => Err(LabError::Spec(format!(
-            "the address {address} in an instance"
-        ))),
-    }
 }
 
 /// The error for a name that is taken by a resource outside this lab.
@@ -350,7 +350,7 @@ pub(super) async fn status(
         ),
         // Behind a jump host, the caller's read of the marker checks reachability.
         Some(_) if spec.jump.is_some() => (NodeState::Up, String::new()),
-        Some(_) => match banner(node.address).await {
+        Some(_) => match banner(node).await {
             Ok(()) => (NodeState::Up, String::new()),
             Err(error) => (NodeState::Unreachable, format!("{}: {error}", node.address)),
         },

@@ -31,6 +31,8 @@ struct Environment {
     /// `lxd` or `incus`.
     server: String,
     server_version: String,
+    /// Its name as a member of a cluster.
+    server_name: String,
     server_clustered: bool,
     /// Such as `lxc` or `lxc | qemu`.
     driver: String,
@@ -42,6 +44,10 @@ struct Environment {
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct ClusterMember {
     pub server_name: String,
+    /// Such as `https://192.0.2.1:8443`.
+    pub url: String,
+    /// `Online`, `Offline`, `Evacuated`, …
+    pub status: String,
 }
 
 /// `GET /1.0/networks/NAME` (only the fields in use).
@@ -100,6 +106,10 @@ impl LxdServerInfo {
             "incus" => "incus",
             _ => "lxc",
         }
+    }
+
+    pub(super) fn own_name(&self) -> &str {
+        &self.environment.server_name
     }
 
     pub(super) fn clustered(&self) -> bool {
@@ -178,12 +188,7 @@ pub(super) async fn inspect(
             );
         }
         let image = spec.server_image.as_deref().unwrap_or_default();
-        let alias = format!("/1.0/images/aliases/{image}");
-        let fingerprint = format!("/1.0/images/{image}");
-        // An alias may hold a slash, a fingerprint none.
-        if !has(client, &alias).await?
-            && (image.contains('/') || !has(client, &fingerprint).await?)
-        {
+        if fingerprint_of(client, image).await?.is_none() {
             lack(
                 format!("image {image}"),
                 &format!(
@@ -216,6 +221,25 @@ pub(super) async fn members(
         return Ok(Vec::new());
     }
     client.get("/1.0/cluster/members?recursion=1").await
+}
+
+/// The full fingerprint of the image that an alias, or the start of a fingerprint, names.
+pub(super) async fn fingerprint_of(
+    client: &ApiClient,
+    image: &str,
+) -> Result<Option<String>, ServerError> {
+    #[derive(Deserialize)]
+    struct Image {
+        /// An alias has it as its target.
+        #[serde(alias = "target")]
+        fingerprint: String,
+    }
+    let mut found: Option<Image> = client.find(&format!("/1.0/images/aliases/{image}")).await?;
+    // An alias may hold a slash, a fingerprint none.
+    if found.is_none() && !image.contains('/') {
+        found = client.find(&format!("/1.0/images/{image}")).await?;
+    }
+    Ok(found.map(|image| image.fingerprint))
 }
 
 async fn has(client: &ApiClient, path: &str) -> Result<bool, ServerError> {

@@ -3,6 +3,7 @@
 pub(super) mod cgroup;
 pub(super) mod damage;
 pub(super) mod layer;
+pub(super) mod machine;
 pub(super) mod mount;
 pub(super) mod netem;
 pub(super) mod traffic;

@@ -15,7 +15,7 @@ use harness_core::frame::guard::GuardRequest;
 use harness_lab::{
     Daemon, Exec, Lab, Node, TransportError, lab,
     probe::{Fire, Keep, ProbeError, ProbeHit, ProbeMethod, ProbeOrder, ProbeSignal, Site},
-    provider::{LabSpec, LxcSpec, ProgressFn},
+    provider::{BuiltInSpec, LabSpec, ProgressFn},
     state::StateFolder,
 };
 use harness_nemesis::{
@@ -51,11 +51,11 @@ impl Fixture {
             "the live tests need root: run ./lab/test"
         );
         let state = StateFolder::from_environment().unwrap();
-        let spec = LabSpec::Lxc(LxcSpec {
+        let spec = LabSpec::Lxc(BuiltInSpec {
             nodes: 3,
             bridge: bridge.into(),
             subnet: subnet.parse().unwrap(),
-            ..LxcSpec::default()
+            ..BuiltInSpec::default()
         });
         let lock = state.lock("test").unwrap();
         let quiet: ProgressFn = Arc::new(|_| {});

@@ -11,7 +11,7 @@ use harness_lab::{
     image::Recipe,
     lab,
     probe::ProbeSignal,
-    provider::{LabSpec, LxcSpec, ProgressFn},
+    provider::{BuiltInSpec, LabSpec, ProgressFn},
     state::StateFolder,
 };
 use harness_nemesis::points::Programs;
@@ -35,7 +35,7 @@ impl Fixture {
             "the live tests need root: run ./lab/test"
         );
         let state = StateFolder::from_environment().unwrap();
-        let spec = LabSpec::Lxc(LxcSpec {
+        let spec = LabSpec::Lxc(BuiltInSpec {
             nodes: 3,
             bridge: BRIDGE.into(),
             subnet: SUBNET.parse().unwrap(),

@@ -229,6 +229,7 @@ impl Sim {
     pub fn nodes(&self) -> Vec<Node> {
         let count = self.world().nodes.len();
         let node = |at: usize| Node {
+            machine: None,
             name: NodeName::new(format!("n{}", at + 1)),
             ordinal: at,
             address: address(at),

@@ -133,6 +133,7 @@ impl Fixture {
             on_read,
         });
         let node = Node {
+            machine: None,
             name: NodeName::new("n1"),
             ordinal: 0,
             address: IpAddr::V4(Ipv4Addr::LOCALHOST),

@@ -19,6 +19,7 @@ pub fn nodes(count: usize) -> Vec<Node> {
         let name = format!("sim{}", ordinal + 1);
         let last = u32::try_from(ordinal + 1).unwrap_or(u32::MAX);
         Node {
+            machine: None,
             name: NodeName::new(&name),
             ordinal,
             address: Ipv4Addr::from(u32::from(FIRST_ADDRESS).saturating_add(last)).into(),

@@ -16,7 +16,7 @@ use harness_capabilities::{
 use harness_core::view::{LOG, Member, Reading, Source, UnreadKind};
 use harness_lab::{
     Lab, Node, UpOptions, inventory, lab,
-    provider::{LabSpec, LxcSpec, ProgressFn},
+    provider::{BuiltInSpec, LabSpec, ProgressFn},
     state::StateFolder,
 };
 use harness_workloads::systems::{
@@ -41,11 +41,11 @@ impl Fixture {
         let state = StateFolder::from_environment().unwrap();
         let spec = match std::env::var_os("HARNESS_LAB") {
             Some(file) => inventory::read(&PathBuf::from(file), catalog()).unwrap(),
-            None => LabSpec::Lxc(LxcSpec {
+            None => LabSpec::Lxc(BuiltInSpec {
                 nodes: 5,
                 bridge: "hltdql".into(),
                 subnet: "10.182.0.0/24".parse().unwrap(),
-                ..LxcSpec::default()
+                ..BuiltInSpec::default()
             }),
         };
         let lock = state.lock("test").unwrap();

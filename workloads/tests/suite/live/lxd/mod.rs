@@ -18,7 +18,7 @@ use harness_lab::{
     Exec, Lab, Node, UpOptions,
     image::{Recipe, Suite},
     inventory, lab,
-    provider::{LabSpec, LxcSpec, ProgressFn},
+    provider::{BuiltInSpec, LabSpec, ProgressFn},
     state::StateFolder,
 };
 use harness_workloads::{
@@ -60,10 +60,10 @@ async fn fixture() -> Fixture {
         Some(file) => inventory::read(&PathBuf::from(file), catalog()).unwrap(),
         None => {
             let systems = ["dqlite", "lxd"].map(str::to_owned);
-            LabSpec::Lxc(LxcSpec {
+            LabSpec::Lxc(BuiltInSpec {
                 nodes: NODES,
                 image: Recipe::new(Suite::Bookworm, systems, BTreeSet::new()).unwrap(),
-                ..LxcSpec::default()
+                ..BuiltInSpec::default()
             })
         }
     };
