@@ -78,8 +78,10 @@ pub const SYNTAX: &str = r#"Syntax of --nemesis:
 Triggers:
   @at=12s                    once, at this time
   @join, @remove.done        when an operation starts or completes
-  @fn=main.run#2             at the second call of a function (kill, pause and
-                             partition only); harness points lists functions
+  @fn=main.run#2             at the second call of a function (only some faults);
+                             harness points lists functions
+  @io=rename:GLOB#2          the same, just after a file operation; also create,
+                             write, sync, remove (needs --data-layer)
   @log=REGEX#2               at the second matching log line
   @file=created:GLOB         a file in the data folder; also changed, removed
   @query=sql:SELECT...       when a predicate holds; also http:/PATH~REGEX

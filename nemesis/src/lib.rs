@@ -7,6 +7,7 @@ mod error;
 pub mod exec;
 pub mod fault;
 pub mod faults;
+pub mod file_points;
 pub mod instant;
 pub mod plan;
 pub mod points;

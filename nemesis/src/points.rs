@@ -54,6 +54,14 @@ pub enum PointError {
     /// The transport to this node cannot arm probes.
     #[error("{node} uses a transport that cannot arm probes (remedy: SSH)")]
     NoProbes { node: String },
+    #[error(
+        "no layer over the data folder of {node} reports file operations (remedy: --data-layer)"
+    )]
+    NoLayer {
+        node: String,
+        #[source]
+        source: io::Error,
+    },
     /// The program could not be copied to the controller.
     #[error("keep a copy of {program}")]
     Local {

@@ -61,6 +61,9 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         let invariants = membership::INVARIANTS.iter().map(|it| it.name);
         let names = invariants.filter(|name| !OF_PROBES.contains(name));
         all.extend(names.chain(["faults"]).map(|name| (name, Value::Null)));
+        if SingleChange::is_form_of(meta) {
+            all.push(("availability", Value::Null));
+        }
         return all;
     }
     if let Ok(workload) = workload::named(&meta.workload) {

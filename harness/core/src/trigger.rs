@@ -40,7 +40,12 @@ pub struct OperationPhase {
     pub delay_ms: u64,
 }
 
-/// An entry of a function:
+/// Begins the name of a crash point that is a file operation, such as `io=rename:cluster.yaml`.
+pub const FILE_POINT: &str = "io=";
+/// The kinds of file operations.
+pub const FILE_OPERATIONS: [&str; 5] = ["create", "write", "sync", "rename", "remove"];
+
+/// A crash point: an entry of a function, or a file operation if the name begins with [`FILE_POINT`].
 /// `{"on":"function","name":"main.run","nth":1,"after":{"f":"join","moment":"invoked","delay_ms":0}}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionEntry {
@@ -54,8 +59,16 @@ pub struct FunctionEntry {
 }
 
 impl FunctionEntry {
+    /// `KIND:GLOB`, if it is a file operation.
+    pub fn file_operation(&self) -> Option<&str> {
+        self.name.strip_prefix(FILE_POINT)
+    }
+
     /// The name without the path of its package: `cluster.Join`.
     pub fn short_name(&self) -> &str {
+        if let Some(operation) = self.file_operation() {
+            return operation;
+        }
         let end = self.name.find('(').unwrap_or(self.name.len());
         let start = self.name[..end].rfind('/').map_or(0, |slash| slash + 1);
         &self.name[start..]
@@ -86,7 +99,10 @@ impl fmt::Display for Trigger {
                 if let Some(after) = &entry.after {
                     write!(f, "{after}, then ")?;
                 }
-                write!(f, "entry {} of {}", entry.nth, entry.name)
+                match entry.file_operation() {
+                    Some(operation) => write!(f, "file operation {} of {operation}", entry.nth),
+                    None => write!(f, "entry {} of {}", entry.nth, entry.name),
+                }
             }
             Self::Watch(watch) => watch.fmt(f),
             Self::Fault(step) => step.fmt(f),

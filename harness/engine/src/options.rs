@@ -120,9 +120,12 @@ impl RunConfig {
         parameters.is_some_and(|parameters| parameters.only.is_some())
     }
 
-    /// Whether the system's clusters can be saved and restored.
-    pub fn can_restore(&self) -> bool {
-        self.configured.on(&[]).save_restore().is_some()
+    /// Whether a series of runs is faster from a saved cluster.
+    pub fn gains_by_restoring(&self) -> bool {
+        self.configured
+            .on(&[])
+            .save_restore()
+            .is_some_and(|copies| copies.saves_time())
     }
 
     /// With `--saved-cluster`, the settings that the saved cluster must have.

@@ -63,7 +63,7 @@ pub fn shrink(
         failing,
         search: ShrinkSearch::new(space, options.limits),
         journal: ShrinkJournal::open(options, failing)?,
-        restores: !options.fresh && failing.recorded.config.can_restore(),
+        restores: !options.fresh && failing.recorded.config.gains_by_restoring(),
         jobs: pool.jobs(),
         began: Instant::now(),
         budget: options.budget,

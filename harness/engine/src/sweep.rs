@@ -1,4 +1,4 @@
-//! A sweep: every function that a join or a remove goes through is a crash point; each is tried on a fresh
+//! A sweep: every function that an operation enters, or every file operation that it makes, is a crash point; each is tried on a fresh
 //! cluster.
 //!
 //! ```text
@@ -30,6 +30,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 
 mod cell;
 mod context;
+mod files;
 mod folder;
 mod inspect;
 mod journal;
@@ -167,7 +168,11 @@ async fn run_points(
     let trace = match journal.trace() {
         Some(trace) => trace.clone(),
         None => {
-            let mut trace = trace::points(&context, &cells[0]).await?;
+            let mut trace = if context.request.head.is_at_files() {
+                files::points(&context, &cells[0]).await?
+            } else {
+                trace::points(&context, &cells[0]).await?
+            };
             let first = context.request.first;
             trace.points.truncate(first.unwrap_or(usize::MAX));
             journal.write_trace(&trace)?;

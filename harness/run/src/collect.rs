@@ -4,7 +4,7 @@
 //!   unknown.
 //! - Nothing here changes a node.
 //! - An exit is expected only if explained by an injected fault, a join or remove of its node, or the start
-//!   or end of the run.
+//!   or end of the run. On a node whose own clock a fault moved, times are not compared.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -242,6 +242,9 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'
     let started_wall_ns = causes.started_wall_ns;
     // A crash during a join is still a crash.
     let in_order = exit.code == Some(0) || matches!(exit.signal, Some(SIGKILL | SIGTERM));
+    if in_order && has_moved_clock(node, causes) {
+        return may_have_been_ended(exit, node, causes);
+    }
     let changed = causes.changes.iter().any(|change| {
         let start = started_wall_ns.saturating_add(change.start_ns);
         let end = started_wall_ns.saturating_add(change.end_ns);
@@ -273,6 +276,31 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'
             && wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= due.unwrap_or(requested).min(requested)
             && faults::named(&fault.kind).is_some_and(|kind| (kind.explains_exit)(&exit))
     })
+}
+
+/// Whether a fault set the node's own clock, so that the times of its exits mean nothing.
+fn has_moved_clock(node: &str, causes: &ExitCauses<'_>) -> bool {
+    causes.faults.iter().any(|fault| {
+        let mut evidence = fault.evidence.iter();
+        fault.kind == faults::clock::FAULT.name
+            && evidence.any(|said| said.node == node && faults::clock::is_of_node(&said.text))
+    })
+}
+
+/// Whether a change or a fault explains the exit, at whatever time it was.
+fn may_have_been_ended(exit: &ProcessExit, node: &str, causes: &ExitCauses<'_>) -> bool {
+    let exit = ExitAfterFault {
+        code: exit.code,
+        by_sigkill: exit.signal == Some(SIGKILL),
+        by_sigterm: exit.signal == Some(SIGTERM),
+        before_healed: true,
+        during_shutdown: true,
+    };
+    causes.changes.iter().any(|change| change.node == node)
+        || causes.faults.iter().any(|fault| {
+            fault.nodes.iter().any(|name| name == node)
+                && faults::named(&fault.kind).is_some_and(|kind| (kind.explains_exit)(&exit))
+        })
 }
 
 #[derive(Default)]

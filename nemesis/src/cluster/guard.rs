@@ -18,6 +18,7 @@ use harness_core::{
     length,
     sync::Lock,
 };
+use harness_lab::machine::MachineState;
 use harness_lab::{
     Node,
     patience::scaled,
@@ -107,6 +108,9 @@ impl Guards {
     }
 
     async fn renew_node(&self, at: usize) {
+        if is_halted(&self.nodes[at]) {
+            return;
+        }
         let mut held = self.node_scripts[at].lock().await;
         if (!held.scripts.is_empty() || held.stale)
             && let Err(why) = self.update(at, &mut held).await
@@ -182,6 +186,9 @@ impl Guards {
                     return Ok(());
                 }
                 held.stale = true;
+                if is_halted(&guards.nodes[at]) {
+                    return Ok(());
+                }
                 guards.update(at, &mut held).await
             })
         });
@@ -270,4 +277,10 @@ pub(crate) async fn disarm_guard(node: &Node, purge: bool) -> Result<Vec<GuardHe
     };
     let end = agent.guard(&request).await.map_err(|e| chain(&e))?;
     Ok(end.healed)
+}
+
+/// Whether the node's machine is off or frozen. Its guard is updated once it runs again.
+fn is_halted(node: &Node) -> bool {
+    let machine = node.machine.as_ref();
+    machine.is_some_and(|machine| machine.state() != MachineState::Running)
 }

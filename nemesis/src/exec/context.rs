@@ -19,7 +19,7 @@ use harness_core::{
     sync::Lock,
     trigger::FaultMoment,
 };
-use harness_lab::Node;
+use harness_lab::{Node, probe::Probe};
 use tokio::{
     sync::{broadcast, watch},
     time::{Instant, sleep, timeout_at},
@@ -40,7 +40,7 @@ use crate::{
     },
     fault::{AtFunction, Injection, NodeAbsence, Observation},
     plan::Planned,
-    points::{ArmedPoint, Functions},
+    points::Functions,
     targeting::{
         Selector, Target, Targets,
         resolve::{ResolveError, Resolved, TargetFacts},
@@ -79,7 +79,7 @@ pub(super) struct OpenFault {
     /// For a fault at a crash point: the node with the probe.
     pub probed: Option<usize>,
     /// The probe, once armed; replaced if its agent is lost.
-    point: Mutex<Option<Arc<ArmedPoint>>>,
+    point: Mutex<Option<Arc<Probe>>>,
     observed: AtomicBool,
     healing: AtomicBool,
 }
@@ -95,11 +95,11 @@ impl OpenFault {
         !self.healing.swap(true, Ordering::Relaxed)
     }
 
-    pub fn point(&self) -> Option<Arc<ArmedPoint>> {
+    pub fn point(&self) -> Option<Arc<Probe>> {
         self.point.locked().clone()
     }
 
-    pub fn set_point(&self, point: ArmedPoint) -> Arc<ArmedPoint> {
+    pub fn set_point(&self, point: Probe) -> Arc<Probe> {
         Arc::clone(self.point.locked().insert(Arc::new(point)))
     }
 

@@ -1,5 +1,5 @@
-//! Injects a fault when the system's process enters a function. The kernel sends the signal at that
-//! instruction.
+//! Injects a fault when the system's process enters a function, where the kernel sends the signal, or makes a file
+//! operation, where the layer does.
 //!
 //! ```text
 //! intent ──► arm ──► hit ──► triggered, asked, observed
@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use harness_capabilities::Program;
+use harness_capabilities::{Capabilities, Program};
 use harness_core::{
     fault::{Evidence, LedgerStep, Triggered},
     meta::FunctionEntry,
@@ -21,7 +21,7 @@ use harness_lab::remedy::chain;
 use harness_lab::{
     Exec, Node,
     patience::scaled,
-    probe::{Fire, ProbeError, ProbeHit, ProbeSignal},
+    probe::{Fire, Keep, Probe, ProbeError, ProbeHit, ProbeSignal},
 };
 use tokio::{
     sync::watch,
@@ -43,8 +43,9 @@ use crate::{
     },
     error::PrepareError,
     fault::{AtFunction, NodeAbsence, Observation},
+    file_points,
     plan::Planned,
-    points::ArmedPoint,
+    points::{Functions, PointError},
 };
 
 /// How long finding and trying a function on all nodes may take before the run.
@@ -63,11 +64,34 @@ pub(super) enum ProbeOutcome {
     NotArmed,
 }
 
+/// Dropping the result disarms it. The capabilities were checked with the plan.
+async fn arm(
+    functions: &dyn Functions,
+    capabilities: &Capabilities,
+    node: &Node,
+    entry: &FunctionEntry,
+    fire: Fire,
+    keep: Option<Keep>,
+) -> Result<Probe, PointError> {
+    if let (Some(pattern), Some(data)) = (entry.file_operation(), &capabilities.data) {
+        let folder = data.data_folder(node);
+        return Ok(file_points::arm(node, &folder, pattern, Some(fire))
+            .await?
+            .probe);
+    }
+    let program = capabilities
+        .program
+        .as_ref()
+        .map(|it| it.program())
+        .unwrap_or_default();
+    Ok(functions
+        .arm(node, &program, &entry.name, fire, keep)
+        .await?
+        .probe)
+}
+
 /// Arms and disarms each function, without a signal, on every node that its target may select.
 pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), PrepareError> {
-    let Some(program) = setup.capabilities.program.as_ref().map(|it| it.program()) else {
-        return Ok(());
-    };
     let mut tried = BTreeSet::new();
     let mut jobs = Vec::new();
     for planned in planned {
@@ -79,19 +103,18 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
             if !planned.target.may_select(name) || !tried.insert((name, entry.name.as_str())) {
                 continue;
             }
-            let (node, function) = (node.clone(), entry.name.clone());
-            let (functions, program) = (Arc::clone(&setup.functions), program.clone());
-            let key = (planned.id, function.clone(), node.name.to_string());
+            let key = (planned.id, entry.name.clone(), node.name.to_string());
+            let (node, entry) = (node.clone(), entry.clone());
+            let (functions, capabilities) =
+                (Arc::clone(&setup.functions), setup.capabilities.clone());
             jobs.push((key, async move {
                 let fire = Fire {
                     nth: 1,
                     signal: None,
                 };
-                let point = functions
-                    .arm(&node, &program, &function, fire, None)
-                    .await?;
+                let point = arm(&*functions, &capabilities, &node, &entry, fire, None).await?;
                 // Dropping the probe would disarm it too, but would not wait for that.
-                Ok(point.probe.disarm().await.is_ok())
+                Ok(point.disarm().await.is_ok())
             }));
         }
     }
@@ -189,8 +212,8 @@ pub(super) async fn disarm(fault: &OpenFault, deadline: Instant) -> Option<HealO
         // It has fired, and its node does not answer.
         return None;
     }
-    let ended = timeout_at(deadline, point.probe.disarm()).await;
-    match (ended, point.probe.fired()) {
+    let ended = timeout_at(deadline, point.disarm()).await;
+    match (ended, point.fired()) {
         (_, Some(_)) => {
             // If the node stays locked its heal fails too, and reports that.
             let _ = timeout_at(deadline, hold_process(fault)).await;
@@ -223,16 +246,16 @@ async fn hold_process(fault: &OpenFault) {
 }
 
 /// The hit that fired, or else the number of entries.
-async fn final_hit(point: &ArmedPoint, disarm: bool) -> Result<Result<ProbeHit, u64>, ProbeError> {
-    if let Some(hit) = point.probe.fired() {
+async fn final_hit(point: &Probe, disarm: bool) -> Result<Result<ProbeHit, u64>, ProbeError> {
+    if let Some(hit) = point.fired() {
         return Ok(Ok(hit));
     }
     if !disarm {
-        return point.probe.wait_fired().await.map(Ok);
+        return point.wait_fired().await.map(Ok);
     }
-    let end = point.probe.disarm().await?;
+    let end = point.disarm().await?;
     // A hit during the disarming counts.
-    Ok(point.probe.fired().ok_or(end.hits.iter().sum()))
+    Ok(point.fired().ok_or(end.hits.iter().sum()))
 }
 
 /// One function on one node.
@@ -246,7 +269,7 @@ struct CrashSite<'a> {
 
 impl CrashSite<'_> {
     /// Dropping the result disarms the probe.
-    async fn arm(&self) -> Result<ArmedPoint, String> {
+    async fn arm(&self) -> Result<Probe, String> {
         let LaneContext {
             cluster, functions, ..
         } = self.context;
@@ -257,9 +280,16 @@ impl CrashSite<'_> {
             nth: self.entry.nth,
             signal: Some(signal(self.fault)),
         };
-        let (program, function) = (self.program.program(), &self.entry.name);
+        let function = &self.entry.name;
         let keep = cluster.guards.keep(self.fault.head.id);
-        let armed = functions.arm(self.node, &program, function, fire, keep);
+        let armed = arm(
+            &**functions,
+            &cluster.capabilities,
+            self.node,
+            self.entry,
+            fire,
+            keep,
+        );
         armed.await.map_err(|error| {
             let why = chain(&error);
             format!("{function} cannot be watched on {}: {why}", self.node.name)
@@ -270,20 +300,20 @@ impl CrashSite<'_> {
     /// waiting was given up. Times without a probe are described in `gaps`.
     async fn wait(
         &self,
-        mut point: Arc<ArmedPoint>,
+        mut point: Arc<Probe>,
         gaps: &mut Vec<String>,
         progress: &mut TriggerProgress,
         cancel: &mut watch::Receiver<bool>,
-    ) -> (Arc<ArmedPoint>, Option<&'static str>) {
+    ) -> (Arc<Probe>, Option<&'static str>) {
         loop {
             let given_up = tokio::select! {
                 biased;
-                _ = point.probe.wait_fired() => None,
+                _ = point.wait_fired() => None,
                 () = progress.operation_completed() => Some("the operation was over"),
                 () = cancelled(cancel) => Some("the load ended"),
             };
-            let is_lost = matches!(point.probe.progress().end, Some(Err(_)));
-            if given_up.is_some() || point.probe.fired().is_some() || !is_lost {
+            let is_lost = matches!(point.progress().end, Some(Err(_)));
+            if given_up.is_some() || point.fired().is_some() || !is_lost {
                 return (point, given_up);
             }
             let lost = Instant::now();
@@ -297,7 +327,7 @@ impl CrashSite<'_> {
                 Ok(again) => {
                     point = self.fault.set_point(again);
                     let away_ms = lost.elapsed().as_millis();
-                    gaps.push(if point.probe.armed().kept {
+                    gaps.push(if point.armed().kept {
                         format!("the agent was not reached for {away_ms} ms, but the probe stayed armed: no entry was missed")
                     } else {
                         format!(
@@ -313,7 +343,7 @@ impl CrashSite<'_> {
         }
     }
 
-    async fn rearm(&self) -> Result<ArmedPoint, String> {
+    async fn rearm(&self) -> Result<Probe, String> {
         let deadline = Instant::now() + scaled(REARM_LIMIT);
         let point = loop {
             match self.arm().await {
@@ -322,12 +352,12 @@ impl CrashSite<'_> {
             }
         };
         // If only the connection was lost, the agent has kept the probe.
-        if point.probe.armed().kept {
+        if point.armed().kept {
             return Ok(point);
         }
         match self.check_running().await {
             // The new probe may fire at once, which also explains a process that does not run.
-            Err(why) if point.probe.fired().is_none() => Err(why),
+            Err(why) if point.fired().is_none() => Err(why),
             _ => Ok(point),
         }
     }
@@ -350,11 +380,15 @@ impl CrashSite<'_> {
         }
     }
 
+    fn verb(&self) -> &'static str {
+        self.entry.file_operation().map_or("entered", |_| "done")
+    }
+
     fn describe_miss(&self, entries: u64, given_up: Option<&str>) -> String {
         let FunctionEntry { name, nth, .. } = self.entry;
         let entered = match entries {
-            0 => "never entered".to_owned(),
-            _ => format!("entered {entries} times of the {nth} required"),
+            0 => format!("never {}", self.verb()),
+            _ => format!("{} {entries} times of the {nth} required", self.verb()),
         };
         let until = given_up.unwrap_or("the probe was removed");
         format!(
@@ -367,8 +401,9 @@ impl CrashSite<'_> {
         let clock = self.context.journal.clock();
         let (fired_ns, bound_ns) = to_run_time(self.node, hit.wall_ns, &*clock).await;
         let what = format!(
-            "{} entered, {} time, pid {} on {}",
+            "{} {}, {} time, pid {} on {}",
             self.entry.short_name(),
+            self.verb(),
             ordinal(self.entry.nth),
             hit.pid,
             self.node.name
@@ -393,12 +428,16 @@ impl CrashSite<'_> {
         }
         confirm(node, pid, signal(fault)).await?;
         self.check_is_system(pid).await?;
+        let place = match self.entry.file_operation() {
+            Some(operation) => format!("after its {} {operation} (", ordinal(hit.hit)),
+            None => format!(
+                "at entry {} of {} (address {:#x}, ",
+                hit.hit, self.entry.name, hit.ip
+            ),
+        };
         let text = format!(
-            "process {pid} {} at entry {} of {} (address {:#x}, thread {}, {} ns on its monotonic clock)",
+            "process {pid} {} {place}thread {}, {} ns on its monotonic clock)",
             effect(signal(fault)),
-            hit.hit,
-            self.entry.name,
-            hit.ip,
             hit.tid,
             hit.monotonic_ns
         );

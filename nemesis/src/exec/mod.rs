@@ -245,6 +245,13 @@ pub fn check_capabilities(
     let mut missing = planned
         .kind
         .missing(capabilities, planned.entry().is_some());
+    if planned
+        .entry()
+        .is_some_and(|entry| entry.file_operation().is_some())
+        && capabilities.data.is_none()
+    {
+        missing.push("data folder to watch");
+    }
     let watched = planned.watch().map(|watch| &watch.what);
     missing.extend(watched.and_then(|what| watched::missing_to_watch(capabilities, what)));
     if !missing.is_empty() {

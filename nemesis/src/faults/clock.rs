@@ -74,6 +74,11 @@ const WATCH_MS: i64 = 3_000;
 const STROBE_MAX_S: u32 = 1_800;
 const NS_PER_MS: i64 = 1_000_000;
 
+/// Whether this evidence is of a node's own clock, rather than of one process.
+pub fn is_of_node(evidence: &str) -> bool {
+    evidence.starts_with("the wall clock ")
+}
+
 /// Succeeds where the node owns its clock and may set it; else `$why` says why not.
 // Bit 25 of the effective capabilities: CAP_SYS_TIME.
 const OWNS: &str = r#"owns_clock() {
@@ -118,8 +123,8 @@ const START_SERVICES: &str = r#"start_services() {
 }
 "#;
 
-/// Sets `$wall` and `$mono` to milliseconds of the two clocks.
-const CLOCKS: &str = "clocks() { wall=$(($(date +%s%N) / 1000000)); mono=$(awk '{ printf \"%d\", $1 * 1000 }' /proc/uptime); }\n";
+/// Sets `$wall` and `$mono` to milliseconds of the two clocks. Starts no process between the two readings.
+const CLOCKS: &str = "clocks() { wall=$(($(date +%s%N) / 1000000)); read -r mono _ </proc/uptime; mono=$((${mono%.*} * 1000 + 1${mono#*.} * 10 - 1000)); }\n";
 /// Identifies the boot that the notes belong to.
 const BOOT: &str = "boot_id() { cat /proc/sys/kernel/random/boot_id; }\n";
 /// Reads the notes to `$was` and `$since`, and sets `$booted` if the node has booted since.
@@ -142,7 +147,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
             Some(alternate(by, period)),
         ),
         "skew" => (format!("skew {}", options.number("rate")), None),
-        _ => (format!("jump {}", by * NS_PER_MS), Some(set(by))),
+        _ => (format!("jump {}", by * NS_PER_MS), Some(set(by, near))),
     };
     let of_process = format!(
         "{process}cp {STARTER} \"$notes/agent\" && \"$notes/agent\" --version >/dev/null || fail 'the agent cannot be run from the folder of the fault'\n\
@@ -196,9 +201,12 @@ fn recheck(observe: &str) -> String {
     )
 }
 
-fn set(by: i64) -> String {
+fn set(by: i64, near: i64) -> String {
     format!(
-        "set_wall $((wall + ({by}))) || fail 'the clock cannot be set'\necho 'the wall clock was moved by {by} ms'\n"
+        "{OFF}was=$wall since=$mono n=0\n\
+         until near {by} {near} || [ $n -ge {SETS_MAX} ]; do\n\
+         n=$((n+1)); set_wall $((wall - off + ({by}))) || fail 'the clock cannot be set'\ndone\n\
+         echo 'the wall clock was moved by {by} ms'\n"
     )
 }
 

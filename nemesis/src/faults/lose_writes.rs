@@ -4,15 +4,30 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::layer::{self, FIND, LAYER, begin};
 use crate::fault::{
-    Capability, ExitAfterFault, Fault, FaultNeeds,
-    options::FaultOptions,
+    AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds,
+    options::{FaultOptions, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
-    summary: "simulates a power cut: kills the process on all target nodes at one instant and discards unsynced writes in the data folder; creations, renames and removals of files survive",
+    summary: "simulates a power cut: kills the process on all target nodes at one instant and discards unsynced writes in the data folder",
     evidence: "the process is gone; the bytes lost in each file, if any",
     heal: "starts the process on the remaining data; lost writes stay lost",
+    options: &[
+        option(
+            "names",
+            OptionType::OneOf(&["kept", "lost"]),
+            "kept",
+            "whether creations, renames and removals survive in a folder that was not synced since",
+        ),
+        option(
+            "tear",
+            OptionType::OneOf(&["no", "yes"]),
+            "no",
+            "keep each file's unsynced changes up to a sector boundary within its last write",
+        ),
+    ],
+    at_function: AtFunction::WhileFrozen,
     needs: FaultNeeds {
         option: Some(layer::OPTION),
         node: layer::NODE_NEEDS,
@@ -34,16 +49,30 @@ static SCRIPTS: Scripted = Scripted {
 /// How many files the evidence lists by name.
 const LISTED_MAX: u32 = 12;
 
-fn render(_options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
+fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
+    let names = if options.word("names") == "lost" {
+        " names"
+    } else {
+        ""
+    };
+    let tear = if options.word("tear") == "yes" {
+        " tear"
+    } else {
+        ""
+    };
     let inject = format!(
-        "{begin}said=$(\"$folder.layer/agent\" layer-tell \"$folder\" lose) || exit 1\n\
+        "{begin}said=$(\"$folder.layer/agent\" layer-tell \"$folder\" lose{names}{tear}) || exit 1\n\
          echo \"$said\" | awk '\n\
          $1 == \"lost\" {{ files++; cut = $4 > 0 ? $4 : 0; bytes += $3 + cut\n\
          if (files <= {LISTED_MAX}) {{ line = $2 \":\"; if ($3 > 0) line = line \" \" $3 \" bytes are as they were,\"\n\
          if ($4 != 0) line = line \" \" cut \" bytes cut off,\"; told = told line \" \" $5 \" bytes long\\n\" }} }}\n\
+         $1 == \"torn\" && files <= {LISTED_MAX} {{ told = told $2 \": its last write is torn at byte \" $3 \"\\n\" }}\n\
+         $1 == \"undone\" && ++names <= {LISTED_MAX} {{ undone = undone \", \" $2 \" \" $3 }}\n\
          $1 == \"given-up\" && $2 > 0 {{ kept = $2 }}\n\
-         END {{ if (files) printf \"%d bytes of %d files that were not synced are lost\\n%s\", bytes, files, told; else print \"nothing was un-synced: no byte is lost\"\n\
+         END {{ if (files) printf \"%d bytes of %d files that were not synced are lost\\n%s\", bytes, files, told; else if (!names) print \"nothing was un-synced: no byte is lost\"\n\
          if (files > {LISTED_MAX}) printf \"and of %d files more\\n\", files - {LISTED_MAX}\n\
+         if (names) printf \"%d changes of names that were not synced are undone:%s\\n\", names, substr(undone, 2)\n\
+         if (files || names) print \"POSIX allows this loss; whether ext4 has it, only power-cut shows\"\n\
          if (kept) printf \"kept were changes of which there were too many to be undone, %d times\\n\", kept }}' >\"$notes/done\"\n\
          [ -s \"$notes/done\" ] || fail \"the layer answered: $said\"\ncat \"$notes/done\"\n",
         begin = begin(env),

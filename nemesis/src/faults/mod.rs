@@ -32,6 +32,7 @@ pub mod wipe;
 mod shared;
 
 use harness_core::registered::Registered;
+pub use shared::layer::OPTION as LAYER_OPTION;
 
 use crate::fault::Fault;
 

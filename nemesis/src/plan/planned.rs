@@ -138,7 +138,7 @@ impl Planned {
     }
 
     /// The phase of an operation that it waits for, alone or before something else.
-    pub(crate) fn phase(&self) -> Option<&OperationPhase> {
+    pub fn phase(&self) -> Option<&OperationPhase> {
         match &self.trigger {
             Some(Trigger::Phase(phase)) => Some(phase),
             _ => self.during(),
@@ -146,7 +146,7 @@ impl Planned {
     }
 
     /// Its crash point, if it has one.
-    pub(crate) fn entry(&self) -> Option<&FunctionEntry> {
+    pub fn entry(&self) -> Option<&FunctionEntry> {
         match &self.trigger {
             Some(Trigger::Function(entry)) => Some(entry),
             _ => None,

@@ -2,7 +2,7 @@
 //! `@at=12s`.
 //!
 //! ```text
-//! trigger   = phase | "at=" delay [ ".." delay ] | [ phase "/" ] ( "fn=" function [ "#" entry ] | watch )
+//! trigger   = phase | "at=" delay [ ".." delay ] | [ phase "/" ] ( ( "fn=" function | "io=" kind ":" glob ) [ "#" entry ] | watch )
 //! watch     = see [`super::watch`]
 //! phase     = operation [ ".done" ] [ "+" delay [ ".." delay ] ]
 //! delay     = a duration with its unit: 300ms, 2s, 1m30s
@@ -18,6 +18,7 @@
 //! - `kill:subject@join/fn=main.run` arms the probe on the joining node from the next join's invocation to
 //!   its completion. If the function is not entered, it tries the join after that. The join is delayed
 //!   until the probe is armed. Watches work the same way.
+//! - `lose-writes:n4@io=rename:**/cluster.yaml` acts just after that file operation, and otherwise like `fn=`.
 //! - `partition@at=12s` is injected once, 12 s after the load starts.
 
 use std::{fmt, ops::RangeInclusive};
@@ -25,6 +26,7 @@ use std::{fmt, ops::RangeInclusive};
 use harness_core::{
     meta::{FunctionEntry, Trigger},
     suggest::nearest,
+    trigger::{FILE_OPERATIONS, FILE_POINT},
 };
 use thiserror::Error;
 
@@ -36,6 +38,8 @@ use crate::symbols::MAX_NAME_BYTES;
 
 const FUNCTION: &str = "fn=";
 const AT: &str = "at=";
+/// The layer reads commands of up to 1024 bytes.
+const MAX_GLOB_BYTES: usize = 512;
 
 /// A trigger as written on the command line. Each planned fault draws its own delay from it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -124,7 +128,11 @@ pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
         return Ok(TriggerSpec::At(TimeTrigger { from_ms, to_ms }));
     }
     // A function's name, a pattern and a path may have slashes of their own.
-    let begins = |text: &str| text.starts_with(FUNCTION) || watch::starts_with_keyword(text);
+    let begins = |text: &str| {
+        text.starts_with(FUNCTION)
+            || text.starts_with(FILE_POINT)
+            || watch::starts_with_keyword(text)
+    };
     let slash = text
         .match_indices('/')
         .find(|(at, _)| begins(&text[at + 1..]));
@@ -139,7 +147,8 @@ pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
             return Ok(TriggerSpec::Phase(phase?));
         }
     };
-    match what.strip_prefix(FUNCTION) {
+    let file_point = what.starts_with(FILE_POINT).then_some(what);
+    match what.strip_prefix(FUNCTION).or(file_point) {
         Some(function) => parse_entry(function, after)
             .map(TriggerSpec::Entry)
             .map_err(wrong),
@@ -154,7 +163,7 @@ fn unknown(text: &str) -> Option<String> {
     let (head, _) = text.split_once('=')?;
     let word = head.rsplit('/').next().unwrap_or(head);
     let word = word.split(':').next().unwrap_or(word);
-    let words = watch::WORDS.into_iter().chain(["fn", "at"]);
+    let words = watch::WORDS.into_iter().chain(["fn", "io", "at"]);
     let hint = nearest(word, words)
         .map(|near| format!("; did you mean {near:?}?"))
         .unwrap_or_default();
@@ -175,6 +184,9 @@ fn parse_entry(text: &str, after: Option<PhaseTrigger>) -> Result<EntryTrigger, 
             (name, nth)
         }
     };
+    if let Some(operation) = name.strip_prefix(FILE_POINT) {
+        check_file_operation(operation)?;
+    }
     if name.is_empty() || name.contains(char::is_whitespace) {
         return Err(format!("{name:?} is not a function name"));
     }
@@ -188,6 +200,32 @@ fn parse_entry(text: &str, after: Option<PhaseTrigger>) -> Result<EntryTrigger, 
         nth,
         after,
     })
+}
+
+fn check_file_operation(text: &str) -> Result<(), String> {
+    let (kind, glob) = text.split_once(':').unwrap_or((text, ""));
+    if !FILE_OPERATIONS.contains(&kind) {
+        let kinds = FILE_OPERATIONS.join(", ");
+        return Err(format!(
+            "no file operation is called {kind:?}; there are {kinds}"
+        ));
+    }
+    if glob.is_empty()
+        || glob.starts_with('/')
+        || glob.contains(char::is_whitespace)
+        || glob.len() > MAX_GLOB_BYTES
+    {
+        return Err(format!(
+            "io={kind}: needs a path in the data folder, without white space and of at most {MAX_GLOB_BYTES} bytes, as in io={kind}:**/cluster.yaml"
+        ));
+    }
+    Ok(())
+}
+
+impl EntryTrigger {
+    pub fn is_file_operation(&self) -> bool {
+        self.name.starts_with(FILE_POINT)
+    }
 }
 
 impl fmt::Display for TriggerSpec {
@@ -208,7 +246,12 @@ impl fmt::Display for TriggerSpec {
         if let Some(after) = &entry.after {
             write!(f, "{after}/")?;
         }
-        write!(f, "{FUNCTION}{}", entry.name)?;
+        let keyword = if entry.is_file_operation() {
+            ""
+        } else {
+            FUNCTION
+        };
+        write!(f, "{keyword}{}", entry.name)?;
         match entry.nth {
             1 => Ok(()),
             nth => write!(f, "#{nth}"),
@@ -253,6 +296,13 @@ mod tests {
         const JOIN: &str = "github.com/lxc/lxd/lxd/cluster.Join";
         for (text, name, nth, after, shown) in [
             (format!("fn={JOIN}"), JOIN, 1, None, format!("fn={JOIN}")),
+            (
+                "io=rename:a/**/b.yaml#2".to_owned(),
+                "io=rename:a/**/b.yaml",
+                2,
+                None,
+                "io=rename:a/**/b.yaml#2".to_owned(),
+            ),
             (format!("fn={JOIN}#1"), JOIN, 1, None, format!("fn={JOIN}")),
             (
                 "fn=main.(*App).run.func1#12".to_owned(),
@@ -326,6 +376,9 @@ mod tests {
             ("join+9999s", "at most"),
             ("join+99999999999999999999s", "not a duration"),
             ("fn=", "not a function name"),
+            ("io=flush:a", "there are create, write"),
+            ("io=write", "needs a path"),
+            ("io=write:/etc/a", "needs a path"),
             ("fn=a b", "not a function name"),
             ("fn=main.run#0", "between 1 and"),
             ("fn=main.run#", "between 1 and"),

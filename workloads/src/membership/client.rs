@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
-    workload::membership::{AllowedChange, MembershipParameters},
+    workload::membership::{AllowedChange, FORM, MembershipParameters, RETRY_FORM},
 };
 
 /// Timeout for preparing a node to join.
@@ -94,6 +94,7 @@ impl MembershipClients {
     pub fn deadline(parameters: &MembershipParameters, f: &str) -> Option<Duration> {
         match f {
             LIST => Some(parameters.change_timeout.min(LIST_LIMIT)),
+            FORM | RETRY_FORM => Some(parameters.change_timeout),
             f => change(f).map(|_| parameters.change_timeout + STAND_BY_LIMIT + END_MARGIN),
         }
     }

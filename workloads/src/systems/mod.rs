@@ -55,7 +55,10 @@ pub static SYSTEMS: Registered<SystemDescriptor> = Registered::new(|| BUILT_IN.t
 pub static SOFTWARE: Registered<Software> =
     Registered::new(|| BUILT_IN.iter().flat_map(|system| system.software).collect());
 
-/// The default of a command is the first that can do what the command needs.
+/// The default of `sweep` and `trace --op`.
+pub static DEFAULT_OF_SWEEPS: &SystemDescriptor = &lxd::DESCRIPTOR;
+
+/// The first is the default of the other commands.
 static BUILT_IN: &[&SystemDescriptor] = &[
     &dqlite::DESCRIPTOR,
     &lxd::DESCRIPTOR,

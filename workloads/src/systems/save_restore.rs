@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use harness_capabilities::CapabilityError;
 use harness_lab::{Exec, Node, shell::quote};
 
-use super::{SystemError, supervised};
+use super::{SystemError, scripts, supervised};
 
 /// Where copies are kept on a node. Not below a system's own folder, which is removed when a node is wiped.
 const COPIES_FOLDER: &str = "/srv/harness/fresh";
@@ -36,21 +36,36 @@ pub trait SaveRestore: Send + Sync {
 
     /// Tries to make this member the leader. Best effort: another member may end up leading.
     async fn prefer_leader(&self, members: &[Node], wanted: &Node);
+
+    /// Whether it pays for a few runs to save a cluster instead of forming each.
+    fn saves_time(&self) -> bool {
+        true
+    }
 }
 
-/// Copies a folder of a node whose system does not run, and stamps the copy.
+/// Copies a folder of a node whose system does not run, and a file beside it if that exists. Stamps the copy.
 pub(super) async fn save(
     node: &Node,
     system: &str,
-    folder: &str,
+    (folder, file): (&str, Option<&str>),
     stamp: &str,
 ) -> Result<(), CapabilityError> {
     let kept = quote(&format!("{COPIES_FOLDER}/{system}"));
     // Mounts below the folder are the system's own, and are made again when it starts.
     let text = format!(
-        "set -e\nkept={kept}\nrm -rf \"$kept\"\nmkdir -p \"$kept\"\ncp -a -x --reflink=auto --sparse=always {folder} \"$kept/data\"\nprintf '%s' {stamp} >\"$kept/stamp\"\n",
+        r#"set -e
+kept={kept} file={file}
+rm -rf "$kept"
+mkdir -p "$kept" {folder}
+cp -a -x --reflink=auto --sparse=always {folder} "$kept/data"
+[ ! -e "$file" ] || cp -a "$file" "$kept/file"
+printf '%s' {stamp} >"$kept/stamp"
+{sync}
+"#,
+        file = quote(file.unwrap_or_default()),
         folder = quote(folder),
         stamp = quote(stamp),
+        sync = scripts::sync(),
     );
     supervised::script(node, "keep a copy of its data", text, COPY_TIMEOUT)
         .await
@@ -70,11 +85,14 @@ pub(super) async fn saved_stamp(
     Ok(output.status.success().then(|| output.stdout_text()))
 }
 
-/// A shell command that restores the copy to `folder`, which must not exist.
-pub(super) fn restore_command(system: &str, folder: &str) -> String {
+/// Shell commands that restore what [`save`] copied. The folder must be empty or absent, and the file absent.
+pub(super) fn restore_command(system: &str, (folder, file): (&str, Option<&str>)) -> String {
     format!(
-        "mkdir -p \"$(dirname {1})\" && cp -a --reflink=auto --sparse=always {0} {1}",
-        quote(&format!("{COPIES_FOLDER}/{system}/data")),
-        quote(folder)
+        r#"kept={kept}
+mkdir -p {folder} && cp -aT --reflink=auto --sparse=always "$kept/data" {folder} || exit 1
+[ ! -e "$kept/file" ] || cp -a "$kept/file" {file} || exit 1"#,
+        kept = quote(&format!("{COPIES_FOLDER}/{system}")),
+        folder = quote(folder),
+        file = quote(file.unwrap_or_default()),
     )
 }

@@ -8,6 +8,7 @@
 //! [`super::supervised`] parses their output:
 //! `running PID`, `absent`, `gone PID`, `alive PID`, `state PID S`.
 
+use harness_core::frame::POWER_CUT_FLAG;
 use harness_lab::shell::quote;
 
 /// How long a killed process may take to vanish.
@@ -48,6 +49,25 @@ pub(super) const MOUNT_LAYER: &str = r#"mount_layer() {
   "$base/data.layer/agent" layer-mount "$base/data"
 }
 "#;
+
+/// A command that writes everything to the disk, on a node whose power can be cut.
+pub(super) fn sync() -> String {
+    format!("[ ! -e {POWER_CUT_FLAG} ] || sync")
+}
+
+/// Runs a command that changes the data of a stopped system, so that no power cut undoes it, real or simulated.
+pub(super) fn change_data(base: &str, command: &str) -> String {
+    format!(
+        r#"base={base}
+{MOUNT_DATA}{MOUNT_LAYER}mount_data && mount_layer || exit 1
+{command}
+[ ! -e "$base/data.layer/agent" ] || "$base/data.layer/agent" layer-tell "$base/data" keep || exit 1
+{sync}
+"#,
+        base = quote(base),
+        sync = sync(),
+    )
+}
 
 /// Reads `$pid` from the pid file and defines `alive`, which is false for a zombie.
 fn find(base: &str) -> String {
@@ -228,7 +248,8 @@ exit 1
 pub fn wipe(base: &str, release: &str) -> String {
     // Wiping the data of a live process would cause failures that are the harness's own.
     format!(
-        "said=$({kill})\necho \"$said\"\ncase \"$said\" in alive*) exit 0 ;; esac\n{release}\nrm -rf {base}\nmkdir -p {base}\n",
+        "said=$({kill})\necho \"$said\"\ncase \"$said\" in alive*) exit 0 ;; esac\n{release}\nrm -rf {base}\nmkdir -p {base}\n{sync}\n",
+        sync = sync(),
         kill = kill(base),
         base = quote(base),
     )
@@ -237,7 +258,8 @@ pub fn wipe(base: &str, release: &str) -> String {
 /// Runs `release` unless the process runs: `alive PID` or `absent`.
 pub fn release(base: &str, release: &str) -> String {
     format!(
-        "{find}\nif alive; then echo \"alive $pid\"; exit 0; fi\n{release}\necho absent\n",
+        "{find}\nif alive; then echo \"alive $pid\"; exit 0; fi\n{release}echo absent\n",
+        release = change_data(base, release),
         find = find(base)
     )
 }

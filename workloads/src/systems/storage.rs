@@ -21,7 +21,7 @@ pub const LAYER_OPTION: OptionSpec = OptionSpec::new(
 )
 .default("false");
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
     pub size_bytes: Option<u64>,
     pub layer: bool,
@@ -46,6 +46,10 @@ impl Storage {
 
     pub fn is_mounted(self) -> bool {
         self.layer || self.size_bytes.is_some()
+    }
+
+    pub fn is_plain(&self) -> bool {
+        !self.is_mounted()
     }
 
     /// Kills the process, runs the script `release`, removes the process's folder, and makes an empty data

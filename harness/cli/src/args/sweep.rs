@@ -17,26 +17,31 @@ pub struct SweepArgs {
         value_name = "NAME"
     )]
     pub system: String,
-    /// The operation whose functions are the crash points: join, remove or failed-join
+    /// The operation to interrupt: join, remove, failed-join, or form (the first node's bootstrap)
     #[arg(long, value_name = "OP", required_unless_present = "resume")]
     pub op: Option<String>,
     /// Cause of a failed-join, if the system supports it: name-clash, unreachable-member, refused-address,
     /// unwritable-certificate, port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
     #[arg(long, value_name = "HOW")]
     pub fail_by: Option<String>,
-    /// Node that gets the fault: joiner, issuer (of the token), leader, follower or removed
-    #[arg(long, value_name = "WHO", required_unless_present = "resume")]
+    /// Node that gets the fault: joiner, issuer (of the token), leader, follower, removed or first [default: the node that
+    /// the operation is about]
+    #[arg(long, value_name = "WHO")]
     pub victim: Option<String>,
-    /// Only functions whose names match [default: the system's clustering functions]
+    /// The crash points: functions, or files for each distinct file operation and the acknowledgement [default: functions]
+    #[arg(long, value_name = "WHAT")]
+    pub at: Option<String>,
+    /// Only points whose names match [default: the system's clustering functions]
     #[arg(long = "match", value_name = "REGEX", conflicts_with = "points")]
     pub pattern: Option<String>,
-    /// Read function names from this file, one per line, instead of tracing
+    /// Read the points' names from this file, one per line, instead of tracing
     #[arg(long, value_name = "FILE")]
     pub points: Option<PathBuf>,
-    /// Fault to inject: kill, or pause+partition (pause at the point, partition, then resume)
-    #[arg(long, value_name = "FAULT", default_value = "kill")]
-    pub fault: String,
-    /// Initial cluster size [default: 3; 4 for remove]
+    /// Fault to inject: kill, pause+partition (pause at the point, partition, then resume), lose-writes, lose-writes+names,
+    /// lose-writes+tear, or power-cut [default: kill; lose-writes with --at files]
+    #[arg(long, value_name = "FAULT")]
+    pub fault: Option<String>,
+    /// Initial cluster size [default: 3; 4 for remove; 1 for form]
     #[arg(long, value_name = "N")]
     pub members: Option<usize>,
     /// Clusters to run in parallel, on separate nodes [default: as many as fit in the lab]
@@ -64,7 +69,7 @@ pub struct SweepArgs {
     #[arg(long)]
     pub no_mends: bool,
     /// Resume an interrupted sweep with its stored parameters: its folder, or "latest"
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["op", "fail_by", "victim", "pattern", "points", "members", "first"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["op", "at", "fail_by", "victim", "pattern", "points", "members", "first"])]
     pub resume: Option<PathBuf>,
     #[command(flatten)]
     pub consent: super::consent::ConsentArgs,

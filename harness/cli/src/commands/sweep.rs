@@ -4,10 +4,11 @@ use harness_core::exit::Exit;
 use harness_engine::{
     effects::StoredEffects,
     failure::Failure,
-    options::parse_time,
+    options::{ChosenSystem, parse_time},
     results::{PAGE, display_path},
     sweep::{ClusterCount, StoredSweep, SweepChoice, SweepEnd, SweepRequest},
 };
+use harness_nemesis::faults::LAYER_OPTION;
 use harness_report::sweep::{minimal, table};
 
 use super::consent;
@@ -34,22 +35,33 @@ pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
 }
 
 fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepRequest, Failure> {
-    let system = |name: &str| args.system_options.configure(name)?.restorable("a sweep");
+    let system = |name: &str, with_layer: bool| {
+        let mut values = args.system_options.0.clone();
+        if with_layer {
+            values.remove(LAYER_OPTION.name);
+            values.set(LAYER_OPTION.name, true);
+        }
+        ChosenSystem::new(name, &values)?.restorable("a sweep")
+    };
     let lab = args.choice.clone().into();
     let Some(stored) = resumed else {
         let choice = SweepChoice {
             op: args.op.as_deref().unwrap_or_default(),
             fail_by: args.fail_by.as_deref(),
             victim: args.victim.as_deref(),
-            fault: Some(&args.fault),
+            at: args.at.as_deref(),
+            fault: args.fault.as_deref(),
             members: args.members,
             pattern: args.pattern.as_deref(),
             points: args.points.as_deref(),
         };
-        return SweepRequest::new(system(&args.system)?, &choice, lab);
+        return SweepRequest::new(system(&args.system, choice.needs_layer()?)?, &choice, lab);
     };
     let head = stored.journal.head();
-    let mut system = system(&head.system)?;
+    let mut system = system(
+        &head.system,
+        head.is_at_files() || head.fault.is_simulated_cut(),
+    )?;
     if let Some(configured) = (system.descriptor.restore)(&head.system_config) {
         let mut effects = StoredEffects::of(&stored.folder);
         effects.add_system(&configured.stored, &system.configured.stored);

@@ -56,7 +56,7 @@ pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
 /// even though its effect is indeterminate.
 fn has_intended_outcome(op: SweepOp, end: &OpEnd) -> bool {
     match op {
-        SweepOp::Join | SweepOp::Remove => end.end == "ok",
+        SweepOp::Join | SweepOp::Remove | SweepOp::Form => end.end == "ok",
         SweepOp::FailedJoin => {
             end.end == "fail" || (end.end == "info" && end.kind.as_deref() == Some(ANSWERED_ERROR))
         }

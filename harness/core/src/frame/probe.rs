@@ -85,6 +85,8 @@ pub enum ProbeMethod {
     UprobePmu,
     /// One link for all of them (Linux 6.6).
     UprobeMulti,
+    /// The layer over the data folder reports file operations.
+    Layer,
 }
 
 /// One line of the stream's data.

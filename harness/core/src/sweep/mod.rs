@@ -37,6 +37,8 @@ words! {
         Remove = "remove",
         /// A node joins in a way that fails, so that its revert runs.
         FailedJoin = "failed-join",
+        /// An empty node starts and becomes a cluster of one.
+        Form = "form",
     }
 }
 
@@ -53,6 +55,8 @@ words! {
         Follower = "follower",
         /// The member that is removed.
         Removed = "removed",
+        /// The node that forms the cluster.
+        First = "first",
     }
 }
 
@@ -63,8 +67,28 @@ words! {
         Kill = "kill",
         /// SIGSTOP at the instruction, the node is cut off from all others, SIGCONT.
         PausePartition = "pause+partition",
+        /// A simulated power cut that keeps all names.
+        LoseWrites = "lose-writes",
+        /// The same, and the changes of folders that were not synced are lost.
+        LoseNames = "lose-writes+names",
+        /// The same as `lose-writes`, and the last write to each file is torn.
+        TearWrites = "lose-writes+tear",
+        /// A real power cut of a virtual machine.
+        PowerCut = "power-cut",
     }
 }
+
+impl SweepFault {
+    /// Whether it loses what POSIX allows a power cut to lose, which can be more than a real file system does.
+    pub fn is_simulated_cut(self) -> bool {
+        matches!(self, Self::LoseWrites | Self::LoseNames | Self::TearWrites)
+    }
+}
+
+/// Among the [`SweepHead::system_arguments`] of a sweep whose points are file operations.
+pub const AT_FILES: [&str; 2] = ["--at", "files"];
+/// The last point of such a sweep: just after the operation has completed.
+pub const ACKNOWLEDGED: &str = "acknowledged";
 
 words! {
     /// Repairs, in the order in which they are tried. Every point includes the restart.
@@ -87,7 +111,7 @@ pub struct SweepHead {
     pub format_version: u32,
     /// The system under test.
     pub system: String,
-    /// The flags that chose the system, its version and its options; empty in older files.
+    /// The flags that chose the system, its version, its options, the lab and the kind of points; empty in older files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub system_arguments: Vec<String>,
     /// The system's options as it stores them, for `--resume`; null in older files.
@@ -123,13 +147,18 @@ pub struct SweepHead {
 }
 
 impl SweepHead {
+    /// Whether its points are file operations.
+    pub fn is_at_files(&self) -> bool {
+        self.system_arguments.chunks(2).any(|pair| pair == AT_FILES)
+    }
+
     /// How the join is made to fail; `None` for other operations.
     pub fn fails_by(&self) -> Option<FailBy> {
         (self.op == SweepOp::FailedJoin).then(|| self.fail_by.unwrap_or(FailBy::NameClash))
     }
 }
 
-/// A function that the operation enters.
+/// A function that the operation enters, or a file operation that it makes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashPoint {
     /// Position in order of first entry, from 1.
@@ -152,6 +181,9 @@ pub struct CrashPoint {
 
 /// A function's name without the path of its package: `cluster.Join`.
 pub fn short_name(function: &str) -> &str {
+    if let Some(operation) = function.strip_prefix(crate::trigger::FILE_POINT) {
+        return operation;
+    }
     let end = function.find(['(', '[']).unwrap_or(function.len());
     let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
     &function[start..]

@@ -85,7 +85,8 @@ fn source_name(source: Source, label: Option<&str>) -> String {
     }
 }
 
-/// Summarizes the newest view of each source. `members` are the permanent members, without `subject`.
+/// Summarizes the newest view of each source. `members` are the permanent members, which include `subject`
+/// only if it forms the cluster.
 pub fn remains(
     views: &[View],
     nodes: &[SweepNode<'_>],
@@ -117,7 +118,7 @@ pub fn remains(
             Reading::Members(listed) => Some(listed),
             Reading::Unread { .. } => None,
         };
-        if *node == subject {
+        if *node == subject && !members.contains(node) {
             found.own.insert(place.clone(), listed.map(Vec::len));
             continue;
         }
@@ -228,8 +229,7 @@ impl Remains {
             };
         }
         // Each of its own sources must be readable and list more than one member.
-        let itself =
-            !self.own.is_empty() && own().all(|(_, count)| count.is_some_and(|count| count > 1));
+        let itself = own().all(|(_, count)| count.is_some_and(|count| count > 1));
         if every(ListedOn::All) && itself && all.iter().all(|held| !held.pending) {
             return SubjectStatus::In;
         }

@@ -116,7 +116,8 @@ impl RequestedFaults {
                 continue;
             };
             let f = phase.f.as_str();
-            if !operations.contains(&f) {
+            let only = workload.membership().and_then(|it| it.only.as_ref());
+            if !operations.contains(&f) && only.is_none_or(|only| only.f() != f) {
                 return Err(Failure::usage(format!(
                     "nemesis: {lane}: the workload {name} has no operation {f:?} that a fault could wait for; it has {}",
                     operations.join(", ")
@@ -138,7 +139,17 @@ impl RequestedFaults {
     /// Refuses faults that need an option which the run lacks.
     pub fn check_options(&self, config: &RunConfig) -> Result<(), Failure> {
         let is_set = |name| !matches!(config.values.get(name), None | Some(Value::Bool(false)));
-        for kind in self.lanes.iter().map(|lane| lane.kind) {
+        let layer = faults::LAYER_OPTION;
+        for lane in &self.lanes {
+            if matches!(&lane.trigger, Some(TriggerSpec::Entry(entry)) if entry.is_file_operation())
+                && !is_set(layer.name)
+            {
+                return Err(Failure::usage(format!(
+                    "nemesis: {lane}: only a layer over the data folder sees file operations; give the run {}",
+                    layer.example
+                )));
+            }
+            let kind = lane.kind;
             let Some(needed) = kind.needs.option.filter(|needed| !is_set(needed.name)) else {
                 continue;
             };

@@ -101,7 +101,7 @@ pub fn default_system() -> &'static str {
 
 /// The default of `sweep` and `trace --op`.
 pub fn default_restorable_system() -> &'static str {
-    restorable_systems().next().unwrap_or(default_system())
+    systems::DEFAULT_OF_SWEEPS.name
 }
 
 /// Reads a system's options, and refuses those of other systems.

@@ -42,7 +42,7 @@ pub fn kernel_support(spec: Option<&LabSpec>, lanes: &[Lane]) -> KernelSupport {
         for feature in lane.kind.needs.kernel {
             users.entry(*feature).or_default().insert(lane.kind.name);
         }
-        if matches!(lane.trigger, Some(TriggerSpec::Entry(_))) {
+        if matches!(&lane.trigger, Some(TriggerSpec::Entry(entry)) if !entry.is_file_operation()) {
             for feature in [KernelFeature::Uprobes, KernelFeature::Bpf] {
                 users.entry(feature).or_default().insert(AT_FUNCTION);
             }

@@ -9,7 +9,7 @@ use std::{
 use harness_core::{
     fault::{self, FaultRecord},
     meta::NodeMeta,
-    sweep::Victim,
+    sweep::{SweepOp, Victim},
 };
 use harness_lab::{Node, lab::Lab, state::StateFolder};
 use harness_nemesis::exec::{JournalClock, Ledger, heal_ledger};
@@ -62,7 +62,7 @@ impl Cell {
     pub(super) async fn victim(&self, request: &SweepRequest) -> Result<Node, SweepError> {
         let subject = request.subject(&self.nodes);
         let (victim, system) = (request.head.victim, &*self.system);
-        if matches!(victim, Victim::Joiner | Victim::Removed) {
+        if matches!(victim, Victim::Joiner | Victim::Removed | Victim::First) {
             return Ok(subject.clone());
         }
         let leadership = needed("leader", system, system.capabilities().leader)?;
@@ -86,7 +86,9 @@ impl Cell {
         let began = Instant::now();
         // A restore would keep the logs and exits of earlier points.
         saved::wipe(&self.system, &self.nodes).await?;
-        self.saved(request)?.restore().await?;
+        if request.head.op != SweepOp::Form {
+            self.saved(request)?.restore().await?;
+        }
         Ok(began.elapsed())
     }
 
@@ -191,6 +193,9 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
         tracing::warn!("{remark}");
     }
     cell.described = described;
+    if request.head.op == SweepOp::Form {
+        return Ok(cell);
+    }
     let saved = cell.saved(request)?;
     let key = saved.key(
         &cell.described,

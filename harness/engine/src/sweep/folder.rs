@@ -47,8 +47,12 @@ impl StoredSweep {
             .fails_by()
             .map_or_else(String::new, |by| format!("-{by}"));
         let kind = format!(
-            "{}-{}{by}-{}-{}",
-            head.system, head.op, head.victim, head.fault
+            "{}-{}{by}-{}-{}{}",
+            head.system,
+            head.op,
+            head.victim,
+            head.fault,
+            if head.is_at_files() { "-files" } else { "" }
         );
         let root = results.join(SWEEPS);
         let below = Path::new(&kind).join(utc::compact(head.started_wall_ns));

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use harness_capabilities::Sources;
 use harness_core::{
-    sweep::{Remains, SweepNode, remains},
+    sweep::{Remains, SweepNode, SweepOp, remains},
     view::View,
 };
 use harness_lab::Node;
@@ -66,7 +66,10 @@ pub(super) fn left(request: &SweepRequest, cell: &Cell, views: &[View]) -> Remai
             shown,
         })
         .collect();
-    let others = cell.others(request);
+    let others = match request.head.op {
+        SweepOp::Form => cell.nodes.clone(),
+        _ => cell.others(request),
+    };
     let members: Vec<&str> = others.iter().map(|node| node.name.as_str()).collect();
     remains(
         views,

@@ -11,23 +11,26 @@ use std::{
 
 use harness_core::{
     length,
-    membership::{ChangeKind, FailBy, JOIN, REMOVE},
+    membership::FailBy,
     meta::FunctionEntry,
-    sweep::{CrashPoint, OpEnd, PointResult, SweepFault, SweepOp, Victim, short_name},
+    sweep::{
+        ACKNOWLEDGED, CrashPoint, OpEnd, PointResult, RepairAttempt, RepairKind, SweepOp, Victim,
+        short_name,
+    },
+    trigger::{Moment, OperationPhase, Trigger},
     verdict::Verdict,
 };
 use harness_lab::Node;
-use harness_nemesis::{
-    faults,
-    plan::{Schedule, lanes::recorded::RecordedLane},
-};
+use harness_nemesis::plan::{Schedule, lanes::recorded::RecordedLane};
 use harness_run::{
     clock,
     conduct::{self, PointSetup, RunSetup, SettleOutcome},
     live::LiveProgress,
     load::LoadedRun,
 };
-use harness_workloads::workload::membership::{MembershipParameters, SingleChange};
+use harness_workloads::workload::membership::{
+    MembershipParameters, RETRY_FORM, SingleChange, SingleKind,
+};
 
 use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair};
 use crate::{
@@ -45,33 +48,45 @@ pub(super) struct OperationRun {
     pub(super) span_ns: (u64, u64),
 }
 
-/// The plan of one fault at one function, on one node.
+fn single_change(op: SweepOp) -> SingleChange {
+    SingleChange {
+        kind: match op {
+            SweepOp::Form => SingleKind::Form,
+            SweepOp::Remove => SingleKind::Remove,
+            SweepOp::Join | SweepOp::FailedJoin => SingleKind::Join,
+        },
+        issuer: None,
+        leader: None,
+    }
+}
+
+/// The plan of one fault at one point, on one node.
 fn plan(request: &SweepRequest, victim: &str, point: &CrashPoint) -> Schedule {
-    let kind = match request.head.fault {
-        SweepFault::Kill => &faults::kill::FAULT,
-        SweepFault::PausePartition => &faults::partition::FAULT,
-    };
+    let (kind, options) = request.fault();
     let entry = FunctionEntry {
         name: point.function.clone(),
         nth: point.nth,
         after: None,
     };
-    Schedule::at_function(
-        kind,
-        victim,
-        entry,
-        length::ms(request.fault_on),
-        request.nodes_per_cluster(),
-    )
+    let (on_ms, nodes) = (length::ms(request.fault_on), request.nodes_per_cluster());
+    let mut plan = Schedule::at_function(kind, victim, entry, on_ms, nodes);
+    for fault in &mut plan.faults {
+        fault.options = kind.parse_options(options).unwrap_or_default();
+        if point.function == ACKNOWLEDGED {
+            fault.trigger = Some(Trigger::Phase(OperationPhase {
+                f: single_change(request.head.op).f().to_owned(),
+                moment: Moment::Completed,
+                delay_ms: 0,
+            }));
+        }
+    }
+    plan
 }
 
 /// The run of the operation without faults, on the system with its default options.
 fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
-    let only = match (request.head.op, issuer) {
-        (SweepOp::Remove, _) => REMOVE.to_owned(),
-        (_, None) => JOIN.to_owned(),
-        (_, Some(issuer)) => format!("{JOIN}:{issuer}"),
-    };
+    let f = single_change(request.head.op).f();
+    let only = issuer.map_or_else(|| f.to_owned(), |issuer| format!("{f}:{issuer}"));
     // A sweep takes shorter times than a run does.
     let time = |time: Duration| length::write(time.max(SAMPLE_INTERVAL_MIN));
     let mut run = RunRequest::default()
@@ -79,7 +94,7 @@ fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
         .with("workload", "membership")
         .with("only", only)
         .with("initial", request.head.members)
-        .with("saved-cluster", true)
+        .with("saved-cluster", request.head.op != SweepOp::Form)
         .with("concurrency", 1)
         .with("seed", 0)
         .with("time-limit", time(request.fault_on))
@@ -156,12 +171,9 @@ pub(super) async fn conduct(
     let setup = RunSetup {
         workload: Arc::new(MembershipParameters {
             only: Some(SingleChange {
-                kind: match request.head.op {
-                    SweepOp::Remove => ChangeKind::Remove,
-                    SweepOp::Join | SweepOp::FailedJoin => ChangeKind::Join,
-                },
                 issuer: issuer.map(name_of),
                 leader: leader.as_ref().map(name_of),
+                ..single_change(request.head.op)
             }),
             ..setup.workload.membership().cloned().unwrap_or_default()
         }),
@@ -179,7 +191,7 @@ pub(super) async fn conduct(
     let run = tokio::task::spawn_blocking(move || LoadedRun::load(folder)).await??;
     let mut operations = run.history.operations.iter();
     let found = operations
-        .find(|operation| matches!(&*operation.f, JOIN | REMOVE))
+        .find(|operation| *operation.f == *single_change(request.head.op).f())
         .ok_or_else(|| SweepError::Refused("the operation is not in the history".to_owned()))?;
     Ok(OperationRun {
         prepared,
@@ -201,7 +213,11 @@ pub(super) async fn attempt(
     let fresh = cell.restore(request).await?;
     cell.close_ledger().await?;
     context.check_cancelled()?;
-    let name = format!("{:03}-{}", point.number, short_name(&point.function));
+    let name = format!(
+        "{:03}-{}",
+        point.number,
+        short_name(&point.function).replace(['/', ':'], "-")
+    );
     let done = conduct(context, cell, &name, Some(point)).await?;
     let (run, settled) = (done.run, done.settled);
     let end = done.prepared.judge(&run.folder, done.prepared.seed).await?;
@@ -216,7 +232,19 @@ pub(super) async fn attempt(
         },
     );
     let mut mends = Vec::new();
-    if request.try_repairs && struck {
+    if let Some(retry) = run
+        .history
+        .operations
+        .iter()
+        .find(|it| &*it.f == RETRY_FORM)
+    {
+        mends.push(RepairAttempt {
+            kind: RepairKind::Retry,
+            outcome: Some(OpEnd::of(retry)),
+            agrees: left.agrees(),
+            left: left.clone(),
+        });
+    } else if request.try_repairs && struck {
         mends = repair::try_repairs(context, cell, &left).await?;
     }
     let invalid = end.checkers_with(Verdict::Invalid).into_iter();

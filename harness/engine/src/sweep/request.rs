@@ -5,9 +5,10 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 use harness_config::yaml::read_text;
 use harness_core::{
     length,
-    sweep::{FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
+    sweep::{AT_FILES, FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
 };
 use harness_lab::{Node, lab::Lab, provider::LabSpec};
+use harness_nemesis::{fault::Fault, faults};
 use harness_run::{clock, conduct::PointSetup};
 use harness_workloads::workload::membership::SINGLE_CHANGE_MEMBERS_MIN;
 use regex::Regex;
@@ -36,12 +37,34 @@ pub struct SweepChoice<'a> {
     pub fail_by: Option<&'a str>,
     /// The default is the node that joins or is removed.
     pub victim: Option<&'a str>,
-    /// The default is `kill`.
+    /// `functions`, the default, or `files`.
+    pub at: Option<&'a str>,
+    /// The default is `kill` at functions, and `lose-writes` at files.
     pub fault: Option<&'a str>,
     pub members: Option<usize>,
     pub pattern: Option<&'a str>,
     /// A file that names functions.
     pub points: Option<&'a Path>,
+}
+
+impl SweepChoice<'_> {
+    fn is_at_files(&self) -> Result<bool, Failure> {
+        let at = self.at.unwrap_or("functions");
+        Ok(one_of("at", at, &["functions", AT_FILES[1]], |word| word)? == AT_FILES[1])
+    }
+
+    fn fault(&self) -> Result<SweepFault, Failure> {
+        match self.fault {
+            Some(given) => one_of("fault", given, SweepFault::ALL, SweepFault::as_str),
+            None if self.is_at_files()? => Ok(SweepFault::LoseWrites),
+            None => Ok(SweepFault::Kill),
+        }
+    }
+
+    /// Whether the system must be configured with `--data-layer`.
+    pub fn needs_layer(&self) -> Result<bool, Failure> {
+        Ok(self.is_at_files()? || self.fault()?.is_simulated_cut())
+    }
 }
 
 /// How many clusters work at once.
@@ -97,9 +120,13 @@ impl SweepRequest {
             }
         };
         let victim = victim(op, choice.victim)?;
-        let fault = choice.fault.unwrap_or(SweepFault::Kill.as_str());
-        let fault = one_of("fault", fault, SweepFault::ALL, SweepFault::as_str)?;
+        let fault = choice.fault()?;
+        let mut arguments = [system.arguments.clone(), image_arguments(&lab)].concat();
+        if choice.is_at_files()? {
+            arguments.extend(AT_FILES.map(str::to_owned));
+        }
         let members = choice.members.unwrap_or(match op {
+            SweepOp::Form => 1,
             SweepOp::Remove => MEMBERS_REMOVE,
             SweepOp::Join | SweepOp::FailedJoin => MEMBERS_JOIN,
         });
@@ -108,7 +135,7 @@ impl SweepRequest {
         let head = SweepHead {
             format_version: FORMAT_VERSION,
             system: system.descriptor.name.to_owned(),
-            system_arguments: [system.arguments.clone(), image_arguments(&lab)].concat(),
+            system_arguments: arguments,
             system_config: system.configured.stored.clone(),
             system_versions: BTreeMap::new(),
             suite: String::new(),
@@ -130,7 +157,12 @@ impl SweepRequest {
 
     /// The sweep that a journal began.
     pub fn of_head(system: ChosenSystem, head: SweepHead, lab: LabChoice) -> Result<Self, Failure> {
-        if head.members < SINGLE_CHANGE_MEMBERS_MIN {
+        if head.op == SweepOp::Form && head.members != 1 {
+            return Err(Failure::usage(
+                "members: form makes a cluster of one; leave it out",
+            ));
+        }
+        if head.op != SweepOp::Form && head.members < SINGLE_CHANGE_MEMBERS_MIN {
             return Err(Failure::usage(format!(
                 "members: {} is too few; use at least {SINGLE_CHANGE_MEMBERS_MIN}",
                 head.members
@@ -172,17 +204,29 @@ impl SweepRequest {
         versions.map_err(|error| Failure::usage(chain(&error)))
     }
 
+    /// The kind of its fault, and that fault's options.
+    pub(super) fn fault(&self) -> (&'static Fault, &'static [&'static str]) {
+        match self.head.fault {
+            SweepFault::Kill => (&faults::kill::FAULT, &[]),
+            SweepFault::PausePartition => (&faults::partition::FAULT, &[]),
+            SweepFault::LoseWrites => (&faults::lose_writes::FAULT, &[]),
+            SweepFault::LoseNames => (&faults::lose_writes::FAULT, &["names=lost"]),
+            SweepFault::TearWrites => (&faults::lose_writes::FAULT, &["tear=yes"]),
+            SweepFault::PowerCut => (&faults::power_cut::FAULT, &[]),
+        }
+    }
+
     /// How long all sources must stay unchanged.
     pub(super) fn unchanged(&self) -> Duration {
         Duration::from_millis(self.head.unchanged_ms)
     }
 
     pub(super) fn nodes_per_cluster(&self) -> usize {
-        let joiners = usize::from(self.head.op != SweepOp::Remove);
+        let joiners = usize::from(matches!(self.head.op, SweepOp::Join | SweepOp::FailedJoin));
         self.head.members.saturating_add(joiners)
     }
 
-    /// The node of a cell that joins or is removed.
+    /// The node of a cell that joins, is removed, or forms the cluster.
     pub(super) fn subject<'a>(&self, nodes: &'a [Node]) -> &'a Node {
         &nodes[self.nodes_per_cluster() - 1]
     }
@@ -204,6 +248,9 @@ impl SweepRequest {
             None => ("parallel", None),
         };
         let spec = lab::spec_with(&self.lab, self.system.configured.software)?;
+        let (kind, _) = self.fault();
+        kind.check_machines(spec.traits().has_machines)
+            .map_err(|error| Failure::usage(format!("fault: {error}")))?;
         let nodes = spec.node_names().len();
         match given.unwrap_or((nodes / needed).max(1)) {
             0 => Err(Failure::usage(format!(
@@ -251,6 +298,7 @@ fn one_of<T: Copy>(
 
 fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
     let own = match op {
+        SweepOp::Form => Victim::First,
         SweepOp::Remove => Victim::Removed,
         SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
     };
@@ -260,16 +308,18 @@ fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
         Victim::ALL,
         Victim::as_str,
     )?;
-    let fits = match victim {
-        Victim::Joiner | Victim::Issuer => op != SweepOp::Remove,
-        Victim::Removed => op == SweepOp::Remove,
-        Victim::Leader | Victim::Follower => true,
+    let offered: &[Victim] = match op {
+        SweepOp::Form => &[own],
+        SweepOp::Remove => &[own, Victim::Leader, Victim::Follower],
+        SweepOp::Join | SweepOp::FailedJoin => {
+            &[own, Victim::Leader, Victim::Follower, Victim::Issuer]
+        }
     };
-    if !fits {
+    if !offered.contains(&victim) {
+        let names: Vec<&str> = offered.iter().map(|victim| victim.as_str()).collect();
         return Err(Failure::usage(format!(
-            "victim: a {op} has no {victim}; there are {own}, {}, {}",
-            Victim::Leader,
-            Victim::Follower
+            "victim: a {op} has no {victim}; there are {}",
+            names.join(", ")
         )));
     }
     Ok(victim)

@@ -33,7 +33,7 @@ const LIST_LIMIT: Duration = Duration::from_secs(5);
 /// Entries that a node reports per function, including those of commands and those before the invocation.
 const REPORTED_HITS: u64 = 64;
 /// A sweep traces more than once, to mark the points that depend on chance.
-const TRACES: u32 = 2;
+pub(super) const TRACES: u32 = 2;
 /// Members that a sweep watches while idle, besides the victim.
 const IDLE_MEMBERS: usize = 2;
 
@@ -136,7 +136,7 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
     Ok(Trace::union(traces).unwrap_or_default())
 }
 
-fn named(names: &[String]) -> Trace {
+pub(super) fn named(names: &[String]) -> Trace {
     let point = |(name, number): (&String, u32)| CrashPoint {
         number,
         function: name.clone(),
@@ -242,6 +242,9 @@ impl<'a> Tracer<'a> {
 
     async fn learn_idle(&mut self, nodes: &[Node]) -> Result<(), SweepError> {
         let (request, system) = (&self.context.request, &*self.cell.system);
+        if request.head.op == SweepOp::Form {
+            return Ok(());
+        }
         let sources = needed("sources", system, system.capabilities().sources)?;
         let membership = needed("membership", system, system.capabilities().membership)?;
         let mut watches = Vec::new();
@@ -351,6 +354,7 @@ fn role(context: &SweepContext, cell: &Cell, node: &Node, leader: Option<&Node>)
     let request = &context.request;
     if node.name == request.subject(&cell.nodes).name {
         return match request.head.op {
+            SweepOp::Form => "first",
             SweepOp::Remove => "removed",
             SweepOp::Join | SweepOp::FailedJoin => "joiner",
         };

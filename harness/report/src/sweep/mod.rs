@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness_core::sweep::{
-    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepHead,
+    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepFault, SweepHead,
 };
 
 use crate::text::shell_word;
@@ -48,17 +48,18 @@ fn numbers(range: &PointRange) -> String {
 /// One line about what was swept.
 pub fn title(head: &SweepHead) -> String {
     let version = head.system_versions.get(&head.system);
+    let at = if head.is_at_files() { " at files" } else { "" };
+    let members = crate::number::counted(head.members as u64, "member");
     let by = head
         .fails_by()
         .map_or_else(String::new, |by| format!(" by {by}"));
     format!(
-        "{} {} · {}{by} · {} · {} of {} members",
+        "{} {} · {}{by} · {}{at} · {} of {members}",
         head.system,
         version.map_or("", String::as_str),
         head.op,
         head.fault,
         head.victim,
-        head.members
     )
 }
 
@@ -87,6 +88,9 @@ fn distinct(sweep: &Sweep) -> Vec<&PointResult> {
 /// For each distinct outcome, a comment that describes it and a command that repeats it.
 pub fn minimal(sweep: &Sweep) -> String {
     let mut out = String::new();
+    if sweep.head.fault.is_simulated_cut() {
+        out = format!("# {SIMULATED_CUT}\n");
+    }
     for result in distinct(sweep) {
         let outcome = PointSummary::of(result);
         out.push_str(&format!(
@@ -103,6 +107,25 @@ pub fn minimal(sweep: &Sweep) -> String {
         ));
     }
     out
+}
+
+/// Said wherever the outcomes of a simulated cut are shown.
+const SIMULATED_CUT: &str = "The power cut is simulated. POSIX allows what it lost, but this sweep has not seen that on ext4: \
+an outcome is a defect only once --provider qemu --fault power-cut has shown it.";
+
+/// The command that tries a point of a simulated cut with a real one.
+fn confirmation(head: &SweepHead, point: &CrashPoint) -> Option<String> {
+    let pairs = head
+        .system_arguments
+        .chunks(2)
+        .filter(|pair| pair[0] != "--provider");
+    let provider = ["--provider", "qemu"].map(str::to_owned);
+    let real = SweepHead {
+        system_arguments: pairs.flatten().cloned().chain(provider).collect(),
+        fault: SweepFault::PowerCut,
+        ..head.clone()
+    };
+    head.fault.is_simulated_cut().then(|| command(&real, point))
 }
 
 /// The command that sweeps one point.
@@ -279,6 +302,23 @@ points  from                         to                  operation  left        
             ]
         );
         assert!(text.contains("repaired by a forced removal"), "{text}");
+    }
+
+    #[test]
+    fn a_simulated_cut_is_no_defect_until_a_real_one_confirms_it() {
+        let mut sweep = sweep();
+        assert!(!page(&sweep).unwrap().contains("POSIX"));
+        sweep.head.fault = SweepFault::LoseNames;
+        sweep.head.system_arguments = ["--system", "lxd", "--provider", "lxc", "--at", "files"]
+            .map(str::to_owned)
+            .into();
+        sweep.results[0].point.function = "io=rename:state/a.yaml".to_owned();
+        let page = page(&sweep).unwrap();
+        for text in [&page, &table(&sweep), &minimal(&sweep)] {
+            assert!(text.contains(SIMULATED_CUT), "{text}");
+        }
+        assert!(page.contains("--system lxd --at files --provider qemu --op join --victim joiner --fault power-cut"), "{page}");
+        assert!(minimal(&sweep).contains("# rename:state/a.yaml: "));
     }
 
     #[test]

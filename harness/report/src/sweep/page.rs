@@ -18,6 +18,7 @@ struct Page<'a> {
     css: &'static str,
     sweep: &'a Sweep,
     versions: String,
+    caveat: Option<&'static str>,
     fresh: Option<String>,
     ranges: Vec<RangeRow>,
     points: Vec<PointRow<'a>>,
@@ -45,6 +46,7 @@ struct PointRow<'a> {
     mends: Vec<RepairRow>,
     invalid: String,
     command: String,
+    confirmation: Option<String>,
     run_address: String,
 }
 
@@ -82,6 +84,11 @@ pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
         css: CSS,
         sweep,
         versions: versions.join(", "),
+        caveat: sweep
+            .head
+            .fault
+            .is_simulated_cut()
+            .then_some(super::SIMULATED_CUT),
         fresh: super::restore_times(sweep),
         ranges: ranges.collect(),
         points: sweep
@@ -119,6 +126,7 @@ fn row<'a>(sweep: &Sweep, result: &'a PointResult) -> PointRow<'a> {
         mends: mends.collect(),
         invalid: result.invalid.join(", "),
         command: command(&sweep.head, &result.point),
+        confirmation: super::confirmation(&sweep.head, &result.point),
         run_address: crate::text::in_address(&result.run),
         came,
         result,

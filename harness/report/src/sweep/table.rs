@@ -13,17 +13,25 @@ const COLUMN_LIMIT: usize = 60;
 pub fn table(sweep: &Sweep) -> String {
     let mut out = format!("{}\n", title(&sweep.head));
     let trace = &sweep.trace;
+    let found = if sweep.head.is_at_files() {
+        "at file operations and the acknowledgement".to_owned()
+    } else {
+        format!(
+            "of {} functions entered ({} of them by an idle cluster too), {} watched",
+            trace.entered, trace.idle, trace.watched
+        )
+    };
     // Writing to a string cannot fail.
     let _ = writeln!(
         out,
-        "{} points of {} functions entered ({} of them by an idle cluster too), {} watched; {} tried, {} distinct outcomes",
+        "{} points {found}; {} tried, {} distinct outcomes",
         trace.points.len(),
-        trace.entered,
-        trace.idle,
-        trace.watched,
         sweep.results.len(),
         super::distinct(sweep).len()
     );
+    if sweep.head.fault.is_simulated_cut() {
+        let _ = writeln!(out, "{}", super::SIMULATED_CUT);
+    }
     let chance: Vec<String> = trace
         .points
         .iter()

@@ -30,6 +30,7 @@ impl ActiveRun<'_> {
             system.versions(node).await?;
         }
         let (metas, remarks) = match (&self.setup.saved_cluster, system.save_restore()) {
+            _ if self.load_forms() => collect::describe(nodes, system).await,
             (Some(settings), Some(copies)) => {
                 let described = collect::describe(nodes, system).await;
                 let saved = SavedCluster {
@@ -64,7 +65,9 @@ impl ActiveRun<'_> {
         for remark in remarks {
             tracing::warn!("{remark}");
         }
-        system.prepare(members, &self.setup.workload).await?;
+        if !self.load_forms() {
+            system.prepare(members, &self.setup.workload).await?;
+        }
         Ok(())
     }
 }

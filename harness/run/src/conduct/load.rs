@@ -73,6 +73,7 @@ impl ActiveRun<'_> {
     /// The workload's clients. All phases share one membership group.
     pub(super) fn clients(&self) -> Arc<dyn Clients> {
         match &self.membership {
+            Some(_) if self.load_forms() => self.form_clients(),
             Some(membership_run) => membership_run.clients(),
             None => self
                 .setup
@@ -126,6 +127,9 @@ impl ActiveRun<'_> {
             true => self.interpret(call).await,
             false => self.load_with_steps(call, recorder).await,
         };
+        if self.setup.point.is_some() && loaded.is_ok() {
+            self.wait_for_late_faults().await;
+        }
         if let (Err(_), Some(executor)) = (&loaded, &self.executor) {
             executor.interrupt();
         }

@@ -57,6 +57,7 @@ use crate::{
     store::{RunFolder, StoreError},
 };
 
+mod bootstrap;
 mod finish;
 mod form;
 mod load;
@@ -358,7 +359,9 @@ impl<'a> ActiveRun<'a> {
         let clock = self.set_origin();
         let recorder = self.setup.folder.recorder(clock)?;
         self.start_heartbeat(clock);
-        self.start_sampler(clock)?;
+        if !self.load_forms() {
+            self.start_sampler(clock)?;
+        }
         self.prepare_nemesis(&recorder, clock).await?;
         self.load(&recorder).await?;
         self.begin_phase("heal", None)?;

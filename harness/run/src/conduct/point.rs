@@ -9,9 +9,12 @@
 
 use std::time::{Duration, Instant};
 
-use harness_core::meta::NodeMeta;
+use harness_core::{meta::NodeMeta, trigger::Moment};
 use harness_lab::patience::scaled;
-use harness_nemesis::exec::{HealReport, Stage};
+use harness_nemesis::{
+    exec::{HealReport, Stage},
+    plan::Planned,
+};
 use harness_workloads::systems::System;
 use tokio::time::sleep;
 
@@ -20,6 +23,8 @@ use crate::cancel::CancelLevel;
 
 /// Timeout for arming the probe, from the start of the load.
 const ARM_LIMIT: Duration = Duration::from_secs(60);
+/// How long after its time a fault may take to begin.
+const LATE_LIMIT: Duration = Duration::from_secs(5);
 /// How often to check whether the probe is armed.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often to check whether the sources changed.
@@ -74,6 +79,9 @@ impl ActiveRun<'_> {
         }
         let (recorder, heal) = self.load_and_heal().await?;
         if !self.cancel.is_raised() {
+            if self.load_forms() {
+                self.finish_forming(&recorder).await?;
+            }
             self.recover(&recorder).await?;
             self.settle_until_unchanged(&setup).await?;
         }
@@ -86,7 +94,12 @@ impl ActiveRun<'_> {
         let Some(executor) = &self.executor else {
             return Ok(());
         };
-        let starts_ms = self.setup.plan.faults.iter().map(|fault| fault.inject_ms);
+        // The others wait for the operation, or for what it causes.
+        let is_ahead = |fault: &&Planned| {
+            fault.trigger.is_none() || (fault.entry().is_some() && fault.phase().is_none())
+        };
+        let faults = self.setup.plan.faults.iter().filter(is_ahead);
+        let starts_ms = faults.map(|fault| fault.inject_ms);
         let first_ms = starts_ms.clone().min().unwrap_or(0);
         let waits = starts_ms.filter(|start_ms| *start_ms == first_ms).count();
         let until = Instant::now() + Duration::from_millis(first_ms) + scaled(ARM_LIMIT);
@@ -106,6 +119,24 @@ impl ActiveRun<'_> {
             "the probe was not armed within {} s",
             scaled(ARM_LIMIT).as_secs()
         )))
+    }
+
+    /// Keeps the load open until the faults that wait for its operation's end have begun.
+    pub(super) async fn wait_for_late_faults(&self) {
+        let phases = self.setup.plan.faults.iter().filter_map(Planned::phase);
+        let delays_ms = phases
+            .filter(|phase| phase.moment == Moment::Completed)
+            .map(|phase| phase.delay_ms);
+        let Some(delay_ms) = delays_ms.max() else {
+            return;
+        };
+        let until = Instant::now() + Duration::from_millis(delay_ms) + scaled(LATE_LIMIT);
+        while Instant::now() < until
+            && !self.cancel.is_raised()
+            && self.recorded_faults().len() < self.setup.plan.faults.len()
+        {
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn settle_until_unchanged(&mut self, setup: &PointSetup) -> Result<(), ConductError> {

@@ -6,13 +6,10 @@
 //!   or allocated with `O_SYNC` or `O_DSYNC`. The kernel does not forward `sync` or `syncfs`, so data that
 //!   only they covered counts as unsynced.
 //! - A failed sync makes nothing durable.
-//! - Nothing is rolled back while a file is open for writing: no process survives a real power cut.
 
 use std::{
     io::IoSlice,
     sync::{Arc, atomic::Ordering},
-    thread,
-    time::{Duration, Instant},
 };
 
 use harness_core::sync::Lock;
@@ -21,7 +18,7 @@ use rustix::{
         Dir, FallocateFlags, FileType, OFlags, SeekFrom, fallocate, fdatasync, fsync, ftruncate,
         seek,
     },
-    io::{Errno, ReadWriteFlags, pread, pwrite, pwritev2},
+    io::{Errno, ReadWriteFlags, pread, pwritev2},
 };
 
 use super::{
@@ -31,35 +28,24 @@ use super::{
     undo::{OldBytes, Undo},
     wire::{
         FSYNC_DATA_ONLY, FuseReply, FuseRequest, OPEN_DSYNC, WRITE_KILL_SUIDGID, WRITE_MAX_BYTES,
-        invalidate_inode,
     },
 };
 
 /// Memory limit for overwritten bytes, over all files.
 const MEMORY_MAX_BYTES: u64 = 256 << 20;
-/// Timeout for all writers to close their files.
-const WRITERS_LIMIT: Duration = Duration::from_secs(5);
-const WRITERS_PAUSE: Duration = Duration::from_millis(10);
 /// `whence` values of `lseek`.
 const SEEK_DATA: u32 = 3;
 const SEEK_HOLE: u32 = 4;
 
-/// The effect of rolling back one file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RolledBackFile {
-    /// Its name in the folder.
-    pub name: String,
-    /// Bytes restored to their old contents.
-    pub put_back_bytes: u64,
-    /// Bytes truncated. Negative if the rollback made the file longer.
-    pub cut_off_bytes: i64,
-    /// The length after the rollback.
-    pub length_bytes: u64,
-}
-
 impl Layer {
     fn file(&self, number: u64) -> Result<Arc<FuseHandle>, Errno> {
         self.capabilities().get(number)
+    }
+
+    /// Reports a file operation that has succeeded.
+    pub(super) fn observe(&self, request: &FuseRequest<'_>, kind: &'static str, inode: &Inode) {
+        self.watchers
+            .observe(request.pid, || (kind, inode.name(&self.folder)));
     }
 
     pub(super) fn open(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
@@ -178,13 +164,12 @@ impl Layer {
                 Err(error) => return Err(error),
             }
         }
-        if synchronous {
-            inode.change(&mut undo, |undo| {
-                if let Some(undo) = undo {
-                    undo.record_sync_write(from, to);
-                }
-            });
-        }
+        inode.change(&mut undo, |undo| match undo {
+            Some(undo) if synchronous => undo.record_sync_write(from, to),
+            Some(undo) => undo.record_write(from, to),
+            None => {}
+        });
+        self.observe(request, "write", inode);
         match refused {
             Some(error) => Err(error),
             None => Ok(FuseReply::default().u32(size).u32(0)),
@@ -205,6 +190,7 @@ impl Layer {
             fsync(fd)?;
         }
         inode.change(&mut undo, |undo| *undo = None);
+        self.observe(request, "sync", inode);
         Ok(FuseReply::default())
     }
 
@@ -215,6 +201,8 @@ impl Layer {
         };
         self.gate.pass(IoKind::Sync, inode.ours)?;
         fsync(inode.open(false)?)?;
+        self.names.locked().sync(inode);
+        self.observe(request, "sync", inode);
         Ok(FuseReply::default())
     }
 
@@ -259,6 +247,7 @@ impl Layer {
                 }
             });
         }
+        self.observe(request, "write", inode);
         refused.map_or(Ok(FuseReply::default()), Err)
     }
 
@@ -318,83 +307,6 @@ impl Layer {
         }
         Ok(())
     }
-
-    /// How many files have changes that are not durable.
-    pub(super) fn unsynced(&self) -> usize {
-        let all = self.table().all();
-        all.iter().filter(|inode| inode.undo().is_some()).count()
-    }
-
-    /// Waits until no file is open for writing. On timeout, the error names such a file.
-    pub(super) fn wait_for_writers(&self) -> Result<(), String> {
-        let give_up = Instant::now() + WRITERS_LIMIT;
-        loop {
-            // A process that has ended closes its files a moment later.
-            let Some(inode) = self.capabilities().written() else {
-                return Ok(());
-            };
-            if Instant::now() >= give_up {
-                let name = inode.name(&self.folder);
-                return Err(format!(
-                    "{name} is still open to be written: nothing is lost while its process runs"
-                ));
-            }
-            thread::sleep(WRITERS_PAUSE);
-        }
-    }
-
-    /// Rolls back all unsynced changes and returns them, sorted by file name. All writers must have exited.
-    pub(super) fn lose(&self) -> Result<Vec<RolledBackFile>, Errno> {
-        let all = self.table().all();
-        let (mut lost, mut changed) = (Vec::new(), Vec::new());
-        for inode in &all {
-            let mut held = inode.undo();
-            if let Some(undo) = held.as_ref()
-                && inode.stat()?.st_nlink > 0
-                && let Some(one) = self.roll_back(inode, undo)?
-            {
-                lost.push(one);
-                changed.push(inode.node);
-            }
-            inode.change(&mut held, |undo| *undo = None);
-        }
-        self.table().tidy();
-        // Hold no lock here: the kernel may write back pages before it invalidates them.
-        for node in changed {
-            self.notify(&invalidate_inode(node));
-        }
-        lost.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(lost)
-    }
-
-    /// Rolls back one file. Returns `None` if it was unchanged.
-    fn roll_back(&self, inode: &Inode, undo: &Undo) -> Result<Option<RolledBackFile>, Errno> {
-        let fd = inode.open(true)?;
-        let length = inode.stat()?.st_size;
-        for (at, old) in undo.old() {
-            match old {
-                OldBytes::Bytes(bytes) => write_all(&fd, bytes, at)?,
-                OldBytes::Zeros(count) => {
-                    let mut at = at;
-                    let end = at + count;
-                    while at < end {
-                        let step = (end - at).min(WRITE_MAX_BYTES as u64);
-                        write_all(&fd, &vec![0; usize::try_from(step).unwrap_or(0)], at)?;
-                        at += step;
-                    }
-                }
-            }
-        }
-        ftruncate(&fd, undo.durable_bytes())?;
-        fsync(&fd)?;
-        let lost = RolledBackFile {
-            name: inode.name(&self.folder),
-            put_back_bytes: undo.old_bytes(),
-            cut_off_bytes: length - undo.durable_bytes().cast_signed(),
-            length_bytes: undo.durable_bytes(),
-        };
-        Ok((lost.put_back_bytes > 0 || lost.cut_off_bytes != 0).then_some(lost))
-    }
 }
 
 fn read_up_to(fd: &impl std::os::fd::AsFd, buffer: &mut [u8], at: u64) -> Result<(), Errno> {
@@ -402,19 +314,6 @@ fn read_up_to(fd: &impl std::os::fd::AsFd, buffer: &mut [u8], at: u64) -> Result
     while count < buffer.len() {
         match pread(fd, &mut buffer[count..], at + count as u64) {
             Ok(0) => break,
-            Ok(more) => count += more,
-            Err(Errno::INTR) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
-}
-
-fn write_all(fd: &impl std::os::fd::AsFd, bytes: &[u8], at: u64) -> Result<(), Errno> {
-    let mut count = 0;
-    while count < bytes.len() {
-        match pwrite(fd, &bytes[count..], at + count as u64) {
-            Ok(0) => return Err(Errno::IO),
             Ok(more) => count += more,
             Err(Errno::INTR) => {}
             Err(error) => return Err(error),

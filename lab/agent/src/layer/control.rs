@@ -7,12 +7,13 @@
 //! | `stall PATTERN` | holds back writes to files of such names | nothing |
 //! | `stalled` | nothing | `stalled SYSTEM TRIAL`: the writes that were held |
 //! | `pass` | clears the rule and the pattern | as `look` |
-//! | `lose` | rolls back unsynced changes | `lost NAME RESTORED TRUNCATED LENGTH` per file, then as `look` |
+//! | `keep` | makes all changes so far durable | nothing |
+//! | `lose [names] [tear]` | rolls back unsynced changes | `undone KIND NAME` per change of a name, `lost NAME RESTORED TRUNCATED LENGTH` and maybe `torn NAME OFFSET` per file, then as `look` |
+//! | `watch KIND:GLOB NTH SIGNAL` | watches file operations until the client sends more or leaves | `hit NAME JSON` as they happen, then `end MATCHES` |
 //!
 //! `lose` first waits until no file is open for writing. Its numbers are bytes.
 
 use std::{
-    fmt::Write as _,
     io::{self, BufRead, BufReader, Read, Write},
     os::unix::net::{UnixListener, UnixStream},
     path::{Path, PathBuf},
@@ -22,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Layer, gate::IoErrorRule};
+use super::{Layer, gate::IoErrorRule, points::Watcher};
 
 /// Timeout for a reply. It is long because `lose` writes old bytes back.
 const ANSWER_LIMIT: Duration = Duration::from_secs(40);
@@ -86,16 +87,52 @@ impl Layer {
         });
     }
 
-    fn serve_control(&self, mut stream: &UnixStream) -> io::Result<()> {
+    fn serve_control(self: &Arc<Self>, mut stream: &UnixStream) -> io::Result<()> {
         stream.set_read_timeout(Some(COMMAND_LIMIT))?;
         let mut line = String::new();
         BufReader::new(stream.take(COMMAND_BYTES)).read_line(&mut line)?;
         let words: Vec<&str> = line.split_whitespace().collect();
+        if let ["watch", rule @ ..] = &words[..]
+            && let Some(watcher) = Watcher::parse(rule, stream.try_clone()?)
+        {
+            return self.watch(watcher, stream.try_clone()?);
+        }
         let reply = match self.execute(&words) {
             Ok(reply) => format!("ok\n{reply}"),
             Err(why) => format!("error {why}\n"),
         };
         stream.write_all(reply.as_bytes())
+    }
+
+    fn watch(self: &Arc<Self>, watcher: Watcher, mut client: UnixStream) -> io::Result<()> {
+        client.set_read_timeout(None)?;
+        // A client that does not read must not stall the file system.
+        client.set_write_timeout(Some(COMMAND_LIMIT))?;
+        let (layer, key) = (Arc::clone(self), self.watchers.add(watcher));
+        thread::spawn(move || {
+            let _ = client.read(&mut [0; 16]);
+            layer.watchers.remove(key);
+        });
+        Ok(())
+    }
+
+    fn cut_power(&self, with_names: bool, tears: bool) -> io::Result<String> {
+        let word = |name: &str| name.replace(char::is_whitespace, "?");
+        let mut reply = String::new();
+        if with_names {
+            for (kind, name) in self.lose_names(tears)? {
+                reply += &format!("undone {kind} {}\n", word(&name));
+            }
+        }
+        for one in self.lose(tears)? {
+            let name = word(&one.name);
+            reply += &format!(
+                "lost {name} {} {} {}\n",
+                one.put_back_bytes, one.cut_off_bytes, one.length_bytes
+            );
+            reply.extend(one.torn_at.map(|at| format!("torn {name} {at}\n")));
+        }
+        Ok(reply + &self.status())
     }
 
     fn execute(&self, words: &[&str]) -> Result<String, String> {
@@ -116,24 +153,19 @@ impl Layer {
                 self.gate.set(None);
                 Ok(self.status())
             }
-            ["lose"] => {
-                self.wait_for_writers()?;
-                let lost = self.lose().map_err(|error| error.to_string())?;
-                let mut reply = String::new();
-                for one in lost {
-                    // Writing to a String cannot fail.
-                    let _ = writeln!(
-                        reply,
-                        "lost {} {} {} {}",
-                        one.name.replace(char::is_whitespace, "?"),
-                        one.put_back_bytes,
-                        one.cut_off_bytes,
-                        one.length_bytes
-                    );
-                }
-                Ok(reply + &self.status())
+            ["keep"] => {
+                self.keep_all();
+                Ok(String::new())
             }
-            _ => Err("the commands are look, refuse, stall, stalled, pass and lose".to_owned()),
+            ["lose", how @ ..] if how.iter().all(|word| ["names", "tear"].contains(word)) => {
+                self.wait_for_writers()?;
+                let lost = self.cut_power(how.contains(&"names"), how.contains(&"tear"));
+                lost.map_err(|error| error.to_string())
+            }
+            _ => Err(
+                "the commands are look, refuse, stall, stalled, pass, keep, lose and watch"
+                    .to_owned(),
+            ),
         }
     }
 

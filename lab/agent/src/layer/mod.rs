@@ -12,7 +12,7 @@
 //! for every I/O path. `LD_PRELOAD` misses `io_submit`, `O_DIRECT`, mapped files and Go's direct system
 //! calls. A BPF program on an LSM hook can refuse a read but cannot restore old data.
 //!
-//! - The layer is transparent until it gets a command ([`gate`], [`stall`], [`bytes`]). Writes reach the backing folder
+//! - The layer is transparent until it gets a command ([`gate`], [`stall`], [`points`], [`cut`]). Writes reach the backing folder
 //!   immediately, so the folder stays usable without the layer.
 //! - The process creates its own mount and exits when unmounted. The next mount removes a stale one.
 //! - Each request is answered once, and waits only for requests on the same file.
@@ -22,9 +22,12 @@
 
 mod bytes;
 mod control;
+mod cut;
+mod entries;
 mod gate;
 mod mount;
 mod names;
+mod points;
 mod stall;
 mod table;
 mod undo;
@@ -46,7 +49,9 @@ use rustix::{
 };
 
 use self::{
+    entries::NameLog,
     gate::Gate,
+    points::Watchers,
     stall::Stall,
     table::{Handles, InodeTable},
     wire::{FuseOpcode, FuseReply, FuseRequest, REQUEST_BYTES, answer_head},
@@ -65,6 +70,9 @@ struct Layer {
     channel: OwnedFd,
     gate: Gate,
     stall: Stall,
+    watchers: Watchers,
+    /// Locked during each change of a name, and before the table.
+    names: Mutex<NameLog>,
     table: Mutex<InodeTable>,
     handles: Mutex<Handles>,
     /// How often a file's rollback data exceeded the memory limit, so that its changes count as durable.
@@ -78,6 +86,8 @@ impl Layer {
             channel,
             gate: Gate::default(),
             stall: Stall::default(),
+            watchers: Watchers::default(),
+            names: Mutex::default(),
             table: Mutex::new(InodeTable::new(root)?),
             handles: Mutex::default(),
             given_up: AtomicU64::new(0),

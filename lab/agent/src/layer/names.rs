@@ -1,6 +1,6 @@
 //! FUSE requests on names and attributes, passed through to the backing folder.
 //!
-//! The layer treats directory changes as durable at once: creates, renames and removes survive a rollback.
+//! Each creation, rename and removal goes into the log of [`super::entries`].
 
 use std::{
     ffi::OsStr,
@@ -8,8 +8,10 @@ use std::{
         fd::{AsRawFd, OwnedFd},
         unix::ffi::OsStrExt,
     },
+    sync::Arc,
 };
 
+use harness_core::sync::Lock;
 use rustix::{
     fs::{
         AtFlags, CWD, FileType, Mode, OFlags, RenameFlags, Stat, Timespec, Timestamps, UTIME_NOW,
@@ -23,8 +25,9 @@ use rustix::{
 
 use super::{
     Layer,
+    entries::{Entry, NameChange},
     gate::IoKind,
-    table::FuseHandle,
+    table::{FuseHandle, Inode},
     wire::{FuseReply, FuseRequest, ROOT, decode_device},
 };
 
@@ -61,6 +64,49 @@ impl Layer {
         Ok((inode.node, stat))
     }
 
+    fn entry(&self, folder: u64, name: &[u8]) -> Result<Entry, Errno> {
+        Ok(Entry {
+            folder: self.table().get(folder)?,
+            name: os(name).to_owned(),
+        })
+    }
+
+    /// The inode that has this name now, without a lookup of the kernel.
+    fn named(&self, folder: u64, name: &[u8]) -> Result<Arc<Inode>, Errno> {
+        let (node, _) = self.find(folder, name)?;
+        let mut table = self.table();
+        let inode = table.get(node);
+        table.forget(node, 1);
+        inode
+    }
+
+    /// Makes a change of names for the thread `pid`, and logs it in the order in which it took effect.
+    fn change_names(
+        &self,
+        pid: u32,
+        change: impl FnOnce() -> Result<NameChange, Errno>,
+    ) -> Result<(), Errno> {
+        let mut log = self.names.locked();
+        let made = change()?;
+        self.watchers.observe(pid, || made.describe(&self.folder));
+        log.push(made);
+        Ok(())
+    }
+
+    /// Runs `make` in the request's folder, which gives it the entry `name`.
+    fn create_name(
+        &self,
+        request: &FuseRequest<'_>,
+        name: &[u8],
+        make: impl FnOnce(&OwnedFd) -> Result<(), Errno>,
+    ) -> Result<(), Errno> {
+        let entry = self.entry(request.node, name)?;
+        self.change_names(request.pid, || {
+            make(&entry.folder.fd)?;
+            Ok(NameChange::Create(entry))
+        })
+    }
+
     pub(super) fn lookup(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (node, stat) = self.find(request.node, request.name()?)?;
         Ok(FuseReply::entry(node, &stat))
@@ -85,6 +131,7 @@ impl Layer {
         if is(SET_SIZE) {
             self.gate.pass(IoKind::Write, inode.ours)?;
             self.resize(&inode, size)?;
+            self.observe(request, "write", &inode);
         }
         if is(SET_UID) || is(SET_GID) {
             let uid = is(SET_UID).then(|| Uid::from_raw(uid));
@@ -139,8 +186,9 @@ impl Layer {
 
     pub(super) fn symlink(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (name, target) = (request.name()?, request.name()?);
-        let parent = self.table().get(request.node)?;
-        symlinkat(os(target), &parent.fd, os(name))?;
+        self.create_name(request, name, |parent| {
+            symlinkat(os(target), parent, os(name))
+        })?;
         self.made(request, name)
     }
 
@@ -148,18 +196,19 @@ impl Layer {
         let (mode, device) = (request.u32()?, request.u32()?);
         let _umask_and_padding = request.u64()?;
         let name = request.name()?;
-        let parent = self.table().get(request.node)?;
         let kind = FileType::from_raw_mode(mode);
         let rights = Mode::from_raw_mode(mode & 0o7777);
-        mknodat(&parent.fd, os(name), kind, rights, decode_device(device))?;
+        self.create_name(request, name, |parent| {
+            mknodat(parent, os(name), kind, rights, decode_device(device))
+        })?;
         self.made(request, name)
     }
 
     pub(super) fn mkdir(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let (mode, _umask) = (request.u32()?, request.u32()?);
         let name = request.name()?;
-        let parent = self.table().get(request.node)?;
-        mkdirat(&parent.fd, os(name), Mode::from_raw_mode(mode & 0o7777))?;
+        let rights = Mode::from_raw_mode(mode & 0o7777);
+        self.create_name(request, name, |parent| mkdirat(parent, os(name), rights))?;
         self.made(request, name)
     }
 
@@ -168,8 +217,13 @@ impl Layer {
         request: &mut FuseRequest<'_>,
         at: AtFlags,
     ) -> Result<FuseReply, Errno> {
-        let parent = self.table().get(request.node)?;
-        unlinkat(&parent.fd, os(request.name()?), at)?;
+        let name = request.name()?;
+        let entry = self.entry(request.node, name)?;
+        self.change_names(request.pid, || {
+            let gone = self.named(request.node, name)?;
+            unlinkat(&entry.folder.fd, os(name), at)?;
+            Ok(NameChange::Remove(entry, gone))
+        })?;
         Ok(FuseReply::default())
     }
 
@@ -178,7 +232,7 @@ impl Layer {
         request: &mut FuseRequest<'_>,
         flags: bool,
     ) -> Result<FuseReply, Errno> {
-        let to = self.table().get(request.u64()?)?;
+        let to_folder = request.u64()?;
         let flags = if flags {
             let bits = request.u32()?;
             let _padding = request.u32()?;
@@ -186,18 +240,26 @@ impl Layer {
         } else {
             RenameFlags::empty()
         };
-        let from = self.table().get(request.node)?;
         let (old, new) = (request.name()?, request.name()?);
-        renameat_with(&from.fd, os(old), &to.fd, os(new), flags)?;
+        let (from, to) = (self.entry(request.node, old)?, self.entry(to_folder, new)?);
+        self.change_names(request.pid, || {
+            let replaced = self.named(to_folder, new).ok();
+            renameat_with(&from.folder.fd, os(old), &to.folder.fd, os(new), flags)?;
+            if flags.contains(RenameFlags::EXCHANGE) {
+                return Ok(NameChange::Exchange(from, to));
+            }
+            Ok(NameChange::Rename { from, to, replaced })
+        })?;
         Ok(FuseReply::default())
     }
 
     pub(super) fn link(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
         let inode = self.table().get(request.u64()?)?;
         let name = request.name()?;
-        let parent = self.table().get(request.node)?;
         let follow = AtFlags::SYMLINK_FOLLOW;
-        linkat(CWD, inode.link(), &parent.fd, os(name), follow)?;
+        self.create_name(request, name, |parent| {
+            linkat(CWD, inode.link(), parent, os(name), follow)
+        })?;
         let (node, stat) = self.find(request.node, name)?;
         Ok(FuseReply::entry(node, &stat))
     }
@@ -206,12 +268,16 @@ impl Layer {
         let (flags, mode) = (request.u32()?, request.u32()?);
         let _umask_and_flags = request.u64()?;
         let name = request.name()?;
-        let parent = self.table().get(request.node)?;
         let flags = OFlags::from_bits_retain(flags);
-        let how = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let how = how | (flags & OFlags::EXCL);
+        let how = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let rights = Mode::from_raw_mode(mode & 0o7777);
-        let fd = openat(&parent.fd, os(name), how, rights)?;
+        let create = |parent: &OwnedFd| mknodat(parent, os(name), FileType::RegularFile, rights, 0);
+        match self.create_name(request, name, create) {
+            Err(Errno::EXIST) if !flags.contains(OFlags::EXCL) => {}
+            created => created?,
+        }
+        let parent = self.table().get(request.node)?;
+        let fd = openat(&parent.fd, os(name), how, Mode::empty())?;
         self.set_owner(request, name)?;
         // Go through the descriptor: the name may already refer to another file.
         let link = format!("/proc/self/fd/{}", fd.as_raw_fd());

@@ -32,6 +32,8 @@ const OURS: &[u8] = b".harness-";
 pub struct Inode {
     /// The FUSE node id.
     pub node: u64,
+    /// Its number in the backing folder, which outlasts the node id.
+    pub number: u64,
     /// Whether it is the harness's own.
     pub ours: bool,
     /// An `O_PATH` descriptor, which cannot read or write.
@@ -115,6 +117,7 @@ impl InodeTable {
         let known = InodeEntry {
             inode: Arc::new(Inode {
                 node: ROOT,
+                number: stat.st_ino,
                 ours: false,
                 fd: root,
                 undo: Mutex::default(),
@@ -150,6 +153,7 @@ impl InodeTable {
         self.last += 1;
         let inode = Arc::new(Inode {
             node: self.last,
+            number: stat.st_ino,
             ours: name.starts_with(OURS),
             fd,
             undo: Mutex::default(),

@@ -13,6 +13,9 @@
 
 use std::collections::BTreeMap;
 
+/// A disk writes this many bytes or none.
+const SECTOR_BYTES: u64 = 512;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OldBytes {
     Bytes(Vec<u8>),
@@ -55,6 +58,8 @@ pub struct Undo {
     /// Old bytes by offset. The ranges are disjoint and end within `durable_bytes`.
     old: BTreeMap<u64, OldBytes>,
     memory_bytes: u64,
+    /// The range of the last write that was not synchronous.
+    last_write: (u64, u64),
 }
 
 impl Undo {
@@ -64,6 +69,7 @@ impl Undo {
             durable_bytes,
             old: BTreeMap::new(),
             memory_bytes: 0,
+            last_write: (0, 0),
         }
     }
 
@@ -132,6 +138,22 @@ impl Undo {
         }
         self.extend_durable(from);
         self.durable_bytes = self.durable_bytes.max(to);
+    }
+
+    pub fn record_write(&mut self, from: u64, to: u64) {
+        self.last_write = (from, to);
+    }
+
+    /// Lets all changes survive up to the sector boundary in the middle of the last write, in a file that has
+    /// `length` bytes now. Returns that offset, or `None` if the write crosses no boundary.
+    pub fn tear(&mut self, length: u64) -> Option<u64> {
+        let (from, to) = (self.last_write.0, self.last_write.1.min(length));
+        let first = (from + 1).next_multiple_of(SECTOR_BYTES);
+        let at = (from.midpoint(to) / SECTOR_BYTES * SECTOR_BYTES).max(first);
+        (at < to).then(|| {
+            self.record_sync_write(0, at);
+            at
+        })
     }
 
     /// Extends the durable length, filling the gap with zeros.
@@ -272,6 +294,22 @@ mod tests {
         assert_eq!(undo.missing(90, 200), [(90, 100)]);
         assert_eq!(undo.missing(100, 200), []);
         assert_eq!((undo.old_bytes(), undo.memory_bytes()), (10, 10));
+    }
+
+    #[test]
+    fn a_write_is_torn_only_at_a_sector_boundary_inside_it() {
+        for (from, to, length, torn) in [
+            (0, 2048, 2048, Some(1024)),
+            (500, 520, 520, Some(512)),
+            (512, 1024, 1024, None),
+            (10, 500, 4096, None),
+            (0, 2048, 100, None),
+        ] {
+            let mut undo = Undo::new(0);
+            undo.record_write(from, to);
+            assert_eq!(undo.tear(length), torn, "{from}..{to}");
+            assert_eq!(undo.durable_bytes(), torn.unwrap_or(0));
+        }
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! Path globs: `*` and `?` match within a component, `**` matches zero or more components.
 
 /// An absolute glob.
-pub(super) struct Glob {
+pub(crate) struct Glob {
     names: Vec<String>,
 }
 
 impl Glob {
     /// `None` if the glob is relative or has no components.
-    pub(super) fn new(text: &str) -> Option<Self> {
+    pub(crate) fn new(text: &str) -> Option<Self> {
         let names = text.strip_prefix('/')?.split('/');
         let names: Vec<String> = names
             .filter(|name| !name.is_empty())
@@ -17,7 +17,7 @@ impl Glob {
     }
 
     /// Matches a path given as its components.
-    pub(super) fn matches(&self, path: &[&str]) -> bool {
+    pub(crate) fn matches(&self, path: &[&str]) -> bool {
         matches_path(&self.names, path)
     }
 

@@ -18,6 +18,8 @@ const KERNEL_OPTIONS: &[&str] = &[
     "tsc=reliable no_timer_check nowatchdog",
     // Under emulation, ACPI and the self-tests of cryptography are half of the boot.
     "acpi=off cryptomgr.notests initcall_blacklist=jent_mod_init",
+    // Without ACPI the kernel finds no timer to calibrate its clock with, and would count ticks, which get lost.
+    "pmtmr=0x608",
     // The emulator reuses translated code only at the same address: programs start four times as fast.
     "norandmaps mitigations=off init_on_alloc=0",
 ];

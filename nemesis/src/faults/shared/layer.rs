@@ -9,7 +9,7 @@ use crate::fault::{NeededOption, script::ScriptEnv};
 pub(crate) const LAYER: &str = "layer";
 pub(crate) const NODE_NEEDS: &str =
     "a layer over the data folder (--data-layer), a kernel with FUSE";
-pub(crate) const OPTION: NeededOption = NeededOption {
+pub const OPTION: NeededOption = NeededOption {
     name: "data-layer",
     example: "--data-layer",
 };

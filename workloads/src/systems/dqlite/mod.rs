@@ -21,7 +21,10 @@ use harness_lab::{Exec, Node, doctor::SystemNeeds, patience::scaled};
 use serde::{Deserialize, Serialize};
 
 use self::origin::NodeOrigin;
-use super::{CoreDump, System, SystemError, SystemTiming, packages, raft_disk, storage::Storage};
+use super::{
+    CoreDump, System, SystemError, SystemTiming, packages, raft_disk, save_restore::SaveRestore,
+    storage::Storage,
+};
 use crate::{client::Clients, replicas::ReplicatedDatabase, sql, workload::Workload};
 
 pub mod app;
@@ -36,6 +39,7 @@ mod process;
 mod query;
 mod replicas;
 mod roles;
+mod saved;
 pub mod session;
 mod sources;
 
@@ -147,6 +151,10 @@ impl Dqlite {
         until: Instant,
     ) -> Result<(), SystemError> {
         self.start_as(node, origin).await?;
+        self.wait_until_serving(node, until).await
+    }
+
+    async fn wait_until_serving(&self, node: &Node, until: Instant) -> Result<(), SystemError> {
         let mut last = String::from("nothing was tried");
         while Instant::now() < until {
             match http::put(node, "harness-formed", "1", scaled(POLL_INTERVAL * 40)).await {
@@ -168,6 +176,29 @@ impl Dqlite {
         })
     }
 
+    /// Waits until the leader lists all these nodes, with enough voters.
+    async fn wait_for_roles(&self, nodes: &[Node], until: Instant) -> Result<(), SystemError> {
+        let wanted = self.options.voters().min(nodes.len());
+        let mut last = String::from("no node was queried");
+        while Instant::now() < until {
+            match session::cluster(nodes).await {
+                Ok(members) => {
+                    let voters = members.iter().filter(|member| member.is_voter()).count();
+                    if members.len() == nodes.len() && (voters >= wanted || nodes.len() < 3) {
+                        return Ok(());
+                    }
+                    last = format!("{} members, {voters} voters", members.len());
+                }
+                Err(error) => last = error.to_string(),
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Err(SystemError::NotFormed {
+            waited: scaled(FORM_TIMEOUT),
+            detail: last,
+        })
+    }
+
     fn node_at(&self, address: &str) -> Option<&Node> {
         self.nodes
             .iter()
@@ -183,6 +214,17 @@ impl System for Dqlite {
 
     fn capabilities(&self) -> Capabilities {
         Capabilities::all(&Arc::new(self.clone()), paths::DB_PORT)
+    }
+
+    fn is_crash_point(&self, name: &str, _file: Option<&str>) -> bool {
+        let is_own = ["/app.", "/client.(*Client).", "/client.(*YamlNodeStore)."]
+            .iter()
+            .any(|part| name.contains(part));
+        name.starts_with("github.com/canonical/go-dqlite") && is_own && !name.contains(".With")
+    }
+
+    fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn replicas(&self) -> Option<Arc<dyn ReplicatedDatabase>> {
@@ -263,25 +305,7 @@ impl System for Dqlite {
             self.start_and_wait(node, &origin, until).await?;
             origin = NodeOrigin::Join(vec![paths::db_address(&nodes[0])]);
         }
-        let wanted = self.options.voters().min(nodes.len());
-        let mut last = String::from("no node was queried");
-        while Instant::now() < until {
-            match session::cluster(nodes).await {
-                Ok(members) => {
-                    let voters = members.iter().filter(|member| member.is_voter()).count();
-                    if members.len() == nodes.len() && (voters >= wanted || nodes.len() < 3) {
-                        return Ok(());
-                    }
-                    last = format!("{} members, {voters} voters", members.len());
-                }
-                Err(error) => last = error.to_string(),
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Err(SystemError::NotFormed {
-            waited: scaled(FORM_TIMEOUT),
-            detail: last,
-        })
+        self.wait_for_roles(nodes, until).await
     }
 
     async fn prepare(

@@ -79,10 +79,16 @@ esac"#,
 pub fn clear_script() -> String {
     format!(
         "said=$({kill})\necho \"$said\"\ncase \"$said\" in alive*) exit 0 ;; esac\n\
-         base={BASE}\n{layer}mount_layer || exit 1\n\
-         rm -rf {BASE}/data/* {BASE}/data/.[!.]* {BASE}/origin {BASE}/stopping\nrmdir {BASE}/data 2>/dev/null || true\n",
+         {clear}",
         kill = scripts::kill(BASE),
-        layer = scripts::MOUNT_LAYER,
+        clear = scripts::change_data(BASE, &remove_data()),
+    )
+}
+
+/// The mount point of a data folder stays.
+pub fn remove_data() -> String {
+    format!(
+        "rm -rf {BASE}/data/* {BASE}/data/.[!.]* {BASE}/origin {BASE}/stopping\nrmdir {BASE}/data 2>/dev/null || true"
     )
 }
 
@@ -90,7 +96,8 @@ pub fn clear_script() -> String {
 pub fn retire_script(wait_s: u32) -> String {
     format!(
         "said=$({stop})\necho \"$said\"\ncase \"$said\" in *alive*) exit 0 ;; esac\n\
-         rm -f {BASE}/origin {BASE}/stopping\n",
+         rm -f {BASE}/origin {BASE}/stopping\n{sync}\n",
+        sync = scripts::sync(),
         stop = scripts::stop(BASE, scripts::TERM, wait_s)
     )
 }

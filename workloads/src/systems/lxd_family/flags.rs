@@ -11,7 +11,10 @@ use serde_json::json;
 
 use super::{Cluster, FieldError, Flavor, Options};
 use crate::{
-    systems::{Configured, SystemDescriptor},
+    systems::{
+        Configured, SystemDescriptor,
+        storage::{self, Storage},
+    },
     workload,
 };
 
@@ -40,8 +43,10 @@ pub(crate) const fn descriptor<F: Flavor>(
     }
 }
 
-pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 4] {
+pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 6] {
     [
+        storage::SIZE_OPTION,
+        storage::LAYER_OPTION,
         OptionSpec::new(
             F::OPTIONS_FLAG,
             Type::File,
@@ -79,6 +84,19 @@ fn configure<F: Flavor>(values: &mut Values) -> Result<Configured, OptionError> 
         Some(file) => file.parse().map_err(in_file)?,
         None => Options::<F>::default(),
     };
+    if let (Some(file), true) = (&file, options.storage.is_mounted()) {
+        let remedy = "is not a field of this file; use --data-size or --data-layer";
+        return Err(in_file(file.error(&["storage".into()], remedy)));
+    }
+    options.storage = Storage::from_values(values)?;
+    if options.storage.is_mounted() {
+        if options.state_folder != Options::<F>::default().state_folder {
+            let message = "data-size and data-layer work only on the default state folder; leave out state_folder";
+            return Err(OptionError::new(F::OPTIONS_FLAG, message));
+        }
+        // The mount point cannot be removed, and the state folder must be.
+        options.state_folder.push("state");
+    }
     if let Some(threshold) = values.time("offline-threshold")? {
         if threshold.subsec_nanos() > 0 {
             let message = format!("{} takes whole seconds, not {threshold:?}", F::TITLE);

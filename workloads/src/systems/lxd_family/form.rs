@@ -15,6 +15,7 @@ use super::{Cluster, Flavor, Options, commands, flavor::Program, rest::Database}
 use crate::systems::{
     SystemError,
     rest_daemon::{Product, STEP_TIMEOUT, not_formed, rest::RestError},
+    storage::Storage,
     supervised::Supervised,
 };
 
@@ -45,6 +46,10 @@ impl<F: Flavor> Product for Options<F> {
 
     fn state_folder(&self) -> &Path {
         &self.state_folder
+    }
+
+    fn storage(&self) -> Storage {
+        self.storage
     }
 
     fn control_socket(&self) -> PathBuf {

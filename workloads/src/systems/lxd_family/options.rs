@@ -21,7 +21,10 @@ use serde_yaml::{Mapping, Value};
 use thiserror::Error;
 
 use super::{Flavor, flavor::Program};
-use crate::systems::rest_daemon::{check_state_folder, is_variable};
+use crate::systems::{
+    rest_daemon::{check_state_folder, is_variable},
+    storage::Storage,
+};
 
 /// The smallest `cluster.offline_threshold` that LXD takes, in seconds.
 pub const MIN_OFFLINE_THRESHOLD_S: u64 = 11;
@@ -67,6 +70,9 @@ pub struct Options<F: Flavor> {
     pub bootstrap: Option<String>,
     /// YAML that is merged into the preseed of each joiner.
     pub join: Option<String>,
+    /// Set by `--data-size` and `--data-layer`, not by the file.
+    #[serde(skip_serializing_if = "Storage::is_plain")]
+    pub storage: Storage,
     #[serde(skip)]
     flavor: PhantomData<F>,
 }
@@ -86,6 +92,7 @@ impl<F: Flavor> Default for Options<F> {
             environment: BTreeMap::new(),
             bootstrap: None,
             join: None,
+            storage: Storage::default(),
             flavor: PhantomData,
         }
     }

@@ -27,6 +27,7 @@ use super::{
         rest::{self, RestError},
     },
     save_restore::SaveRestore,
+    storage::Storage,
     supervised::Supervised,
 };
 use crate::{
@@ -138,11 +139,8 @@ impl Product for MicroclusterOptions {
         &self.daemon.state_folder
     }
 
-    fn data_folder(&self) -> PathBuf {
-        match self.storage.is_mounted() {
-            true => Path::new(PROCESS.base).join("data"),
-            false => self.raft_folder(),
-        }
+    fn storage(&self) -> Storage {
+        self.storage
     }
 
     fn control_socket(&self) -> PathBuf {
@@ -282,11 +280,7 @@ impl System for Microcluster {
     }
 
     async fn wipe(&self, node: &Node) -> Result<(), SystemError> {
-        Ok(self
-            .options
-            .storage
-            .wipe(node, &PROCESS, &self.release())
-            .await?)
+        Ok(self.remove_everything(node).await?)
     }
 
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {

@@ -23,6 +23,7 @@ use tokio::task::JoinSet;
 use super::{
     SystemError, raft_disk,
     save_restore::{self, SaveRestore},
+    storage::Storage,
     supervised::{Supervised, kill_other_systems},
 };
 
@@ -52,10 +53,8 @@ pub trait Product: Clone + Send + Sync + 'static {
     /// Removed when the node is wiped.
     fn state_folder(&self) -> &Path;
 
-    /// The folder that disk faults act on.
-    fn data_folder(&self) -> PathBuf {
-        self.state_folder().join("database")
-    }
+    /// If it is mounted, the state folder is in the process's folder `data`.
+    fn storage(&self) -> Storage;
 
     fn control_socket(&self) -> PathBuf;
 
@@ -260,7 +259,7 @@ impl<P: Product> RestDaemon<P> {
 impl<P: Product> SaveRestore for RestDaemon<P> {
     async fn save(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError> {
         self.kill(node).await?;
-        save_restore::save(node, P::PROCESS.program, &self.state_text(), stamp).await
+        save_restore::save(node, P::PROCESS.program, (&self.state_text(), None), stamp).await
     }
 
     async fn saved_stamp(&self, node: &Node) -> Result<Option<String>, CapabilityError> {
@@ -270,7 +269,8 @@ impl<P: Product> SaveRestore for RestDaemon<P> {
     async fn restore(&self, node: &Node) -> Result<(), CapabilityError> {
         self.kill(node).await?;
         kill_other_systems(node).await?;
-        let put_back = save_restore::restore_command(P::PROCESS.program, &self.state_text());
+        let put_back =
+            save_restore::restore_command(P::PROCESS.program, (&self.state_text(), None));
         let script = format!("{}\n{put_back}", self.release());
         P::PROCESS.release(node, &script).await?;
         self.start_and_wait(node).await.map(drop)

@@ -30,14 +30,29 @@ rm -rf "$state"
         )
     }
 
+    /// Under a layer the state folder exists, as a package would make it, so that no cut undoes its creation.
+    fn empty_state(&self) -> String {
+        let remake = if self.options.storage().layer {
+            "\nmkdir -p \"$state\""
+        } else {
+            ""
+        };
+        self.release() + remake
+    }
+
     /// Kills the daemon and removes its data, log and exit records.
     pub(crate) async fn remove_everything(&self, node: &Node) -> Result<(), CapabilityError> {
-        P::PROCESS.wipe(node, &self.release()).await
+        let storage = self.options.storage();
+        storage.wipe(node, &P::PROCESS, &self.release()).await?;
+        if storage.layer {
+            self.remove_data(node).await?;
+        }
+        Ok(())
     }
 
     /// Removes a stopped daemon's data, keeping its log and exit records.
     pub(crate) async fn remove_data(&self, node: &Node) -> Result<(), CapabilityError> {
-        P::PROCESS.release(node, &self.release()).await
+        P::PROCESS.release(node, &self.empty_state()).await
     }
 }
 
@@ -113,7 +128,7 @@ impl<P: Product> Wipe for RestDaemon<P> {
         format!(
             "said=$({kill})\ncase \"$said\" in alive*) echo \"$said\" >&2; exit 1 ;; esac\n{release}\n",
             kill = scripts::kill(P::PROCESS.base),
-            release = self.release(),
+            release = scripts::change_data(P::PROCESS.base, &self.empty_state()),
         )
     }
 }
@@ -131,7 +146,10 @@ impl<P: Product> Program for RestDaemon<P> {
 
 impl<P: Product> DataFolder for RestDaemon<P> {
     fn data_folder(&self, _node: &Node) -> PathBuf {
-        self.options.data_folder()
+        if self.options.storage().is_mounted() {
+            return PathBuf::from(P::PROCESS.base).join("data");
+        }
+        self.options.state_folder().join("database")
     }
 
     fn files_folder(&self, _node: &Node) -> PathBuf {

@@ -32,7 +32,7 @@ pub mod probes;
 pub mod roster;
 mod single;
 
-pub use single::SingleChange;
+pub use single::{FORM, RETRY_FORM, SingleChange, SingleKind};
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "membership",
@@ -79,7 +79,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "only",
         Type::Text("CHANGE"),
-        "One change in place of the load, as at a point of a sweep: join, remove, or join:NODE for a token from that member",
+        "One change in place of the load, as at a point of a sweep: join, remove, form, or join:NODE for a token from that member",
     ),
     OptionSpec::new(
         "change-timeout",
@@ -292,8 +292,14 @@ impl MembershipParameters {
             return Err("nodes: there are none".to_owned());
         };
         if let Some(only) = &self.only {
-            let initial = self.initial.unwrap_or(count - only.joiners());
-            if initial < SINGLE_CHANGE_MEMBERS_MIN {
+            let forms = only.kind == SingleKind::Form;
+            let initial = self
+                .initial
+                .unwrap_or(if forms { 1 } else { count - only.joiners() });
+            if forms && initial != 1 {
+                return Err("initial: form makes a cluster of one; leave it out".to_owned());
+            }
+            if !forms && initial < SINGLE_CHANGE_MEMBERS_MIN {
                 return Err(format!(
                     "initial: a single change needs at least {SINGLE_CHANGE_MEMBERS_MIN} members, and there are {initial}"
                 ));
@@ -388,7 +394,7 @@ impl Workload for MembershipParameters {
             "changes": self.changes,
         });
         if let Some(only) = &self.only {
-            options[single::STORED_AS] = json!(only.kind);
+            options[single::STORED_AS] = json!(only.f());
         }
         options
     }

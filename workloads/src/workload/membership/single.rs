@@ -1,19 +1,31 @@
-//! `--only`: one join or remove in place of the load, as at a crash point of a sweep.
+//! `--only`: one join, remove or bootstrap in place of the load, as at a crash point of a sweep.
 
 use std::{str::FromStr, sync::Arc};
 
 use harness_core::{
     generator::OpSpec,
-    membership::{ChangeKind, FailBy, JOIN, JoinValue, REMOVE, RemoveValue},
+    membership::{FailBy, JOIN, JoinValue, REMOVE, RemoveValue},
     meta::Meta,
 };
 
 /// The key in a run's `workload_options`.
 pub(super) const STORED_AS: &str = "only";
 
+/// The operation in which an empty node becomes a cluster of one.
+pub const FORM: &str = "form";
+/// The same again without a wipe, after the heal, unless the node is a cluster by then.
+pub const RETRY_FORM: &str = "retry-form";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SingleKind {
+    Join,
+    Remove,
+    Form,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SingleChange {
-    pub kind: ChangeKind,
+    pub kind: SingleKind,
     /// The member that issues a joiner's token; otherwise the client chooses.
     pub issuer: Option<String>,
     /// The member that a failing join cannot reach; otherwise the first, which leads a fresh cluster.
@@ -26,17 +38,23 @@ impl SingleChange {
         !meta.workload_options[STORED_AS].is_null()
     }
 
+    /// Whether that change formed the cluster.
+    pub fn is_form_of(meta: &Meta) -> bool {
+        meta.workload_options[STORED_AS] == FORM
+    }
+
     /// The kind of its operation in the history.
     pub fn f(&self) -> &'static str {
         match self.kind {
-            ChangeKind::Join => JOIN,
-            ChangeKind::Remove => REMOVE,
+            SingleKind::Join => JOIN,
+            SingleKind::Remove => REMOVE,
+            SingleKind::Form => FORM,
         }
     }
 
     /// The nodes that it needs besides the initial members.
     pub(super) fn joiners(&self) -> usize {
-        usize::from(self.kind == ChangeKind::Join)
+        usize::from(self.kind == SingleKind::Join)
     }
 
     /// The node after the initial members joins, or the last of them is removed. There are at least two.
@@ -46,8 +64,11 @@ impl SingleChange {
         initial: usize,
         fail_by: Option<FailBy>,
     ) -> OpSpec {
+        if self.kind == SingleKind::Form {
+            return OpSpec::new(FORM, ());
+        }
         let member = nodes[initial + self.joiners() - 1].to_string();
-        if self.kind == ChangeKind::Remove {
+        if self.kind == SingleKind::Remove {
             let force = false;
             return OpSpec::new(REMOVE, RemoveValue { member, force });
         }
@@ -73,12 +94,13 @@ impl FromStr for SingleChange {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (kind, issuer) = match (text, text.split_once(':')) {
-            (JOIN, _) => (ChangeKind::Join, None),
-            (REMOVE, _) => (ChangeKind::Remove, None),
-            (_, Some((JOIN, issuer))) => (ChangeKind::Join, Some(issuer.to_owned())),
+            (JOIN, _) => (SingleKind::Join, None),
+            (REMOVE, _) => (SingleKind::Remove, None),
+            (FORM, _) => (SingleKind::Form, None),
+            (_, Some((JOIN, issuer))) => (SingleKind::Join, Some(issuer.to_owned())),
             _ => {
                 return Err(format!(
-                    "unknown change {text:?}; write join, remove, or join:n2 for a token from n2"
+                    "unknown change {text:?}; write join, remove, form, or join:n2 for a token from n2"
                 ));
             }
         };
@@ -129,6 +151,7 @@ mod tests {
             ("join:d", None, "only: \"d\" is no initial member"),
             ("join", Some(4), "nodes: 5 are needed"),
             ("remove", Some(1), "initial: "),
+            ("form", Some(3), "initial: "),
         ] {
             let error = operation(text, initial).unwrap_err();
             assert!(error.contains(refusal), "{error}");

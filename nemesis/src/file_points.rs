@@ -1,0 +1,153 @@
+//! Probes on file operations, through the layer over a node's data folder (`lab/agent/src/layer/points.rs`).
+//!
+//! A probe lives as long as its connection to the layer.
+
+use std::{
+    io,
+    path::Path,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use harness_core::sync::Lock;
+use harness_lab::{
+    Address, Node, TransportError,
+    patience::scaled,
+    probe::{
+        Fire, Probe, ProbeArmed, ProbeDriver, ProbeEnd, ProbeError, ProbeHit, ProbeMethod,
+        ProbeSignal,
+    },
+};
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    time::{Instant, sleep_until, timeout},
+};
+
+use crate::points::PointError;
+
+/// The pattern of a trace.
+pub const EVERY_OPERATION: &str = "any:**";
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const REPORTS_LIMIT_BYTES: u64 = 16 << 20;
+
+pub struct FileProbe {
+    /// Dropping it disarms it.
+    pub probe: Probe,
+    names: Arc<Mutex<Vec<String>>>,
+}
+
+impl FileProbe {
+    /// The reported hits in their order, each with its operation, `KIND:PATH`.
+    pub fn hits(&self) -> Vec<(String, ProbeHit)> {
+        let names = self.names.locked().clone();
+        names.into_iter().zip(self.probe.progress().hits).collect()
+    }
+}
+
+/// Watches the operations that match `KIND:GLOB` in the data folder. Without `fire`, each process's first one
+/// of each name is reported.
+pub async fn arm(
+    node: &Node,
+    folder: &Path,
+    pattern: &str,
+    fire: Option<Fire>,
+) -> Result<FileProbe, PointError> {
+    let name = node.name.to_string();
+    let no_layer = |source: io::Error| PointError::NoLayer {
+        node: name.clone(),
+        source,
+    };
+    let control = Address::Unix(format!("{}.layer/control", folder.display()).into());
+    let stream = match node.transport.connect(&control, scaled(ANSWER_LIMIT)).await {
+        Err(TransportError::Refused { source, .. }) => return Err(no_layer(source)),
+        connected => connected?,
+    };
+    let (reader, mut writer) = tokio::io::split(stream);
+    let mut lines = BufReader::new(reader.take(REPORTS_LIMIT_BYTES)).lines();
+    let signal = match fire.and_then(|fire| fire.signal) {
+        Some(ProbeSignal::Kill) => "kill",
+        Some(ProbeSignal::Stop) => "stop",
+        None => "none",
+    };
+    let command = format!(
+        "watch {pattern} {} {signal}\n",
+        fire.map_or(0, |fire| fire.nth)
+    );
+    let asking = async {
+        writer.write_all(command.as_bytes()).await?;
+        match lines.next_line().await?.unwrap_or_default() {
+            answer if answer == "ok" => Ok(()),
+            answer => Err(io::Error::other(format!("it answered {answer:?}"))),
+        }
+    };
+    let asked = timeout(scaled(ANSWER_LIMIT), asking).await;
+    asked
+        .unwrap_or_else(|late| Err(late.into()))
+        .map_err(no_layer)?;
+
+    let armed = ProbeArmed {
+        method: ProbeMethod::Layer,
+        unprobed: Vec::new(),
+        attach_ns: 0,
+        monotonic_ns: 0,
+        wall_ns: 0,
+        kept: false,
+    };
+    let (probe, ProbeDriver { progress, stop }) = Probe::new(&name, armed);
+    let names: Arc<Mutex<Vec<String>>> = Arc::default();
+    let reported = Arc::clone(&names);
+    tokio::spawn(async move {
+        let mut give_up: Option<Instant> = None;
+        let end = loop {
+            let line = tokio::select! {
+                line = lines.next_line() => line,
+                () = progress.closed() => return,
+                () = stop.notified(), if give_up.is_none() => {
+                    give_up = Some(Instant::now() + scaled(ANSWER_LIMIT));
+                    // A broken connection shows in the next read.
+                    let _ = writer.write_all(b"stop\n").await;
+                    continue;
+                }
+                () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => break None,
+            };
+            match line.ok().flatten().as_deref().and_then(parse_report) {
+                Some(Report::Hit(operation, hit)) => {
+                    reported.locked().push(operation);
+                    progress.send_modify(|progress| progress.note(hit));
+                }
+                Some(Report::End(matches)) => break Some(matches),
+                None => break None,
+            }
+        };
+        let counted = end.map(|matches| ProbeEnd {
+            hits: vec![matches],
+            ..ProbeEnd::default()
+        });
+        let lost = ProbeError::Lost {
+            node: name,
+            detail: "the layer does not answer".to_owned(),
+        };
+        progress.send_modify(|progress| progress.end = Some(counted.ok_or(lost)));
+    });
+    Ok(FileProbe { probe, names })
+}
+
+enum Report {
+    Hit(String, ProbeHit),
+    /// With the number of matches.
+    End(u64),
+}
+
+fn parse_report(line: &str) -> Option<Report> {
+    match line.split_once(' ')? {
+        ("end", matches) => matches.parse().ok().map(Report::End),
+        ("hit", rest) => {
+            let (operation, hit) = rest.split_once(' ')?;
+            Some(Report::Hit(
+                operation.to_owned(),
+                serde_json::from_str(hit).ok()?,
+            ))
+        }
+        _ => None,
+    }
+}
