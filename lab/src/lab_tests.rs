@@ -28,14 +28,17 @@ fn instances(certificate: &str) -> LabSpec {
     inventory::parse(Path::new("/l/lab.yaml"), &text).unwrap()
 }
 
-fn record(spec: &LabSpec, phase: LabPhase, on_demand: bool) -> LabRecord {
+fn provider_of(spec: &LabSpec) -> Box<dyn Provider> {
     let folder = tempfile::tempdir().unwrap();
     let state = StateFolder::at(folder.path()).unwrap();
+    provider(&state, spec, &UpOptions::default())
+}
+
+fn record(spec: &LabSpec, phase: LabPhase, on_demand: bool) -> LabRecord {
     LabRecord {
-        note: None,
         phase,
         on_demand,
-        ..plan(&state, spec).unwrap()
+        ..plan(spec, &*provider_of(spec)).unwrap()
     }
 }
 
@@ -93,7 +96,7 @@ fn only_on_demand_or_incomplete_labs_are_replaced() {
 fn corrected_access_applies_to_the_same_lab() {
     let recorded = record(&machines("192.0.2.1", "id"), LabPhase::GoingDown, false);
     let wanted = machines("192.0.2.1", "other");
-    let now = with_access_of(recorded.clone(), &wanted);
+    let now = with_access_of(recorded.clone(), &wanted, &*provider_of(&wanted));
     assert_eq!(now.id, recorded.id);
     assert_eq!(now.phase, LabPhase::ComingUp);
     assert_eq!(now.spec, wanted);

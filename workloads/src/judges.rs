@@ -16,6 +16,8 @@ use crate::{
     workload::{self, Checkers, membership::SingleChange},
 };
 
+/// The faults that cut the power, or simulate that.
+pub const CUTS: [&str; 2] = ["lose-writes", "power-cut"];
 /// These judge the final probes, which a run with a single change does not have.
 const OF_PROBES: [&str; 2] = ["membership-progress", "removed-is-out"];
 
@@ -63,6 +65,10 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         all.extend(names.chain(["faults"]).map(|name| (name, Value::Null)));
         if SingleChange::is_form_of(meta) {
             all.push(("availability", Value::Null));
+        }
+        // A system that cannot start on what a power cut left exits by itself.
+        if meta.nemesis.iter().any(|kind| CUTS.contains(&&**kind)) {
+            all.push(("crashes", Value::Null));
         }
         return all;
     }

@@ -27,7 +27,8 @@ const IMAGES: [&str; 4] = [
     "--suite bookworm --with dqlite,lxd",
     "--suite bookworm --with dqlite",
 ];
-const FULL_IMAGES: [&str; 4] = [
+const FULL_IMAGES: [&str; 5] = [
+    "--suite bookworm --with dqlite --bootable",
     "--suite trixie --with dqlite,incus",
     "--suite trixie --with dqlite,lxd",
     "--suite trixie --with dqlite",

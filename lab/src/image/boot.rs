@@ -40,6 +40,16 @@ pub(crate) struct BootFiles {
 }
 
 impl ImageStore {
+    /// Makes ahead of time what a virtual machine of the image needs.
+    pub fn make_bootable(
+        &self,
+        image: &Image,
+        options: &BuildOptions,
+        progress: &mut dyn FnMut(&BuildProgress),
+    ) -> Result<(), ImageError> {
+        self.boot_files(image, options, progress).map(drop)
+    }
+
     /// Makes what is not cached.
     pub(crate) fn boot_files(
         &self,

@@ -1,4 +1,4 @@
-//! Providers `lxc` and `ssh` on real containers: startup, conformance, recovery and cleanup.
+//! Providers `lxc` and `ssh` on real containers, and `qemu`: startup, conformance, recovery and cleanup.
 //!
 //! Needs root and what `lab/install` installs, and fails without; it is compiled with the feature `live`
 //! only. State is a folder of its own; images are those of the machine (`HARNESS_IMAGES`, or the state
@@ -16,7 +16,7 @@ use crate::{conformance, same_lab::assert_same_lab};
 use harness_lab::{
     Exec, Lab, TransportError, UpOptions, inventory, lab,
     marker::MARKER,
-    provider::{BuiltInSpec, LabError, LabSpec, NodeState, ProgressFn, lxc},
+    provider::{BuiltInSpec, LabError, LabSpec, NodeState, ProgressFn, QemuSpec, lxc},
     state::StateFolder,
 };
 use tempfile::TempDir;
@@ -165,6 +165,29 @@ async fn assert_conforms(lab: &Lab) {
     for result in results {
         assert_eq!(result.outcome, Ok(()), "{} on {}", result.name, node.name);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs --full, an idle machine"]
+async fn a_virtual_machine_comes_up_conforms_and_leaves_nothing() {
+    let fixture = Fixture::new("hltqemu", "10.186.0.0/24", 1);
+    let spec = LabSpec::Qemu(QemuSpec::new(fixture.spec.clone()));
+    let options = crate::software::up_options();
+    let lab = fixture.up_with(&spec, &options).await.unwrap();
+    for (script, expected) in [
+        ("hostname", "n1"),
+        ("ip -4 route | wc -l", "1"),
+        (
+            "cat /sys/devices/system/clocksource/*/current_clocksource | grep -c jiffies || true",
+            "0",
+        ),
+    ] {
+        assert_eq!(shell(&lab, "n1", script).await, expected, "{script}");
+    }
+    assert_conforms(&lab).await;
+    drop(lab);
+    fixture.down().await;
+    fixture.assert_nothing_left();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -134,6 +134,9 @@ pub enum ImageCommand {
         /// Debian mirror to use instead of debootstrap's default
         #[arg(long, env = "HARNESS_MIRROR", value_name = "URL")]
         mirror: Option<String>,
+        /// Also make the disk and the kernel that provider qemu boots
+        #[arg(long)]
+        bootable: bool,
     },
     /// List images
     List {

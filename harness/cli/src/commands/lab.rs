@@ -61,6 +61,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             packages,
             with_file,
             mirror,
+            bootable,
         } => {
             if with.iter().all(String::is_empty) {
                 let names: Vec<&str> = catalog().iter().map(|software| software.name).collect();
@@ -73,15 +74,17 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             let recipe = complete(&recipe)?;
             elevate::require_root("building an image")?;
             let state = state()?;
-            let built = store(&state)
-                .build(
-                    &recipe,
-                    &BuildOptions {
-                        mirror,
-                        catalog: catalog(),
-                    },
-                    &mut progress::show_image_step,
-                )
+            let (store, show) = (store(&state), &mut progress::show_image_step);
+            let options = BuildOptions {
+                mirror,
+                catalog: catalog(),
+            };
+            let built = store
+                .build(&recipe, &options, show)
+                .and_then(|image| match bootable {
+                    true => store.make_bootable(&image, &options, show).map(|()| image),
+                    false => Ok(image),
+                })
                 .map_err(|error| failure(&error.into()));
             harness_engine::observer::clear();
             let built = built?;

@@ -28,8 +28,9 @@ use harness_run::{
     live::LiveProgress,
     load::LoadedRun,
 };
-use harness_workloads::workload::membership::{
-    MembershipParameters, RETRY_FORM, SingleChange, SingleKind,
+use harness_workloads::{
+    judges::CUTS,
+    workload::membership::{MembershipParameters, RETRY_FORM, SingleChange, SingleKind},
 };
 
 use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair};
@@ -37,6 +38,10 @@ use crate::{
     failure::Failure, lab::Afterwards, options::SAMPLE_INTERVAL_MIN, recorded::lanes_text,
     request::RunRequest, results, run::PreparedRun,
 };
+
+/// How far from a log's end the reason of a failed start is looked for, and how much of it is shown.
+const ERROR_LINES: usize = 40;
+const ERROR_CHARS: usize = 240;
 
 /// A finished run of the operation.
 pub(super) struct OperationRun {
@@ -202,6 +207,44 @@ pub(super) async fn conduct(
     })
 }
 
+/// Describes the victim of a power cut if its last process has exited by itself.
+async fn failed_start(cell: &Cell, run: &LoadedRun) -> Result<Option<String>, SweepError> {
+    let cuts = run
+        .faults
+        .iter()
+        .filter(|fault| CUTS.contains(&&*fault.kind));
+    let victims = Vec::from_iter(cuts.flat_map(|fault| &fault.nodes));
+    let mut nodes = cell.nodes.iter().zip(&run.meta.nodes);
+    let (Some((node, meta)), Some(program)) = (
+        nodes.find(|(_, meta)| victims.contains(&&meta.name)),
+        cell.system.capabilities().program,
+    ) else {
+        return Ok(None);
+    };
+    let last = meta.exits.last();
+    let Some(exit) = last.filter(|exit| !exit.expected && exit.code != Some(0)) else {
+        return Ok(None);
+    };
+    if program.newest_process(node).await? != Some(exit.pid) {
+        return Ok(None);
+    }
+    let mut logs = run.logs.iter().filter(|log| log.node == meta.name);
+    let why = logs.find_map(|log| last_error(&log.bytes));
+    let why = why.map_or_else(String::new, |why| format!(": {why}"));
+    Ok(Some(format!(
+        "{} does not start{why}",
+        cell.shown_name(node)
+    )))
+}
+
+/// The last message that a Go program printed as it gave up.
+fn last_error(log: &[u8]) -> Option<String> {
+    let mut lines = log.rsplit(|byte| *byte == b'\n').take(ERROR_LINES);
+    let message = lines.find_map(|line| line.strip_prefix(b"Error: "))?;
+    let message = String::from_utf8_lossy(message);
+    Some(message.chars().take(ERROR_CHARS).collect())
+}
+
 /// Tries one point.
 pub(super) async fn attempt(
     context: &SweepContext,
@@ -221,12 +264,18 @@ pub(super) async fn attempt(
     let done = conduct(context, cell, &name, Some(point)).await?;
     let (run, settled) = (done.run, done.settled);
     let end = done.prepared.judge(&run.folder, done.prepared.seed).await?;
-    let left = inspect::left(request, cell, &run.views);
+    let mut left = inspect::left(request, cell, &run.views);
+    let failed_start = failed_start(cell, &run).await?;
+    left.odd.extend(failed_start.clone());
     let fault = run.faults.iter().find(|fault| fault.planned == Some(1));
     let struck = fault.is_some_and(|fault| fault.observed_ns.is_some());
     let evidence = fault.map_or_else(
         || "the fault is not in the ledger".to_owned(),
         |fault| match fault.evidence.first() {
+            Some(seen) if struck && request.head.fault.is_simulated_cut() => {
+                let all = Vec::from_iter(fault.evidence.iter().map(|said| &*said.text));
+                format!("{}: {}", seen.node, all.join("; "))
+            }
             Some(seen) if struck => format!("{}: {}", seen.node, seen.text),
             _ => fault.problems.join("; "),
         },
@@ -245,7 +294,7 @@ pub(super) async fn attempt(
             left: left.clone(),
         });
     } else if request.try_repairs && struck {
-        mends = repair::try_repairs(context, cell, &left).await?;
+        mends = repair::try_repairs(context, cell, &left, failed_start.as_ref()).await?;
     }
     let invalid = end.checkers_with(Verdict::Invalid).into_iter();
     let folder = run.folder.folder();

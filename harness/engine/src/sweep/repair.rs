@@ -29,11 +29,12 @@ const HEARTBEATS_OK: u32 = 3;
 /// Heartbeats to wait for agreement after an unsuccessful change.
 const HEARTBEATS_FAILED: u32 = 1;
 
-/// Tries the repairs in order and returns the attempts.
+/// Tries the repairs in order and returns the attempts. A victim's `failed_start` holds until one of them succeeds.
 pub(super) async fn try_repairs(
     context: &SweepContext,
     cell: &Cell,
     left: &Remains,
+    mut failed_start: Option<&String>,
 ) -> Result<Vec<RepairAttempt>, SweepError> {
     let request = &context.request;
     let joins = request.head.op != SweepOp::Remove;
@@ -52,7 +53,10 @@ pub(super) async fn try_repairs(
         RepairKind::FreshJoin,
     ] {
         context.check_cancelled()?;
-        let attempt = try_repair(request, cell, kind).await?;
+        let mut attempt = try_repair(request, cell, kind).await?;
+        failed_start = failed_start.filter(|_| !has_succeeded(&attempt));
+        attempt.left.odd.extend(failed_start.cloned());
+        attempt.agrees = attempt.left.agrees();
         let enough = kind == RepairKind::Retry && is_enough(left.agrees(), &attempt);
         done.push(attempt);
         if enough {
@@ -64,8 +68,12 @@ pub(super) async fn try_repairs(
 
 /// Whether the repair sufficed: the sources agree and, if they already did before, the change succeeded.
 fn is_enough(agreed: bool, attempt: &RepairAttempt) -> bool {
-    let ok = Outcome::Ok.as_str();
-    attempt.agrees && (!agreed || attempt.outcome.as_ref().is_some_and(|end| end.end == ok))
+    attempt.agrees && (!agreed || has_succeeded(attempt))
+}
+
+fn has_succeeded(attempt: &RepairAttempt) -> bool {
+    let end = attempt.outcome.as_ref();
+    end.is_some_and(|end| end.end == Outcome::Ok.as_str())
 }
 
 async fn try_repair(

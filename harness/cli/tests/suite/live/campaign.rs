@@ -11,7 +11,7 @@ use std::{
 use serde_json::Value;
 
 use super::process::{signal, worker};
-use crate::support::{Folder, expect_code, harness, stderr};
+use crate::support::{Folder, expect_code, harness, stderr, stdout};
 
 const CAMPAIGN: &str = "seeds: 2
 matrix: {workload: bank, nodes: 3, rate: 20, time-limit: 6s, interval: 2s, nemesis: 'partition:n3'}";
@@ -94,4 +94,38 @@ fn labs_run_side_by_side_and_none_outlives_a_killed_campaign() {
         (2, 1),
         "{addresses:?} {commands:?}"
     );
+}
+
+#[test]
+#[ignore = "needs --full, lab/lxd, root"]
+fn the_labs_of_a_campaign_spread_over_the_members_of_an_lxd_cluster() {
+    let (folder, own) = (Folder::new(), Path::new(env!("CARGO_MANIFEST_DIR")));
+    let mut form = Command::new(own.join("tests/suite/live/lxd_cluster.sh"));
+    form.arg(own.join("../../lab/lxd")).arg(folder.path());
+    let formed = form.output().unwrap();
+    expect_code(&formed, 0);
+    let lab = format!("provider: lxd\nnodes: 3\nremote: {}", stdout(&formed));
+    fs::write(folder.path().join("lab.yaml"), lab).unwrap();
+    fs::write(folder.path().join("c.yaml"), CAMPAIGN).unwrap();
+
+    let mut campaign = harness();
+    campaign.args(["campaign", "c.yaml", "--lab=lab.yaml", "--jobs=2"]);
+    expect_code(&campaign.current_dir(folder.path()).output().unwrap(), 0);
+    let runs = fs::read_dir(folder.path().join("results/runs/dqlite-bank-partition")).unwrap();
+    let metas =
+        runs.filter_map(|run| fs::read_to_string(run.unwrap().path().join("meta.json")).ok());
+    let metas: String = metas.collect();
+    for member in ["m1", "m2"] {
+        assert!(
+            metas.contains(&format!("on the member {member}")),
+            "{member}"
+        );
+    }
+    for server in ["m1", "m2"] {
+        let mut stop = Command::new(own.join("../../lab/lxd"));
+        stop.arg("stop")
+            .env("HARNESS_STATE", folder.path().join(server));
+        // The second server's mounts are in its own namespace, which ends with the test.
+        stop.output().unwrap();
+    }
 }

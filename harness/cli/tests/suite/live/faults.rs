@@ -42,8 +42,10 @@ fn needs(fault: &str) -> &'static [&'static str] {
     }
 }
 
-/// Faults that `runs` and `nodes` test.
-const ELSEWHERE: [&str; 8] = [
+/// Faults that `runs`, `nodes` and `virtual_machines` test.
+const ELSEWHERE: [&str; 10] = [
+    "power-cut",
+    "freeze",
     "partition",
     "kill",
     "stop",

@@ -3,6 +3,7 @@
 mod campaign;
 mod defects;
 mod faults;
+mod file_sweep;
 mod function;
 mod incus;
 mod joiner;
@@ -23,3 +24,4 @@ mod runs;
 mod scenario;
 mod sweep;
 mod triggers;
+mod virtual_machines;
