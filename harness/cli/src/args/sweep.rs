@@ -38,8 +38,13 @@ pub struct SweepArgs {
     #[arg(long, value_name = "FILE")]
     pub points: Option<PathBuf>,
     /// Fault to inject: kill, pause+partition (pause at the point, partition, then resume), lose-writes, lose-writes+names,
-    /// lose-writes+tear, or power-cut [default: kill; lose-writes with --at files]
-    #[arg(long, value_name = "FAULT")]
+    /// lose-writes+tear, or power-cut. With --at files the default is lose-writes
+    #[arg(
+        long,
+        value_name = "FAULT",
+        default_value = "kill",
+        default_value_if("at", "files", "lose-writes")
+    )]
     pub fault: Option<String>,
     /// Initial cluster size [default: 3; 4 for remove; 1 for form]
     #[arg(long, value_name = "N")]

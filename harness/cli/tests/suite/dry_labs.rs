@@ -129,13 +129,13 @@ fn faults_that_the_options_rule_out_are_refused_with_a_remedy_that_works() {
         ),
         (
             "--system lxd --nemesis stall-io",
-            "use --data-layer with --system dqlite or --system microcluster",
-            "--system microcluster --suite trixie --nemesis stall-io --data-layer",
+            "give the run --data-layer",
+            "--system lxd --nemesis stall-io --data-layer",
         ),
         (
-            "--system lxd --nemesis disk-full",
-            "--data-size, which lxd does not have",
-            "--system dqlite --nemesis disk-full --data-size 64MiB",
+            "--system incus --nemesis disk-full",
+            "give the run --data-size",
+            "--system incus --nemesis disk-full --data-size 64MiB",
         ),
         (
             "--nemesis kill@view=truststore:n4:there",
@@ -179,7 +179,7 @@ fn scenarios_and_campaigns_refuse_such_faults_too() {
         expect_code(&output, 254);
         let message = stderr(&output);
         assert!(
-            message.contains(place) && message.contains("which lxd does not have"),
+            message.contains(place) && message.contains("needs --data-layer"),
             "{message}"
         );
     }
