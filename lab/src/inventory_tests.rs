@@ -250,7 +250,7 @@ fn errors_name_position_field_and_remedy() {
     let good = "agent: true, host_key: ssh-rsa AAAA";
     let table = [
         ("nodes: 3".into(), "provider: is missing; write `provider: ssh` for machines that exist"),
-        ("provider: vm".into(), "provider: `vm` is not known here; write one of lxc, lxd, ssh"),
+        ("provider: vm".into(), "provider: `vm` is not known here; write one of lxc, lxd, qemu, ssh"),
         ("provider: lxc\nnode: 3".into(), "did you mean `nodes`?"),
         ("provider: lxc\nnodes: 99".into(), "2:1: nodes: a lab cannot have 99 nodes (it has 1 to 16)"),
         ("provider: lxc\nbridge: a-b".into(), "2:1: bridge: a lab cannot have the bridge `a-b` (a lower-case letter, then up to 10 letters and digits)"),

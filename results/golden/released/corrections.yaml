@@ -31,3 +31,9 @@
   released: 0
   now: 254
   reason: the dry run passed stall-io without --data-layer, which no run could use
+- frozen: exits
+  case: run --dry-run --system lxd --data-size 64MiB
+  place: exit
+  released: 254
+  now: 0
+  reason: LXD's data folder could not have a size of its own

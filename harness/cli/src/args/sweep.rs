@@ -24,9 +24,9 @@ pub struct SweepArgs {
     /// unwritable-certificate, port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
     #[arg(long, value_name = "HOW")]
     pub fail_by: Option<String>,
-    /// Node that gets the fault: joiner, issuer (of the token), leader, follower, removed or first [default: the node that
-    /// the operation is about]
-    #[arg(long, value_name = "WHO")]
+    /// Node that gets the fault: joiner, issuer (of the token), leader, follower, removed or first. With --at, the default is
+    /// the node that the operation is about
+    #[arg(long, value_name = "WHO", required_unless_present_any = ["resume", "at"])]
     pub victim: Option<String>,
     /// The crash points: functions, or files for each distinct file operation and the acknowledgement [default: functions]
     #[arg(long, value_name = "WHAT")]

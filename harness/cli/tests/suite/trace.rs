@@ -12,7 +12,7 @@ fn invalid_arguments_are_rejected_with_a_remedy() {
             &["--op", "join", "--binary", "/bin/sh"],
             "cannot be used with",
         ),
-        (&["--op", "join", "--system", "dqlite"], "--system lxd"),
+        (&["--op", "join", "--system", "sim"], "sim"),
         (&["--op", "join", "--members", "1"], "use at least 2"),
         (&["--op", "join", "--match", "("], "match: "),
         (

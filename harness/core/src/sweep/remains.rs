@@ -118,7 +118,8 @@ pub fn remains(
             Reading::Members(listed) => Some(listed),
             Reading::Unread { .. } => None,
         };
-        if *node == subject && !members.contains(node) {
+        // The sources of a node that forms a cluster count as a member's, and only its caches as its own.
+        if *node == subject && (!members.contains(node) || view.source == Source::Cache) {
             found.own.insert(place.clone(), listed.map(Vec::len));
             continue;
         }
@@ -229,7 +230,8 @@ impl Remains {
             };
         }
         // Each of its own sources must be readable and list more than one member.
-        let itself = own().all(|(_, count)| count.is_some_and(|count| count > 1));
+        let itself =
+            !self.own.is_empty() && own().all(|(_, count)| count.is_some_and(|count| count > 1));
         if every(ListedOn::All) && itself && all.iter().all(|held| !held.pending) {
             return SubjectStatus::In;
         }

@@ -58,7 +58,7 @@ fn invalid_values_are_rejected_with_their_field() {
         "max-voters: 4, system: lxd",
         "offline-threshold: 10s, system: lxd",
         "max-standby: 6, system: lxd",
-        "data-layer: true, system: lxd",
+        "data-layer: true, system: sim",
         "data-layer: true, data-size: 64MiB",
         "data-size: 64MB",
         "initial: 3, workload: set",
@@ -75,7 +75,7 @@ fn invalid_values_are_rejected_with_their_field() {
 
 #[test]
 fn a_switch_of_another_system_may_be_off() {
-    assert!(config(Values::default(), "system: lxd, data-layer: false").is_ok());
+    assert!(config(Values::default(), "system: lxd, trace: false").is_ok());
 }
 
 #[test]
