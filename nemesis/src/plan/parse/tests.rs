@@ -129,11 +129,11 @@ fn errors_list_the_alternatives() {
         ("partition:halves@fn=main.run", &["watched on one node"]),
         (
             "stop:n1@fn=main.run",
-            &["asked to stop", "use partition, kill or pause"],
+            &["asked to stop", "use partition, kill, pause, "],
         ),
         (
             "reboot:n1@fn=main.run",
-            &["only kill or freeze", "use partition, kill or pause"],
+            &["only kill or freeze", "use partition, kill, pause, "],
         ),
         ("wipe:all", &["only other faults", "minority"]),
         ("leader-transfer:leader", &["only other faults", "one"]),
@@ -150,7 +150,7 @@ fn errors_list_the_alternatives() {
         ("kill/bw=1mbit:one", &["kill has no options"]),
         ("los/share=3%", &["\"los\""]),
         ("memory:halves", &["only other faults"]),
-        ("fds:n1@fn=main.run", &["use partition, kill or pause"]),
+        ("fds:n1@fn=main.run", &["use partition, kill, pause, "]),
         (
             "kill:nodes:majoritty",
             &["did you mean \"nodes:majority\"?"],
