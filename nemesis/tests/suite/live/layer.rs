@@ -188,7 +188,8 @@ fn lost_writes_are_reported_per_file() {
         text,
         "15 bytes of 2 files that were not synced are lost\n\
          kept: 2 bytes are as they were, 1 bytes cut off, 10 bytes long\n\
-         new: 12 bytes cut off, 0 bytes long\n"
+         new: 12 bytes cut off, 0 bytes long\n\
+         POSIX allows this loss; whether ext4 has it, only power-cut shows\n"
     );
     assert_eq!(
         fs::read(sandbox.data().join("kept")).expect("it is there"),
