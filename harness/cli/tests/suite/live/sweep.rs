@@ -371,8 +371,8 @@ fn bad_sweeps_are_refused_with_a_remedy() {
             "there are name-clash, unreachable-member, refused-address, unwritable-certificate",
         ),
         (
-            vec!["--system", "dqlite", "--op", "join", "--victim", "joiner"],
-            "use --system lxd",
+            vec!["--system", "sim", "--op", "join", "--victim", "joiner"],
+            "--system lxd",
         ),
         (
             vec!["--op=join", "--victim=joiner", "--jobs=2", "--nodes=7"],
