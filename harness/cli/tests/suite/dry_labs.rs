@@ -133,9 +133,9 @@ fn faults_that_the_options_rule_out_are_refused_with_a_remedy_that_works() {
             "--system lxd --nemesis stall-io --data-layer",
         ),
         (
-            "--system incus --nemesis disk-full",
+            "--system lxd --nemesis disk-full",
             "give the run --data-size",
-            "--system incus --nemesis disk-full --data-size 64MiB",
+            "--system lxd --nemesis disk-full --data-size 64MiB",
         ),
         (
             "--nemesis kill@view=truststore:n4:there",
