@@ -1,6 +1,6 @@
 //! Nodes as containers: `lxc-start` without a daemon, an overlay on the image, sshd as process 1.
 //!
-//! Beside the files of [`built_in`], whose `delta` is the overlay's upper layer, a node's folder has `config`,
+//! Beside the files of `built_in`, whose `delta` is the overlay's upper layer, a node's folder has `config`,
 //! which is rewritten at every start, and `lxc.log`.
 
 use std::path::Path;
