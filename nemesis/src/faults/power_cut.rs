@@ -61,7 +61,7 @@ impl Method for PowerCut {
             machine.power_off().await.map_err(|error| chain(&error))?;
         }
         for (node, _) in machine::machines(fault) {
-            // No peer tells the sessions that they are dead, and their calls would wait for a timeout.
+            // A machine that is off sends no reset, so calls on its sessions would wait for a timeout.
             node.transport.close().await;
         }
         for (at, ran) in fault.nodes.iter().zip(ran) {

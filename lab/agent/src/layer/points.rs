@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{node, watch::glob::Glob};
 
-/// How many distinct operations a watcher is told of.
+/// The maximum number of distinct operations reported to one client.
 const REPORTS_MAX: usize = 4096;
 
 pub struct Watcher {
@@ -133,7 +133,7 @@ fn generalize(path: &str) -> String {
 pub struct Watchers(Mutex<Vec<Option<Watcher>>>);
 
 impl Watchers {
-    /// Tells the client `ok` before any hit. Returns the key for [`Self::remove`].
+    /// Writes `ok` to the client before any hit. Returns the key for [`Self::remove`].
     pub fn add(&self, mut watcher: Watcher) -> usize {
         let mut all = self.0.locked();
         let _ = watcher.client.write_all(b"ok\n");
@@ -141,7 +141,7 @@ impl Watchers {
         all.len() - 1
     }
 
-    /// Tells the client how many operations matched.
+    /// Writes the number of matches to the client.
     pub fn remove(&self, key: usize) {
         let mut all = self.0.locked();
         if let Some(mut watcher) = all[key].take() {

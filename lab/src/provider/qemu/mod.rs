@@ -55,7 +55,7 @@ pub(crate) struct QemuProvider {
     pub build: BuildOptions,
 }
 
-/// Whether the controller's images can boot on the machines that QEMU is told to make.
+/// Whether the controller's images can boot on the architecture that QEMU emulates.
 pub(crate) fn check_architecture() -> Result<(), LabError> {
     match std::env::consts::ARCH {
         "x86_64" => Ok(()),
