@@ -30,6 +30,7 @@ mod write;
 pub use write::write;
 
 use std::{
+    borrow::Cow,
     cell::RefCell,
     collections::BTreeSet,
     fmt,
@@ -38,6 +39,7 @@ use std::{
 
 use harness_config::yaml::{Document, YamlError, YamlStep};
 use harness_core::length;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 
 use self::endpoint::Lookup;
@@ -52,7 +54,7 @@ struct InventoryHead {
     provider: Option<RawProvider>,
 }
 
-#[derive(Clone, Copy, Deserialize)]
+#[derive(Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 enum RawProvider {
     Lxc,
@@ -61,7 +63,7 @@ enum RawProvider {
     Ssh,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct RawBuiltIn {
     #[serde(rename = "provider")]
@@ -75,6 +77,28 @@ struct RawBuiltIn {
     subnet: Option<String>,
     memory: Option<String>,
     cpus: Option<u32>,
+}
+
+/// The JSON Schema of an inventory: the fields of one of the providers.
+pub struct InventorySchema;
+
+impl JsonSchema for InventorySchema {
+    fn schema_name() -> Cow<'static, str> {
+        "Lab".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let of = |providers: &[&str], fields: Schema| json_schema!({ "if": { "properties": { "provider": { "enum": providers } } }, "then": fields });
+        json_schema!({
+            "required": ["provider"],
+            "properties": { "provider": generator.subschema_for::<RawProvider>() },
+            "allOf": [
+                of(&["lxc", "qemu"], generator.subschema_for::<RawBuiltIn>()),
+                of(&["lxd"], generator.subschema_for::<lxd::RawLxd>()),
+                of(&["ssh"], generator.subschema_for::<machines::RawMachines>()),
+            ],
+        })
+    }
 }
 
 /// Reads an inventory.

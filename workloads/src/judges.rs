@@ -53,7 +53,7 @@ pub fn of_stored_run(meta: &Meta) -> Vec<RecordedChecker> {
 
 /// The names of a run's checkers with the options that each gets, in the same order.
 pub fn checker_options(meta: &Meta) -> Checkers {
-    let system = systems::named(&meta.system).ok();
+    let system = systems::stored(&meta.system, &meta.config);
     let explain = |symptom| (system?.explain)(meta, symptom);
     let explained =
         |key: &str, symptom| explain(symptom).map_or(Value::Null, |why| json!({ key: why }));

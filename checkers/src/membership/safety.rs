@@ -172,6 +172,19 @@ pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
     if accepted.is_empty() {
         return Judgement::not_applicable("no join or remove was accepted");
     }
+    let of_raft = analysis
+        .readings
+        .iter()
+        .filter(|it| it.view.source == Source::Raft);
+    let mut entries = of_raft
+        .flat_map(|it| it.members.iter().flatten())
+        .peekable();
+    let is_read = entries.peek().is_some();
+    if !analysis.rules.has(Source::Raft)
+        || (is_read && entries.all(|(_, member)| member.role.is_none()))
+    {
+        return Judgement::not_applicable("no source of raft says which members vote");
+    }
     let mut judgement = Judgement::default();
     for change in &accepted {
         let Some((reading, voters)) = voters_after(analysis, change) else {

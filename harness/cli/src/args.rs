@@ -40,6 +40,7 @@ pub mod scenario;
 pub mod serve;
 pub mod shrink;
 mod sweep;
+pub mod system;
 mod trace;
 
 const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
@@ -168,6 +169,8 @@ pub enum Command {
     Prune(Box<prune::PruneArgs>),
     /// Explain an invariant, exit code, fault, anomaly or signature
     Explain(Box<explain::ExplainArgs>),
+    /// Write and try the YAML file of your own system
+    System(system::SystemArgs),
     /// Manage nodes and images
     Lab(LabArgs),
     /// List the faults and the syntax of --nemesis, or describe the named faults
@@ -420,6 +423,9 @@ pub enum BenchCommand {
         /// Time limit in seconds
         #[arg(long, default_value_t = 60.0)]
         seconds: f64,
+        /// Drive this client program, a shell command, instead of clients in the harness
+        #[arg(long, value_name = "COMMAND")]
+        client: Option<String>,
         /// Where to write the history; a temporary folder if not given
         #[arg(long, value_name = "DIR")]
         folder: Option<PathBuf>,

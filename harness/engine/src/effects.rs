@@ -13,7 +13,7 @@ use harness_config::options::{Values, unquoted};
 use harness_core::fault::{self, LedgerHeader};
 use harness_lab::inventory;
 use harness_run::scenario::{Scenario, file::WrittenStep};
-use harness_workloads::systems::{self, catalog};
+use harness_workloads::systems::{self, catalog, from_file};
 use serde_json::Value;
 
 use crate::{
@@ -139,6 +139,10 @@ impl StoredEffects {
         for (field, value) in stored.as_object().into_iter().flatten() {
             let text = unquoted(value);
             let effect = match (field.as_str(), value) {
+                (from_file::STORED, _) => {
+                    self.add_system_file(stored);
+                    continue;
+                }
                 _ if *value == usual[field] => continue,
                 (_, Value::Null | Value::Bool(_) | Value::Number(_)) => continue,
                 ("state_folder", _) => format!("deletes the folder {text}"),
@@ -153,6 +157,54 @@ impl StoredEffects {
                 _ => format!("runs the system with {field}: {text}"),
             };
             self.add(effect);
+        }
+    }
+
+    /// Adds the commands of a system that is not built in, and the options that differ from its file's.
+    fn add_system_file(&mut self, stored: &Value) {
+        let Some(loaded) = from_file::of_config(stored) else {
+            return self.add("has a system's file that cannot be examined".to_owned());
+        };
+        let (definition, file) = (loaded.definition, &loaded.definition.file);
+        let options = stored[from_file::STORED]["options"]
+            .as_object()
+            .into_iter()
+            .flatten();
+        for (name, value) in options
+            .filter(|(name, value)| file.options.get(*name).map(String::as_str) != value.as_str())
+        {
+            self.add(format!("runs the system with {name}: {}", unquoted(value)));
+        }
+        if loaded.is_built_in {
+            return;
+        }
+        if self.is_recorded_here {
+            return self.add(format!("runs the commands of the system {}", file.name));
+        }
+        self.add(format!(
+            "installs the packages [{}]",
+            file.packages.join(", ")
+        ));
+        for (field, command) in definition.commands() {
+            self.add(format!("runs for {field}: {command}"));
+        }
+        for (name, value) in file.inserted_texts() {
+            self.add(format!(
+                "may put into those commands as {name}: {}",
+                value.trim_end()
+            ));
+        }
+        for path in file.data.iter().chain(&file.logs) {
+            self.add(format!("deletes {path}"));
+        }
+        for name in &file.files {
+            self.add(format!("may run its file system/{name}; read that first"));
+        }
+        if let Some(client) = &file.client {
+            self.add(format!(
+                "may run ON THIS MACHINE: {}",
+                client.run.trim_end()
+            ));
         }
     }
 
@@ -180,7 +232,8 @@ impl StoredEffects {
         }
         // Healing can wipe a node and start the system on it.
         if !open.is_empty()
-            && let Ok(system) = systems::named(config["system"].as_str().unwrap_or_default())
+            && let Some(system) =
+                systems::stored(config["system"].as_str().unwrap_or_default(), &config)
             && let Some(restored) = (system.restore)(&config)
         {
             let usual = system.with_options(&mut Values::default());

@@ -27,8 +27,10 @@ pub mod registry;
 pub mod request;
 pub mod results;
 pub mod run;
+pub mod schema;
 pub mod shrink;
 pub mod sweep;
+pub mod system_file;
 pub mod tries;
 
 /// The commit that this was built from, with `-dirty` if there were changes.

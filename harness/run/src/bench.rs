@@ -9,7 +9,10 @@ use harness_core::{
     seed::Seed,
 };
 use harness_lab::BoxFuture;
-use harness_workloads::client::{Client, Clients, Completion, Invocation, OpenError};
+use harness_workloads::{
+    client::{Client, Clients, Completion, Invocation, OpenError},
+    systems::from_file::protocol::ProgramClient,
+};
 use rand::Rng;
 use serde::Serialize;
 use serde_json::Value;
@@ -28,7 +31,7 @@ const OP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Nodes that its clients pretend to work on.
 const NODES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct BenchSpec {
     /// Maximum number of operations.
     pub ops: u64,
@@ -36,6 +39,8 @@ pub struct BenchSpec {
     pub concurrency: usize,
     /// Maximum duration.
     pub seconds: f64,
+    /// A shell command that starts a client program, in place of the no-op clients.
+    pub client: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -76,16 +81,26 @@ impl Client for NoOpClient {
     }
 }
 
-struct NoOpClients(Vec<Arc<str>>);
+struct BenchClients {
+    nodes: Vec<Arc<str>>,
+    command: Option<String>,
+}
 
 #[async_trait]
-impl Clients for NoOpClients {
+impl Clients for BenchClients {
     fn node_of_thread(&self, thread: usize) -> Option<Arc<str>> {
-        self.0.get(thread % self.0.len().max(1)).cloned()
+        self.nodes.get(thread % self.nodes.len().max(1)).cloned()
     }
 
     async fn open(&self, _thread: usize, _process: u64) -> Result<Box<dyn Client>, OpenError> {
-        Ok(Box::new(NoOpClient))
+        let Some(command) = &self.command else {
+            return Ok(Box::new(NoOpClient));
+        };
+        let client = ProgramClient::spawn(command).map_err(|error| OpenError {
+            kind: "not-started".to_owned(),
+            message: error.to_string(),
+        })?;
+        Ok(Box::new(client.greet(Value::Null, OP_TIMEOUT).await?))
     }
 }
 
@@ -119,7 +134,10 @@ async fn measure_interpreter(spec: BenchSpec, path: &Path) -> Result<BenchFigure
     let limit = Duration::try_from_secs_f64(spec.seconds).unwrap_or(Duration::MAX);
     let run = Interpreter::run(RunSpec {
         generator: generator.limit(spec.ops).time_limit(limit).boxed(),
-        clients: Arc::new(NoOpClients(NODES.map(Arc::from).to_vec())),
+        clients: Arc::new(BenchClients {
+            nodes: NODES.map(Arc::from).to_vec(),
+            command: spec.client,
+        }),
         concurrency: spec.concurrency,
         deadlines: OP_TIMEOUT.into(),
         recorder: recorder.clone(),

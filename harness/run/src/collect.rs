@@ -198,7 +198,7 @@ impl RunCollector<'_> {
             meta.exits = gathered.exits;
             for exit in &mut meta.exits {
                 let wall_ns = exit.wall_ns.saturating_add_signed(offset);
-                exit.expected = wall_ns < causes.started_wall_ns
+                exit.expected |= wall_ns < causes.started_wall_ns
                     || wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= causes.ended_wall_ns
                     || explained(exit, wall_ns, &meta.name, causes);
             }

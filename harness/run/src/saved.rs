@@ -35,6 +35,8 @@ impl SavedCluster<'_> {
             .flat_map(|node| &node.versions)
             .map(|(package, version)| format!("{package}={version}"))
             .collect();
+        // The settings may hold a whole file, and a stamp is short.
+        let settings = harness_workloads::membership::digest(settings);
         format!(
             "{} {} of {}; {}; {settings}",
             self.system.name(),

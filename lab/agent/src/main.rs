@@ -22,6 +22,7 @@ mod guard;
 mod layer;
 mod netem;
 mod node;
+mod on_socket;
 mod outbox;
 mod probe;
 mod process;
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
         Some(netem::CHECK) => netem::main_check(rest),
         Some(netem::START) => netem::main_start(rest),
         Some(netem::SERVE) => netem::main_serve(rest),
+        Some(on_socket::COMMAND) => on_socket::main(rest),
         Some(signal::WAIT) => signal::main_wait(rest),
         Some("selftest-echo") => echo::main(rest),
         Some("--version") => {

@@ -21,10 +21,11 @@ const LABS_PER_PROCESSOR: usize = 3;
 const LABS_MAX: usize = 12;
 const PROBE_TIME: Duration = Duration::from_secs(2);
 /// Options of `harness lab image build`, the slowest first.
-const IMAGES: [&str; 4] = [
+const IMAGES: [&str; 5] = [
     "--suite trixie --with microcluster@v2.2.4",
     "--suite trixie --with dqlite,incus --packages sudo",
     "--suite bookworm --with dqlite,lxd",
+    "--suite trixie --with etcd,nats,ovsdb",
     "--suite bookworm --with dqlite",
 ];
 const FULL_IMAGES: [&str; 5] = [

@@ -44,7 +44,18 @@ fn names<T: fmt::Display>(all: &[T]) -> String {
 
 /// A release of Debian.
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Hash,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Suite {
@@ -170,6 +181,13 @@ impl Recipe {
         self.with_systems(others.cloned().chain([system.to_owned()]))
     }
 
+    /// The same with these extra packages in place of its own.
+    /// Fails if a name is not one of a package.
+    pub fn with_extra(&self, extra: impl IntoIterator<Item = String>) -> Result<Self, RecipeError> {
+        Ok(Self::new(self.suite, self.systems.clone(), extra)?
+            .with_own_builds(self.own_builds.clone()))
+    }
+
     /// The same with these builds in place of its own.
     pub fn with_own_builds(&self, own_builds: Vec<OwnBuild>) -> Self {
         Self {
@@ -190,7 +208,7 @@ impl Recipe {
         &self.systems
     }
 
-    pub(super) fn extra_packages(&self) -> &BTreeSet<String> {
+    pub fn extra_packages(&self) -> &BTreeSet<String> {
         &self.extra
     }
 }

@@ -78,7 +78,7 @@ impl Endpoint {
 }
 
 /// A host string. Also accepts an unquoted `[fd00::1]`, which YAML parses as a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, schemars::JsonSchema)]
 pub(super) struct HostText(pub String);
 
 impl<'de> Deserialize<'de> for HostText {

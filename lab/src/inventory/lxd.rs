@@ -28,6 +28,7 @@ use std::{
 };
 
 use harness_config::yaml::YamlError;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::{InventoryReader, RawProvider, machines::RawJump};
@@ -40,9 +41,9 @@ use crate::{
 /// Digits of a certificate's fingerprint.
 const FINGERPRINT_DIGITS: usize = 64;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct RawLxd {
+pub(super) struct RawLxd {
     #[serde(rename = "provider")]
     _provider: RawProvider,
     nodes: Option<usize>,

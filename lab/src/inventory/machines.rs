@@ -10,6 +10,7 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use harness_config::yaml::{YamlError, YamlStep};
+use schemars::JsonSchema;
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, Visitor, value::MapAccessDeserializer},
@@ -34,16 +35,16 @@ use crate::{
 /// Longest name of a node, in bytes.
 pub const MAX_NAME_BYTES: usize = 32;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct RawMachines {
+pub(super) struct RawMachines {
     #[serde(rename = "provider")]
     _provider: RawProvider,
     defaults: Option<RawDefaults>,
     nodes: Vec<RawNode>,
 }
 
-#[derive(Clone, Default, Deserialize)]
+#[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct RawDefaults {
     port: Option<u16>,
@@ -55,7 +56,7 @@ struct RawDefaults {
     known_hosts: Option<PathBuf>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct RawNode {
     name: String,
@@ -72,13 +73,15 @@ struct RawNode {
 }
 
 /// The `jump` field: `none`, an endpoint string or a mapping.
-#[derive(Clone)]
+#[derive(Clone, JsonSchema)]
+#[schemars(untagged)]
 pub(super) enum RawJump {
+    #[schemars(with = "String")]
     None,
     Over(RawHop),
 }
 
-#[derive(Clone, Deserialize)]
+#[derive(Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawHop {
     host: HostText,

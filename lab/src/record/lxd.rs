@@ -12,7 +12,9 @@ pub const DEFAULT_NETWORK: &str = "harnesslxd";
 pub const DEFAULT_SUBNET: &str = "10.85.0.0/24";
 pub const MAX_CONFIG_KEYS: usize = 100;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Instance {
     /// A container, from an image that we build.

@@ -161,6 +161,7 @@ impl SystemDescriptor {
 
     /// Sets the defaults of its options and reads them.
     pub fn with_options(&self, values: &mut Values) -> Result<Configured, OptionError> {
+        values.set_default("system", self.name);
         values.set_defaults(self.options);
         (self.configure)(values)
     }

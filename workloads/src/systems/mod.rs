@@ -1,6 +1,7 @@
 //! The systems under test: how each is installed, formed, observed and torn down.
 //!
-//! Each is a folder with a [`SystemDescriptor`], listed in [`SYSTEMS`]. The other modules here are shared by them.
+//! Each is a folder with a [`SystemDescriptor`], or a YAML file ([`from_file`]), listed in [`SYSTEMS`].
+//! The other modules here are shared by them.
 //!
 //! Contract:
 //! - a system only performs actions and reports observations; it never chooses faults or verdicts;
@@ -22,6 +23,7 @@ use harness_lab::{
     doctor::SystemNeeds,
     image::{Catalog, Software},
 };
+use serde_json::Value;
 use thiserror::Error;
 
 use crate::{client::Clients, replicas::ReplicatedDatabase, workload::Workload};
@@ -30,6 +32,7 @@ mod cluster_yaml;
 pub(crate) mod data_layer;
 pub mod data_mount;
 mod descriptor;
+pub mod from_file;
 pub mod http;
 pub mod lxd_family;
 mod node_queries;
@@ -50,10 +53,10 @@ pub mod microcluster;
 pub mod sim;
 
 /// The built-in systems, and those that the program added.
-pub static SYSTEMS: Registered<SystemDescriptor> = Registered::new(|| BUILT_IN.to_vec());
+pub static SYSTEMS: Registered<SystemDescriptor> = Registered::new(|| built_in().collect());
 /// Their software.
 pub static SOFTWARE: Registered<Software> =
-    Registered::new(|| BUILT_IN.iter().flat_map(|system| system.software).collect());
+    Registered::new(|| built_in().flat_map(|system| system.software).collect());
 
 /// The default of `sweep` and `trace --op`.
 pub static DEFAULT_OF_SWEEPS: &SystemDescriptor = &lxd::DESCRIPTOR;
@@ -66,6 +69,24 @@ static BUILT_IN: &[&SystemDescriptor] = &[
     &microcluster::DESCRIPTOR,
     &sim::DESCRIPTOR,
 ];
+
+fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
+    BUILT_IN.iter().copied().chain(from_file::built_in())
+}
+
+/// The system that a value of `--system` means: as for [`named`], or the path of its file.
+pub fn given(value: &str) -> Result<&'static SystemDescriptor, OptionError> {
+    match from_file::is_path(value) {
+        true => Ok(&from_file::load(value)?.descriptor),
+        false => named(value),
+    }
+}
+
+/// The system of a stored run or ledger, whose `config` has the system's file if it came from one.
+pub fn stored(name: &str, config: &Value) -> Option<&'static SystemDescriptor> {
+    let of_file = from_file::of_config(config).map(|loaded| &loaded.descriptor);
+    of_file.or_else(|| named(name).ok())
+}
 
 /// The system that `NAME` or `NAME@VERSION` means.
 pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
@@ -82,7 +103,7 @@ pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
         let names = names.join(", ");
         OptionError::new(
             "system",
-            format!("there is no system {name:?}; there are {names}"),
+            format!("there is no system {name:?}; there are {names}, or name a YAML file"),
         )
     })
 }
@@ -211,6 +232,11 @@ pub trait System: Send + Sync {
         Ok(())
     }
 
+    /// Whether it has clients for the data that the workload `membership` writes beside its changes.
+    fn has_clients(&self) -> bool {
+        true
+    }
+
     /// Clients that do a workload's operations.
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients>;
 
@@ -218,7 +244,7 @@ pub trait System: Send + Sync {
     /// There is one thread per node, in the order of `nodes`.
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients>;
 
-    /// The process exits on a node so far. `expected` is left false: only the caller knows the faults.
+    /// The process exits on a node so far. `expected` is set only for an exit by design: the caller knows the faults.
     async fn exits(&self, _node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
         Ok(Vec::new())
     }

@@ -147,7 +147,7 @@ pub fn choices_help() -> String {
 /// Hides the options of systems and workloads other than the chosen ones from a subcommand's help.
 pub fn hide_foreign(command: Command) -> Command {
     let system = chosen(&command, "system")
-        .and_then(|name| systems::named(&name).ok())
+        .and_then(|name| systems::given(&name).ok())
         .unwrap_or(systems::SYSTEMS.all()[0]);
     let workload = chosen(&command, "workload")
         .and_then(|name| workload::named(&name).ok())

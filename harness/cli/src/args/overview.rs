@@ -14,7 +14,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     ("Report a failure", &["replay", "shrink", "issue", "export"]),
     ("Crash points", &["sweep", "points", "trace"]),
-    ("Set up", &["doctor", "lab", "completions", "manual"]),
+    (
+        "Set up",
+        &["doctor", "lab", "system", "completions", "manual"],
+    ),
     (
         "Histories and the harness itself",
         &["generate", "convert", "selftest", "bench"],

@@ -32,6 +32,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
             operations,
             concurrency,
             seconds,
+            client,
             folder,
             json,
         } => {
@@ -44,6 +45,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
                         ops: operations,
                         concurrency: concurrency as usize,
                         seconds,
+                        client,
                     },
                     &folder.join("history.jsonl"),
                 ))

@@ -126,7 +126,7 @@ async fn query_support(
     }
     for fault in wanted {
         let missing = fault.missing(&capabilities, false);
-        let lacking = systems::named(system)
+        let lacking = systems::given(system)
             .ok()
             .and_then(|system| lacking_option(system, fault));
         let support = if let Some((reason, remedy)) = lacking {

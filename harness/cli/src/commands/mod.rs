@@ -27,6 +27,7 @@ mod selftest;
 mod serve;
 mod shrink;
 mod sweep;
+mod system;
 mod trace_op;
 
 use harness_core::exit::Exit;
@@ -51,6 +52,7 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Serve(args) => serve::serve(*args),
         Command::Prune(args) => prune::prune(*args),
         Command::Explain(args) => explain::explain(*args),
+        Command::System(args) => system::system(args),
         Command::Lab(args) => lab::lab(args),
         Command::Faults(args) => faults::faults(&args),
         Command::Points(args) => points::points(args),

@@ -10,6 +10,7 @@ use harness_engine::{
 };
 use harness_nemesis::faults::LAYER_OPTION;
 use harness_report::sweep::{minimal, table};
+use harness_workloads::systems::from_file;
 
 use super::consent;
 use crate::{args::SweepArgs, terminal};
@@ -59,7 +60,7 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
     };
     let head = stored.journal.head();
     let mut system = system(
-        &head.system,
+        from_file::of_config(&head.system_config).map_or(&head.system, |loaded| &loaded.key),
         head.is_at_files() || head.fault.is_simulated_cut(),
     )?;
     if let Some(configured) = (system.descriptor.restore)(&head.system_config) {

@@ -16,6 +16,7 @@ mod scenario;
 mod speed;
 mod stored_runs;
 mod support;
+mod system_files;
 mod systems;
 mod terminal;
 mod trace;

@@ -14,6 +14,7 @@ use harness_config::{
 };
 use harness_core::seed::Seed;
 use harness_report::text::{VALUE_CHARS, one_line, slug};
+use harness_workloads::systems::from_file;
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
 
@@ -170,6 +171,7 @@ impl CampaignFile {
         let absolute = |path: &str| self.beside(Path::new(path)).display().to_string();
         match declared::all().find(|known| known.name == option)?.value {
             _ if option == "nemesis" => Some(format!("@{}", absolute(value.strip_prefix('@')?))),
+            _ if option == "system" && from_file::is_path(value) => Some(absolute(value)),
             _ if option == "scenario" && !value.contains(['.', '/']) => None,
             Type::Paths(_) => Some(value.split(',').map(absolute).collect::<Vec<_>>().join(",")),
             Type::Path(_) | Type::File => Some(absolute(value)),

@@ -178,6 +178,10 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
                 .on_suite(suite)
                 .with_systems([DEFAULT_SYSTEM.to_owned()]);
         }
+        if !catalog().iter().any(|known| std::ptr::eq(*known, software)) {
+            *image = complete_for(choice, &with_packages_of(software, image, choice)?)?;
+            return Ok(spec);
+        }
         // Compiling takes minutes, so use the image that `lab image build --with NAME` makes.
         if software.program.is_some()
             && choice.lab.is_none()
@@ -188,6 +192,28 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
         *image = complete_for(choice, &image.with_system(software.name))?;
     }
     Ok(spec)
+}
+
+/// Later commands read the lab's recipe without the system's file, so the recipe names its packages.
+fn with_packages_of(
+    software: &Software,
+    image: &Recipe,
+    choice: &LabChoice,
+) -> Result<Recipe, Failure> {
+    let (name, suite) = (software.name, image.suite());
+    let packages = software.packages_in(suite).ok_or_else(|| {
+        let usual = software.default_suite();
+        Failure::usage(format!(
+            "suite: the file of {name} does not list {suite}; add it to suites, or take {usual}"
+        ))
+    })?;
+    let extra = image.extra_packages();
+    let is_kept = choice.lab.is_some() || packages.iter().all(|package| extra.contains(*package));
+    let kept = extra.iter().filter(|_| is_kept).cloned();
+    let all = kept.chain(packages.iter().map(|package| (*package).to_owned()));
+    image
+        .with_extra(all)
+        .map_err(|error| Failure::usage(chain(&error)))
 }
 
 /// The chosen lab with the systems of `--with`, and no others, in its image.

@@ -220,7 +220,7 @@ fn system_of(config: &Value, nodes: &[Node]) -> Option<Arc<dyn System>> {
     if config["workload"]["name"] == "membership" {
         return None;
     }
-    let system = systems::named(config["system"].as_str()?).ok()?;
+    let system = systems::stored(config["system"].as_str()?, config)?;
     Some((system.restore)(config)?.on(nodes))
 }
 

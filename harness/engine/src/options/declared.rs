@@ -7,7 +7,7 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "system",
         Type::Text("NAME"),
-        "System under test; --system NAME --help shows its options",
+        "System under test, or the path of its YAML file; --system NAME --help shows its options",
     ),
     OptionSpec::new(
         "workload",

@@ -181,7 +181,7 @@ pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedSce
                     .text("system")
                     .or(configured.text("system"))
                     .unwrap_or(default_system());
-                let software = systems::named(system)
+                let software = systems::given(system)
                     .ok()
                     .and_then(|system| system.software_for(&general));
                 default_suite = software.map(|software| software.default_suite().name());

@@ -3,7 +3,7 @@
 use harness_config::options::{OptionError, OptionOrigin, OptionSpec, Values};
 use harness_core::suggest::nearest;
 use harness_workloads::{
-    systems::{self, Configured, SystemDescriptor},
+    systems::{self, Configured, SystemDescriptor, from_file},
     workload,
 };
 use serde_json::Value;
@@ -28,7 +28,10 @@ impl ChosenSystem {
     pub fn new(name: &str, given: &Values) -> Result<Self, Failure> {
         let descriptor = find_system(name)?;
         let mut values = given.clone();
-        values.set("system", name);
+        values.set(
+            "system",
+            from_file::of(descriptor).map_or(name, |loaded| &loaded.key),
+        );
         for (option, origin) in given.origins() {
             if *origin == OptionOrigin::Variable && !declares(descriptor.options, option) {
                 values.remove(option);
@@ -42,6 +45,11 @@ impl ChosenSystem {
             configured,
             arguments,
         })
+    }
+
+    /// The value of `--system` that means it, without a version.
+    pub fn key(&self) -> &'static str {
+        from_file::of(self.descriptor).map_or(self.descriptor.name, |loaded| &loaded.key)
     }
 
     /// Whether its clusters can be saved and restored, as `sweep` and `trace --op` need.
@@ -75,7 +83,8 @@ pub(super) fn find_system(name: &str) -> Result<&'static SystemDescriptor, Optio
         .all()
         .iter()
         .flat_map(|system| system.names());
-    systems::named(name).map_err(|error| with_suggestion(error, nearest(name, names)))
+    let near = nearest(name, names).filter(|_| !from_file::is_path(name));
+    systems::given(name).map_err(|error| with_suggestion(error, near))
 }
 
 pub(super) fn find_workload(

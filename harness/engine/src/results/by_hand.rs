@@ -5,7 +5,7 @@ use harness_report::{Model, text::shell_word};
 use harness_workloads::systems;
 
 pub(super) fn add(meta: &Meta, model: &mut Model) {
-    let Ok(system) = systems::named(&meta.system) else {
+    let Some(system) = systems::stored(&meta.system, &meta.config) else {
         return;
     };
     let steps = model.findings.iter_mut().flat_map(|it| &mut it.steps);

@@ -269,6 +269,8 @@ impl KnownSignature {
         let systems = systems::SYSTEMS.all().iter().map(|system| system.name);
         if let Some(system) = &self.system
             && systems.clone().all(|name| name != system)
+            // Any other name may be that of a system's file.
+            && (system.contains('@') || nearest(system, systems.clone()).is_some())
         {
             let reason = match system.split_once('@') {
                 Some((name, version)) => {

@@ -9,7 +9,7 @@ use harness_workloads::systems;
 use super::PAGE;
 use crate::failure::Failure;
 
-const RUN_FILES: [&str; 10] = [
+const RUN_FILES: [&str; 11] = [
     "meta.json",
     "plan.json",
     "history.jsonl",
@@ -19,6 +19,7 @@ const RUN_FILES: [&str; 10] = [
     "steps.json",
     "lanes.yaml",
     "lab.yaml",
+    "system.yaml",
     scenario::COPY,
 ];
 /// Files that `harness report` makes from the others.
@@ -43,6 +44,12 @@ pub fn is_recorded_by_a_run(name: &Path) -> bool {
             .iter()
             .any(|part| part.as_encoded_bytes().starts_with(b"."));
         return log.iter().count() > 1 && !is_hidden;
+    }
+    if name
+        .strip_prefix("system")
+        .is_ok_and(|file| file != Path::new(""))
+    {
+        return true;
     }
     let mut options = systems::SYSTEMS
         .all()

@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `lanes.yaml` | the file of `--nemesis @FILE` |
 //! | `scenario.yaml` | the scenario |
+//! | `system.yaml`, `system/` | the system's file and its files, unless built-in |
 //! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
 //! | `lab.yaml` | the lab, unless built-in; keys and certificates get absolute paths and are not copied |
 
@@ -16,6 +17,7 @@ use harness_config::options::Values;
 use harness_core::{meta::Meta, seed::Seed};
 use harness_lab::{inventory, provider::LabSpec};
 use harness_run::store::{RunFolder, StoreError};
+use harness_workloads::systems::from_file::{self, Definition};
 
 use super::PreparedRun;
 use crate::{options::file::NO_FILE, results::origin};
@@ -30,6 +32,11 @@ struct CopiedInput {
 }
 
 impl PreparedRun {
+    fn own_system(&self) -> Option<&'static Definition> {
+        let loaded = from_file::of(self.config.system)?;
+        (!loaded.is_built_in).then_some(loaded.definition)
+    }
+
     fn inputs(&self) -> Vec<CopiedInput> {
         let input = |option, prefix, stem: &str, text: &str| CopiedInput {
             option,
@@ -54,6 +61,9 @@ impl PreparedRun {
         for (option, document) in self.config.values.documents() {
             inputs.push(input(option, "", option, document.text()));
         }
+        if let Some(definition) = self.own_system() {
+            inputs.push(input("system", "", "system", definition.document.text()));
+        }
         match &self.lab {
             Some(spec) if spec.built_in().is_some() && self.config.lab.is_none() => {}
             Some(spec) => inputs.push(input("lab", "", "lab", &inventory::write(spec))),
@@ -65,6 +75,12 @@ impl PreparedRun {
     pub(super) fn store_inputs(&self, folder: &RunFolder) -> Result<(), StoreError> {
         for input in self.inputs() {
             folder.write(&input.file, input.text.as_bytes())?;
+        }
+        for (name, text) in self.own_system().iter().flat_map(|system| &system.files) {
+            let name = format!("system/{name}");
+            // If this fails, so does the write.
+            let _ = folder.path(&name).parent().map(std::fs::create_dir_all);
+            folder.write(&name, text.as_bytes())?;
         }
         origin::mark(folder.folder());
         Ok(())

@@ -95,7 +95,7 @@ fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
     // A sweep takes shorter times than a run does.
     let time = |time: Duration| length::write(time.max(SAMPLE_INTERVAL_MIN));
     let mut run = RunRequest::default()
-        .with("system", request.system.descriptor.name)
+        .with("system", request.system.key())
         .with("workload", "membership")
         .with("only", only)
         .with("initial", request.head.members)

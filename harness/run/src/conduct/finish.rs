@@ -113,7 +113,9 @@ impl ActiveRun<'_> {
     }
 
     pub(super) async fn final_reads(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let Some(generator) = self.setup.workload.final_reads(&self.load_parameters()) else {
+        let has_data = self.membership.is_none() || self.setup.system.has_clients();
+        let generator = self.setup.workload.final_reads(&self.load_parameters());
+        let Some(generator) = generator.filter(|_| has_data) else {
             return Ok(());
         };
         self.begin_phase("final-reads", None)?;

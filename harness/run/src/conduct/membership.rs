@@ -13,7 +13,8 @@ use harness_workloads::{
     systems::SystemTiming,
     workload::{
         membership::{
-            MembershipParameters, NodeAssignment, probes::FinalProbes, roster::MembersAfterLoad,
+            MembershipParameters, NodeAssignment, WITHOUT_DATA, probes::FinalProbes,
+            roster::MembersAfterLoad,
         },
         set,
     },
@@ -114,6 +115,9 @@ impl MembershipRun {
         options["floor"] = json!(self.cast.floor);
         if setup.system.capabilities().sources.is_some() {
             options["sources"] = json!(self.sources);
+        }
+        if !setup.system.has_clients() {
+            options[WITHOUT_DATA] = json!(true);
         }
         if let Some(max_voters) = self.timing.max_voters {
             options["max_voters"] = json!(max_voters);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use harness_core::{history::Outcome, view::Role};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ use serde_json::Value;
 macro_rules! mapping {
     ($(#[$doc:meta])* $name:ident { $($(#[$meta:meta])* $field:ident: $type:ty,)* }) => {
         $(#[$doc])*
-        #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+        #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
         #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
         pub struct $name {
             $($(#[$meta])* #[serde(skip_serializing_if = "is_default")] pub $field: $type,)*
@@ -114,6 +115,7 @@ mapping! {
         fail_by: Option<String>,
         force: bool,
         direct: bool,
+        #[schemars(with = "Option<String>", extend("enum" = ["voter", "stand-by", "spare"]))]
         role: Option<Role>,
         duration: Option<String>,
         within: Option<String>,
@@ -145,7 +147,7 @@ mapping! {
 }
 
 /// A phase after healing that a scenario can do without.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FinalPhase {
     Recover,
@@ -156,7 +158,7 @@ pub enum FinalPhase {
 }
 
 /// Which member a `pick` names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Pick {
     Leader,
@@ -166,7 +168,7 @@ pub enum Pick {
     Member,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClusterCheck {
     /// The members name a leader, which names itself.
@@ -178,7 +180,7 @@ pub enum ClusterCheck {
 }
 
 /// The outcomes of a step that are accepted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Expected {
     Ok,

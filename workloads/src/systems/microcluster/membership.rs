@@ -8,7 +8,7 @@ use harness_capabilities::{
 };
 use harness_core::membership::FailBy;
 use harness_core::membership::refusal::{NoAnswer, Refusal};
-use harness_lab::Node;
+use harness_lab::{Exec, Node};
 use hyper::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     client::op_error,
+    systems::from_file::{self, template},
     systems::rest_daemon::{
         POLL_INTERVAL, Product,
         obstacle::{self, Obstacle},
@@ -266,7 +267,34 @@ impl Membership for Microcluster {
         force: bool,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
-        let until = Instant::now() + deadline;
+        let (until, daemon) = (Instant::now() + deadline, &self.options.daemon);
+        if let Some(command) = if force {
+            &daemon.force_remove
+        } else {
+            &daemon.remove
+        } {
+            let values = [
+                ("node", member.name.to_string()),
+                ("address", member.address.to_string()),
+            ];
+            let script = template::shell(
+                command,
+                &values.map(|(name, value)| (name.to_owned(), value)).into(),
+            );
+            let exec = Exec {
+                env: self.options.environment(),
+                ..Exec::shell(script).timeout(deadline)
+            };
+            let answer = from_file::answer("remove", via, exec)
+                .await
+                .map_err(ChangeError::Indeterminate)?;
+            if answer.code != 0 {
+                return Err(ChangeError::Indeterminate(answer.error("remove", via)));
+            }
+            self.wait_for_reset(member, until.min(Instant::now() + CLEANUP_TIME))
+                .await;
+            return Ok(());
+        }
         let mut path = format!("/core/1.0/cluster/{}", member.name);
         if force {
             path = format!("{path}?force=1&address={}", self.address(member));

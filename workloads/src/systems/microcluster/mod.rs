@@ -151,6 +151,14 @@ impl Product for MicroclusterOptions {
         (&self.daemon.program, self.arguments())
     }
 
+    fn start_command(&self) -> Option<&str> {
+        self.daemon.start.as_deref()
+    }
+
+    fn wipe_command(&self) -> Option<&str> {
+        self.daemon.wipe.as_deref()
+    }
+
     fn environment(&self) -> Vec<(String, String)> {
         self.daemon.environment.clone().into_iter().collect()
     }

@@ -12,6 +12,7 @@ use harness_config::options::positive_time;
 use serde::{Deserialize, Serialize};
 
 use crate::systems::{
+    from_file::template,
     rest_daemon::{check_state_folder, is_variable},
     storage::Storage,
 };
@@ -57,6 +58,18 @@ pub struct DaemonOptions {
     pub port: NonZeroU16,
     /// Passed to the product's hooks at bootstrap and join.
     pub init_config: BTreeMap<String, String>,
+    /// A shell command that runs the daemon in the foreground, in place of `program` with `arguments`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start: Option<String>,
+    /// A shell command that ends the product's other services and removes their state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wipe: Option<String>,
+    /// A shell command that removes `{node}` at `{address}`, in place of the library's request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remove: Option<String>,
+    /// The same with force. The default is the library's request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub force_remove: Option<String>,
 }
 
 impl Default for DaemonOptions {
@@ -69,6 +82,10 @@ impl Default for DaemonOptions {
             state_folder: Path::new(BASE).join("data/state"),
             port: PORT,
             init_config: BTreeMap::new(),
+            start: None,
+            wipe: None,
+            remove: None,
+            force_remove: None,
         }
     }
 }
@@ -84,6 +101,30 @@ impl DaemonOptions {
                 "environment",
                 format!("`{name}` is not a variable's name; use letters, digits and _"),
             ));
+        }
+        if self.start.is_some() && self.arguments.is_some() {
+            return Err((
+                "start",
+                "stands beside arguments; keep one of them".to_owned(),
+            ));
+        }
+        let of_removal = &["node", "address"][..];
+        for (field, command, known) in [
+            ("start", &self.start, &[][..]),
+            ("wipe", &self.wipe, &[]),
+            ("remove", &self.remove, of_removal),
+            ("force_remove", &self.force_remove, of_removal),
+        ] {
+            if let Some(name) = command
+                .iter()
+                .flat_map(|it| template::names(it))
+                .find(|name| !known.contains(name))
+            {
+                return Err((
+                    field,
+                    format!("{{{name}}} has no value here; a removal has {{node}} and {{address}}"),
+                ));
+            }
         }
         check_state_folder(&self.state_folder).map_err(|message| ("state_folder", message))
     }

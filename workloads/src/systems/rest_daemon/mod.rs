@@ -61,6 +61,16 @@ pub trait Product: Clone + Send + Sync + 'static {
     /// The daemon's program and its arguments.
     fn command_line(&self) -> (&str, Vec<String>);
 
+    /// A shell command that runs the daemon, in place of its command line.
+    fn start_command(&self) -> Option<&str> {
+        None
+    }
+
+    /// A shell command that runs before the state folder is removed.
+    fn wipe_command(&self) -> Option<&str> {
+        None
+    }
+
     fn environment(&self) -> Vec<(String, String)>;
 
     /// A graceful stop: its name in evidence, and a shell command that starts it. The command can use

@@ -9,10 +9,17 @@ use harness_capabilities::{
 use harness_lab::{Node, shell::quote};
 
 use super::{Product, RestDaemon};
-use crate::systems::scripts;
+use crate::systems::{
+    from_file::template::{self, Variables},
+    scripts,
+};
 
 impl<P: Product> RestDaemon<P> {
     fn arguments(&self) -> Vec<String> {
+        if let Some(command) = self.options.start_command() {
+            let script = template::replacing_shell(command, &Variables::new());
+            return vec!["/bin/sh".to_owned(), "-c".to_owned(), script];
+        }
         let (program, arguments) = self.options.command_line();
         [vec![program.to_owned()], arguments].concat()
     }
@@ -21,8 +28,14 @@ impl<P: Product> RestDaemon<P> {
     /// obstacle.
     pub(crate) fn release(&self) -> String {
         let state = quote(&self.state_text());
+        let own = self
+            .options
+            .wipe_command()
+            .map_or_else(String::new, |command| {
+                format!("sh -c {} >&2 || exit 1\n", quote(command))
+            });
         format!(
-            r#"state={state}
+            r#"{own}state={state}
 cut -d' ' -f2 /proc/mounts | while read -r at; do case "$at" in "$state"/*) echo "$at" ;; esac; done | sort -r | while read -r at; do umount -l "$at"; done
 rm -rf "$state"
 {take_down}"#,

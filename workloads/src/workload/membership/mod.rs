@@ -43,10 +43,14 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     also_on: &[],
     rate: 10.0,
     configure,
-    checkers: |meta, stale_reads| {
-        [invariants(), (set::DESCRIPTOR.checkers)(meta, stale_reads)].concat()
+    checkers: |meta, stale_reads| match meta.workload_options[WITHOUT_DATA] == true {
+        true => invariants(),
+        false => [invariants(), (set::DESCRIPTOR.checkers)(meta, stale_reads)].concat(),
     },
 };
+
+/// Set in `workload_options` if the system has no clients for data.
+pub const WITHOUT_DATA: &str = "without_data";
 
 const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(

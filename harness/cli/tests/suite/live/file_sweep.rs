@@ -20,6 +20,7 @@ fn sweep(arguments: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "needs --full"]
 fn a_join_is_cut_at_a_traced_operation_and_after_its_acknowledgement() {
     let sweep = sweep(&["--op=join", "--match=^io=sync:.*metadata|^acknowledged"]);
     let results = sweep["results"].as_array().unwrap();
@@ -32,6 +33,7 @@ fn a_join_is_cut_at_a_traced_operation_and_after_its_acknowledgement() {
 
 /// go-dqlite writes `info.yaml` and then `cluster.yaml`, and refuses to start with only one of them.
 #[test]
+#[ignore = "needs --full"]
 fn a_node_that_does_not_start_after_the_cut_is_invalid_with_its_reason() {
     let sweep = sweep(&[
         "--op=form",

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     defects::{HALF_JOINED, HANG_UP_PANIC, JOINS_REFUSED, assert_only},
-    lab::{lines, run},
+    lab::{lines, on, run, try_on},
 };
 use crate::support::{Folder, checker, expect_code, harness, stdout};
 
@@ -83,4 +83,32 @@ fn a_joiner_killed_in_its_reverter_leaves_the_sources_in_disagreement() {
     let verified = verified.expect("the binary starts");
     expect_code(&verified, 1);
     assert!(stdout(&verified).contains("witnesses prove what they claim"));
+}
+
+#[test]
+fn a_products_own_commands_start_wipe_and_remove() {
+    let folder = Folder::new();
+    let file = folder.path().join("own.yaml");
+    let options = "start: OWN_START=1 microd --heartbeat=1s daemon
+wipe: echo wiped >>/tmp/own
+remove: echo {node} >/tmp/removed && microd remove {node}
+";
+    std::fs::write(&file, options).unwrap();
+    let arguments = [
+        "--system=microcluster@v2.2.4",
+        "--heartbeat=1s",
+        "--only=remove",
+        "--initial=4",
+        "--leave-running",
+        "--microcluster-options",
+        file.to_str().unwrap(),
+    ];
+    let output = run(&folder, &arguments);
+    assert_only(&folder, output.status.code(), &[HANG_UP_PANIC]);
+    on(
+        "n1",
+        "grep -a OWN_START=1 /proc/$(pgrep -x microd)/environ && grep wiped /tmp/own",
+    );
+    assert!(stdout(&try_on("all", "cat /tmp/removed")).contains("n4\n"));
+    assert!(!on("n1", "microd list").contains("n4"));
 }

@@ -23,5 +23,6 @@ mod released;
 mod runs;
 mod scenario;
 mod sweep;
+mod system_files;
 mod triggers;
 mod virtual_machines;

@@ -56,16 +56,20 @@ fn containers_refuse_a_power_cut_and_name_the_provider_that_has_it() {
 fn a_power_cut_of_all_loses_the_page_cache_and_no_acknowledged_write() {
     up();
     let before = on("n2", BOOT_ID);
-    on(
-        "n2",
-        "sysctl vm.dirty_expire_centisecs=360000 && echo kept >/synced && : >/unsynced && sync && echo lost >>/unsynced",
-    );
     let folder = Folder::new();
-    let options = [
-        "--nemesis=power-cut:all@at=8s",
-        "--interval=2s",
-        "--time-limit=45",
-    ];
+    // In a step, because forming the cluster syncs the disk.
+    let scenario = folder.path().join("cut.yaml");
+    let steps = "title: A power cut of all
+steps:
+  - wait: 8s
+  - shell: sysctl vm.dirty_expire_centisecs=360000 && echo kept >/synced && touch /unsynced && sync && echo lost >>/unsynced
+    via: n2
+  - {fault: power-cut:all, as: cut}
+  - heal: cut
+  - {check: write, within: 2m, assert: ok}
+";
+    std::fs::write(&scenario, steps).unwrap();
+    let options = ["--scenario", scenario.to_str().unwrap()];
     expect_code(&run(&folder, &[&MACHINES[..], &options].concat()), 0);
     assert_ne!(on("n2", BOOT_ID), before);
     assert_eq!(on("n2", "cat /synced /unsynced"), "kept");

@@ -1,0 +1,195 @@
+//! Systems from files on real nodes.
+
+use std::{fs, process::Output};
+
+use serde_json::Value;
+
+use super::{
+    lab::{holds_on, lab, run, run_until_observed},
+    process::{signal, worker},
+};
+use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
+
+const LAB: &str = "provider: lxc\nnodes: 4\nsuite: trixie\nwith: [etcd, nats, ovsdb]\n";
+
+/// A folder with a lab that has all three products, and with `mine.yaml`, a copy of ovsdb's file after an edit.
+struct Project(Folder);
+
+impl Project {
+    fn new(edit: impl Fn(String) -> String) -> Self {
+        let project = Self(Folder::new());
+        fs::write(project.path("lab.yaml"), LAB).unwrap();
+        let mut new = harness();
+        new.current_dir(project.0.path())
+            .args(["system", "new", "mine", "--from=ovsdb"]);
+        expect_code(&new.output().unwrap(), 0);
+        let file = project.path("mine.yaml");
+        fs::write(&file, edit(fs::read_to_string(&file).unwrap())).unwrap();
+        project
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
+    }
+
+    fn flags(&self) -> [String; 2] {
+        [
+            format!("--system={}", self.path("mine.yaml")),
+            format!("--lab={}", self.path("lab.yaml")),
+        ]
+    }
+
+    fn harness(&self, arguments: &[&str]) -> Output {
+        harness()
+            .current_dir(self.0.path())
+            .args(arguments)
+            .output()
+            .unwrap()
+    }
+}
+
+#[test]
+fn all_parts_of_the_built_in_files_work() {
+    let project = Project::new(|text| text);
+    for (system, at) in [
+        ("etcd", "controller"),
+        ("ovsdb", "node"),
+        ("nats", "controller"),
+    ] {
+        let output = project.harness(&[
+            "system",
+            "check",
+            system,
+            "--lab=lab.yaml",
+            "--client-at",
+            at,
+        ]);
+        assert!(
+            output.status.success(),
+            "{}{}",
+            stdout(&output),
+            stderr(&output)
+        );
+        assert!(stdout(&output).contains("n4 has joined, and is in every source"));
+    }
+}
+
+#[test]
+fn the_check_stops_at_the_first_part_that_fails_and_names_its_line() {
+    let project = Project::new(|text| {
+        text.replace("grep 'servers: '", "grep 'srevers: '")
+            .replace("settle: 10s", "settle: 1s")
+    });
+    let output = project.harness(&["system", "check", "mine.yaml", "--lab=lab.yaml"]);
+    expect_code(&output, 2);
+    let last = stdout(&output).lines().last().unwrap().to_owned();
+    assert!(
+        last.starts_with("mine.yaml:")
+            && last.contains("sources[1]: on n1: the pattern matches nothing"),
+        "{last}"
+    );
+}
+
+#[test]
+fn a_file_without_a_client_tests_membership_and_its_run_keeps_the_file() {
+    let project = Project::new(|text| text.split("client:").next().unwrap().to_owned());
+    let [system, lab] = project.flags();
+    let options = [
+        "--initial=3",
+        "--changes=none",
+        "--time-limit=2",
+        "--settle=4s",
+    ];
+    expect_code(
+        &run(&project.0, &[&[&*system, &lab], &options[..]].concat()),
+        0,
+    );
+    let verdict = project.0.json("verdict.json");
+    assert_eq!(checker(&verdict, "membership-progress")["verdict"], "valid");
+    assert!(!verdict.to_string().contains("set-full"));
+
+    fs::remove_file(project.path("mine.yaml")).unwrap();
+    expect_code(
+        &project.harness(&["export", "--results=.", "latest", "--output=run.tar.gz"]),
+        0,
+    );
+    let mut tar = std::process::Command::new("tar");
+    assert!(
+        tar.current_dir(project.0.path())
+            .args(["-xf", "run.tar.gz"])
+            .status()
+            .unwrap()
+            .success()
+    );
+    let id = project.0.json("meta.json")["id"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let output = project.harness(&["replay", &id, "--untrusted"]);
+    expect_code(&output, 254);
+    for effect in [
+        "runs for start: ovsdb-server --unixctl",
+        "may run its file system/set.ovsschema",
+    ] {
+        assert!(stderr(&output).contains(effect), "{}", stderr(&output));
+    }
+}
+
+#[test]
+fn lab_heal_joins_a_wiped_node_again_without_the_file() {
+    let project = Project::new(|text| text);
+    let [system, on_lab] = project.flags();
+    let options = [
+        "--workload=set",
+        "--rate=5",
+        "--concurrency=2",
+        "--nemesis=wipe:n4",
+        "--interval=300s/1s",
+        "--time-limit=400",
+    ];
+    let mut child = run_until_observed(&project.0, &[&[&*system, &on_lab], &options[..]].concat());
+    signal(worker(&child), "KILL");
+    child.wait().unwrap();
+    fs::remove_file(project.path("mine.yaml")).unwrap();
+    assert!(!holds_on("n4", "pgrep ovsdb-server"));
+    expect_code(&lab(&["heal"]), 0);
+    assert!(holds_on(
+        "n4",
+        "ovs-appctl -t /srv/harness/mine/run/control cluster/status Set | grep 'cluster member'"
+    ));
+}
+
+#[test]
+fn a_join_is_cut_at_a_file_operation_and_after_its_acknowledgement() {
+    let project = Project::new(|text| text.replace("settle: 10s", "settle: 3s"));
+    let [system, lab] = project.flags();
+    let output = project.harness(&[
+        "sweep",
+        &system,
+        &lab,
+        "--op=join",
+        "--at=files",
+        "--no-mends",
+        "--json",
+        "--match=^io=sync:.*db$|^acknowledged",
+    ]);
+    let sweep: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", stderr(&output)));
+    let results = sweep["results"].as_array().unwrap();
+    assert!(
+        results.len() > 1 && results.iter().all(|result| result["struck"] == true),
+        "{sweep}"
+    );
+}
+
+#[test]
+fn etcd_of_trixie_keeps_a_promoted_learner_as_a_learner() {
+    let project = Project::new(|text| text);
+    fs::write(
+        project.path("lab.yaml"),
+        LAB.replace("nodes: 4", "nodes: 5"),
+    )
+    .unwrap();
+    let output = project.harness(&["scenario", "run", "etcd-19557-learner", "--lab=lab.yaml"]);
+    expect_code(&output, 1);
+}

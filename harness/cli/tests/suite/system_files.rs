@@ -1,0 +1,199 @@
+//! Systems from files, without nodes: what is refused, what is read alike, and what `harness system` writes.
+
+use std::{fs, path::Path, process::Output};
+
+use serde_json::Value;
+
+use crate::support::{Folder, expect_code, harness, stderr, stdout};
+
+const FILE: &str = "\
+name: mine
+program: mined
+options: {beat: 100}
+start: mined --name {node} --beat {beat}
+write: mine put
+join:
+  - {at: via, run: \"mine add {node}\", capture: {token: 'token (\\w+)'}}
+  - start: true
+remove:
+  - run: mine leave {token}
+sources:
+  - {run: mine list, pattern: '(?<name>n\\d+)'}
+";
+
+fn within(folder: &Folder, arguments: &[&str]) -> Output {
+    let mut command = harness();
+    command
+        .current_dir(folder.path())
+        .env("HARNESS_STATE", folder.path());
+    command
+        .env_remove("HARNESS_LAB")
+        .env_remove("HARNESS_SUITE");
+    command.args(arguments).output().unwrap()
+}
+
+fn dry_run(folder: &Folder, options: &[&str]) -> Output {
+    within(
+        folder,
+        &[
+            &["run", "--system=mine.yaml", "--dry-run", "--json"],
+            options,
+        ]
+        .concat(),
+    )
+}
+
+fn with_file(text: &str) -> Folder {
+    let folder = Folder::new();
+    fs::write(folder.path().join("mine.yaml"), text).unwrap();
+    folder
+}
+
+#[test]
+fn an_error_names_file_line_and_field() {
+    for (old, new, expected) in [
+        (
+            "{beat}",
+            "{baet}",
+            "mine.yaml:4:1: start: {baet} has no value in form, unless a step sets it; did you mean {beat}?",
+        ),
+        (
+            "{beat}",
+            "{token}",
+            "mine.yaml:4:1: start: {token} has no value in form",
+        ),
+        (
+            "name: mine",
+            "name: ../up",
+            "mine.yaml:1:1: name: is not a plain name",
+        ),
+        (
+            "name: mine",
+            "name: dqlite",
+            "mine.yaml:1:1: name: is taken",
+        ),
+        ("write:", "wriet:", "mine.yaml:5:1:"),
+        ("(\\w+)'", "\\w+'", "join[0].capture.token: has 0 groups"),
+        (
+            "(\\w+)'",
+            "(\\w+'",
+            "join[0].capture.token: is not a regular expression",
+        ),
+        (
+            "  - start: true\n",
+            "",
+            "mine.yaml:6:1: join: never starts the server",
+        ),
+        (
+            "  - start: true\n",
+            "  - {}\n",
+            "mine.yaml:8:5: join[1]: a step has one of",
+        ),
+        (
+            "at: via",
+            "at: leader",
+            "join[0].at: needs the file's leader",
+        ),
+        ("?<name>", "?<nom>", "sources[0].pattern: needs groups"),
+        (
+            "write:",
+            "files: [../x]\nwrite:",
+            "files[0]: leaves the system's folder",
+        ),
+        (
+            "write:",
+            "files: [client.py]\nwrite:",
+            "mine/client.py: there is no such file",
+        ),
+        (
+            "write:",
+            "data: [/var/lib]\nwrite:",
+            "data[0]: /var/lib is not an absolute path at least",
+        ),
+        (
+            "write:",
+            "packages: [--force]\nwrite:",
+            "packages: `--force` is not the name of a Debian package",
+        ),
+        (
+            "write:",
+            "client: {run: x, workloads: [sets]}\nwrite:",
+            "client.workloads[0]: there is no workload",
+        ),
+    ] {
+        let output = dry_run(&with_file(&FILE.replacen(old, new, 1)), &[]);
+        expect_code(&output, 254);
+        assert!(
+            stderr(&output).contains(expected),
+            "{expected}\n{}",
+            stderr(&output)
+        );
+    }
+}
+
+#[test]
+fn what_the_file_leaves_out_is_not_offered() {
+    let folder = with_file(FILE);
+    let output = dry_run(&folder, &["--set=beat=5"]);
+    expect_code(&output, 0);
+    let run: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(run["settings"]["skip-operations"]["value"], "list,add,read");
+    assert_eq!(run["config"]["system_file"]["options"]["beat"], "5");
+    for (option, expected) in [
+        ("--workload=set", "mine does not offer set"),
+        ("--nemesis=leader-transfer", "leader-transfer"),
+        ("--set=baet=5", "did you mean beat?"),
+    ] {
+        let output = dry_run(&folder, &[option]);
+        expect_code(&output, 254);
+        assert!(stderr(&output).contains(expected), "{}", stderr(&output));
+    }
+}
+
+#[test]
+fn files_from_windows_give_the_same_system() {
+    let stored = |saved: fn(&str) -> String| {
+        let folder = with_file(&saved(&format!("{FILE}files: [a.sh]\n")));
+        fs::create_dir(folder.path().join("mine")).unwrap();
+        fs::write(folder.path().join("mine/a.sh"), saved("#!/bin/sh\necho\n")).unwrap();
+        let run: Value = serde_json::from_slice(&dry_run(&folder, &[]).stdout).unwrap();
+        run["config"]["system_file"]["files"].clone()
+    };
+    assert_eq!(
+        stored(|text| format!("\u{feff}{}", text.replace('\n', "\r\n"))),
+        stored(str::to_owned)
+    );
+}
+
+#[test]
+fn new_writes_a_well_formed_system_and_replaces_nothing() {
+    for from in [
+        &[][..],
+        &["--from=etcd"],
+        &["--from=ovsdb"],
+        &["--from=nats"],
+    ] {
+        let folder = Folder::new();
+        let new = || within(&folder, &[&["system", "new", "mine"], from].concat());
+        expect_code(&new(), 0);
+        expect_code(&dry_run(&folder, &["--workload=set"]), 0);
+        let client = folder.path().join("mine/client.py");
+        fs::write(&client, "edited").unwrap();
+        fs::remove_file(folder.path().join("mine.yaml")).unwrap();
+        expect_code(&new(), 254);
+        assert_eq!(fs::read_to_string(client).unwrap(), "edited");
+    }
+}
+
+#[test]
+fn the_published_schemas_are_those_of_the_binary() {
+    for kind in ["system", "scenario", "campaign", "lab"] {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../schemas/{kind}.json"));
+        let printed = stdout(&within(&Folder::new(), &["system", "schema", kind]));
+        assert!(
+            printed == fs::read_to_string(&path).unwrap(),
+            "run: harness system schema {kind} > {}",
+            path.display()
+        );
+    }
+}

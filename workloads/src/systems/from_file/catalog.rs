@@ -1,0 +1,338 @@
+//! Descriptors of systems from files: the built-in ones, those that `--system` names, and those that a run stored.
+
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    ptr,
+    sync::{Arc, LazyLock, Mutex},
+    time::Duration,
+};
+
+use harness_config::{
+    options::{OptionError, OptionOrigin, OptionSpec, Type, Values},
+    yaml::Document,
+};
+use harness_core::{
+    membership::{DATA_WRITE, LIST},
+    suggest::nearest,
+    sync::Lock,
+};
+use harness_lab::image::Software;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{
+    Definition, FileSystem,
+    format::{At, ClientAt},
+    template::{self, Variables},
+};
+use crate::{
+    membership::digest,
+    systems::{
+        ByHand, Configured, SystemDescriptor,
+        storage::{self, Storage},
+        supervised::Supervised,
+    },
+    workload,
+};
+
+/// The key of its settings in a run's `config`.
+pub const STORED: &str = "system_file";
+/// Path and text of each file in `workloads/systems`.
+const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/systems.rs"));
+/// Each read starts a process or two.
+const SAMPLE_INTERVAL_PER_NODE: Duration = Duration::from_millis(200);
+const STOP_WAIT_S: u32 = 30;
+
+const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new(
+        "set",
+        Type::List,
+        "Change options of the system's file: a comma list of NAME=VALUE",
+    ),
+    OptionSpec::new(
+        "settle",
+        Type::Text("TIME"),
+        "How long the sources may differ after a change or a fault [default: as in the system's file]",
+    ),
+    OptionSpec::new(
+        "client-at",
+        Type::Text("WHERE"),
+        "Where the clients run: controller or node [default: as in the system's file]",
+    ),
+    storage::SIZE_OPTION,
+    storage::LAYER_OPTION,
+];
+
+/// A file with its descriptor. It is read once, and lives as long as the process.
+pub struct Loaded {
+    pub definition: &'static Definition,
+    pub descriptor: SystemDescriptor,
+    /// The value of `--system` that means it in this process.
+    pub key: String,
+    pub is_built_in: bool,
+    pub process: Supervised,
+}
+
+static BUILT_IN: LazyLock<Vec<&'static Loaded>> = LazyLock::new(|| {
+    let systems = FILES.iter().filter(|(path, _)| !path.contains('/'));
+    let read = systems.map(|(path, text)| {
+        let folder = path.trim_end_matches(".yaml");
+        let files = FILES.iter().filter_map(|(path, text)| {
+            Some((path.strip_prefix(folder)?.strip_prefix('/')?, *text))
+        });
+        let definition =
+            of_texts(path, text, &files.collect()).expect("a built-in system is valid");
+        describe(definition, folder.to_owned(), true)
+    });
+    read.collect()
+});
+static OTHERS: Mutex<Vec<&'static Loaded>> = Mutex::new(Vec::new());
+
+fn of_texts(
+    name: &str,
+    text: &str,
+    files: &BTreeMap<&str, &str>,
+) -> Result<Definition, harness_config::yaml::YamlError> {
+    let text_of = |name: &str| {
+        files
+            .get(name)
+            .map(|text| (*text).to_owned())
+            .ok_or_else(|| "is missing".to_owned())
+    };
+    Definition::new(Document::from_text(name, text)?, text_of)
+}
+
+pub fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
+    BUILT_IN.iter().map(|loaded| &loaded.descriptor)
+}
+
+/// Whether a value of `--system` names a file.
+pub fn is_path(given: &str) -> bool {
+    given.contains('/') || given.ends_with(".yaml") || given.ends_with(".yml")
+}
+
+fn find(is_it: impl Fn(&Loaded) -> bool) -> Option<&'static Loaded> {
+    let others = OTHERS.locked();
+    BUILT_IN
+        .iter()
+        .chain(others.iter())
+        .copied()
+        .find(|loaded| is_it(loaded))
+}
+
+fn add(definition: Definition, key: String) -> &'static Loaded {
+    let loaded = describe(definition, key, false);
+    OTHERS.locked().push(loaded);
+    loaded
+}
+
+/// The system in this file.
+pub fn load(path: &str) -> Result<&'static Loaded, OptionError> {
+    let key = std::path::absolute(path)
+        .map_or_else(|_| path.to_owned(), |path| path.display().to_string());
+    if let Some(loaded) = find(|loaded| loaded.key == key) {
+        return Ok(loaded);
+    }
+    let definition =
+        Definition::read(Path::new(path)).map_err(|error| OptionError::new("system", error))?;
+    Ok(add(definition, key))
+}
+
+/// The file behind a descriptor, if it has one.
+pub fn of(system: &SystemDescriptor) -> Option<&'static Loaded> {
+    find(|loaded| ptr::eq(&loaded.descriptor, system))
+}
+
+/// The file that a run, a ledger or a sweep has in its `config`.
+pub fn of_config(config: &Value) -> Option<&'static Loaded> {
+    let stored = &config[STORED];
+    let Some(text) = stored["text"].as_str() else {
+        return find(|loaded| loaded.is_built_in && stored["name"] == loaded.key);
+    };
+    let key = format!(
+        "/stored/{}.yaml",
+        digest(&format!("{text}{}", stored["files"]))
+    );
+    find(|loaded| loaded.key == key).or_else(|| {
+        let files = BTreeMap::deserialize(&stored["files"]).ok()?;
+        Some(add(of_texts("system.yaml", text, &files).ok()?, key))
+    })
+}
+
+fn describe(definition: Definition, key: String, is_built_in: bool) -> &'static Loaded {
+    let definition: &'static Definition = Box::leak(Box::new(definition));
+    let file = &definition.file;
+    let packages: &[&str] = Vec::from_iter(file.packages.iter().map(String::as_str)).leak();
+    let software = Software {
+        name: &file.name,
+        packages: Vec::from_iter(definition.suites.iter().map(|suite| (*suite, packages))).leak(),
+        for_own_build: &[],
+        program: None,
+    };
+    // The checker has \w and \d for ASCII only.
+    let log_errors = file
+        .crashes
+        .iter()
+        .map(|(kind, pattern)| (kind.as_str(), &*format!("(?-u){pattern}").leak()));
+    let descriptor = SystemDescriptor {
+        options: OPTIONS,
+        software: vec![software].leak(),
+        workloads: &definition.workloads,
+        sample_interval_per_node: SAMPLE_INTERVAL_PER_NODE,
+        restore: |config| Some(of_config(config)?.configured(Settings::of_config(config)?)),
+        log_errors: Vec::from_iter(log_errors).leak(),
+        by_hand: by_hand(definition).leak(),
+        ..SystemDescriptor::new(&file.name, &file.description, |values| {
+            let given = values.text("system").unwrap_or_default();
+            let loaded = find(|loaded| loaded.key == given).map_or_else(|| load(given), Ok)?;
+            Ok(loaded.configured(loaded.settings(values)?))
+        })
+    };
+    let process = Supervised {
+        program: &file.program,
+        base: format!("/srv/harness/{}", file.name).leak(),
+        log: format!("{}.log", file.name).leak(),
+        stop_wait_s: STOP_WAIT_S,
+    };
+    Box::leak(Box::new(Loaded {
+        definition,
+        descriptor,
+        key,
+        is_built_in,
+        process,
+    }))
+}
+
+/// The commands of each change, with the values that a reader must supply in capitals.
+fn by_hand(definition: &'static Definition) -> Vec<ByHand> {
+    let file = &definition.file;
+    let forced = file.force_remove.as_ref().or(file.remove.as_ref());
+    let mut rows = Vec::new();
+    for (action, steps) in [
+        ("join", file.join.as_ref()),
+        ("remove", file.remove.as_ref()),
+        ("force-remove", forced),
+    ] {
+        for step in steps.into_iter().flatten().filter(|step| !step.harmless) {
+            let Some(command) = step.run.as_ref().or(step.start.then_some(&file.start)) else {
+                continue;
+            };
+            let open = template::names(command).filter(|name| !["node", "address"].contains(name));
+            let mut values: Variables = open
+                .map(|name| (name.to_owned(), name.to_uppercase()))
+                .collect();
+            values.extend(file.options.clone());
+            let place = match step.at {
+                At::Node => "{node}",
+                At::Via => "a member",
+                At::Leader => "the leader",
+            };
+            rows.push([
+                action,
+                place,
+                &*template::fill(command.trim(), &values).leak(),
+            ]);
+        }
+    }
+    rows
+}
+
+/// The options of a run, as it stores them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Settings {
+    /// The file's options, with the values of `--set`.
+    pub options: Variables,
+    pub settle: Duration,
+    pub client_at: ClientAt,
+    pub storage: Storage,
+}
+
+impl Settings {
+    pub fn of_config(config: &Value) -> Option<Self> {
+        Self::deserialize(&config[STORED]).ok()
+    }
+}
+
+impl Loaded {
+    fn settings(&self, values: &mut Values) -> Result<Settings, OptionError> {
+        let (definition, file) = (self.definition, &self.definition.file);
+        let mut options = file.options.clone();
+        for item in values.text("set").unwrap_or_default().split_terminator(',') {
+            let (name, value) = item.trim().split_once('=').ok_or_else(|| {
+                OptionError::new("set", format!("{item:?} has no value; write NAME=VALUE"))
+            })?;
+            if options.insert(name.to_owned(), value.to_owned()).is_none() {
+                let names = Vec::from_iter(file.options.keys().map(String::as_str));
+                let remedy = match nearest(name, names.iter().copied()) {
+                    Some(near) => format!("did you mean {near}?"),
+                    None if names.is_empty() => "declare it under options in the file".to_owned(),
+                    None => format!("there are {}", names.join(", ")),
+                };
+                return Err(OptionError::new(
+                    "set",
+                    format!("{} has no option {name:?}; {remedy}", file.name),
+                ));
+            }
+        }
+        let client_at = match values.text("client-at") {
+            None => file
+                .client
+                .as_ref()
+                .map(|client| client.at)
+                .unwrap_or_default(),
+            Some(given) => serde_json::from_value(given.into()).map_err(|_| {
+                OptionError::new(
+                    "client-at",
+                    format!("{given:?} is no place; write controller or node"),
+                )
+            })?,
+        };
+        if values.text("workload") == Some(workload::membership::DESCRIPTOR.name) {
+            self.skip_lacking_operations(values);
+        }
+        Ok(Settings {
+            options,
+            settle: values.time("settle")?.unwrap_or(definition.settle),
+            client_at,
+            storage: Storage::from_values(values)?,
+        })
+    }
+
+    /// A source may lag, so without `list` no list goes into the history.
+    fn skip_lacking_operations(&self, values: &mut Values) {
+        const OPTION: &str = "skip-operations";
+        let mut lacking = Vec::from_iter(self.definition.file.list.is_none().then_some(LIST));
+        if !self
+            .definition
+            .has_client_for(workload::set::DESCRIPTOR.name)
+        {
+            lacking.extend([DATA_WRITE, "read"]);
+        }
+        let given = values.text(OPTION).unwrap_or_default().to_owned();
+        let given = Vec::from_iter(given.split_terminator(',').map(str::trim));
+        lacking.retain(|kind| !given.contains(kind));
+        if !lacking.is_empty() {
+            let implied = || OptionOrigin::Implied("the system's file".to_owned());
+            let origin = values.origin(OPTION).cloned().unwrap_or_else(implied);
+            values.remove(OPTION);
+            values.add(OPTION, [given, lacking].concat().join(","), origin);
+        }
+    }
+
+    fn configured(&'static self, settings: Settings) -> Configured {
+        let mut stored = json!(settings);
+        stored["name"] = json!(self.definition.file.name);
+        if !self.is_built_in {
+            stored["text"] = json!(self.definition.document.text());
+            stored["files"] = json!(self.definition.files);
+        }
+        Configured {
+            software: self.descriptor.software.first(),
+            stored: json!({ STORED: stored }),
+            make: Arc::new(move |nodes, _| {
+                Arc::new(FileSystem::new(self, settings.clone(), nodes))
+            }),
+        }
+    }
+}

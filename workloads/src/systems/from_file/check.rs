@@ -1,0 +1,429 @@
+//! `harness system check`: tries each part of a file in turn, on a cluster of three and one further node.
+
+use std::{sync::Arc, time::Duration};
+
+use harness_capabilities::{Invitation, Kill, Leader, Membership, Start, Stop, Transfer};
+use harness_config::options::Values;
+use harness_core::{sync::Lock, view::Member};
+use harness_lab::{Node, patience::scaled, remedy::chain, shell::quote};
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    FileSystem, Loaded, SCRIPT_TIMEOUT,
+    catalog::Settings,
+    format::Reader,
+    membership::{FORM_TIMEOUT, cause},
+};
+use crate::{
+    client::{Completion, Invocation},
+    systems::{Configured, System, SystemError, save_restore::SaveRestore, supervised},
+    workload::{Workload, WorkloadDescriptor},
+};
+
+const MEMBERS: usize = 3;
+pub const NODES: usize = MEMBERS + 1;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A command that ran, or a line that a client got.
+#[derive(Clone, Debug, Serialize)]
+pub struct Exchange {
+    /// Its field in the file.
+    pub field: String,
+    pub node: String,
+    pub command: String,
+    pub output: String,
+}
+
+/// A part of the file that was tried.
+#[derive(Debug, Serialize)]
+pub struct Part {
+    /// Its field in the file, such as `sources[1]`.
+    pub field: String,
+    pub exchanges: Vec<Exchange>,
+    pub works: bool,
+    /// What was read or seen, or why it failed.
+    pub detail: String,
+}
+
+type Tried = Result<String, String>;
+
+pub struct Checker<'a> {
+    system: FileSystem,
+    on_part: &'a mut dyn FnMut(Part),
+}
+
+impl<'a> Checker<'a> {
+    /// Needs at least [`NODES`] nodes.
+    pub fn new(
+        loaded: &Loaded,
+        configured: &Configured,
+        nodes: &[Node],
+        on_part: &'a mut dyn FnMut(Part),
+    ) -> Self {
+        let settings = Settings::of_config(&configured.stored).unwrap_or_default();
+        Self {
+            system: FileSystem::new(loaded, settings, &nodes[..NODES]),
+            on_part,
+        }
+    }
+
+    /// Whether all parts work. Stops at the first that does not.
+    pub async fn run(mut self) -> bool {
+        self.parts().await.is_some()
+    }
+
+    async fn part(&mut self, field: &str, work: impl Future<Output = Tried>) -> Option<()> {
+        *self.system.transcript.locked() = Some(Vec::new());
+        let tried = work.await;
+        let (works, exchanges) = (
+            tried.is_ok(),
+            self.system.transcript.locked().take().unwrap_or_default(),
+        );
+        let detail = tried.unwrap_or_else(|why| why);
+        (self.on_part)(Part {
+            field: field.to_owned(),
+            exchanges,
+            works,
+            detail,
+        });
+        works.then_some(())
+    }
+
+    async fn parts(&mut self) -> Option<()> {
+        let system = self.system.clone();
+        let (file, all) = (system.file, &system.nodes[..]);
+        let members = &all[..MEMBERS];
+        self.part("program", system.try_program()).await?;
+        let forming = if file.bootstrap.is_some() {
+            "bootstrap"
+        } else {
+            "form"
+        };
+        self.part(forming, system.try_form(members)).await?;
+        self.part("start", system.try_process(&all[0])).await?;
+        let sources = file
+            .sources
+            .iter()
+            .enumerate()
+            .map(|(index, reader)| (format!("sources[{index}]"), reader));
+        let readers = Vec::from_iter(
+            sources.chain(file.list.iter().map(|reader| ("list".to_owned(), reader))),
+        );
+        for (field, reader) in &readers {
+            self.part(field, system.try_reader(field, reader, members))
+                .await?;
+        }
+        if file.leader.is_some() {
+            self.part("leader", system.try_leader(members)).await?;
+        }
+        for workload in system
+            .definition
+            .workloads
+            .iter()
+            .filter(|it| system.definition.has_client_for(it.name))
+        {
+            self.part("client", system.try_client(workload, members))
+                .await?;
+        }
+        self.part("stop", system.try_restart(members, true)).await?;
+        self.part("start", system.try_restart(members, false))
+            .await?;
+        if file.transfer.is_some() {
+            self.part("transfer", system.try_transfer(members)).await?;
+        }
+        if file.join.is_some() {
+            let forced = if file.force_remove.is_some() {
+                "force-remove"
+            } else {
+                "remove"
+            };
+            for (removal, force) in [("remove", false), (forced, true)] {
+                self.part("join", system.try_join(&readers)).await?;
+                self.part(removal, system.try_remove(&readers, force))
+                    .await?;
+            }
+        }
+        self.part("data", system.try_restore(members)).await?;
+        for node in all {
+            // The next run wipes the node anyway.
+            let _ = system.kill(node).await;
+        }
+        Some(())
+    }
+}
+
+fn text(error: impl std::error::Error) -> String {
+    chain(&error)
+}
+
+fn describe(member: &Member) -> String {
+    let id = member.raft_id.map(|id| format!("id {id}"));
+    let role = member
+        .state
+        .map(|_| "pending")
+        .or(member.role.map(|role| role.as_str()));
+    let parts = [
+        member.name.as_deref(),
+        member.address.as_deref(),
+        id.as_deref(),
+        role,
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join(" ")
+}
+
+/// Operations of a workload that a correct client answers with these values on a new cluster.
+fn examples(workload: &str) -> Vec<(&'static str, Value, Option<Value>)> {
+    let echoed = |f, value: Value| (f, value.clone(), Some(value));
+    match workload {
+        "set" => vec![
+            echoed("add", json!(7)),
+            ("read", Value::Null, Some(json!([7]))),
+        ],
+        "register" => vec![
+            echoed("read", json!([1, null])),
+            echoed("write", json!([1, 5])),
+            ("cas", json!([1, [4, 9]]), None),
+            echoed("cas", json!([1, [5, 6]])),
+            ("read", json!([1, null]), Some(json!([1, 6]))),
+        ],
+        "append" => vec![
+            echoed("txn", json!([["append", 1, 5]])),
+            (
+                "txn",
+                json!([["append", 1, 6], ["r", 1, null]]),
+                Some(json!([["append", 1, 6], ["r", 1, [5, 6]]])),
+            ),
+        ],
+        "bank" => vec![echoed("transfer", json!({"from": 0, "to": 1, "amount": 1}))],
+        _ => Vec::new(),
+    }
+}
+
+impl FileSystem {
+    async fn try_program(&self) -> Tried {
+        for node in &self.nodes {
+            System::wipe(self, node).await.map_err(text)?;
+        }
+        let versions = self.versions(&self.nodes[0]).await.map_err(text)?;
+        let package = versions
+            .iter()
+            .next()
+            .map(|(package, version)| format!(", from {package} {version}"));
+        Ok(format!(
+            "{} is installed{}",
+            self.file.program,
+            package.unwrap_or_default()
+        ))
+    }
+
+    async fn try_form(&self, members: &[Node]) -> Tried {
+        self.form(members).await.map_err(|error| match error {
+            SystemError::NotFormed { detail, .. } => detail,
+            other => text(other),
+        })?;
+        Ok(format!("each of {MEMBERS} members accepts a write"))
+    }
+
+    /// Faults act on the process that the harness started, so that must be the server.
+    async fn try_process(&self, node: &Node) -> Tried {
+        let pid = self
+            .process
+            .running(node)
+            .await
+            .map_err(text)?
+            .unwrap_or_default();
+        let script = format!(
+            "readlink /proc/{pid}/exe; readlink -f \"$(command -v {})\"; ps -o comm= --ppid {pid} || true",
+            quote(&self.file.program)
+        );
+        let found = supervised::script(node, "look at its process", script, SCRIPT_TIMEOUT)
+            .await
+            .map_err(text)?;
+        match Vec::from_iter(found.lines())[..] {
+            [runs, program, _, ..] if runs != program => Err(format!(
+                "process {pid} is {runs}, and the server is its child; put exec before {}",
+                self.file.program
+            )),
+            [runs, ..] => Ok(format!("process {pid} on {} is {runs}", node.name)),
+            [] => Err("the process has ended; keep the server in the foreground".to_owned()),
+        }
+    }
+
+    /// Waits, for the settle time, until the reader shows exactly these members on each of them.
+    async fn try_reader(&self, field: &str, reader: &Reader, members: &[Node]) -> Tried {
+        let until = Instant::now() + self.settings.settle;
+        let mut wanted = Vec::from_iter(members.iter().map(|node| Some(&node.name)));
+        wanted.sort_unstable();
+        let read = async |node: &Node| {
+            let entries = self
+                .entries(field, reader, node, scaled(SCRIPT_TIMEOUT))
+                .await
+                .map_err(|error| error.message)?;
+            let mut found = Vec::from_iter(
+                entries
+                    .iter()
+                    .map(|it| Some(&self.node_of(&it.member)?.name)),
+            );
+            found.sort_unstable();
+            let read = Vec::from_iter(entries.iter().map(|it| describe(&it.member))).join("; ");
+            match found == wanted {
+                true => Ok(format!("read: {read}")),
+                false => Err(format!(
+                    "{field} on {} should show the {} members, by name or address; read: {read}",
+                    node.name,
+                    members.len()
+                )),
+            }
+        };
+        let mut last = String::new();
+        for node in members {
+            last = loop {
+                match read(node).await {
+                    Err(_) if Instant::now() < until => sleep(POLL_INTERVAL).await,
+                    tried => break tried?,
+                }
+            };
+        }
+        Ok(last)
+    }
+
+    async fn try_leader(&self, members: &[Node]) -> Tried {
+        let mut said = Vec::new();
+        for node in members {
+            let leader = self
+                .leader_named_by(node)
+                .await
+                .map_err(|error| error.message)?;
+            said.push(format!("{} names {}", node.name, leader.name));
+        }
+        Ok(said.join(", "))
+    }
+
+    async fn try_client(&self, descriptor: &WorkloadDescriptor, members: &[Node]) -> Tried {
+        let mut values = Values::default();
+        values.set_defaults(descriptor.options);
+        let workload: Arc<dyn Workload> = (descriptor.configure)(&mut values).map_err(text)?;
+        self.set_up(members, &workload).await.map_err(text)?;
+        let mut client = self
+            .clients(members, &workload)
+            .open(0, 0)
+            .await
+            .map_err(text)?;
+        for (index, (f, value, expected)) in examples(descriptor.name).into_iter().enumerate() {
+            let invocation = Invocation {
+                f,
+                value: &value,
+                process: 0,
+                deadline: scaled(SCRIPT_TIMEOUT),
+            };
+            let (is_expected, answer) = match client.invoke(invocation).await {
+                Completion::Ok(got) => (Some(&got) == expected.as_ref(), format!("ok {got}")),
+                Completion::Fail(error) => (
+                    expected.is_none(),
+                    format!("fail {}: {}", error.kind, error.message),
+                ),
+                Completion::Info(error) => {
+                    (false, format!("info {}: {}", error.kind, error.message))
+                }
+            };
+            let field = format!("client.{index}");
+            self.record(&field, &members[0], &format!("{f} {value}"), || {
+                answer.clone()
+            });
+            if !is_expected {
+                let expected =
+                    expected.map_or_else(|| "fail".to_owned(), |value| format!("ok {value}"));
+                return Err(format!(
+                    "{f} {value} should end as {expected}, and ended as {answer}"
+                ));
+            }
+        }
+        Ok(format!("it does the operations of {}", descriptor.name))
+    }
+
+    async fn try_restart(&self, members: &[Node], is_graceful: bool) -> Tried {
+        let node = &members[MEMBERS - 1];
+        let ended = if is_graceful {
+            self.stop(node, None).await
+        } else {
+            self.kill(node).await
+        };
+        let ended = ended.map_err(text)?;
+        self.start(node).await.map_err(text)?;
+        self.wait_until_formed(members).await.map_err(text)?;
+        Ok(format!(
+            "{}: {}; after a start it accepts a write",
+            node.name, ended.detail
+        ))
+    }
+
+    async fn try_transfer(&self, members: &[Node]) -> Tried {
+        let leader = self.leader(members).await.ok_or("no leader is known")?;
+        let next = &members[usize::from(members[0].name == leader.name)];
+        Ok(self.transfer(members, next).await.map_err(text)?.detail)
+    }
+
+    async fn try_readers(
+        &self,
+        readers: &[(String, &Reader)],
+        members: &[Node],
+    ) -> Result<(), String> {
+        // They have been shown already.
+        let transcript = self.transcript.locked().take();
+        let mut result = Ok(());
+        for (field, reader) in readers {
+            if result.is_ok() {
+                result = self.try_reader(field, reader, members).await.map(drop);
+            }
+        }
+        *self.transcript.locked() = transcript;
+        result
+    }
+
+    async fn try_join(&self, readers: &[(String, &Reader)]) -> Tried {
+        let (via, node) = (&self.nodes[0], &self.nodes[MEMBERS]);
+        self.stand_by(node).await.map_err(text)?;
+        let joined = self
+            .join(via, node, &Invitation { token: None }, scaled(FORM_TIMEOUT))
+            .await;
+        joined.map_err(|error| cause(error).message)?;
+        self.try_readers(readers, &self.nodes).await?;
+        Ok(format!("{} has joined, and is in every source", node.name))
+    }
+
+    async fn try_remove(&self, readers: &[(String, &Reader)], force: bool) -> Tried {
+        let (via, node) = (&self.nodes[0], &self.nodes[MEMBERS]);
+        if force {
+            self.kill(node).await.map_err(text)?;
+        }
+        self.remove(via, node, force, scaled(FORM_TIMEOUT))
+            .await
+            .map_err(|error| cause(error).message)?;
+        self.try_readers(readers, &self.nodes[..MEMBERS]).await?;
+        let when = if force { " while it was down" } else { "" };
+        Ok(format!(
+            "{} was removed{when}, and is in no source",
+            node.name
+        ))
+    }
+
+    async fn try_restore(&self, members: &[Node]) -> Tried {
+        for node in members {
+            self.save(node, "system check").await.map_err(text)?;
+        }
+        for node in members {
+            System::wipe(self, node).await.map_err(text)?;
+            self.restore(node).await.map_err(text)?;
+        }
+        let ready = self.ready(members).await;
+        ready.map_err(|error| {
+            format!(
+                "{}; is all state in {{data}} or in the folders of data?",
+                text(error)
+            )
+        })?;
+        Ok("the cluster runs again from copies of its data folders".to_owned())
+    }
+}

@@ -1,0 +1,163 @@
+//! A system's file that has been checked, with the files that it names.
+
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+use harness_config::yaml::{Document, LIMIT_BYTES, YamlError, read_text};
+use harness_lab::image::Suite;
+use regex_lite::{Regex, RegexBuilder};
+
+use super::{
+    format::{Step, SystemFile},
+    template,
+    validation::Validation,
+};
+use crate::workload::WorkloadDescriptor;
+
+const NAME_CHARS: usize = 32;
+/// Folders of the harness beside those of systems.
+const RESERVED_NAMES: [&str; 2] = ["fresh", "faults"];
+const SETTLE: Duration = Duration::from_secs(30);
+const PATTERN_BYTES: usize = 1 << 20;
+/// The id with which the list shows a member.
+pub const ID: &str = "id";
+
+#[derive(Debug)]
+pub struct Definition {
+    pub document: Document,
+    pub file: SystemFile,
+    /// The text of each of `file.files`.
+    pub files: BTreeMap<String, String>,
+    pub suites: Vec<Suite>,
+    /// The first is the default.
+    pub workloads: Vec<&'static WorkloadDescriptor>,
+    pub settle: Duration,
+}
+
+/// `^` and `$` match at each line.
+pub fn regex(pattern: &str) -> Result<Regex, regex_lite::Error> {
+    RegexBuilder::new(pattern)
+        .multi_line(true)
+        .size_limit(PATTERN_BYTES)
+        .build()
+}
+
+impl Definition {
+    /// Reads `NAME.yaml`, and its files from the folder `NAME`.
+    pub fn read(path: &Path) -> Result<Self, YamlError> {
+        let folder = path.with_extension("");
+        Self::new(Document::read(path)?, |name| {
+            let text =
+                read_text(&folder.join(name), LIMIT_BYTES).map_err(|error| error.to_string())?;
+            Ok(text.replace("\r\n", "\n"))
+        })
+    }
+
+    pub fn new(
+        document: Document,
+        text_of: impl Fn(&str) -> Result<String, String>,
+    ) -> Result<Self, YamlError> {
+        let file: SystemFile = document.parse()?;
+        let check = Validation {
+            document: &document,
+            file: &file,
+        };
+        check.names()?;
+        check.commands()?;
+        check.operations()?;
+        check.readers()?;
+        let settle = file
+            .settle
+            .as_deref()
+            .map(|text| check.time(&["settle".into()], text));
+        Ok(Self {
+            files: check.files(text_of)?,
+            suites: check.suites()?,
+            workloads: check.workloads()?,
+            settle: settle.transpose()?.unwrap_or(SETTLE),
+            document,
+            file,
+        })
+    }
+
+    pub fn has_client_for(&self, workload: &str) -> bool {
+        let mut offered = self.file.client.iter().flat_map(|client| &client.workloads);
+        offered.any(|name| name == workload)
+    }
+
+    /// Every command with the field that has it.
+    pub fn commands(&self) -> Vec<(&'static str, &str)> {
+        let file = &self.file;
+        let mut all = vec![("start", &file.start), ("write", &file.write)];
+        for (field, command) in [
+            ("stop", &file.stop),
+            ("wipe", &file.wipe),
+            ("leader", &file.leader),
+        ] {
+            all.extend(command.iter().map(|command| (field, command)));
+        }
+        for (field, steps) in file.operations() {
+            all.extend(
+                steps
+                    .iter()
+                    .flat_map(|step| &step.run)
+                    .map(|command| (field, command)),
+            );
+        }
+        all.extend(file.sources.iter().map(|reader| ("sources", &reader.run)));
+        all.extend(file.list.iter().map(|reader| ("list", &reader.run)));
+        all.into_iter()
+            .map(|(field, command)| (field, command.trim()))
+            .collect()
+    }
+}
+
+impl SystemFile {
+    /// The texts of the file that commands get as values or as files, by name.
+    pub fn inserted_texts(&self) -> impl Iterator<Item = (&String, &String)> {
+        let set = self
+            .operations()
+            .flat_map(|(_, steps)| steps)
+            .flat_map(|step| &step.set);
+        let lists = self.lists.iter().flat_map(|(name, list)| {
+            [&list.each]
+                .into_iter()
+                .chain(&list.separator)
+                .map(move |text| (name, text))
+        });
+        self.options
+            .iter()
+            .chain(set)
+            .chain(lists)
+            .chain(&self.config)
+    }
+
+    pub(super) fn operations(&self) -> impl Iterator<Item = (&'static str, &[Step])> {
+        [
+            ("form", &self.form),
+            ("bootstrap", &self.bootstrap),
+            ("join", &self.join),
+            ("remove", &self.remove),
+            ("force-remove", &self.force_remove),
+            ("transfer", &self.transfer),
+        ]
+        .into_iter()
+        .filter_map(|(field, steps)| Some((field, steps.as_deref()?)))
+    }
+}
+
+/// A system's name becomes part of paths and flags.
+pub fn check_name(name: &str) -> Result<(), String> {
+    let mut taken = crate::systems::BUILT_IN
+        .iter()
+        .map(|system| system.name)
+        .chain(RESERVED_NAMES);
+    if !template::is_name(name) || name.len() > NAME_CHARS {
+        Err(format!(
+            "is not a plain name; write up to {NAME_CHARS} lower-case letters, digits and dashes, a letter first"
+        ))
+    } else if taken.any(|taken| taken == name) {
+        Err("is taken by the harness; choose another".to_owned())
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,234 @@
+//! A system's file as it is written. The comments become the descriptions of its JSON Schema.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+/// A clustered product, as commands.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct SystemFile {
+    /// Lower-case letters, digits and dashes. Runs and signatures have this name.
+    pub name: String,
+    /// A few words for --help and reports.
+    #[serde(default)]
+    pub description: String,
+    /// Debian packages that the product, the commands and the readers need on a node.
+    #[serde(default)]
+    pub packages: Vec<String>,
+    /// The Debian suites that have those packages. The first is the default.
+    #[serde(default)]
+    pub suites: Vec<String>,
+    /// The server's executable, by path or through PATH.
+    pub program: String,
+    /// Its TCP ports. The first is the one at which members reach each other.
+    #[serde(default)]
+    pub ports: Vec<u16>,
+    /// Text files in the folder that is named like this file. Commands find them in {files}.
+    #[serde(default)]
+    pub files: Vec<String>,
+    /// Values with their defaults, which --set changes.
+    #[serde(default)]
+    pub options: BTreeMap<String, String>,
+    /// Values that have one item for each node.
+    #[serde(default)]
+    pub lists: BTreeMap<String, List>,
+    /// Files that are written to {run} before each start, by name.
+    #[serde(default)]
+    pub config: BTreeMap<String, String>,
+    /// Data folders at fixed paths. Each is deleted, and replaced by a link into {data}.
+    #[serde(default)]
+    pub data: Vec<String>,
+    /// Log files besides the program's output.
+    #[serde(default)]
+    pub logs: Vec<String>,
+
+    /// The command that runs the server in the foreground.
+    pub start: String,
+    /// A command that asks the process {pid} to end. The default sends SIGTERM.
+    pub stop: Option<String>,
+    /// A command that removes state outside the data folders.
+    pub wipe: Option<String>,
+    /// A command that succeeds if the cluster accepts a write through this node.
+    pub write: String,
+
+    /// Steps that form a cluster. Each is done for all initial members before the next.
+    pub form: Option<Vec<Step>>,
+    /// In place of form: steps that make the first node a cluster, which the others then join.
+    pub bootstrap: Option<Vec<Step>>,
+    /// Steps that add the node to the cluster of {via}.
+    pub join: Option<Vec<Step>>,
+    /// Steps that remove the node.
+    pub remove: Option<Vec<Step>>,
+    /// Steps that remove a node that may be down. The default is remove.
+    pub force_remove: Option<Vec<Step>>,
+    /// Steps that make the node the leader, which is {via}.
+    pub transfer: Option<Vec<Step>>,
+
+    /// Where membership is stored. The first must show a change soon after it was made.
+    #[serde(default)]
+    pub sources: Vec<Reader>,
+    /// The product's list of members, if it is never stale.
+    pub list: Option<Reader>,
+    /// A command that prints the leader's name, address or id.
+    pub leader: Option<String>,
+    /// How long sources may differ after a change or a fault. The default is 30s.
+    pub settle: Option<String>,
+
+    /// Log lines that only a broken program prints: a regular expression for each kind.
+    #[serde(default)]
+    pub crashes: BTreeMap<String, String>,
+    /// The log line of a process that exits by design, as after its removal. A pattern for grep -E.
+    pub expected_exit: Option<String>,
+    /// The functions that a sweep tries, as a regular expression.
+    pub crash_points: Option<String>,
+    /// The program that does the operations of data workloads.
+    pub client: Option<ClientProgram>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct List {
+    pub of: ListOf,
+    /// An item, with {node}, {address} and {number}.
+    pub each: String,
+    /// Between two items. The default is a comma.
+    pub separator: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ListOf {
+    /// All nodes of the lab.
+    Nodes,
+    /// The members, with those that are forming the cluster or joining it.
+    Members,
+}
+
+/// One of run, set and start. Patterns are regular expressions over all that the command prints.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Step {
+    /// A shell command.
+    pub run: Option<String>,
+    /// Values for later steps and for start.
+    pub set: BTreeMap<String, String>,
+    /// Starts the server. With run, that command replaces the file's start for this once.
+    pub start: bool,
+
+    pub at: At,
+    /// Values from the output: a pattern with one group for each.
+    pub capture: BTreeMap<String, String>,
+    /// Output that counts as success, whatever the exit code is.
+    pub done: Option<String>,
+    /// Output after which the command is repeated.
+    pub retry: Option<String>,
+    /// The command is repeated until its output matches.
+    pub until: Option<String>,
+    /// Output that proves that the command had no effect.
+    pub refused: Option<String>,
+    /// The command never changes whether the node is a member.
+    pub harmless: bool,
+    /// Limit for the step with its repetitions. The default is what is left for the operation.
+    pub timeout: Option<String>,
+}
+
+/// Where a command runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum At {
+    /// On the node that it is about.
+    #[default]
+    Node,
+    /// On the member that was asked for the change.
+    Via,
+    /// On the leader.
+    Leader,
+}
+
+/// A command that prints members. Without json or pattern: a JSON array of objects with name, address, id and role.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Reader {
+    /// The kind of store. The default is raft.
+    pub source: Option<SourceKind>,
+    /// Distinguishes several stores of one kind.
+    pub label: Option<String>,
+    pub run: String,
+    /// With leader, each node's reading is taken from the leader that it names.
+    #[serde(default)]
+    pub at: At,
+    pub json: Option<JsonPaths>,
+    /// Matches once for each member, with groups called name, address, id, role or fingerprint.
+    pub pattern: Option<String>,
+    /// The meaning of each text that is read as a role; "" stands for none.
+    #[serde(default)]
+    pub roles: BTreeMap<String, RoleWord>,
+    /// Ids are printed in hexadecimal.
+    #[serde(default)]
+    pub hex_ids: bool,
+    /// A pattern for output that says nothing about the members.
+    pub no_answer: Option<String>,
+    /// Read it in every tenth sample only.
+    #[serde(default)]
+    pub costly: bool,
+}
+
+/// Paths such as a.b.0: to the array of members, and within a member.
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct JsonPaths {
+    pub members: String,
+    pub name: Option<String>,
+    pub address: Option<String>,
+    pub id: Option<String>,
+    pub role: Option<String>,
+    pub fingerprint: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum SourceKind {
+    /// The configuration of the consensus protocol.
+    Raft,
+    /// A replicated table of members.
+    Database,
+    /// Certificates of members.
+    Truststore,
+    /// A copy that is refreshed from one of the others.
+    Cache,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum RoleWord {
+    Voter,
+    /// Receives the log, and does not vote.
+    StandBy,
+    /// Receives nothing.
+    Spare,
+    /// Not a full member yet.
+    Pending,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ClientProgram {
+    /// The command that starts it for the node {node} at {address}.
+    pub run: String,
+    /// The data workloads that it knows. With set, the workload membership also writes data.
+    pub workloads: Vec<String>,
+    #[serde(default)]
+    pub at: ClientAt,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, serde::Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClientAt {
+    /// Where the harness runs, so that partitions between nodes do not cut it off.
+    #[default]
+    Controller,
+    /// On the node of its worker.
+    Node,
+}

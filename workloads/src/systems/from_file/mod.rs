@@ -1,0 +1,265 @@
+//! A system that a YAML file describes by shell commands. `workloads/systems/README.md` is the manual.
+//!
+//! Contract:
+//! - a failed command is `info`, unless the file proves that nothing took effect;
+//! - a join or remove is `ok` only after a member shows it both before and after a write;
+//! - a node runs nothing until a step has started it, and nothing after its removal.
+
+use std::{
+    collections::BTreeMap,
+    ops::Deref,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use harness_capabilities::{Capabilities, CapabilityError};
+use harness_core::meta::ProcessExit;
+use harness_lab::{Exec, Node, doctor::SystemNeeds, shell::quote};
+use regex_lite::Regex;
+
+use self::{
+    catalog::Settings,
+    format::{ListOf, SystemFile},
+    template::Variables,
+};
+use super::{
+    CoreDump, System, SystemError, SystemTiming, packages, save_restore::SaveRestore,
+    supervised::Supervised,
+};
+use crate::{client::Clients, workload::Workload};
+
+mod catalog;
+pub mod check;
+mod clients;
+mod command;
+mod definition;
+mod draft;
+pub mod format;
+mod membership;
+mod process;
+pub mod protocol;
+mod reader;
+mod sources;
+mod steps;
+pub(super) mod template;
+mod validation;
+
+pub use catalog::{Loaded, STORED, built_in, is_path, load, of, of_config};
+pub(super) use command::answer;
+pub use definition::Definition;
+pub use draft::draft;
+
+/// Limit for a script of the harness that waits for nothing.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A system from a file on the nodes of a lab. Cheap to clone.
+#[derive(Clone)]
+struct FileSystem(Arc<Shared>);
+
+struct Shared {
+    definition: &'static Definition,
+    file: &'static SystemFile,
+    process: Supervised,
+    settings: Settings,
+    nodes: Vec<Node>,
+    stores: Vec<harness_capabilities::SourceStore>,
+    /// The node of each id that a source has shown beside a name or an address.
+    ids: Mutex<BTreeMap<String, Node>>,
+    patterns: Mutex<BTreeMap<String, Regex>>,
+    /// The commands that ran, while `system check` wants them.
+    transcript: Mutex<Option<Vec<check::Exchange>>>,
+}
+
+impl Deref for FileSystem {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
+impl FileSystem {
+    fn new(loaded: &Loaded, settings: Settings, nodes: &[Node]) -> Self {
+        let file = &loaded.definition.file;
+        Self(Arc::new(Shared {
+            definition: loaded.definition,
+            file,
+            process: loaded.process,
+            settings,
+            nodes: nodes.to_vec(),
+            stores: file.sources.iter().map(format::Reader::store).collect(),
+            ids: Mutex::default(),
+            patterns: Mutex::default(),
+            transcript: Mutex::default(),
+        }))
+    }
+
+    /// A file or folder of the harness on a node.
+    fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.process.base)
+    }
+
+    fn values_of_item(&self, node: &Node) -> Variables {
+        let mut values = self.settings.options.clone();
+        values.insert("node".to_owned(), node.name.to_string());
+        values.insert("address".to_owned(), node.address.to_string());
+        values.insert("number".to_owned(), (node.ordinal + 1).to_string());
+        values
+    }
+
+    fn lists(&self, of: ListOf, nodes: &[Node]) -> Variables {
+        let lists = self.file.lists.iter().filter(|(_, list)| list.of == of);
+        lists
+            .map(|(name, list)| {
+                let items = nodes
+                    .iter()
+                    .map(|node| template::fill(&list.each, &self.values_of_item(node)));
+                (
+                    name.clone(),
+                    Vec::from_iter(items).join(list.separator.as_deref().unwrap_or(",")),
+                )
+            })
+            .collect()
+    }
+
+    /// The values that every command about this node has.
+    fn values(&self, node: &Node) -> Variables {
+        let mut values = self.values_of_item(node);
+        values.extend(["data", "files", "run"].map(|name| (name.to_owned(), self.path(name))));
+        values.extend(self.lists(ListOf::Nodes, &self.nodes));
+        values
+    }
+}
+
+#[async_trait]
+impl System for FileSystem {
+    fn name(&self) -> &'static str {
+        &self.file.name
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        let (file, this) = (self.file, Arc::new(self.clone()));
+        let with = |has_it: bool| has_it.then(|| this.clone());
+        Capabilities {
+            start: Some(this.clone()),
+            stop: Some(this.clone()),
+            kill: Some(this.clone()),
+            pause: Some(this.clone()),
+            program: Some(this.clone()),
+            data: Some(this.clone()),
+            log_files: Some(this.clone()),
+            peer_port: file.ports.first().copied(),
+            // A wiped member has to be removed and joined again.
+            wipe: with(file.join.is_some()).map(|it| it as _),
+            membership: with(file.join.is_some()).map(|it| it as _),
+            transfer: with(file.transfer.is_some()).map(|it| it as _),
+            leader: with(file.leader.is_some()).map(|it| it as _),
+            sources: with(!file.sources.is_empty()).map(|it| it as _),
+            query: None,
+        }
+    }
+
+    fn is_crash_point(&self, name: &str, _file: Option<&str>) -> bool {
+        self.matches(self.file.crash_points.as_deref(), &Variables::new(), name)
+    }
+
+    fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn timing(&self) -> Option<SystemTiming> {
+        Some(SystemTiming {
+            settle: self.settings.settle,
+            max_voters: None,
+            // The run of a crash point waits for two heartbeats.
+            heartbeat: self.settings.settle / 2,
+            rest: None,
+        })
+    }
+
+    fn needs(&self) -> Option<SystemNeeds> {
+        Some(SystemNeeds {
+            name: self.file.name.clone(),
+            programs: vec![self.file.program.clone()],
+            install: format!("apt-get install {}", self.file.packages.join(" ")),
+            version: None,
+            ports: self.file.ports.clone(),
+            folder: self.process.base.into(),
+        })
+    }
+
+    fn variables(&self) -> Vec<(String, String)> {
+        let folders = [("HARNESS_FILES", "files"), ("HARNESS_RUN", "run")];
+        folders
+            .map(|(variable, name)| (variable.to_owned(), self.path(name)))
+            .into()
+    }
+
+    async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
+        let query = format!(
+            "path=$(command -v {}) || exit 3\n\
+             dpkg -S \"$(readlink -f \"$path\")\" 2>/dev/null | cut -d: -f1 | xargs -r dpkg-query -W -f '${{Package}} ${{Version}}\\n'; true",
+            quote(&self.file.program)
+        );
+        let output = node.transport.exec(Exec::shell(query)).await;
+        let output = output.map_err(CapabilityError::from)?;
+        if !output.status.success() {
+            return Err(SystemError::NotInstalled {
+                node: node.name.to_string(),
+                program: self.file.program.clone(),
+                remedy: "name its package under packages, or give your build with --with-file; on machines of your own, install it".to_owned(),
+            });
+        }
+        let mut versions = packages(&output.stdout_text());
+        // Reports look for the system's name.
+        if let Some((package, version)) = versions.first_key_value()
+            && !package.contains(self.name())
+        {
+            versions.insert(self.name().to_owned(), version.clone());
+        }
+        Ok(versions)
+    }
+
+    async fn wipe(&self, node: &Node) -> Result<(), SystemError> {
+        Ok(self.install(node).await?)
+    }
+
+    async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {
+        self.form_cluster(nodes).await
+    }
+
+    async fn prepare(
+        &self,
+        nodes: &[Node],
+        workload: &Arc<dyn Workload>,
+    ) -> Result<(), SystemError> {
+        self.set_up(nodes, workload).await
+    }
+
+    fn has_clients(&self) -> bool {
+        self.definition
+            .has_client_for(crate::workload::set::DESCRIPTOR.name)
+    }
+
+    fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
+        Arc::new(clients::ProgramClients::new(self, nodes, workload))
+    }
+
+    fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {
+        self.write_probes(nodes)
+    }
+
+    async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
+        let mut exits = self.process.read_exits(node).await?;
+        let by_design = self.ended_by_design(node).await?;
+        for exit in &mut exits {
+            exit.expected = exit.code.is_some() && by_design.contains(&exit.pid);
+        }
+        Ok(exits)
+    }
+
+    async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError> {
+        Ok(self.process.core_dumps(node).await?)
+    }
+}

@@ -1,0 +1,348 @@
+//! The protocol of a client program: one JSON object a line. `workloads/systems/client.md` specifies it.
+//!
+//! A client that hangs, dies or prints anything but the answer makes the operation `info`, after which it is dropped,
+//! which kills it.
+
+use std::{
+    io,
+    process::Stdio,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use harness_core::sync::Lock;
+use rustix::process::{Pid, Signal, geteuid, kill_process_group};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
+    process::{Child, Command},
+    time::{sleep, timeout},
+};
+
+use super::command::excerpt;
+use crate::client::{Client, Completion, Invocation, OpenError};
+
+pub const VERSION: u64 = 1;
+const LINE_BYTES: u64 = 64 << 20;
+/// How much of the end of its standard error is kept.
+const STDERR_BYTES: usize = 4096;
+/// Time for the last words of a client that has closed its output.
+const LAST_WORDS: Duration = Duration::from_millis(50);
+/// The share of an operation's deadline that the client is given, so that it can answer in time.
+const CLIENT_SHARE: f64 = 0.9;
+const KIND_CHARS: usize = 40;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Outcome {
+    Ok,
+    Fail,
+    Info,
+}
+
+#[derive(Deserialize)]
+struct Reply {
+    id: u64,
+    r#type: Outcome,
+    #[serde(default)]
+    value: Value,
+    error: Option<String>,
+    message: Option<String>,
+}
+
+/// Kills the process with its group when it is dropped.
+struct Group(Child);
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        if let Some(pid) = self
+            .0
+            .id()
+            .and_then(|id| Pid::from_raw(id.try_into().ok()?))
+        {
+            // It has not been waited for, so the id is still its own.
+            let _ = kill_process_group(pid, Signal::KILL);
+        }
+    }
+}
+
+/// A running client.
+pub struct ProgramClient {
+    input: Box<dyn AsyncWrite + Send + Unpin>,
+    output: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
+    /// The end of its standard error, or where to find that.
+    stderr: Arc<Mutex<Vec<u8>>>,
+    _process: Option<Group>,
+    line: Vec<u8>,
+    last_id: u64,
+}
+
+impl ProgramClient {
+    /// Starts a shell script on the controller. Under sudo it runs as the user.
+    pub fn spawn(script: &str) -> io::Result<Self> {
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", script]).process_group(0);
+        let id = |variable| std::env::var(variable).ok()?.parse().ok();
+        if let (true, Some(user), Some(group)) =
+            (geteuid().is_root(), id("SUDO_UID"), id("SUDO_GID"))
+        {
+            command.uid(user).gid(group);
+        }
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        let (Some(input), Some(output), Some(mut errors)) =
+            (child.stdin.take(), child.stdout.take(), child.stderr.take())
+        else {
+            return Err(io::Error::other("it has no pipes"));
+        };
+        let client = Self {
+            _process: Some(Group(child)),
+            ..Self::over(input, output, "")
+        };
+        let kept = Arc::clone(&client.stderr);
+        tokio::spawn(async move {
+            let mut chunk = [0; STDERR_BYTES];
+            while let Ok(count @ 1..) = errors.read(&mut chunk).await {
+                tracing::debug!(
+                    "client: {:?}",
+                    String::from_utf8_lossy(&chunk[..count]).trim_end()
+                );
+                let mut kept = kept.locked();
+                kept.extend(&chunk[..count]);
+                let surplus = kept.len().saturating_sub(STDERR_BYTES);
+                kept.drain(..surplus);
+            }
+        });
+        Ok(client)
+    }
+
+    /// A client that runs elsewhere, and ends when its streams are closed.
+    pub fn over(
+        input: impl AsyncWrite + Send + Unpin + 'static,
+        output: impl AsyncRead + Send + Unpin + 'static,
+        where_errors_are: &str,
+    ) -> Self {
+        Self {
+            input: Box::new(input),
+            output: BufReader::new(Box::new(output)),
+            stderr: Arc::new(Mutex::new(where_errors_are.into())),
+            _process: None,
+            line: Vec::new(),
+            last_id: 0,
+        }
+    }
+
+    /// Sends a line, and reads one into `self.line`. The error is a kind and a message.
+    async fn exchange(
+        &mut self,
+        request: &Value,
+        limit: Duration,
+    ) -> Result<(), (&'static str, String)> {
+        self.line.clear();
+        let exchange = async {
+            self.input
+                .write_all(format!("{request}\n").as_bytes())
+                .await?;
+            self.input.flush().await?;
+            (&mut self.output)
+                .take(LINE_BYTES)
+                .read_until(b'\n', &mut self.line)
+                .await
+        };
+        match timeout(limit, exchange).await {
+            Ok(Ok(_)) if self.line.ends_with(b"\n") => Ok(()),
+            Ok(Ok(count)) if count as u64 == LINE_BYTES => Err((
+                "garbage",
+                "the client printed a line of more than 64 MiB".to_owned(),
+            )),
+            Ok(_) => {
+                sleep(LAST_WORDS).await;
+                let stderr = excerpt(&String::from_utf8_lossy(&self.stderr.locked()));
+                Err(("client-died", format!("the client has ended: {stderr}")))
+            }
+            Err(_) => Err((
+                "timeout",
+                format!("the client printed no line within {limit:.1?}; does it flush its output?"),
+            )),
+        }
+    }
+
+    fn garbage(&self, why: impl std::fmt::Display) -> String {
+        format!(
+            "{why}; the client printed: {}",
+            excerpt(&String::from_utf8_lossy(&self.line))
+        )
+    }
+
+    /// Sends the first line, which is `facts` with the protocol's version.
+    pub async fn greet(mut self, mut facts: Value, limit: Duration) -> Result<Self, OpenError> {
+        let error = |kind: &str, message| OpenError {
+            kind: kind.to_owned(),
+            message,
+        };
+        facts["protocol"] = VERSION.into();
+        self.exchange(&facts, limit)
+            .await
+            .map_err(|(kind, message)| error(kind, message))?;
+        match serde_json::from_slice::<Value>(&self.line) {
+            Ok(reply) if reply["protocol"] == VERSION => Ok(self),
+            _ => Err(error(
+                "garbage",
+                self.garbage(format!("expected {{\"protocol\":{VERSION}}}")),
+            )),
+        }
+    }
+}
+
+#[async_trait]
+impl Client for ProgramClient {
+    async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
+        self.last_id += 1;
+        let timeout_ms = harness_core::length::ms(invocation.deadline.mul_f64(CLIENT_SHARE));
+        let request = json!({ "id": self.last_id, "f": invocation.f, "value": invocation.value, "timeout_ms": timeout_ms });
+        if let Err((kind, message)) = self.exchange(&request, invocation.deadline).await {
+            return Completion::info(kind, message);
+        }
+        let reply = match serde_json::from_slice::<Reply>(&self.line) {
+            Ok(reply) if reply.id == self.last_id => reply,
+            Ok(_) => {
+                return Completion::info(
+                    "garbage",
+                    self.garbage(format!("expected the id {}", self.last_id)),
+                );
+            }
+            Err(error) => return Completion::info("garbage", self.garbage(error)),
+        };
+        let kind = String::from_iter(
+            reply
+                .error
+                .as_deref()
+                .unwrap_or("error")
+                .chars()
+                .take(KIND_CHARS),
+        );
+        let message = reply
+            .message
+            .as_deref()
+            .map_or_else(|| kind.clone(), excerpt);
+        match reply.r#type {
+            Outcome::Fail => Completion::fail(&kind, message),
+            Outcome::Info => Completion::info(&kind, message),
+            Outcome::Ok if !reply.value.is_null() => Completion::Ok(reply.value),
+            // Taking the request's value would record a read of nothing.
+            Outcome::Ok if matches!(invocation.f, "read" | "txn") => {
+                Completion::info("garbage", self.garbage("expected a value"))
+            }
+            Outcome::Ok => Completion::Ok(invocation.value.clone()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(20);
+
+    async fn start(after_greeting: &str) -> ProgramClient {
+        let script = format!("read -r _; echo '{{\"protocol\":1}}'; read -r _; {after_greeting}");
+        ProgramClient::spawn(&script)
+            .unwrap()
+            .greet(json!({}), LIMIT)
+            .await
+            .unwrap()
+    }
+
+    async fn invoke(client: &mut ProgramClient, f: &str, deadline: Duration) -> String {
+        match client
+            .invoke(Invocation {
+                f,
+                value: &json!(7),
+                process: 0,
+                deadline,
+            })
+            .await
+        {
+            Completion::Ok(value) => format!("ok {value}"),
+            Completion::Fail(error) => format!("fail {} {}", error.kind, error.message),
+            Completion::Info(error) => format!("info {} {}", error.kind, error.message),
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_proper_answer_is_ok_or_fail() {
+        for (f, script, expected) in [
+            ("add", r#"echo '{"id":1,"type":"ok"}'"#, "ok 7"),
+            (
+                "read",
+                r#"printf '{"id":1,"type":"ok","value":[]}\r\n'"#,
+                "ok []",
+            ),
+            (
+                "add",
+                r#"echo '{"id":1,"type":"fail","error":"full","message":"no room"}'"#,
+                "fail full no room",
+            ),
+            ("add", r#"echo '{"id":1,"type":"info"}'"#, "info error"),
+            (
+                "read",
+                r#"echo '{"id":1,"type":"ok"}'"#,
+                "info garbage expected a value",
+            ),
+            (
+                "add",
+                r#"echo '{"id":0,"type":"fail"}'"#,
+                "info garbage expected the id 1",
+            ),
+            ("add", r"printf 'connecting \377\n'", "info garbage"),
+            (
+                "add",
+                "cat /dev/zero",
+                "info garbage the client printed a line of more",
+            ),
+            (
+                "add",
+                r#"printf '{"id":1,"type":"fail"}'"#,
+                "info client-died",
+            ),
+            ("add", "exit 1", "info client-died"),
+        ] {
+            let outcome = invoke(&mut start(script).await, f, LIMIT).await;
+            assert!(outcome.starts_with(expected), "{script}: {outcome}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_client_that_hangs_is_killed_with_its_children() {
+        let mut client =
+            start(r#"sleep 600 & echo "{\"id\":1,\"type\":\"ok\",\"value\":$!}"; wait"#).await;
+        let stat = format!(
+            "/proc/{}/stat",
+            &invoke(&mut client, "add", LIMIT).await[3..]
+        );
+        let outcome = invoke(&mut client, "add", Duration::from_millis(50)).await;
+        assert!(outcome.starts_with("info timeout"), "{outcome}");
+        drop(client);
+        let gone = async {
+            while std::fs::read_to_string(&stat).is_ok_and(|text| !text.contains(") Z")) {
+                sleep(LAST_WORDS).await;
+            }
+        };
+        timeout(LIMIT, gone).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn another_version_is_refused() {
+        let client = ProgramClient::spawn(r#"read -r _; echo '{"protocol":2}'"#).unwrap();
+        let error = client.greet(json!({}), LIMIT).await.err().unwrap();
+        assert!(
+            error.message.starts_with(r#"expected {"protocol":1}"#),
+            "{error}"
+        );
+    }
+}

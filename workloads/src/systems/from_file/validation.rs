@@ -1,0 +1,566 @@
+//! The rules of a system's file that its types do not express. Each error names its field.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    path::{Component, Path},
+    time::Duration,
+};
+
+use harness_config::{
+    options::positive_time,
+    yaml::{Document, LIMIT_BYTES, YamlError, YamlStep},
+};
+use harness_core::suggest::nearest;
+use harness_lab::image::{Recipe, Suite};
+use regex_lite::Regex;
+
+use super::{
+    definition::{ID, check_name, regex},
+    format::{At, ListOf, Reader, Step, SystemFile},
+    reader::FIELDS,
+    template::{self, Variables},
+};
+use crate::{
+    systems::rest_daemon::check_state_folder,
+    workload::{self, WorkloadDescriptor},
+};
+
+/// Values that describe a node, and those that every command has besides.
+const OF_NODE: [&str; 3] = ["node", "address", "number"];
+const FOLDERS: [&str; 3] = ["data", "files", "run"];
+const OF_VIA: [&str; 2] = ["via", "via-address"];
+
+fn makes_a_member(operation: &str) -> bool {
+    matches!(operation, "form" | "bootstrap" | "join")
+}
+
+type Field<'a> = [YamlStep<'a>];
+type Names<'a> = BTreeSet<&'a str>;
+
+fn below<'a>(field: &Field<'a>, step: impl Into<YamlStep<'a>>) -> Vec<YamlStep<'a>> {
+    [field, &[step.into()]].concat()
+}
+
+fn is_below(path: &str) -> bool {
+    !path.is_empty()
+        && Path::new(path)
+            .components()
+            .all(|part| matches!(part, Component::Normal(_)))
+}
+
+pub struct Validation<'a> {
+    pub document: &'a Document,
+    pub file: &'a SystemFile,
+}
+
+impl<'a> Validation<'a> {
+    fn require(
+        &self,
+        holds: bool,
+        field: &Field<'_>,
+        message: impl Display,
+    ) -> Result<(), YamlError> {
+        match holds {
+            true => Ok(()),
+            false => Err(self.document.error(field, message)),
+        }
+    }
+
+    pub fn time(&self, field: &Field<'_>, text: &str) -> Result<Duration, YamlError> {
+        positive_time("", text).map_err(|error| self.document.error(field, error.message))
+    }
+
+    fn lists(&self, of: ListOf) -> impl Iterator<Item = &'a str> {
+        let lists = self
+            .file
+            .lists
+            .iter()
+            .filter(move |(_, list)| list.of == of);
+        lists.map(|(name, _)| name.as_str())
+    }
+
+    /// The values that do not depend on what has happened.
+    fn fixed(&self) -> Names<'a> {
+        let options = self.file.options.keys().map(String::as_str);
+        OF_NODE
+            .into_iter()
+            .chain(FOLDERS)
+            .chain(options)
+            .chain(self.lists(ListOf::Nodes))
+            .collect()
+    }
+
+    /// Those, and the values that a member keeps from its start.
+    fn kept(&self) -> Names<'a> {
+        let operations = self
+            .file
+            .operations()
+            .filter(|(field, _)| makes_a_member(field));
+        let steps = operations.flat_map(|(_, steps)| steps.iter().take_while(|step| !step.start));
+        let given = steps.flat_map(|step| step.set.keys().chain(step.capture.keys()));
+        given.map(String::as_str).chain(self.fixed()).collect()
+    }
+
+    fn template(&self, field: &Field<'_>, text: &str, known: &Names<'_>) -> Result<(), YamlError> {
+        let Some(name) = template::names(text).find(|name| !known.contains(name)) else {
+            return Ok(());
+        };
+        let remedy = match nearest(name, known.iter().copied()) {
+            Some(near) => format!("did you mean {{{near}}}?"),
+            None => format!(
+                "there are {}; for the braces themselves, write {{ {name} }}",
+                Vec::from_iter(known.iter().copied()).join(", ")
+            ),
+        };
+        Err(self
+            .document
+            .error(field, format!("{{{name}}} has no value here; {remedy}")))
+    }
+
+    fn pattern(
+        &self,
+        field: &Field<'_>,
+        text: &str,
+        known: &Names<'_>,
+    ) -> Result<Regex, YamlError> {
+        self.template(field, text, known)?;
+        let examples: Variables = known
+            .iter()
+            .map(|name| ((*name).to_owned(), "x".to_owned()))
+            .collect();
+        regex(&template::fill(text, &examples)).map_err(|error| {
+            self.document.error(
+                field,
+                format!("is not a regular expression: {error}; put \\ before a literal ( [ * or +"),
+            )
+        })
+    }
+
+    fn new_name(&self, field: &Field<'_>, name: &str, taken: &Names<'_>) -> Result<(), YamlError> {
+        self.require(
+            template::is_name(name),
+            field,
+            "is not a name; use lower-case letters, digits and dashes",
+        )?;
+        self.require(
+            !taken.contains(name),
+            field,
+            "is the name of another value; choose another",
+        )
+    }
+
+    pub fn names(&self) -> Result<(), YamlError> {
+        let file = self.file;
+        check_name(&file.name).map_err(|why| self.document.error(&["name".into()], why))?;
+        let mut taken: Names<'_> = [&OF_NODE[..], &FOLDERS, &OF_VIA, &[ID, "pid"]]
+            .concat()
+            .into_iter()
+            .collect();
+        for (parent, name) in (file.options.keys().map(|it| ("options", it)))
+            .chain(file.lists.keys().map(|it| ("lists", it)))
+        {
+            self.new_name(&[parent.into(), name.as_str().into()], name, &taken)?;
+            taken.insert(name);
+        }
+        let of_item = OF_NODE
+            .into_iter()
+            .chain(file.options.keys().map(String::as_str))
+            .collect();
+        for (name, list) in &file.lists {
+            self.template(
+                &["lists".into(), name.as_str().into(), "each".into()],
+                &list.each,
+                &of_item,
+            )?;
+        }
+        Ok(())
+    }
+
+    pub fn commands(&self) -> Result<(), YamlError> {
+        let (file, fixed, kept) = (self.file, self.fixed(), self.kept());
+        for (field, text) in [
+            ("program", &file.program),
+            ("start", &file.start),
+            ("write", &file.write),
+        ] {
+            self.require(
+                !text.trim().is_empty(),
+                &[field.into()],
+                "is empty; name a program",
+            )?;
+        }
+        self.template(&["program".into()], &file.program, &Names::new())?;
+        self.template(&["write".into()], &file.write, &kept)?;
+        let with_pid = kept.iter().copied().chain(["pid"]).collect();
+        for (field, command, known) in [
+            ("stop", &file.stop, &with_pid),
+            ("wipe", &file.wipe, &fixed),
+            ("leader", &file.leader, &kept),
+        ] {
+            self.template(
+                &[field.into()],
+                command.as_deref().unwrap_or_default(),
+                known,
+            )?;
+        }
+        if let Some(client) = &file.client {
+            self.template(&["client".into(), "run".into()], &client.run, &fixed)?;
+        }
+        for (index, path) in file.logs.iter().enumerate() {
+            let field = ["logs".into(), index.into()];
+            self.template(&field, path, &fixed)?;
+            self.require(
+                path.starts_with(['/', '{']),
+                &field,
+                "is relative; begin it with {run}/ or /",
+            )?;
+        }
+        for (index, path) in file.data.iter().enumerate() {
+            check_state_folder(Path::new(path))
+                .map_err(|why| self.document.error(&["data".into(), index.into()], why))?;
+        }
+        for name in file.config.keys() {
+            let is_plain = is_below(name) && !name.contains('/');
+            self.require(
+                is_plain,
+                &["config".into(), name.as_str().into()],
+                "is a path; write a file's name",
+            )?;
+        }
+        for (kind, pattern) in &file.crashes {
+            self.pattern(
+                &["crashes".into(), kind.as_str().into()],
+                pattern,
+                &Names::new(),
+            )?;
+        }
+        for (field, pattern) in [
+            ("crash-points", &file.crash_points),
+            ("expected-exit", &file.expected_exit),
+        ] {
+            if let Some(pattern) = pattern {
+                self.pattern(&[field.into()], pattern, &Names::new())?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn operations(&self) -> Result<(), YamlError> {
+        let file = self.file;
+        let has_list = file.list.is_some() || !file.sources.is_empty();
+        for (field, is_there, has_need, message) in [
+            (
+                "bootstrap",
+                file.bootstrap.is_some(),
+                file.form.is_none(),
+                "stands beside form; keep one of them",
+            ),
+            (
+                "bootstrap",
+                file.bootstrap.is_some(),
+                file.join.is_some(),
+                "needs join for the other members; add that, or write form",
+            ),
+            (
+                "join",
+                file.join.is_some(),
+                file.remove.is_some(),
+                "needs remove too; add that",
+            ),
+            (
+                "remove",
+                file.remove.is_some(),
+                file.join.is_some(),
+                "needs join too; add that",
+            ),
+            (
+                "force-remove",
+                file.force_remove.is_some(),
+                file.remove.is_some(),
+                "needs remove too; add that",
+            ),
+            (
+                "join",
+                file.join.is_some(),
+                has_list,
+                "needs a way to see the members; add sources",
+            ),
+            (
+                "transfer",
+                file.transfer.is_some(),
+                file.leader.is_some() && has_list,
+                "needs leader and sources; add those",
+            ),
+        ] {
+            self.require(!is_there || has_need, &[field.into()], message)?;
+        }
+        let before_steps = |operation| -> Names<'_> {
+            let own = match makes_a_member(operation) {
+                true => self.fixed(),
+                false => self.kept().into_iter().chain([ID]).collect(),
+            };
+            own.into_iter()
+                .chain(OF_VIA)
+                .chain(self.lists(ListOf::Members))
+                .collect()
+        };
+        if file.form.is_none() && file.bootstrap.is_none() {
+            self.start("form", &before_steps("form"))?;
+        }
+        for (operation, steps) in file.operations() {
+            let mut known = before_steps(operation);
+            for (index, step) in steps.iter().enumerate() {
+                self.step(operation, index, step, &mut known)?;
+            }
+            let starts = steps.iter().any(|step| step.start);
+            let message = match makes_a_member(operation) {
+                true => "never starts the server; add the step `start: true`",
+                false => "starts the server; only form, bootstrap and join do that",
+            };
+            self.require(
+                starts == makes_a_member(operation),
+                &[operation.into()],
+                message,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Checks that an operation has the values which `start` and `config` use.
+    fn start(&self, operation: &str, known: &Names<'_>) -> Result<(), YamlError> {
+        let config = self
+            .file
+            .config
+            .iter()
+            .map(|(name, text)| (vec!["config".into(), name.as_str().into()], text));
+        for (field, text) in config.chain([(vec!["start".into()], &self.file.start)]) {
+            self.template(&field, text, known)
+                .map_err(|error| YamlError {
+                    message: error.message.replacen(
+                        "here",
+                        &format!("in {operation}, unless a step sets it"),
+                        1,
+                    ),
+                    ..error
+                })?;
+        }
+        Ok(())
+    }
+
+    fn at(&self, field: &Field<'_>, at: At) -> Result<(), YamlError> {
+        let is_known = at != At::Leader || self.file.leader.is_some();
+        self.require(
+            is_known,
+            &below(field, "at"),
+            "needs the file's leader; add that command",
+        )
+    }
+
+    fn step(
+        &self,
+        operation: &'a str,
+        index: usize,
+        step: &'a Step,
+        known: &mut Names<'a>,
+    ) -> Result<(), YamlError> {
+        let field = [operation.into(), index.into()];
+        let is_command = step.run.is_some() && !step.start;
+        let actions = [is_command, step.start, !step.set.is_empty()];
+        self.require(
+            actions.iter().filter(|is| **is).count() == 1,
+            &field,
+            "a step has one of run, set and `start: true`",
+        )?;
+        let patterns = [
+            ("done", &step.done),
+            ("retry", &step.retry),
+            ("until", &step.until),
+            ("refused", &step.refused),
+        ];
+        let has_details = patterns.iter().any(|(_, pattern)| pattern.is_some())
+            || step.at != At::Node
+            || step.harmless
+            || step.timeout.is_some()
+            || !step.capture.is_empty();
+        self.require(
+            is_command || !has_details,
+            &field,
+            "has fields that only a command has; move them to a step with run",
+        )?;
+        self.at(&field, step.at)?;
+        self.template(
+            &below(&field, "run"),
+            step.run.as_deref().unwrap_or_default(),
+            known,
+        )?;
+        for (name, pattern) in patterns {
+            if let Some(pattern) = pattern {
+                self.pattern(&below(&field, name), pattern, known)?;
+            }
+        }
+        if let Some(text) = &step.timeout {
+            self.time(&below(&field, "timeout"), text)?;
+        }
+        if step.start {
+            self.start(operation, known)?;
+        }
+        let taken = self
+            .fixed()
+            .into_iter()
+            .chain(OF_VIA)
+            .chain(self.lists(ListOf::Members))
+            .collect();
+        for (name, text) in &step.set {
+            let field = below(&below(&field, "set"), name.as_str());
+            self.new_name(&field, name, &taken)?;
+            self.template(&field, text, known)?;
+        }
+        for (name, pattern) in &step.capture {
+            let field = below(&below(&field, "capture"), name.as_str());
+            self.new_name(&field, name, &taken)?;
+            let groups = self.pattern(&field, pattern, known)?.captures_len() - 1;
+            self.require(
+                groups == 1,
+                &field,
+                format!("has {groups} groups; put one pair of brackets around the value"),
+            )?;
+        }
+        known.extend(
+            step.set
+                .keys()
+                .chain(step.capture.keys())
+                .map(String::as_str),
+        );
+        Ok(())
+    }
+
+    pub fn readers(&self) -> Result<(), YamlError> {
+        let mut stores = BTreeSet::new();
+        for (index, reader) in self.file.sources.iter().enumerate() {
+            let field = ["sources".into(), index.into()];
+            self.reader(&field, reader)?;
+            let label = reader.label.as_deref();
+            let is_plain = label
+                .is_none_or(|label| template::is_name(label) && label != harness_core::view::LOG);
+            self.require(
+                is_plain,
+                &below(&field, "label"),
+                "write a lower-case word other than log",
+            )?;
+            self.require(
+                stores.insert((reader.kind(), label)),
+                &field,
+                "is the same store as an earlier one; give it another label",
+            )?;
+        }
+        self.file
+            .list
+            .iter()
+            .try_for_each(|reader| self.reader(&["list".into()], reader))
+    }
+
+    fn reader(&self, field: &Field<'_>, reader: &Reader) -> Result<(), YamlError> {
+        self.template(&below(field, "run"), &reader.run, &self.kept())?;
+        self.require(
+            reader.at != At::Via,
+            &below(field, "at"),
+            "write node or leader",
+        )?;
+        self.at(field, reader.at)?;
+        if let Some(pattern) = &reader.no_answer {
+            self.pattern(&below(field, "no-answer"), pattern, &Names::new())?;
+        }
+        let Some(pattern) = &reader.pattern else {
+            return Ok(());
+        };
+        let field = below(field, "pattern");
+        self.require(
+            reader.json.is_none(),
+            &field,
+            "stands beside json; keep one of them",
+        )?;
+        let regex = self.pattern(&field, pattern, &Names::new())?;
+        let groups = Vec::from_iter(regex.capture_names().flatten());
+        let is_usable = !groups.is_empty() && groups.iter().all(|group| FIELDS.contains(group));
+        self.require(
+            is_usable,
+            &field,
+            format!(
+                "needs groups such as (?<name>\\S+), called {}",
+                FIELDS.join(", ")
+            ),
+        )
+    }
+
+    pub fn files(
+        &self,
+        text_of: impl Fn(&str) -> Result<String, String>,
+    ) -> Result<BTreeMap<String, String>, YamlError> {
+        let (mut files, mut bytes) = (BTreeMap::new(), 0);
+        for (index, name) in self.file.files.iter().enumerate() {
+            let field = ["files".into(), index.into()];
+            self.require(
+                is_below(name),
+                &field,
+                "leaves the system's folder; move the file into it",
+            )?;
+            let text = text_of(name).map_err(|why| self.document.error(&field, why))?;
+            bytes += text.len() as u64;
+            self.require(
+                bytes <= LIMIT_BYTES,
+                &field,
+                "the files have more than 1 MiB together; install large ones with --with-file",
+            )?;
+            files.insert(name.clone(), text);
+        }
+        Ok(files)
+    }
+
+    pub fn suites(&self) -> Result<Vec<Suite>, YamlError> {
+        let refusal =
+            |field: &str, error: &dyn Display| self.document.error(&[field.into()], error);
+        Recipe::new(Suite::default(), [], self.file.packages.clone())
+            .map_err(|error| refusal("packages", &error))?;
+        let named: Result<Vec<Suite>, _> =
+            self.file.suites.iter().map(|name| name.parse()).collect();
+        let named = named.map_err(|error| refusal("suites", &error))?;
+        Ok(if named.is_empty() {
+            Suite::ALL.to_vec()
+        } else {
+            named
+        })
+    }
+
+    pub fn workloads(&self) -> Result<Vec<&'static WorkloadDescriptor>, YamlError> {
+        let mut all = Vec::from_iter(
+            self.file
+                .join
+                .as_ref()
+                .map(|_| &workload::membership::DESCRIPTOR),
+        );
+        for (index, name) in self
+            .file
+            .client
+            .iter()
+            .flat_map(|client| &client.workloads)
+            .enumerate()
+        {
+            let field = ["client".into(), "workloads".into(), index.into()];
+            let found = workload::named(name)
+                .map_err(|error| self.document.error(&field, error.message))?;
+            self.require(
+                found.name != workload::membership::DESCRIPTOR.name,
+                &field,
+                "is offered through join and remove; write set for its data",
+            )?;
+            all.push(found);
+        }
+        self.require(
+            !all.is_empty(),
+            &[],
+            "offers no workload; add join and remove, or a client",
+        )?;
+        Ok(all)
+    }
+}

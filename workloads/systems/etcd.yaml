@@ -1,0 +1,78 @@
+# yaml-language-server: $schema=../../harness/schemas/system.json
+name: etcd
+description: etcd 3.5; members join as learners, and are promoted
+packages: [etcd-server, etcd-client, curl, python3]
+suites: [forky, trixie]
+program: etcd
+ports: [2380, 2379]
+files: [client.py, bbolt.py]
+options: {election-ms: 1000, snapshot-count: 100000}
+lists:
+  founders: {of: members, each: "{node}=http://{address}:2380"}
+
+start: >-
+  etcd --name {node} --data-dir {data}/etcd --initial-cluster {cluster} --initial-cluster-state {state}
+  --listen-peer-urls http://{address}:2380 --initial-advertise-peer-urls http://{address}:2380
+  --listen-client-urls http://{address}:2379 --advertise-client-urls http://{address}:2379
+  --election-timeout {election-ms} --snapshot-count {snapshot-count}
+write: curl -fsS http://{address}:2379/v3/kv/put -d '{"key":"cHJvYmU=","value":"MQ=="}'
+# A joiner also gives up if it reaches no member, or if the members have changed since it was added.
+expected-exit: has been permanently removed from the cluster|"msg":"discovery failed"
+
+form:
+  - set: {state: new, cluster: "{founders}"}
+  - start: true
+join:
+  # There can be one learner. One that is still there after 10 s is left from a failed join: promote or remove it.
+  - at: via
+    harmless: true
+    run: |
+      export ETCDCTL_ENDPOINTS={via-address}:2379
+      learner() { etcdctl member list | sed -n 's/,.*, true$//p'; }
+      id=$(learner)
+      for _ in 1 2 3 4 5 6 7 8 9 10; do [ -n "$id" ] && [ "$(learner)" = "$id" ] || exit 0; sleep 1; done
+      etcdctl member promote "$id" || etcdctl member remove "$id"
+  - at: via
+    run: etcdctl --endpoints {via-address}:2379 member add {node} --learner --peer-urls http://{address}:2380
+    retry: unhealthy cluster
+    refused: unhealthy cluster|too many learner|Peer URLs already exists|not enough started members
+    timeout: 15s
+    capture: {id: 'Member +(\w+) added', cluster: 'ETCD_INITIAL_CLUSTER="(.*)"'}
+  - set: {state: existing}
+  - start: true
+  - at: via
+    run: etcdctl --endpoints {via-address}:2379 member promote {id}
+    retry: in sync with leader
+    done: can only promote a learner member$
+remove:
+  - at: via
+    run: etcdctl --endpoints {via-address}:2379 member remove {id}
+    retry: unhealthy cluster
+    refused: unhealthy cluster|member not found|not enough started members
+    timeout: 15s
+transfer:
+  - {at: via, run: "etcdctl --endpoints {via-address}:2379 move-leader {id}"}
+
+sources:
+  # The client port answers only once the log has been replayed.
+  - label: memory
+    run: curl -fsS -m 2 --fail-early -o /dev/null http://{address}:2379/version http://{address}:2380/members
+    json: {id: id, address: peerURLs.0, role: isLearner}
+    roles: {"": voter, "true": stand-by}
+  - source: database
+    label: bbolt
+    run: python3 -IS {files}/bbolt.py {data}/etcd/member/snap/db
+    json: {id: id, address: peerURLs.0, role: isLearner}
+    roles: {"": voter, "true": stand-by}
+list:
+  run: etcdctl --endpoints {address}:2379 member list
+  pattern: '^(?<id>\w+), \w+, [^,]*, (?<address>[^,]+), .*, (?<role>true|false)$'
+  hex-ids: true
+  roles: {"false": voter, "true": pending}
+leader: curl -fsS http://{address}:2379/v3/maintenance/status -d '{}' | sed -n 's/.*"leader":"\([0-9]*\)".*/\1/p'
+settle: 6s
+
+crash-points: 'server/v3/(etcdserver(/api/(membership|snap))?\.|wal\.(Create|\(\*WAL\)\.(renameWAL|SaveSnapshot)))'
+client:
+  run: python3 -IS {files}/client.py
+  workloads: [register, set, append]

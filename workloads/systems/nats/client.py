@@ -1,0 +1,121 @@
+"""The workload set on a JetStream stream with three replicas, and two commands.
+
+    client.py write ADDRESS                        publishes to a stream of its own
+    client.py request ADDRESS USER SUBJECT JSON    prints the answer, and fails if that is an error
+"""
+
+import json
+import os
+import socket
+import sys
+import time
+from typing import Any
+
+Json = Any
+
+
+class Nats:
+    def __init__(self, address: str, user: str, timeout_s: float) -> None:
+        self.until = time.monotonic() + timeout_s
+        self.link = socket.create_connection((address, 4222), timeout_s)
+        self.link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.lines = self.link.makefile("rb")
+        self.inbox = f"inbox.{os.urandom(8).hex()}"
+        hello = json.dumps({"user": user, "pass": user, "verbose": False})
+        self.link.sendall(f"CONNECT {hello}\r\nSUB {self.inbox}.answer 1\r\nSUB {self.inbox}.data 2\r\n".encode())
+
+    def message(self) -> tuple[list[str], bytes]:
+        """The words of the next MSG line, and its payload."""
+        while True:
+            self.link.settimeout(max(self.until - time.monotonic(), 0.001))
+            words = self.lines.readline().decode().split()
+            if not words or words[0] == "-ERR":
+                raise OSError(" ".join(words) or "the server closed the connection")
+            if words[0] == "MSG":
+                return words, self.lines.read(int(words[-1]) + 2)[:-2]
+            if words[0] == "PING":
+                self.link.sendall(b"PONG\r\n")
+
+    def send(self, subject: str, body: Json) -> None:
+        text = "" if body is None else json.dumps(body)
+        self.link.sendall(f"PUB {subject} {self.inbox}.answer {len(text)}\r\n{text}\r\n".encode())
+
+    def request(self, subject: str, body: Json) -> Json:
+        self.send(subject, body)
+        return checked(self.message()[1])
+
+    def create(self, stream: str) -> None:
+        self.request(f"$JS.API.STREAM.CREATE.{stream}", {"name": stream, "subjects": [stream], "num_replicas": 3})
+
+    def read(self, stream: str) -> list[Json]:
+        """Takes the last sequence number from the stream's leader, and has all messages up to it delivered."""
+        last = self.request(f"$JS.API.STREAM.INFO.{stream}", None)["state"]["last_seq"]
+        config = {"deliver_subject": f"{self.inbox}.data", "ack_policy": "none", "mem_storage": True, "num_replicas": 1}
+        found: dict[int, Json] = {}
+        if last:
+            self.send(f"$JS.API.CONSUMER.CREATE.{stream}", {"stream_name": stream, "config": config})
+        delivered = 0
+        while last and last not in found:
+            words, payload = self.message()
+            if words[2] == "1":
+                checked(payload)
+                continue
+            # The reply subject ends with: sequence in the stream, in the consumer, time, pending.
+            in_stream, in_consumer = map(int, words[3].split(".")[-4:-2])
+            delivered += 1
+            if in_consumer != delivered:
+                raise OSError("a message was dropped on its way")
+            found[in_stream] = json.loads(payload)
+        return list(found.values())
+
+
+def checked(payload: bytes) -> Json:
+    answer = json.loads(payload)
+    if "error" in answer:
+        raise OSError(str(answer["error"]))
+    return answer
+
+
+def outcome(address: str, request: Json) -> Json:
+    f, may_have_added = request["f"], False
+    try:
+        nats = Nats(address, "app", request["timeout_ms"] / 1000)
+        with nats.link, nats.lines:
+            if f == "read":
+                return {"type": "ok", "value": nats.read("set")}
+            if f == "setup":
+                nats.create("set")
+            else:
+                may_have_added = True
+                nats.request("set", request["value"])
+            return {"type": "ok"}
+    except (OSError, json.JSONDecodeError) as error:
+        kind = "timeout" if isinstance(error, TimeoutError) else "unavailable"
+        return {"type": "info" if may_have_added else "fail", "error": kind, "message": str(error)}
+
+
+def serve() -> None:
+    facts = json.loads(input())
+    print(json.dumps({"protocol": 1}), flush=True)
+    for line in sys.stdin:
+        request = json.loads(line)
+        print(json.dumps({"id": request["id"], **outcome(facts["address"], request)}), flush=True)
+
+
+def main() -> None:
+    try:
+        match sys.argv[1:]:
+            case ["write", address]:
+                nats = Nats(address, "app", 2)
+                nats.create("probe")
+                nats.request("probe", 1)
+            case ["request", address, user, subject, body]:
+                print(Nats(address, user, 5).request(subject, json.loads(body)))
+            case _:
+                serve()
+    except OSError as error:
+        sys.exit(str(error))
+
+
+if __name__ == "__main__":
+    main()
