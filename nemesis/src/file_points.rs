@@ -44,8 +44,8 @@ impl FileProbe {
     }
 }
 
-/// Watches the operations that match `KIND:GLOB` in the data folder. Without `fire`, each process's first one
-/// of each name is reported.
+/// Watches the operations that match `KIND:GLOB` in the data folder, by the supervised process whose `pid` file is
+/// beside that. Without `fire`, its first one of each name is reported.
 pub async fn arm(
     node: &Node,
     folder: &Path,
@@ -70,8 +70,9 @@ pub async fn arm(
         None => "none",
     };
     let command = format!(
-        "watch {pattern} {} {signal}\n",
-        fire.map_or(0, |fire| fire.nth)
+        "watch {pattern} {} {signal} {}\n",
+        fire.map_or(0, |fire| fire.nth),
+        folder.with_file_name("pid").display()
     );
     let asking = async {
         writer.write_all(command.as_bytes()).await?;

@@ -15,6 +15,7 @@ known:
   - { id: bff3694c, title: *pending, link: "https://github.com/lxc/incus/issues/2063" }
   - { id: 0c69be9b, title: *pending }
   - { id: 9818c9e1, log: No node registered with address, title: A joiner that dies in cluster.Join no longer starts }
+  - { id: 9818c9e1, log: failed to find any PEM data, title: After a power cut a new Incus member does not start }
 
   - id: b8c3824f
     scenario: mallory-segment-truncate
@@ -26,6 +27,7 @@ known:
     log: &repeated "join cluster: server ID already in use"
     title: &unready A joiner that misses that it was added never becomes ready
   - { id: 2e45d660, log: *repeated, title: *unready }
+  - { id: 59f31112, log: inconsistent info.yaml and cluster.yaml, title: A node that dies in its first start never starts again }
   - id: 874419b3
     title: Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model
@@ -87,3 +89,8 @@ known:
   - id: 2e2ed17a
     title: One connection to dqlite that fails ends the whole daemon
     link: https://github.com/canonical/microcluster/issues/544
+
+  - { id: 39b66341, log: server does not belong to cluster, title: An OVSDB joiner that dies after its snapshot never starts again }
+  - id: ea0c91ec
+    title: An etcd member panics if it is asked for its status just after its removal
+    link: https://github.com/etcd-io/etcd/issues/21966

@@ -21,6 +21,7 @@ steps:
   - {pick: follower, as: other}
   - fault: kill:$removed
   - {remove: $removed, via: $leader, force: true}
+  - wait: 3s
   - {fault: kill:$other, as: follower-crash}
   - {check: write, via: $leader, within: 1s, expect: error}
   - {fault: kill:$leader, as: leader-crash}

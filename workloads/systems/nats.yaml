@@ -36,11 +36,12 @@ join:
   - {run: "echo >>{run}/joins; wc -l <{run}/joins", harmless: true, capture: {life: '(\d+)'}}
   - start: true
 remove:
+  # A removed server that runs on answers requests to the cluster with errors.
+  - stop: true
   - at: via
     run: python3 -IS {files}/client.py request {via-address} sys '$JS.API.SERVER.REMOVE' '{"peer_id":"{id}"}'
-    retry: membership change is in progress|member change is in progress
-    refused: not a member of the cluster|change is in progress
-    timeout: 15s
+    retry: change is in progress|timed out|temporarily unavailable
+    done: not a member of the cluster
 
 sources:
   # Only the leader knows all peers.
@@ -50,6 +51,7 @@ sources:
     roles: {"": voter}
   - label: disk
     run: python3 -IS {files}/peers.py {names} file {data}/jetstream/SYS/_js_/_meta_/peers.idx
+    costly: true
 leader: |
   curl -fsS http://{address}:8222/jsz | sed -n 's/.*"leader": *"\([^"]*\)-[0-9]*".*/\1/p'
 settle: 10s

@@ -269,7 +269,7 @@ fn line(
     if now.phase == "load" {
         line.push_str(&format!(
             "  leader {}",
-            now.leader.as_deref().unwrap_or("none")
+            now.leader.as_deref().unwrap_or("unknown")
         ));
     }
     if !now.members.is_empty() && now.phase != "collect" {

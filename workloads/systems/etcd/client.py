@@ -46,7 +46,7 @@ class Etcd:
     def put(self, key: str, value: object) -> None:
         self.call("put", {"key": encode(key), "value": encode(value)}, writes=True)
 
-    def put_if(self, conditions: list[Json], changes: dict[str, object]) -> bool:
+    def put_if(self, conditions: list[Json], changes: dict[str, Json]) -> bool:
         puts = [{"requestPut": {"key": encode(key), "value": encode(value)}} for key, value in changes.items()]
         return "succeeded" in self.call("txn", {"compare": conditions, "success": puts}, writes=True)
 

@@ -146,12 +146,23 @@ pub fn choices_help() -> String {
 
 /// Hides the options of systems and workloads other than the chosen ones from a subcommand's help.
 pub fn hide_foreign(command: Command) -> Command {
+    // Under `harness system`, the system is always one from a file, and those have the same options.
+    let from_file = || {
+        systems::from_file::built_in()
+            .next()
+            .map(|it| it.name.to_owned())
+    };
     let system = chosen(&command, "system")
+        .or_else(|| from_file().filter(|_| command.get_name() == "check"))
         .and_then(|name| systems::given(&name).ok())
         .unwrap_or(systems::SYSTEMS.all()[0]);
     let workload = chosen(&command, "workload")
         .and_then(|name| workload::named(&name).ok())
         .or(system.offered_workloads().first().copied());
+    let command = match command.get_name() {
+        "system" => command.mut_subcommands(hide_foreign),
+        _ => command,
+    };
     command.mut_args(|flag| {
         let own = match flag.get_help_heading() {
             Some(OF_SYSTEM) => system.options,

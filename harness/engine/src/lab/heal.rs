@@ -178,8 +178,13 @@ async fn heal_cells(
 pub async fn before_sweep(state: &StateFolder, lab: &Lab) -> Result<(), Failure> {
     let mut printer = HealPrinter::default();
     let exit = heal_cells(state, lab, &mut printer).await?;
-    let exit = exit.worst(printer.print_report(&heal_everything(&lab.nodes, &[]).await));
-    match exit {
+    let mut precaution = heal_everything(&lab.nodes, &[]).await;
+    // Usually there was nothing to heal, so only failures are news.
+    precaution
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.done.clear());
+    match exit.worst(printer.print_report(&precaution)) {
         Exit::Valid => Ok(()),
         Exit::LabDirty if printer.only_data_left() => Ok(()),
         _ => Err(Failure::usage(

@@ -74,7 +74,8 @@ impl PreparedRun {
             "check_timeout_ms": config.check_timeout.as_millis(),
             "check_memory_bytes": config.check_memory_bytes,
             // Released keys that every run has, whatever its system is.
-            "lxd": null, "data_size_bytes": null, "data_layer": false, "plant": null,
+            "lxd": null, "data_size_bytes": null, "plant": null,
+            "data_layer": config.values.switch("data-layer"),
         });
         if let Some(scenario) = self.scenario_json() {
             all["scenario"] = scenario;

@@ -62,23 +62,16 @@ fn check_name(name: &str) -> Result<(), SweepError> {
 
 async fn trace_once(context: &SweepContext, cell: &Cell, name: &str) -> Result<Trace, SweepError> {
     let (system, victim) = (&*cell.system, cell.victim(&context.request).await?);
-    let daemon = needed("program to watch", system, system.capabilities().program)?;
     let folder = needed("data folder", system, system.capabilities().data)?.data_folder(&victim);
-    let before = daemon.newest_process(&victim).await?;
     let watch = file_points::arm(&victim, &folder, EVERY_OPERATION, None).await?;
     let done = point::conduct(context, cell, name, None).await?;
     watch.probe.disarm().await?;
 
-    let daemons = [before, daemon.newest_process(&victim).await?];
     let offset_ns = victim.transport.clock_offset().await?.wall_offset_ns;
     let (invoked_ns, completed_ns) = done.span_ns;
     let took_ns = completed_ns.saturating_sub(invoked_ns);
     let zero_ns = (done.run.meta.started_wall_ns + invoked_ns).saturating_add_signed(offset_ns);
-    let made = watch
-        .hits()
-        .into_iter()
-        .filter(|(_, hit)| daemons.contains(&Some(hit.pid)));
-    let timed = made.map(|(operation, hit)| {
+    let timed = watch.hits().into_iter().map(|(operation, hit)| {
         (
             format!("{FILE_POINT}{operation}"),
             hit.wall_ns.cast_unsigned().saturating_sub(zero_ns),

@@ -9,7 +9,7 @@
 //! | `pass` | clears the rule and the pattern | as `look` |
 //! | `keep` | makes all changes so far durable | nothing |
 //! | `lose [names] [tear]` | rolls back unsynced changes | `undone KIND NAME` per change of a name, `lost NAME RESTORED TRUNCATED LENGTH` and maybe `torn NAME OFFSET` per file, then as `look` |
-//! | `watch KIND:GLOB NTH SIGNAL` | watches file operations until the client sends more or leaves | `hit NAME JSON` as they happen, then `end MATCHES` |
+//! | `watch KIND:GLOB NTH SIGNAL [PID-FILE]` | watches file operations until the client sends more or leaves | `hit NAME JSON` as they happen, then `end MATCHES` |
 //!
 //! `lose` first waits until no file is open for writing. Its numbers are bytes.
 

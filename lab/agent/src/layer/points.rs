@@ -24,15 +24,17 @@ pub struct Watcher {
     /// The match that fires, from 1. With 0 none does, and each process's first operation of each name is reported.
     nth: u64,
     signal: Option<ProbeSignal>,
+    /// If given, only the process that this file names counts.
+    pid_file: Option<String>,
     matches: u64,
     reported: HashSet<(String, u32)>,
     client: UnixStream,
 }
 
 impl Watcher {
-    /// Reads `KIND:GLOB NTH SIGNAL`. The kind may be `any`, and the signal is `kill`, `stop` or `none`.
+    /// Reads `KIND:GLOB NTH SIGNAL [PID-FILE]`. The kind may be `any`, and the signal is `kill`, `stop` or `none`.
     pub fn parse(words: &[&str], client: UnixStream) -> Option<Self> {
-        let [pattern, nth, signal] = words else {
+        let [pattern, nth, signal, pid_file @ ..] = words else {
             return None;
         };
         let (kind, glob) = pattern.split_once(':')?;
@@ -46,6 +48,7 @@ impl Watcher {
                 "none" => None,
                 _ => return None,
             },
+            pid_file: pid_file.first().map(|path| (*path).to_owned()),
             matches: 0,
             reported: HashSet::new(),
             client,
@@ -60,7 +63,12 @@ impl Watcher {
         {
             return;
         }
-        let Some(pid) = process_of(thread) else {
+        let is_watched = |pid: &u32| {
+            self.pid_file
+                .as_deref()
+                .is_none_or(|path| pid_in(path) == Some(*pid))
+        };
+        let Some(pid) = process_of(thread).filter(is_watched) else {
             return;
         };
         self.matches += 1;
@@ -99,6 +107,15 @@ fn send(pid: u32, signal: ProbeSignal) -> i32 {
     sent.map_or(libc::ESRCH, |sent| {
         sent.err().map_or(0, |errno| errno.raw_os_error())
     })
+}
+
+fn pid_in(path: &str) -> Option<u32> {
+    std::fs::read_to_string(path)
+        .ok()?
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()
 }
 
 /// `None` for the kernel's own writeback, and for a thread that has ended.

@@ -141,8 +141,16 @@ impl<'a> Checker<'a> {
             };
             for (removal, force) in [("remove", false), (forced, true)] {
                 self.part("join", system.try_join(&readers)).await?;
-                self.part(removal, system.try_remove(&readers, force))
-                    .await?;
+                let removed = async {
+                    let tried = system.try_remove(&readers, force).await;
+                    tried.map_err(|why| match force {
+                        true => {
+                            format!("{why}; the node was down, and {removal} must work then too")
+                        }
+                        false => why,
+                    })
+                };
+                self.part(removal, removed).await?;
             }
         }
         self.part("data", system.try_restore(members)).await?;
@@ -246,7 +254,7 @@ impl FileSystem {
                 "process {pid} is {runs}, and the server is its child; put exec before {}",
                 self.file.program
             )),
-            [runs, ..] => Ok(format!("process {pid} on {} is {runs}", node.name)),
+            [_, ..] => Ok(format!("process {pid} on {} is the server", node.name)),
             [] => Err("the process has ended; keep the server in the foreground".to_owned()),
         }
     }

@@ -106,7 +106,7 @@ pub enum ListOf {
     Members,
 }
 
-/// One of run, set and start. Patterns are regular expressions over all that the command prints.
+/// One of run, set, start and stop. Patterns are regular expressions over all that the command prints.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Step {
@@ -116,6 +116,8 @@ pub struct Step {
     pub set: BTreeMap<String, String>,
     /// Starts the server. With run, that command replaces the file's start for this once.
     pub start: bool,
+    /// Stops the server for good, in a removal.
+    pub stop: bool,
 
     pub at: At,
     /// Values from the output: a pattern with one group for each.

@@ -145,6 +145,15 @@ impl FileSystem {
             };
             while let Err(mut error) = serves().await {
                 let is_running = self.is_running(node).await?;
+                // A reader that still shows nobody after writes were accepted will not get better.
+                let is_misread = began.elapsed() >= self.settings.settle.max(scaled(POLL_TIMEOUT))
+                    && self.write(node, scaled(POLL_TIMEOUT)).await.is_ok()
+                    && matches!(self.listed(node, scaled(POLL_TIMEOUT)).await, Some(Ok(entries)) if entries.is_empty());
+                if is_misread {
+                    error.message +=
+                        "; it accepts writes, so look at the reader's pattern or paths";
+                    return Err(not_formed(began, error));
+                }
                 if !is_running || began.elapsed() >= scaled(FORM_TIMEOUT) {
                     let state = if is_running { "runs" } else { "has ended" };
                     error.message += &format!(

@@ -132,6 +132,12 @@ impl FileSystem {
         started.map(drop)
     }
 
+    /// A server that ignores the request, as a paused one does, is killed.
+    pub(super) async fn stop_for_good(&self, node: &Node) -> Result<(), CapabilityError> {
+        let _ = self.stop(node, None).await;
+        self.retire(node).await
+    }
+
     /// Kills the process of a removed node, and keeps it from being started. Its data stays.
     pub(super) async fn retire(&self, node: &Node) -> Result<(), CapabilityError> {
         let script = format!(

@@ -129,6 +129,13 @@ impl<'a> Operation<'a> {
                 self.failure(op_error(NoAnswer::NotRunning.as_str(), chain(&error)))
             });
         }
+        if step.stop {
+            self.may_have_effect = true;
+            let stopped = self.system.stop_for_good(self.node).await;
+            return stopped.map_err(|error| {
+                self.failure(op_error(NoAnswer::ConnectionLost.as_str(), chain(&error)))
+            });
+        }
         let Some(command) = &step.run else {
             return Ok(());
         };

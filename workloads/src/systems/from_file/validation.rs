@@ -366,11 +366,16 @@ impl<'a> Validation<'a> {
     ) -> Result<(), YamlError> {
         let field = [operation.into(), index.into()];
         let is_command = step.run.is_some() && !step.start;
-        let actions = [is_command, step.start, !step.set.is_empty()];
+        let actions = [is_command, step.start, step.stop, !step.set.is_empty()];
         self.require(
             actions.iter().filter(|is| **is).count() == 1,
             &field,
-            "a step has one of run, set and `start: true`",
+            "a step has one of run, set, `start: true` and `stop: true`",
+        )?;
+        self.require(
+            !step.stop || operation.ends_with("remove"),
+            &field,
+            "stops the server; only remove and force-remove do that",
         )?;
         let patterns = [
             ("done", &step.done),

@@ -370,7 +370,18 @@ impl Supervised {
             self.log_file().display()
         );
         match node.transport.exec(Exec::shell(tail)).await {
-            Ok(output) => format!("its log ends with {:?}", output.stdout_text().trim()),
+            Ok(output) => {
+                let text = output.stdout_text();
+                let lines = Vec::from_iter(text.trim().lines().map(|line| format!("{line:?}")));
+                format!(
+                    "its log ends with {}",
+                    if lines.is_empty() {
+                        "\"\"".to_owned()
+                    } else {
+                        lines.join(", ")
+                    }
+                )
+            }
             Err(error) => format!("its log could not be read: {error}"),
         }
     }
