@@ -72,7 +72,7 @@ list:
 leader: curl -fsS http://{address}:2379/v3/maintenance/status -d '{}' | sed -n 's/.*"leader":"\([0-9]*\)".*/\1/p'
 settle: 6s
 
-crash-points: 'server/v3/(etcdserver(/api/(membership|snap))?\.|wal\.(Create|\(\*WAL\)\.(renameWAL|SaveSnapshot)))'
+crash-points: 'etcd/server/(v3/)?(etcdserver(/api/(membership|snap))?\.|wal\.(Create|\(\*WAL\)\.(renameWAL|SaveSnapshot)))'
 client:
   run: python3 -IS {files}/client.py
   workloads: [register, set, append]

@@ -7,6 +7,7 @@ use harness_run::bench::{BenchSpec, interpreter};
 fn main() -> anyhow::Result<()> {
     let mut args = std::env::args().skip(1);
     let spec = BenchSpec {
+        client: None,
         ops: args.next().map_or(Ok(1_000_000), |text| text.parse())?,
         concurrency: args.next().map_or(Ok(1024), |text| text.parse())?,
         seconds: args.next().map_or(Ok(60.0), |text| text.parse())?,

@@ -145,16 +145,22 @@ fn is_run(meta: &Meta) -> bool {
     meta.system != HISTORY_FILE
 }
 
-/// The system's name with its version, or with that of its library, or of the first package whose name contains it.
+/// The version of the system, or that of its library, or of the first package whose name contains it.
+pub(crate) fn own_version<'a>(
+    system: &str,
+    versions: &'a std::collections::BTreeMap<String, String>,
+) -> Option<&'a String> {
+    let containing = |part: &str| versions.iter().find(|(package, _)| package.contains(part));
+    versions.get(system).or_else(|| {
+        let package = containing(&format!("lib{system}")).or_else(|| containing(system));
+        package.map(|(_, version)| version)
+    })
+}
+
+/// The system's name with its version.
 pub(crate) fn system_line(meta: &Meta) -> String {
     let name = text::clip(&meta.system, 60);
-    let versions = &meta.system_versions;
-    let containing = |part: &str| versions.iter().find(|(package, _)| package.contains(part));
-    let own = versions.get(&meta.system).or_else(|| {
-        let library = containing(&format!("lib{}", meta.system));
-        let package = library.or_else(|| containing(&meta.system));
-        package.map(|(_, version)| version)
-    });
+    let own = own_version(&meta.system, &meta.system_versions);
     match own {
         Some(version) => format!("{name} {}", text::clip(version, 80)),
         None => name,

@@ -47,7 +47,7 @@ fn numbers(range: &PointRange) -> String {
 
 /// One line about what was swept.
 pub fn title(head: &SweepHead) -> String {
-    let version = head.system_versions.get(&head.system);
+    let version = crate::model::headline::own_version(&head.system, &head.system_versions);
     let at = if head.is_at_files() { " at files" } else { "" };
     let members = crate::number::counted(head.members as u64, "member");
     let by = head
