@@ -20,3 +20,5 @@ skip: [probes]
 
 reproduced:
   - {invariant: role-agreement, matches: n4 is voter .* but stand-by in database}
+false-alarm:
+  summary: The join does not succeed, so the learner may never have been promoted. The try then does not count.

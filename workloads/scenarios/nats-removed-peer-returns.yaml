@@ -31,3 +31,5 @@ skip: [probes]
 
 reproduced:
   - invariant: no-resurrection
+false-alarm:
+  summary: The removal has an unknown outcome, so the peer may never have left. The try then does not count.

@@ -28,3 +28,5 @@ skip: [probes, final-reads]
 
 reproduced:
   - {step: service, outcome: error}
+false-alarm:
+  summary: An election that takes more than 30 s on a starved machine looks the same.

@@ -14,14 +14,17 @@ use crate::args::Cli;
 
 const PREFIX: &str = "HARNESS_";
 /// Variables of the binary, tests and scripts that do not belong to an option.
-const OTHERS: [&str; 10] = [
+const OTHERS: [&str; 13] = [
     "HARNESS_CONFORMANCE",
     "HARNESS_CORPORA",
+    "HARNESS_DATA",
     "HARNESS_ELEVATED",
+    "HARNESS_FILES",
     "HARNESS_GIT_COMMIT",
     "HARNESS_IMAGES",
     "HARNESS_LOG",
     "HARNESS_PACKAGES",
+    "HARNESS_RUN",
     "HARNESS_SLOT",
     "HARNESS_STATE",
     "HARNESS_STRESS_ROUNDS",

@@ -98,6 +98,8 @@ const EXEMPT: &[(&str, &str)] = &[
         "workloads/src/systems/lxd_family/options.rs",
         "alias = \"lxd\"",
     ),
+    // The name of a corpus.
+    ("harness/cli/src/commands/bench_checkers/", "name: \"etcd\""),
     // LXD and Incus are providers of labs too.
     ("lab/src/", "lxd"),
     ("lab/src/provider/lxd/", "incus"),

@@ -178,7 +178,7 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
                 .on_suite(suite)
                 .with_systems([DEFAULT_SYSTEM.to_owned()]);
         }
-        if !catalog().iter().any(|known| std::ptr::eq(*known, software)) {
+        if !is_built_in(software) {
             *image = complete_for(choice, &with_packages_of(software, image, choice)?)?;
             return Ok(spec);
         }
@@ -192,6 +192,12 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
         *image = complete_for(choice, &image.with_system(software.name))?;
     }
     Ok(spec)
+}
+
+/// A user's file may have the name of a built-in system, and other packages.
+fn is_built_in(software: &Software) -> bool {
+    let mut all = catalog().iter();
+    all.any(|known| (known.name, known.packages) == (software.name, software.packages))
 }
 
 /// Later commands read the lab's recipe without the system's file, so the recipe names its packages.
