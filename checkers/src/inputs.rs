@@ -34,7 +34,7 @@ impl RunPart {
                 replicas::NAME,
             ]),
             Self::Ledger => is_one_of(&[membership::NAME, faults::CHECKER.name]),
-            Self::Views => name == membership::NAME,
+            Self::Views => is_one_of(&[membership::NAME, membership::procedures::NAME]),
             Self::Logs => name == logs::CHECKER.name,
             Self::Phases => {
                 is_one_of(&[membership::NAME, availability::CHECKER.name, replicas::NAME])

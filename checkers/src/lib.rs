@@ -68,4 +68,5 @@ const ALL: &[descriptor::CheckerInfo] = &[
     replicas::CHECKER,
     faults::CHECKER,
     membership::descriptor::CHECKER,
+    membership::procedures::CHECKER,
 ];

@@ -86,10 +86,10 @@ fn lived_to_the_end<'a>(input: &CheckInput<'a>) -> BTreeSet<&'a str> {
     let named = named.into_iter().flatten().flatten();
     let mut nodes: BTreeSet<&str> = named.filter_map(|name| name.as_str()).collect();
     for operation in &input.history.operations {
-        if let Some((ChangeKind::Remove, _)) = membership::change(&operation.f)
-            && let Some(member) = operation.input["member"].as_str()
-        {
-            nodes.remove(member);
+        for (kind, _, member) in membership::changes_in(operation) {
+            if kind == ChangeKind::Remove {
+                nodes.remove(member.as_str());
+            }
         }
     }
     nodes

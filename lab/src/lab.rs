@@ -115,6 +115,7 @@ impl Lab {
         let provider = provider(state, &record.spec, &UpOptions::default());
         let node = |recorded: &NodeRecord| Node {
             machine: provider.machine(recorded),
+            identity: std::sync::Arc::default(),
             ..recorded.node()
         };
         let nodes = record.nodes.iter().map(node).collect();

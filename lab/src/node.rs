@@ -1,7 +1,15 @@
 //! One machine or container that we reach over SSH.
 
-use std::{fmt, net::IpAddr, sync::Arc};
+use std::{
+    fmt,
+    net::IpAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
+use harness_core::membership::procedure::{other_address, other_name};
 use serde::{Deserialize, Serialize};
 
 use crate::{machine::Machine, transport::Transport};
@@ -39,6 +47,56 @@ pub struct Node {
     pub transport: Arc<dyn Transport>,
     /// `None` if its provider cannot turn it off.
     pub machine: Option<Arc<dyn Machine>>,
+    /// Shared by its clones.
+    pub identity: Arc<MemberIdentity>,
+}
+
+/// Whether the member on a node has been given another name or address than the node's.
+#[derive(Debug, Default)]
+pub struct MemberIdentity {
+    is_renamed: AtomicBool,
+    is_moved: AtomicBool,
+}
+
+impl MemberIdentity {
+    pub fn is_renamed(&self) -> bool {
+        self.is_renamed.load(Ordering::SeqCst)
+    }
+
+    pub fn is_moved(&self) -> bool {
+        self.is_moved.load(Ordering::SeqCst)
+    }
+
+    pub fn set_renamed(&self) {
+        self.is_renamed.store(true, Ordering::SeqCst);
+    }
+
+    pub fn set_moved(&self) {
+        self.is_moved.store(true, Ordering::SeqCst);
+    }
+
+    pub fn reset(&self) {
+        self.is_renamed.store(false, Ordering::SeqCst);
+        self.is_moved.store(false, Ordering::SeqCst);
+    }
+}
+
+impl Node {
+    /// The name by which the cluster knows it now.
+    pub fn member_name(&self) -> String {
+        match self.identity.is_renamed() {
+            true => other_name(self.name.as_str()),
+            false => self.name.to_string(),
+        }
+    }
+
+    /// The address at which the cluster reaches it now.
+    pub fn member_address(&self) -> IpAddr {
+        match self.identity.is_moved() {
+            true => other_address(self.address),
+            false => self.address,
+        }
+    }
 }
 
 impl fmt::Debug for Node {

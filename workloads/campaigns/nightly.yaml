@@ -17,6 +17,9 @@ matrix:
       - { suite: bookworm, nemesis: "kill:subject@join/fn=github.com/lxc/lxd/lxd/cluster.Join" }
       - { suite: trixie, nemesis: "kill:subject@join/fn=github.com/canonical/lxd/lxd/cluster.Join" }
 
+  # A rolling upgrade.
+  - { system: dqlite, suite: bookworm, upgrade-to: trixie, nemesis: partition, priority: 1, seeds: 1 }
+
   # Blocks take turns, and each of the four shards makes every fourth run. With five blocks of at least four
   # configurations, a shard reaches all of them in its first five runs.
   - system: dqlite

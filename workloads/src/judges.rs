@@ -6,6 +6,7 @@ use harness_checkers::{
     replicas,
 };
 use harness_core::{
+    membership::procedure,
     meta::{Meta, RecordedChecker},
     verdict::{COMPLETENESS, Checker},
 };
@@ -59,6 +60,9 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         |key: &str, symptom| explain(symptom).map_or(Value::Null, |why| json!({ key: why }));
     // Gaps in the record come first: they qualify every other verdict.
     let mut all = vec![(COMPLETENESS, Value::Null)];
+    if !procedure::planned(meta).is_empty() {
+        all.push((membership::procedures::NAME, Value::Null));
+    }
     if SingleChange::is_of(meta) {
         let invariants = membership::INVARIANTS.iter().map(|it| it.name);
         let names = invariants.filter(|name| !OF_PROBES.contains(name));

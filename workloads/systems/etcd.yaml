@@ -53,11 +53,26 @@ remove:
 transfer:
   - {at: via, run: "etcdctl --endpoints {via-address}:2379 move-leader {id}"}
 
+rebuild: true
+recover:
+  - stop: true
+  - start: true
+    run: >-
+      etcd --name {node} --data-dir {data}/etcd --force-new-cluster
+      --listen-peer-urls http://{address}:2380 --initial-advertise-peer-urls http://{address}:2380
+      --listen-client-urls http://{address}:2379 --advertise-client-urls http://{address}:2379
+local-data: keys=$(etcdctl --endpoints {address}:2379 get --consistency s --prefix --keys-only set/) && echo "$keys" | cut -d/ -f2
+readdress:
+  - {at: via, run: "etcdctl --endpoints {via-address}:2379 member update {id} --peer-urls http://{new-address}:2380", done: already exists}
+  - stop: true
+  - start: true
+rename: [stop: true, start: true]
+
 sources:
   # The client port answers only once the log has been replayed.
   - label: memory
     run: curl -fsS -m 2 --fail-early -o /dev/null http://{address}:2379/version http://{address}:2380/members
-    json: {id: id, address: peerURLs.0, role: isLearner}
+    json: {id: id, name: name, address: peerURLs.0, role: isLearner}
     roles: {"": voter, "true": stand-by}
   - source: database
     label: bbolt

@@ -25,6 +25,15 @@ force-remove:
   - at: via
     run: ovs-appctl -t {run}/control cluster/kick Set tcp:{address}:6643
     refused: cannot connect|unknown server|leader unknown
+recover:
+  - stop: true
+  - run: |
+      set -e; cd {data}; rm -f alone.db new.db
+      ovsdb-tool cluster-to-standalone alone.db set.db
+      ovsdb-tool create-cluster new.db alone.db tcp:{address}:6643
+      mv new.db set.db
+  - start: true
+local-data: rows=$(ovsdb-client --no-leader-only -f csv --no-headings dump tcp:{address}:6641 Set Element value) && echo "$rows" | sed -n '/^[0-9]*$/p'
 
 sources:
   - label: memory

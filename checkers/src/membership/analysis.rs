@@ -14,6 +14,7 @@ use harness_core::{
     history::Operation,
     membership::{
         observations::Observations,
+        procedure::{Attempt, Procedure},
         roles::{self, RaftRoles},
         roster::{Id, Roster},
         standing::{Change, Changes, MemberStatus, StatusWithCause},
@@ -113,6 +114,7 @@ pub(super) struct MembershipAnalysis<'a> {
     /// Start and end of each `shell` step.
     pub shell_steps: Vec<(u64, u64)>,
     pub shell_changes: Vec<ShellChange>,
+    pub procedures: Vec<Attempt<'a>>,
     pub windows: Vec<QuietWindow>,
     /// Quiet windows that could be judged, in order.
     pub settled: Vec<SettledState<'a>>,
@@ -160,7 +162,7 @@ impl<'a> MembershipAnalysis<'a> {
             .max()
             .unwrap_or(0);
         let shell_steps = harness_core::membership::shell::steps_ns(input.meta);
-        let disturbances = disturbance::disturbances(&changes.all, input.faults, &shell_steps);
+        let disturbances = disturbance::disturbances(input, &changes.all, &shell_steps);
         let mut analysis = Self {
             input: *input,
             rules,
@@ -173,6 +175,7 @@ impl<'a> MembershipAnalysis<'a> {
             disturbances,
             shell_steps,
             shell_changes: Vec::new(),
+            procedures: operations.iter().filter_map(Attempt::of).collect(),
             windows: Vec::new(),
             settled: Vec::new(),
             unsettled: None,
@@ -256,7 +259,21 @@ impl<'a> MembershipAnalysis<'a> {
 
     /// Whether a node was certainly a member throughout.
     pub fn stayed(&self, node: Id, from_ns: u64, until_ns: u64) -> bool {
-        self.changes.stayed(node, from_ns, until_ns)
+        let is_wiped = self.procedures.iter().any(|it| {
+            matches!(it.procedure, Procedure::Lose | Procedure::Rebuild)
+                && it.value.nodes().any(|name| name == self.name(node))
+                && it.operation.invoked_ns <= until_ns
+                && from_ns < it.end_ns()
+        });
+        !is_wiped && self.changes.stayed(node, from_ns, until_ns)
+    }
+
+    /// Whether a procedure had begun by then that writes a whole configuration into raft's log, outside any term.
+    pub fn is_rewritten_by(&self, at_ns: u64) -> bool {
+        self.procedures.iter().any(|it| {
+            matches!(it.procedure, Procedure::Recover | Procedure::Readdress)
+                && it.operation.invoked_ns <= at_ns
+        })
     }
 
     /// A member's presence in each source over time.

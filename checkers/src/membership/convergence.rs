@@ -209,6 +209,10 @@ fn never_converged(
             });
             (what, Some(index))
         }
+        DisturbanceCause::Procedure(index) => (
+            format!("the procedure that operation {index} began ended"),
+            Some(index),
+        ),
         DisturbanceCause::Fault(id) => (format!("fault {id} was healed"), None),
         DisturbanceCause::Shell => ("a shell step ended".to_owned(), None),
         DisturbanceCause::Forming => ("the cluster was formed".to_owned(), None),

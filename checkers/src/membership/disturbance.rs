@@ -1,8 +1,13 @@
-//! When joins, removes, faults and `shell` steps disturbed the cluster, and the quiet windows between them.
+//! When joins, removes, procedures, faults and `shell` steps disturbed the cluster, and the quiet windows between them.
 
 use harness_core::{
     fault::FaultRecord,
-    membership::{Purpose, standing::Change},
+    membership::{
+        Purpose, change,
+        procedure::{Agenda, Attempt},
+        standing::Change,
+    },
+    verdict::CheckInput,
 };
 
 /// The cause of a disturbance.
@@ -10,6 +15,8 @@ use harness_core::{
 pub(super) enum DisturbanceCause {
     /// A join or a remove: index of the operation.
     Change(u64),
+    /// A procedure with all that finished it: index of its first operation.
+    Procedure(u64),
     /// A fault: its number.
     Fault(u32),
     /// A scenario's `shell` step.
@@ -61,10 +68,34 @@ pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
     Some((fault.intended_ns, end_ns.unwrap_or(u64::MAX)))
 }
 
+/// Each procedure lasts until the last operation that was done to finish it.
+fn of_procedures(input: &CheckInput<'_>) -> Vec<Disturbance> {
+    let mut agenda = Agenda::new(input.meta.nodes.iter().map(|node| &node.name));
+    let mut all: Vec<Disturbance> = Vec::new();
+    for operation in &input.history.operations {
+        let is_procedure = Attempt::of(operation).is_some();
+        if !is_procedure && !matches!(change(&operation.f), Some((_, Purpose::Load))) {
+            continue;
+        }
+        let end_ns = operation.completed_ns.unwrap_or(u64::MAX);
+        match all.last_mut().filter(|_| agenda.next().is_some()) {
+            Some(open) => open.end_ns = open.end_ns.max(end_ns),
+            None => all.extend(is_procedure.then_some(Disturbance {
+                cause: DisturbanceCause::Procedure(operation.index),
+                start_ns: operation.invoked_ns,
+                end_ns,
+                probe: false,
+            })),
+        }
+        agenda.add(operation);
+    }
+    all
+}
+
 /// All disturbances, sorted by start time.
 pub(super) fn disturbances(
+    input: &CheckInput<'_>,
     changes: &[Change<'_>],
-    faults: &[FaultRecord],
     shell_steps: &[(u64, u64)],
 ) -> Vec<Disturbance> {
     let mut all = vec![Disturbance {
@@ -79,7 +110,8 @@ pub(super) fn disturbances(
         end_ns: change.end_ns(),
         probe: change.purpose != Purpose::Load,
     }));
-    all.extend(faults.iter().filter_map(|fault| {
+    all.extend(of_procedures(input));
+    all.extend(input.faults.iter().filter_map(|fault| {
         let (start_ns, end_ns) = fault_interval(fault)?;
         Some(Disturbance {
             cause: DisturbanceCause::Fault(fault.id),

@@ -4,11 +4,14 @@
 //! repeat names and addresses, because they can hold an old certificate next to a new one.
 //!
 //! `identity-agreement`: across all sources of all live members, names, addresses, certificates and raft ids
-//! map one to one, and each name has the address that the lab assigned, unless a [`shell`] step changed it.
+//! map one to one, and each name has the address that the lab assigned, unless a procedure or a [`shell`] step changed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_core::view::{Member, Source};
+use harness_core::{
+    membership::procedure::Procedure,
+    view::{Member, Source},
+};
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis, SettledState},
@@ -139,9 +142,15 @@ pub(super) fn mismatches(
     settled: &SettledState<'_>,
 ) -> Vec<InvariantFinding> {
     let is_changed = |name: &str| {
-        analysis.shell_changes.iter().any(|change| {
-            analysis.name(change.member) == name && change.since_ns <= settled.until_ns
-        })
+        let by_procedure = analysis.procedures.iter().any(|it| {
+            matches!(it.procedure, Procedure::Rename | Procedure::Readdress)
+                && it.value.member == name
+                && it.operation.invoked_ns <= settled.until_ns
+        });
+        by_procedure
+            || analysis.shell_changes.iter().any(|change| {
+                analysis.name(change.member) == name && change.since_ns <= settled.until_ns
+            })
     };
     let lab: Vec<Member> = analysis
         .input

@@ -36,6 +36,7 @@ mod order;
 mod outcomes;
 mod presence;
 mod probes;
+pub mod procedures;
 mod quiet;
 mod raft;
 mod rest;

@@ -1,6 +1,6 @@
 //! Invariants that need only the history: `token-single-use`, `no-hang`.
 //!
-//! `no-hang`: no operation times out unless a fault was active during it or in the settle time before it.
+//! `no-hang`: no operation times out unless a fault or a procedure was active during it or in the settle time before it.
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use super::{
     analysis::{MembershipAnalysis, error_suffix},
+    disturbance::DisturbanceCause,
     judgement::{InvariantFinding, Judgement},
 };
 use crate::words::{self, TimeFormatter, cut};
@@ -119,7 +120,12 @@ pub(super) fn no_hang(analysis: &MembershipAnalysis<'_>) -> Judgement {
         let from_ns = operation
             .invoked_ns
             .saturating_sub(analysis.rules.settle_ns);
-        if !timed_out || !analysis.faults_during(from_ns, end_ns).is_empty() {
+        let is_in_procedure = analysis.disturbances.iter().any(|it| {
+            matches!(it.cause, DisturbanceCause::Procedure(_))
+                && it.start_ns <= end_ns
+                && from_ns <= it.end_ns
+        });
+        if !timed_out || is_in_procedure || !analysis.faults_during(from_ns, end_ns).is_empty() {
             continue;
         }
         let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns]);

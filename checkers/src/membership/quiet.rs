@@ -98,7 +98,7 @@ fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Opti
     let reason = reason.unwrap_or_else(|| match last {
         Some(last) if last.end_ns == u64::MAX => match last.cause {
             DisturbanceCause::Fault(id) => format!("the heal of fault {id} was never observed"),
-            DisturbanceCause::Change(index) => format!("operation {index} was still under way at the end"),
+            DisturbanceCause::Change(index) | DisturbanceCause::Procedure(index) => format!("operation {index} was still under way at the end"),
             DisturbanceCause::Shell => "a shell step never ended".to_owned(),
             DisturbanceCause::Forming => "the cluster was never formed".to_owned(),
         },

@@ -6,7 +6,7 @@
 //! both are known to be committed or their entries have the same term.
 //!
 //! The products' commands for recovery write a whole configuration into the log. An entry that changes several
-//! members is therefore unknown if it first appears after a `shell` step.
+//! members is therefore unknown if it first appears after a `shell` step. Readings after a `recover` or `readdress` are not judged.
 
 use std::collections::BTreeMap;
 
@@ -103,7 +103,7 @@ pub(super) fn one_leader_per_term(analysis: &MembershipAnalysis<'_>) -> Judgemen
     let mut leaders: BTreeMap<u64, (&MatchedView<'_>, u64)> = BTreeMap::new();
     for (reading, term, leader) in &known {
         let (first, known_leader) = leaders.entry(*term).or_insert((reading, *leader));
-        if known_leader != leader {
+        if known_leader != leader && !analysis.is_rewritten_by(reading.view.end_ns) {
             let clock = TimeFormatter::spanning([first.view.end_ns, reading.view.end_ns]);
             let story = format!(
                 "In term {term}, {} reported at {} that raft id {known_leader} leads, and {} at {} that raft id {leader} does.",
@@ -181,6 +181,9 @@ pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> Judgement {
         let Some(before) = previous.and_then(|previous| by_node.get(&(*node, previous))) else {
             continue;
         };
+        if analysis.is_rewritten_by(reading.view.end_ns) {
+            continue;
+        }
         judgement.looked_at += 1;
         let (old, new) = (configuration(before), configuration(reading));
         let changed = old
@@ -231,7 +234,10 @@ pub(super) fn config_prefix(analysis: &MembershipAnalysis<'_>) -> Judgement {
     let mut by_index: BTreeMap<u64, Vec<(&MatchedView<'_>, RaftPosition)>> = BTreeMap::new();
     let mut judgement = Judgement::default();
     for (reading, at) in positioned(analysis) {
-        let Some(index) = at.index else {
+        let Some(index) = at
+            .index
+            .filter(|_| !analysis.is_rewritten_by(reading.view.end_ns))
+        else {
             continue;
         };
         judgement.looked_at += 1;

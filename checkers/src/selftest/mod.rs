@@ -13,6 +13,7 @@ pub(crate) mod family;
 pub(crate) mod generated;
 pub mod membership;
 pub(crate) mod object;
+pub(crate) mod procedures;
 pub(crate) mod runs;
 pub(crate) mod txn;
 

@@ -21,12 +21,15 @@
 //! the last acknowledged add, since losses could go undetected, or if a read is not a list. Null reads are
 //! skipped. Based on Jepsen's set-full.
 //!
+//! An element that the survivor of a `recover` did not have is not lost, but that recovery's cost, and a warning.
+//!
 //! Histories of `[key, value]` pairs are checked per key (see `keyed`).
 
 mod story;
 
 use harness_core::{
     history::{Operation, Outcome},
+    membership::procedure::{Attempt, Procedure},
     verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Severity, Verdict},
 };
 use serde::Deserialize;
@@ -138,6 +141,19 @@ struct SetAnalysis<'a> {
     malformed: Vec<&'a Operation>,
     /// Reads of null.
     null_reads: usize,
+    recoveries: Vec<Attempt<'a>>,
+}
+
+impl SetAnalysis<'_> {
+    /// The first recovery after an element's add, unless its survivor is known to have had the element.
+    fn recovery_without(&self, element: &SetElement<'_>) -> Option<&Attempt<'_>> {
+        let add = element.add?;
+        let mut recoveries = self.recoveries.iter();
+        let first = recoveries.find(|it| it.operation.completed_index > Some(add.index))?;
+        let had = first.value.held.as_ref().zip(add.input.as_i64());
+        had.is_none_or(|(held, element)| !held.contains(&element))
+            .then_some(first)
+    }
 }
 
 impl Checker for SetFull {
@@ -198,6 +214,9 @@ impl SetFull {
                 }
             } else if *operation.f == *self.options.read && operation.outcome == Outcome::Ok {
                 read.push(operation);
+            } else {
+                let recovery = Attempt::of(operation).filter(|it| it.is_ok(Procedure::Recover));
+                analysis.recoveries.extend(recovery);
             }
         }
         let mut found = Vec::new();
@@ -216,8 +235,16 @@ impl SetFull {
     fn judge(&self, analysis: &SetAnalysis<'_>) -> CheckResult {
         let mut fates: Vec<(ElementOutcome, usize)> = Vec::with_capacity(analysis.elements.len());
         let (mut stale, mut duplicated) = (Vec::new(), Vec::new());
+        let (mut cost, mut is_cost_unread) = (0, false);
         for (at, element) in analysis.elements.iter().enumerate() {
             let fate = fate(element, &analysis.reads);
+            if fate == ElementOutcome::Lost
+                && let Some(recovery) = analysis.recovery_without(element)
+            {
+                cost += 1;
+                is_cost_unread |= recovery.value.held.is_none();
+                continue;
+            }
             if fate == ElementOutcome::Stable && element.last_stale != NONE {
                 stale.push(at);
             }
@@ -277,6 +304,13 @@ impl SetFull {
                 "acknowledged elements",
             );
             (Verdict::Invalid, format!("{} of {of}", parts.join(", ")))
+        } else if is_cost_unread {
+            let gone = words::plural(cost, "element is", "elements are");
+            let why = "whose survivor's data could not be read first";
+            (
+                Verdict::Unknown,
+                format!("{gone} gone after a recovery, {why}"),
+            )
         } else if acknowledged == 0 {
             (Verdict::Unknown, "no add was acknowledged".to_owned())
         } else if analysis.reads.is_empty() || !final_read {
@@ -285,6 +319,16 @@ impl SetFull {
                 "no read succeeded after the last acknowledged add: a loss could not be seen"
                     .to_owned(),
             )
+        } else if cost > 0 {
+            let of = words::plural(
+                acknowledged,
+                "acknowledged element",
+                "acknowledged elements",
+            );
+            let text = format!(
+                "recovery cost {cost} of {of}, which no survivor had; the others are still there"
+            );
+            (Verdict::Valid, text)
         } else {
             (
                 Verdict::Valid,
@@ -332,6 +376,18 @@ impl SetFull {
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value))
         .collect();
+        if cost > 0 {
+            let text = format!(
+                "{} that no survivor had went with a recovery",
+                words::plural(cost, "element", "elements")
+            );
+            result
+                .notes
+                .push(words::note("cost-of-recovery", Severity::Warning, text));
+            result
+                .figures
+                .insert("recovery_cost_count".to_owned(), json!(cost));
+        }
         result
     }
 

@@ -11,6 +11,7 @@ pub(crate) mod linear;
 pub(crate) mod membership;
 pub(crate) mod nodes;
 mod order;
+pub(crate) mod procedures;
 pub(crate) mod txn;
 
 use harness_core::verdict::{CheckInput, CheckResult, Witness};

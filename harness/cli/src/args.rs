@@ -178,7 +178,7 @@ pub enum Command {
     /// List crash points: the functions of the system's binary
     Points(PointsArgs),
     /// Trace the functions called on one node, or on all nodes during a join or remove
-    Trace(TraceArgs),
+    Trace(Box<TraceArgs>),
     /// Inject a fault at every crash point of a join or remove, each on a fresh cluster
     Sweep(Box<SweepArgs>),
     /// Check the requirements of this machine and the lab, and suggest fixes

@@ -14,7 +14,7 @@ use crate::args::Cli;
 
 const PREFIX: &str = "HARNESS_";
 /// Variables of the binary, tests and scripts that do not belong to an option.
-const OTHERS: [&str; 13] = [
+const OTHERS: [&str; 14] = [
     "HARNESS_CONFORMANCE",
     "HARNESS_CORPORA",
     "HARNESS_DATA",
@@ -24,6 +24,7 @@ const OTHERS: [&str; 13] = [
     "HARNESS_IMAGES",
     "HARNESS_LOG",
     "HARNESS_PACKAGES",
+    "HARNESS_RELEASE",
     "HARNESS_RUN",
     "HARNESS_SLOT",
     "HARNESS_STATE",

@@ -23,11 +23,12 @@
 //! The submodules derive what checkers, report and sweep share: identities ([`roster`]), each member's status
 //! over time ([`standing`]), the readings of each node's copy of a source ([`observations`]), and their combination
 //! across nodes ([`stripes`]); what an error proves ([`refusal`]), which roles to expect ([`roles`]), and when a
-//! scenario ran commands of its own ([`shell`]).
+//! scenario ran commands of its own ([`shell`]). [`procedure`] has upgrades, recoveries and the like.
 
 pub mod invariants;
 pub mod known;
 pub mod observations;
+pub mod procedure;
 pub mod refusal;
 pub mod roles;
 pub mod roster;
@@ -191,6 +192,23 @@ pub fn change(f: &str) -> Option<(ChangeKind, Purpose)> {
         RETRY_REMOVE => (ChangeKind::Remove, Purpose::Retry),
         _ => return None,
     })
+}
+
+/// Whether operations of this kind change the cluster: joins, removes and procedures.
+pub fn is_change_or_procedure(f: &str) -> bool {
+    change(f).is_some() || procedure::Procedure::from_word(f).is_some()
+}
+
+/// The joins and removes that an operation makes, each with its member. A procedure can remove several.
+pub fn changes_in(operation: &Operation) -> Vec<(ChangeKind, Purpose, String)> {
+    if let Some((kind, purpose)) = change(&operation.f) {
+        return Vec::from_iter(member_of(operation).map(|name| (kind, purpose, name.to_owned())));
+    }
+    let attempt = procedure::Attempt::of(operation);
+    let removed = attempt.iter().flat_map(procedure::Attempt::removed);
+    removed
+        .map(|name| (ChangeKind::Remove, Purpose::Load, name.clone()))
+        .collect()
 }
 
 /// The member that an operation is about, if its value names one.

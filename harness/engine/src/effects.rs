@@ -11,7 +11,7 @@ use std::{
 
 use harness_config::options::{Values, unquoted};
 use harness_core::fault::{self, LedgerHeader};
-use harness_lab::inventory;
+use harness_lab::{image::Suite, inventory};
 use harness_run::scenario::{Scenario, file::WrittenStep};
 use harness_workloads::systems::{self, catalog, from_file};
 use serde_json::Value;
@@ -77,6 +77,24 @@ impl StoredEffects {
             && !(given.contains(&"with-file") && flags.get("with-file").is_some())
         {
             self.add(format!("installs and runs the build {builds}"));
+        }
+        if let Some(command) = config.values.text("upgrade-command") {
+            self.add(format!("runs on every node: {}", command.trim_end()));
+        } else if let Some(parameters) = config.workload.membership() {
+            let is_known = |name: &&String| {
+                name.parse::<Suite>().is_ok()
+                    || config
+                        .system
+                        .names()
+                        .any(|it| it.rsplit('@').next() == name.rsplit('@').next())
+            };
+            for build in parameters
+                .upgrade_to
+                .iter()
+                .filter(|name| name.contains('/') || !is_known(name))
+            {
+                self.add(format!("installs and runs the build {build}"));
+            }
         }
         let Some(file) = &config.lab else {
             let provider = config

@@ -21,6 +21,7 @@ use crate::{
     failure::{Failure, chain},
     observer,
 };
+pub(crate) use choice::moved;
 pub use choice::{
     LabChoice, complete, own_builds, provider, recipe, spec_to_inspect, spec_with, spec_with_only,
 };

@@ -28,6 +28,7 @@ use harness_workloads::systems::sim;
 mod end;
 mod meta;
 pub mod offered;
+mod procedures;
 mod repeat;
 mod scenario;
 
@@ -168,6 +169,7 @@ impl PreparedRun {
                 "only: the scenario's steps make the changes; leave it out",
             ));
         }
+        run.check_procedures()?;
         let plan = run.plan(seed)?;
         let capabilities = run.config.configured.on(&[]).capabilities();
         let of_steps = run.script.example_faults(seed, names.len());
@@ -268,6 +270,7 @@ impl PreparedRun {
             agent_heals_after: config.agent_heals_after,
             heartbeat: HeartbeatTiming::default(),
             workload: config.workload.clone(),
+            releases: self.releases()?,
             script: self.script.clone(),
             plan,
             seed,

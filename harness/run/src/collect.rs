@@ -57,20 +57,24 @@ pub struct ChangeSpan {
     pub end_ns: u64,
 }
 
-/// The spans of recorded joins and removes.
+/// The spans of recorded joins, removes and procedures.
 pub fn change_spans(events: &[Event]) -> Vec<ChangeSpan> {
     let invoked = events.iter().enumerate().filter(|(_, event)| {
-        event.event_type == EventType::Invoke && membership::change(&event.f).is_some()
+        event.event_type == EventType::Invoke && membership::is_change_or_procedure(&event.f)
     });
     invoked
-        .filter_map(|(at, event)| {
+        .flat_map(|(at, event)| {
             let end = events[at + 1..]
                 .iter()
                 .find(|later| later.process == event.process);
-            Some(ChangeSpan {
-                node: event.value.get("member")?.as_str()?.to_owned(),
-                start_ns: event.time_ns,
-                end_ns: end.map_or(u64::MAX, |end| end.time_ns),
+            let others = event.value["others"].as_array().into_iter().flatten();
+            let nodes = std::iter::once(&event.value["member"]).chain(others);
+            nodes.filter_map(move |node| {
+                Some(ChangeSpan {
+                    node: node.as_str()?.to_owned(),
+                    start_ns: event.time_ns,
+                    end_ns: end.map_or(u64::MAX, |end| end.time_ns),
+                })
             })
         })
         .collect()

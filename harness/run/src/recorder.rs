@@ -193,7 +193,7 @@ impl Recorder {
         state.next_index += 1;
         state.last_ns = event.time_ns;
         self.shared.publish_phase(event);
-        if membership::change(&event.f).is_some() {
+        if membership::is_change_or_procedure(&event.f) {
             state.changes.push(event.clone());
         }
         let before = state.buffer.len();
@@ -209,7 +209,7 @@ impl Recorder {
         meant.map(|(_, held)| held).collect()
     }
 
-    /// Events of joins and removes so far.
+    /// Events of joins, removes and procedures so far.
     pub fn changes(&self) -> Vec<Event> {
         self.shared.state.locked().changes.clone()
     }

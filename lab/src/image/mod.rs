@@ -55,6 +55,8 @@ const WAIT_FOR_OTHER: Duration = Duration::from_secs(60 * 60);
 const WAIT_POLL: Duration = Duration::from_millis(200);
 /// Free space that a build needs, in bytes.
 pub const BUILD_SPACE_BYTES: u64 = 2 * 1024 * 1024 * 1024;
+/// Where a container of the built-in lab sees all images, so that it can be upgraded to one.
+pub const IMAGES_ON_NODE: &str = "/var/lib/harness-images";
 /// The metadata file in an image's folder.
 const META: &str = "image.json";
 

@@ -100,6 +100,7 @@ fn write_config(
     let config = ContainerConfig {
         hostname: node.name.as_str(),
         rootfs: &setup.image.rootfs,
+        images: setup.state.images(),
         delta: &container.folder.join(DELTA),
         init: image::INIT,
         bridge: &setup.spec.bridge,

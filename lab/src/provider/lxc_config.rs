@@ -8,7 +8,7 @@
 use std::{fmt::Write as _, net::Ipv4Addr, path::Path};
 
 use super::identity::hardware_address;
-use crate::subnet::Subnet;
+use crate::{image::IMAGES_ON_NODE, subnet::Subnet};
 
 #[derive(Clone, Debug)]
 pub(super) struct ContainerConfig<'a> {
@@ -16,6 +16,8 @@ pub(super) struct ContainerConfig<'a> {
     pub hostname: &'a str,
     /// The image.
     pub rootfs: &'a Path,
+    /// The folder of all images.
+    pub images: &'a Path,
     /// Upper layer of its overlay.
     pub delta: &'a Path,
     /// The program that runs as process 1.
@@ -52,6 +54,12 @@ impl ContainerConfig<'_> {
             "mount.entry",
             "tmpfs dev/shm tmpfs nosuid,nodev,create=dir 0 0",
         );
+        let images = self.images.display().to_string().replace(' ', "\\040");
+        let inside = IMAGES_ON_NODE.trim_start_matches('/');
+        set(
+            "mount.entry",
+            &format!("{images} {inside} none bind,ro,optional,create=dir 0 0"),
+        );
         set("tty.max", "0");
         set("pty.max", "1024");
         set("cap.drop", "sys_time sys_module");
@@ -85,6 +93,7 @@ mod tests {
         let config = ContainerConfig {
             hostname: "n1",
             rootfs: Path::new("/s/images/bookworm-0/rootfs"),
+            images: Path::new("/s/my images"),
             delta: Path::new("/s/nodes/harness0-n1/delta"),
             init: "/usr/local/lib/harness/node-init",
             bridge: "harness0",
@@ -101,6 +110,7 @@ lxc.rootfs.path = overlay:/s/images/bookworm-0/rootfs:/s/nodes/harness0-n1/delta
 lxc.init.cmd = /usr/local/lib/harness/node-init
 lxc.mount.auto = proc:rw sys:rw cgroup:rw:force
 lxc.mount.entry = tmpfs dev/shm tmpfs nosuid,nodev,create=dir 0 0
+lxc.mount.entry = /s/my\\040images var/lib/harness-images none bind,ro,optional,create=dir 0 0
 lxc.tty.max = 0
 lxc.pty.max = 1024
 lxc.cap.drop = sys_time sys_module

@@ -275,6 +275,7 @@ impl NodeRecord {
             address: self.address,
             transport: Arc::new(transport) as Arc<dyn Transport>,
             machine: None,
+            identity: std::sync::Arc::default(),
         }
     }
 

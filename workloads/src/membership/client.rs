@@ -16,7 +16,9 @@ use harness_core::{
     event::OpError,
     membership::{
         ChangeKind, FailBy, JoinValue, LIST, Purpose, REMOVED_PROBE, RETRY_UNWIPED, RemoveValue,
-        RemovedProbeValue, change, refusal::NoAnswer,
+        RemovedProbeValue, change, is_change_or_procedure,
+        procedure::{INSPECT, Procedure},
+        refusal::NoAnswer,
     },
 };
 use harness_lab::Node;
@@ -25,6 +27,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
 use super::{
+    Operator,
     barrier::JoinBarriers,
     digest,
     group::{ChosenMember, MemberTracker, TrackedStatus},
@@ -56,13 +59,15 @@ pub struct ClientCapabilities {
     pub start: Option<Arc<dyn Start>>,
     /// Clients for data: the client of thread `t` works on node `t` of the lab.
     pub data: Arc<dyn Clients>,
+    /// If the system has procedures.
+    pub operator: Option<Operator>,
 }
 
-struct SharedClientState {
-    needs: ClientCapabilities,
-    group: Arc<MemberTracker>,
+pub(super) struct SharedClientState {
+    pub needs: ClientCapabilities,
+    pub group: Arc<MemberTracker>,
     together: JoinBarriers,
-    parameters: MembershipParameters,
+    pub parameters: MembershipParameters,
     ordinals: Vec<String>,
 }
 
@@ -95,7 +100,9 @@ impl MembershipClients {
         match f {
             LIST => Some(parameters.change_timeout.min(LIST_LIMIT)),
             FORM | RETRY_FORM => Some(parameters.change_timeout),
-            f => change(f).map(|_| parameters.change_timeout + STAND_BY_LIMIT + END_MARGIN),
+            INSPECT => Some(LIST_LIMIT),
+            f => is_change_or_procedure(f)
+                .then(|| parameters.change_timeout + STAND_BY_LIMIT + END_MARGIN),
         }
     }
 }
@@ -130,18 +137,18 @@ fn error(kind: &str, message: impl Into<String>) -> OpError {
     }
 }
 
-fn refused(kind: NoAnswer, message: impl Into<String>) -> Completion {
+pub(super) fn refused(kind: NoAnswer, message: impl Into<String>) -> Completion {
     Completion::Fail(error(kind.as_str(), message))
 }
 
-fn failed(problem: ChangeError) -> Completion {
+pub(super) fn failed(problem: ChangeError) -> Completion {
     match problem {
         ChangeError::Refused(error) => Completion::Fail(error),
         ChangeError::Indeterminate(error) => Completion::Info(error),
     }
 }
 
-fn parsed<T: DeserializeOwned>(value: &Value) -> Result<T, Completion> {
+pub(super) fn parsed<T: DeserializeOwned>(value: &Value) -> Result<T, Completion> {
     serde_json::from_value(value.clone())
         .map_err(|problem| refused(NoAnswer::Nonsense, problem.to_string()))
 }
@@ -161,6 +168,15 @@ impl Client for MembershipClient {
             (_, Some((ChangeKind::Remove, purpose))) => {
                 self.shared.remove(invocation.value, purpose).await
             }
+            (f, _) if f == INSPECT || Procedure::from_word(f).is_some() => {
+                match &self.shared.needs.operator {
+                    Some(operator) => operator.invoke(&self.shared, invocation).await,
+                    None => Err(refused(
+                        NoAnswer::NotAllowed,
+                        "the system has no procedures",
+                    )),
+                }
+            }
             (LIST, _) => self.shared.list(system_timeout(invocation.deadline)).await,
             (REMOVED_PROBE, _) => {
                 self.shared
@@ -174,10 +190,10 @@ impl Client for MembershipClient {
 }
 
 /// `Err` is a completion that ended the operation early.
-type OperationResult = Result<Completion, Completion>;
+pub(super) type OperationResult = Result<Completion, Completion>;
 
 impl SharedClientState {
-    fn node(&self, name: &str) -> Result<Node, Completion> {
+    pub(super) fn node(&self, name: &str) -> Result<Node, Completion> {
         self.group
             .node(name)
             .cloned()
@@ -185,7 +201,7 @@ impl SharedClientState {
     }
 
     /// Finds a certain member that responds. Called before any request that has an effect.
-    async fn responsive_member(
+    pub(super) async fn responsive_member(
         &self,
         eligible: impl Fn(&str) -> bool,
     ) -> Result<ChosenMember, Completion> {
@@ -203,7 +219,12 @@ impl SharedClientState {
         Err(refused(NoAnswer::NoMember, last))
     }
 
-    async fn join(&self, value: &Value, purpose: Purpose, wiped: bool) -> OperationResult {
+    pub(super) async fn join(
+        &self,
+        value: &Value,
+        purpose: Purpose,
+        wiped: bool,
+    ) -> OperationResult {
         let join: JoinValue = parsed(value)?;
         let node = self.node(&join.member)?;
         let party = join
@@ -305,6 +326,7 @@ impl SharedClientState {
         let made = self.needs.membership.stand_by(node);
         let why = match timeout(STAND_BY_LIMIT, made).await {
             Ok(Ok(_)) => {
+                node.identity.reset();
                 self.group.set_ready(name);
                 return Ok(());
             }
@@ -317,7 +339,7 @@ impl SharedClientState {
         ))
     }
 
-    async fn require_all_running(&self) -> Result<(), Completion> {
+    pub(super) async fn require_all_running(&self) -> Result<(), Completion> {
         let Some(start) = &self.needs.start else {
             return Ok(());
         };

@@ -19,6 +19,8 @@ pub enum TrackedStatus {
     Out,
     /// Its last change is indeterminate or in progress.
     InDoubt,
+    /// It may be listed, but a procedure keeps it down, so no heal may start it.
+    Down,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -76,6 +78,10 @@ impl MemberTracker {
         }
     }
 
+    pub fn nodes(&self) -> &[Node] {
+        &self.nodes
+    }
+
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.name.as_str() == name)
     }
@@ -109,6 +115,11 @@ impl MemberTracker {
             entry.ready = false;
             entry.wipe_count += 1;
         });
+    }
+
+    /// The node must be prepared again before it joins.
+    pub fn set_unready(&self, name: &str) {
+        self.change(name, |entry| entry.ready = false);
     }
 
     pub fn set_ready(&self, name: &str) {
@@ -171,7 +182,7 @@ impl MemberTracker {
         self.entries
             .locked()
             .iter()
-            .filter(|(_, entry)| entry.status != TrackedStatus::Out)
+            .filter(|(_, entry)| matches!(entry.status, TrackedStatus::In | TrackedStatus::InDoubt))
             .map(|(name, _)| name.clone())
             .collect()
     }

@@ -9,16 +9,19 @@
 //!   the node may have become a cluster of its own;
 //! - an operation that the harness refuses before sending anything is `fail`, with a kind from [`NoAnswer`].
 //!
-//! [`group`] tracks the members, [`barrier`] synchronizes parallel joins, [`client`] runs the operations.
+//! [`group`] tracks the members, [`barrier`] synchronizes parallel joins, [`client`] runs the operations, and
+//! the [`Operator`] the procedures.
 
 use sha2::{Digest, Sha256};
 
 pub mod barrier;
 pub mod client;
 pub mod group;
+mod operator;
 
 pub use client::MembershipClients;
 pub use group::MemberTracker;
+pub use operator::Operator;
 
 #[cfg(doc)]
 use {harness_capabilities::Membership, harness_core::membership::refusal::NoAnswer};

@@ -1,6 +1,9 @@
 //! Opens a dumped database with SQLite, checks its integrity and digests its tables.
 
-use std::{collections::BTreeMap, fs};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+};
 
 use harness_core::replica::TableDigest;
 use rusqlite::{Connection, ErrorCode, types::ValueRef};
@@ -36,6 +39,28 @@ pub(super) struct Contents {
 }
 
 impl Dump {
+    /// From the names and contents of dumped files.
+    pub fn of(files: impl IntoIterator<Item = (String, Vec<u8>)>) -> Self {
+        let mut dump = Self::default();
+        for (name, data) in files {
+            match name.ends_with("-wal") {
+                true => dump.wal = data,
+                false => dump.database = data,
+            }
+        }
+        dump
+    }
+
+    /// The elements of the workload `set`.
+    pub(crate) fn elements(&self) -> std::io::Result<BTreeSet<i64>> {
+        let contents = self.read()?;
+        let rows = contents.tables.get("elements");
+        let rows =
+            rows.ok_or_else(|| std::io::Error::other("its copy has no table of elements"))?;
+        let element = |row: &String| row.strip_prefix("(v=")?.strip_suffix(')')?.parse().ok();
+        Ok(rows.keys().filter_map(element).collect())
+    }
+
     /// The database with the committed frames of its log applied; `None` if the log is malformed.
     ///
     /// A running node reads its frames without verifying their checksums. SQLite's recovery would stop at a

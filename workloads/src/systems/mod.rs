@@ -28,6 +28,8 @@ use thiserror::Error;
 
 use crate::{client::Clients, replicas::ReplicatedDatabase, workload::Workload};
 
+pub mod alterations;
+pub mod certificate;
 mod cluster_yaml;
 pub(crate) mod data_layer;
 pub mod data_mount;
@@ -36,6 +38,7 @@ pub mod from_file;
 pub mod http;
 pub mod lxd_family;
 mod node_queries;
+pub mod procedures;
 pub mod raft_disk;
 pub mod rest_daemon;
 pub mod sampling;
@@ -188,6 +191,11 @@ pub trait System: Send + Sync {
 
     /// Saving and restoring a cluster, if supported.
     fn save_restore(&self) -> Option<Arc<dyn save_restore::SaveRestore>> {
+        None
+    }
+
+    /// Upgrades, recoveries and the like, if it has any.
+    fn procedures(&self) -> Option<Arc<dyn procedures::Procedures>> {
         None
     }
 

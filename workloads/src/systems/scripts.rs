@@ -192,12 +192,14 @@ if [ -e "$base/stopping" ]; then
   rm -f "$base/stopping"
 fi
 if alive; then echo "running $pid $state"; exit 0; fi
+{altered}
 {mount}mount_data || {{ echo "the file system of $base/data cannot be mounted" >&2; exit 1; }}
 {layer}mount_layer || {{ echo "there is no layer over $base/data" >&2; exit 1; }}
 if [ -s "$base/exit.json" ]; then cat "$base/exit.json" >>"$base/exits.jsonl"; echo >>"$base/exits.jsonl"; rm -f "$base/exit.json"; fi
 echo absent
 "#,
         find = find(base),
+        altered = super::alterations::apply_script(),
         mount = MOUNT_DATA,
         layer = MOUNT_LAYER,
         kill_turns = KILL_WAIT_S * 50

@@ -175,6 +175,7 @@ impl World {
         let system = Arc::new(FakeSystem::default());
         let group = Arc::new(MemberTracker::new(&nodes, 3));
         let needs = ClientCapabilities {
+            operator: None,
             membership: system.clone(),
             leader: None,
             start: None,
@@ -464,6 +465,7 @@ async fn disallowed_changes_are_refused_before_sending() {
     }
     let system = Arc::new(FakeSystem::default());
     let needs = ClientCapabilities {
+        operator: None,
         membership: system.clone(),
         leader: Some(Arc::new(Sim1)),
         start: Some(Arc::new(Sim1)),

@@ -200,11 +200,11 @@ fn check(
 
 fn parameters() -> impl Strategy<Value = (MembershipParameters, usize)> {
     let changes = proptest::sample::subsequence(
-        AllowedChange::ALL
+        AllowedChange::PLAIN
             .iter()
             .map(|(change, _)| *change)
             .collect::<Vec<_>>(),
-        0..=AllowedChange::ALL.len(),
+        0..=AllowedChange::PLAIN.len(),
     );
     (4_usize..=12, changes, 0_u64..5).prop_flat_map(|(nodes, changes, interval)| {
         (1..nodes - 1, Just(nodes), Just(changes), Just(interval)).prop_flat_map(

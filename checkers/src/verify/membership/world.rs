@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
-    membership::{ChangeKind, Purpose, change, member_of, shell},
+    membership::{ChangeKind, Purpose, changes_in, member_of, procedure, shell},
     verdict::CheckInput,
     view::{Member, Reading, Role, Source, UnreadKind, View},
 };
@@ -77,24 +77,29 @@ pub(super) struct RunFacts<'a> {
     /// Node names by host. If two nodes share a host, the later wins.
     by_host: BTreeMap<&'a str, &'a str>,
     by_fingerprint: BTreeMap<&'a str, String>,
-    /// Node names by the names and hosts that their members got after a `shell` step.
+    /// Node names by the names and hosts that their members got by a procedure or after a `shell` step.
     aliases: BTreeMap<&'a str, String>,
 }
 
 impl<'a> RunFacts<'a> {
     pub fn new(input: &CheckInput<'a>) -> Self {
         let operations = &input.history.operations;
-        let op = |operation: &'a Operation| {
-            let (kind, purpose) = change(&operation.f)?;
-            let member = member_of(operation)?;
-            Some(VerifiedChange {
-                operation,
-                kind,
-                purpose,
-                member,
+        let of_operation = |operation: &'a Operation| {
+            let changes = changes_in(operation).into_iter();
+            changes.filter_map(move |(kind, purpose, name)| {
+                let others = operation.input["others"].as_array().into_iter().flatten();
+                let mut named = member_of(operation)
+                    .into_iter()
+                    .chain(others.filter_map(Value::as_str));
+                Some(VerifiedChange {
+                    operation,
+                    kind,
+                    purpose,
+                    member: named.find(|member| *member == name)?,
+                })
             })
         };
-        let changes: Vec<VerifiedChange<'a>> = operations.iter().filter_map(op).collect();
+        let changes: Vec<VerifiedChange<'a>> = operations.iter().flat_map(of_operation).collect();
         let given = input.meta.workload_options["initial_members"].as_array();
         let configured: Vec<&str> = given
             .into_iter()
@@ -151,6 +156,27 @@ impl<'a> RunFacts<'a> {
     }
 
     fn find_aliases(&mut self) {
+        let (meta, views) = (self.input.meta, self.input.views);
+        for node in meta
+            .nodes
+            .iter()
+            .filter(|_| !procedure::planned(meta).is_empty())
+        {
+            let address = node.address.parse().map(procedure::other_address);
+            let new = [
+                procedure::other_name(&node.name),
+                address.map(|it| it.to_string()).unwrap_or_default(),
+            ];
+            let members = views.iter().filter_map(View::members).flatten();
+            let words =
+                members.flat_map(|it| [it.name.as_deref(), it.address.as_deref().map(host)]);
+            for word in words
+                .flatten()
+                .filter(|word| new.iter().any(|new| new == word))
+            {
+                self.aliases.insert(word, node.name.clone());
+            }
+        }
         let mut by_raft_id: BTreeMap<u64, String> = BTreeMap::new();
         for view in self
             .input

@@ -17,14 +17,18 @@ pub struct SweepArgs {
         value_name = "NAME"
     )]
     pub system: String,
-    /// The operation to interrupt: join, remove, failed-join, or form (the first node's bootstrap)
+    /// The operation to interrupt: join, remove, failed-join, form (the first node's bootstrap), upgrade, lose, rebuild,
+    /// recover, readdress, rename or rotate-certificate
     #[arg(long, value_name = "OP", required_unless_present = "resume")]
     pub op: Option<String>,
     /// Cause of a failed-join, if the system supports it: name-clash, unreachable-member, refused-address,
     /// unwritable-certificate, port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
     #[arg(long, value_name = "HOW")]
     pub fail_by: Option<String>,
-    /// Node that gets the fault: joiner, issuer (of the token), leader, follower, removed or first. With --at, the default is
+    /// The release of an upgrade: a suite, a version or your own build
+    #[arg(long, value_name = "RELEASE", requires = "op")]
+    pub upgrade_to: Option<String>,
+    /// Node that gets the fault: joiner, issuer (of the token), leader, follower, removed, first or subject (of a procedure). With --at, the default is
     /// the node that the operation is about
     #[arg(long, value_name = "WHO", required_unless_present_any = ["resume", "at"])]
     pub victim: Option<String>,

@@ -49,6 +49,7 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
         let choice = SweepChoice {
             op: args.op.as_deref().unwrap_or_default(),
             fail_by: args.fail_by.as_deref(),
+            upgrade_to: args.upgrade_to.as_deref(),
             victim: args.victim.as_deref(),
             at: args.at.as_deref(),
             fault: args.fault.as_deref(),

@@ -27,6 +27,7 @@ pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
     let choice = SweepChoice {
         op: args.op.as_deref().unwrap_or_default(),
         fail_by: args.fail_by.as_deref(),
+        upgrade_to: args.upgrade_to.as_deref(),
         members: args.members,
         pattern: Some(args.choice.pattern.as_str()).filter(|pattern| !pattern.is_empty()),
         ..SweepChoice::default()
@@ -56,10 +57,11 @@ pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
 /// even though its effect is indeterminate.
 fn has_intended_outcome(op: SweepOp, end: &OpEnd) -> bool {
     match op {
-        SweepOp::Join | SweepOp::Remove | SweepOp::Form => end.end == "ok",
         SweepOp::FailedJoin => {
             end.end == "fail" || (end.end == "info" && end.kind.as_deref() == Some(ANSWERED_ERROR))
         }
+        SweepOp::Rebuild => end.end != "info" || end.kind.as_deref() == Some(ANSWERED_ERROR),
+        _ => end.end == "ok",
     }
 }
 

@@ -10,6 +10,7 @@ mod live;
 mod membership;
 mod nightly;
 mod offline;
+mod procedures;
 mod released;
 mod replay;
 mod scenario;

@@ -15,7 +15,7 @@ use crate::{
     view::{Member, View},
 };
 
-use super::{change, member_of, shell};
+use super::{change, member_of, procedure, shell};
 
 /// Limit for the name of a foreign member, which comes from the system under test.
 const FOREIGN_CHARS: usize = 60;
@@ -84,10 +84,26 @@ impl Roster {
             changed.chain(first_members.iter().map(String::as_str)),
             views,
         );
+        if !procedure::planned(meta).is_empty() {
+            roster.add_other_identities(meta);
+        }
         if let Some((from_ns, _)) = shell::steps_ns(meta).first() {
             roster.learn_new_identities(views, *from_ns);
         }
         roster
+    }
+
+    /// The names and addresses that `rename` and `readdress` give.
+    fn add_other_identities(&mut self, meta: &Meta) {
+        for node in &meta.nodes {
+            let id = self.add(&node.name);
+            let name = procedure::other_name(&node.name);
+            self.by_name.entry(name).or_insert(id);
+            if let Ok(address) = node.address.parse() {
+                let address = procedure::other_address(address).to_string();
+                self.by_host.entry(address).or_insert(id);
+            }
+        }
     }
 
     /// Raft's entries have no names, so their raft ids connect an old address with a new one.

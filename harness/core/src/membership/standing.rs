@@ -14,7 +14,7 @@ use crate::{
 };
 
 use super::{
-    ChangeKind, Purpose, change, member_of,
+    ChangeKind, Purpose, changes_in,
     roster::{Id, Roster},
 };
 
@@ -87,14 +87,15 @@ impl<'a> Changes<'a> {
     ) -> Self {
         let all: Vec<Change<'a>> = operations
             .iter()
-            .filter_map(|operation| {
-                let (kind, purpose) = change(&operation.f)?;
-                let member = roster.named(member_of(operation)?)?;
-                Some(Change {
-                    operation,
-                    kind,
-                    purpose,
-                    member,
+            .flat_map(|operation| {
+                let changes = changes_in(operation).into_iter();
+                changes.filter_map(move |(kind, purpose, name)| {
+                    Some(Change {
+                        operation,
+                        kind,
+                        purpose,
+                        member: roster.named(&name)?,
+                    })
                 })
             })
             .collect();

@@ -15,7 +15,7 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 
 pub use crate::membership::FailBy;
-use crate::{history::Outcome, named::words, verdict::Verdict};
+use crate::{history::Outcome, membership::procedure::Procedure, named::words, verdict::Verdict};
 
 mod fold;
 mod remains;
@@ -39,6 +39,19 @@ words! {
         FailedJoin = "failed-join",
         /// An empty node starts and becomes a cluster of one.
         Form = "form",
+        Upgrade = "upgrade",
+        Lose = "lose",
+        Rebuild = "rebuild",
+        Recover = "recover",
+        Readdress = "readdress",
+        Rename = "rename",
+        RotateCertificate = "rotate-certificate",
+    }
+}
+
+impl SweepOp {
+    pub fn procedure(self) -> Option<Procedure> {
+        Procedure::from_word(self.as_str())
     }
 }
 
@@ -57,6 +70,8 @@ words! {
         Removed = "removed",
         /// The node that forms the cluster.
         First = "first",
+        /// The member that a procedure is about.
+        Subject = "subject",
     }
 }
 

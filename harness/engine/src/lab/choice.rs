@@ -222,6 +222,21 @@ fn with_packages_of(
         .map_err(|error| Failure::usage(chain(&error)))
 }
 
+/// The image on another suite, which must have this software, without the systems that the suite lacks.
+pub(crate) fn moved(image: &Recipe, suite: Suite, software: &Software) -> Result<Recipe, Failure> {
+    let is_kept = |name: &&String| {
+        let runs = Software::named(name, catalog()).is_ok_and(|it| it.runs_in(suite, false));
+        runs || *name == software.name
+    };
+    let moved = image
+        .on_suite(suite)
+        .with_systems(image.systems().iter().filter(is_kept).cloned());
+    if is_built_in(software) {
+        return complete(&moved);
+    }
+    complete(&with_packages_of(software, &moved, &LabChoice::default())?)
+}
+
 /// The chosen lab with the systems of `--with`, and no others, in its image.
 pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Failure> {
     let mut spec = chosen_spec(choice)?;

@@ -94,6 +94,13 @@ pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(),
     let mut judging: Vec<&str> = checkers.map(|(name, _)| name).collect();
     // Only the end of a run shows whether there are replicas to compare.
     judging.extend((!simulated).then_some(harness_checkers::replicas::NAME));
+    // A scenario's steps may be procedures.
+    judging.extend(
+        config
+            .workload
+            .membership()
+            .map(|_| harness_checkers::membership::procedures::NAME),
+    );
     judging.retain(|name| !WITHOUT_WITNESSES.contains(name));
     scenario.require_reproducible(&|name| {
         if judging.iter().any(|result| is_result_of(name, result)) {

@@ -117,7 +117,9 @@ impl RequestedFaults {
             };
             let f = phase.f.as_str();
             let only = workload.membership().and_then(|it| it.only.as_ref());
-            if !operations.contains(&f) && only.is_none_or(|only| only.f() != f) {
+            let is_procedure = workload.membership().is_some()
+                && membership::procedure::Procedure::from_word(f).is_some();
+            if !operations.contains(&f) && !is_procedure && only.is_none_or(|only| only.f() != f) {
                 return Err(Failure::usage(format!(
                     "nemesis: {lane}: the workload {name} has no operation {f:?} that a fault could wait for; it has {}",
                     operations.join(", ")
@@ -126,7 +128,7 @@ impl RequestedFaults {
             // For a watch trigger, the subject is the node on which it fired.
             let watched = matches!(trigger, TriggerSpec::Watch(_));
             let subject = lane.target.selector() == Some(&Selector::Subject);
-            if subject && !watched && membership::change(f).is_none() {
+            if subject && !watched && !membership::is_change_or_procedure(f) {
                 return Err(Failure::usage(format!(
                     "nemesis: {lane}: the operation {f:?} does not act on a node, so it has no subject; name nodes, as in {}:one@{f}",
                     lane.kind

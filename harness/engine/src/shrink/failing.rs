@@ -122,7 +122,7 @@ impl FailingRun {
             options.insert("skip-operations".into(), skipped.join(",").into());
         }
         if workload.membership().is_some() {
-            let mut kept = AllowedChange::ALL.map(|(_, name)| name).to_vec();
+            let mut kept = Vec::from_iter(AllowedChange::all().map(|(_, name)| name));
             kept.retain(|name| candidate.operations.contains(*name));
             let list = if kept.is_empty() {
                 "none".to_owned()

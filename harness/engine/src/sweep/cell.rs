@@ -62,7 +62,10 @@ impl Cell {
     pub(super) async fn victim(&self, request: &SweepRequest) -> Result<Node, SweepError> {
         let subject = request.subject(&self.nodes);
         let (victim, system) = (request.head.victim, &*self.system);
-        if matches!(victim, Victim::Joiner | Victim::Removed | Victim::First) {
+        if matches!(
+            victim,
+            Victim::Joiner | Victim::Removed | Victim::First | Victim::Subject
+        ) {
             return Ok(subject.clone());
         }
         let leadership = needed("leader", system, system.capabilities().leader)?;

@@ -53,7 +53,7 @@ pub(super) fn left(request: &SweepRequest, cell: &Cell, views: &[View]) -> Remai
     let addresses: Vec<String> = cell
         .nodes
         .iter()
-        .map(|node| node.address.to_string())
+        .map(|node| node.member_address().to_string())
         .collect();
     let nodes: Vec<SweepNode<'_>> = cell
         .nodes
@@ -67,7 +67,7 @@ pub(super) fn left(request: &SweepRequest, cell: &Cell, views: &[View]) -> Remai
         })
         .collect();
     let others = match request.head.op {
-        SweepOp::Form => cell.nodes.clone(),
+        SweepOp::Form | SweepOp::Recover => vec![request.subject(&cell.nodes).clone()],
         _ => cell.others(request),
     };
     let members: Vec<&str> = others.iter().map(|node| node.name.as_str()).collect();

@@ -10,6 +10,7 @@ use std::{
 };
 
 use harness_core::{
+    history::Operation,
     length,
     membership::FailBy,
     meta::FunctionEntry,
@@ -20,7 +21,7 @@ use harness_core::{
     trigger::{Moment, OperationPhase, Trigger},
     verdict::Verdict,
 };
-use harness_lab::Node;
+use harness_lab::{Node, provider::LabSpec};
 use harness_nemesis::plan::{Schedule, lanes::recorded::RecordedLane};
 use harness_run::{
     clock,
@@ -33,7 +34,7 @@ use harness_workloads::{
     workload::membership::{MembershipParameters, RETRY_FORM, SingleChange, SingleKind},
 };
 
-use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair};
+use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair, request::UPGRADE_TO};
 use crate::{
     failure::Failure, lab::Afterwards, options::SAMPLE_INTERVAL_MIN, recorded::lanes_text,
     request::RunRequest, results, run::PreparedRun,
@@ -55,10 +56,11 @@ pub(super) struct OperationRun {
 
 fn single_change(op: SweepOp) -> SingleChange {
     SingleChange {
-        kind: match op {
-            SweepOp::Form => SingleKind::Form,
-            SweepOp::Remove => SingleKind::Remove,
-            SweepOp::Join | SweepOp::FailedJoin => SingleKind::Join,
+        kind: match (op, op.procedure()) {
+            (_, Some(procedure)) => SingleKind::Procedure(procedure),
+            (SweepOp::Form, _) => SingleKind::Form,
+            (SweepOp::Remove, _) => SingleKind::Remove,
+            _ => SingleKind::Join,
         },
         issuer: None,
         leader: None,
@@ -108,6 +110,10 @@ fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
     if let Some(by) = request.head.fails_by() {
         run = run.with("fail-by", by.as_str());
     }
+    let mut pairs = request.head.system_arguments.chunks_exact(2);
+    if let Some(pair) = pairs.find(|pair| pair[0] == UPGRADE_TO) {
+        run = run.with("upgrade-to", pair[1].as_str());
+    }
     if let Some(file) = &request.lab.lab {
         run = run.with("lab", file.to_string_lossy());
     }
@@ -119,14 +125,14 @@ fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
 /// The run, and whether its options say all about it. They do not if a file of the system's options has changed
 /// since the sweep began, or if the journal is too old to have them.
 fn prepare(
-    context: &SweepContext,
+    (request, lab): (&SweepRequest, &LabSpec),
     plain: &RunRequest,
     plan: &Schedule,
 ) -> Result<(PreparedRun, bool), Failure> {
-    let (system, lab) = (&context.request.system, || context.lab_of_point.clone());
+    let (system, lab) = (&request.system, || lab.clone());
     let mut whole = plain.clone();
     let own = || system.descriptor.options.iter().map(|option| option.name);
-    for pair in context.request.head.system_arguments.chunks_exact(2) {
+    for pair in request.head.system_arguments.chunks_exact(2) {
         let name = pair[0].trim_start_matches('-');
         if own().chain(["system"]).any(|known| known == name) {
             whole = whole.with(name, pair[1].as_str());
@@ -147,6 +153,21 @@ fn prepare(
     }
 }
 
+/// Refuses a procedure that the system or the lab lacks.
+pub(super) fn check(request: &SweepRequest, lab: &LabSpec) -> Result<(), Failure> {
+    if request.head.op.procedure().is_none() {
+        return Ok(());
+    }
+    let prepared = prepare(
+        (request, lab),
+        &run_request(request, None),
+        &Schedule::default(),
+    );
+    prepared
+        .map(drop)
+        .map_err(|failure| Failure::usage(failure.message.replacen("changes: ", "op: ", 1)))
+}
+
 /// Runs the operation on the restored cluster, with a fault at the point if there is one.
 pub(super) async fn conduct(
     context: &SweepContext,
@@ -163,7 +184,11 @@ pub(super) async fn conduct(
     };
     let plan_on = |victim| point.map_or_else(Schedule::default, |it| plan(request, victim, it));
     let plain = run_request(request, issuer.map(|node| cell.shown_name(node)));
-    let (prepared, is_repeatable) = prepare(context, &plain, &plan_on(cell.shown_name(&victim)))?;
+    let (prepared, is_repeatable) = prepare(
+        (request, &context.lab_of_point),
+        &plain,
+        &plan_on(cell.shown_name(&victim)),
+    )?;
 
     let folder = results::store(&context.folder).create(name, clock::wall_ns())?;
     let (plan, nodes) = (plan_on(victim.name.as_str()), cell.nodes.clone());
@@ -281,19 +306,20 @@ pub(super) async fn attempt(
         },
     );
     let mut mends = Vec::new();
-    if let Some(retry) = run
-        .history
-        .operations
-        .iter()
-        .find(|it| &*it.f == RETRY_FORM)
-    {
+    // The run itself repeats these.
+    let is_procedure = request.head.op.procedure().is_some();
+    let is_retry = |it: &&Operation| match is_procedure {
+        true => *it.f == *request.head.op.as_str() && it.invoked_ns > done.span_ns.0,
+        false => &*it.f == RETRY_FORM,
+    };
+    if let Some(retry) = run.history.operations.iter().rfind(is_retry) {
         mends.push(RepairAttempt {
             kind: RepairKind::Retry,
             outcome: Some(OpEnd::of(retry)),
             agrees: left.agrees(),
             left: left.clone(),
         });
-    } else if request.try_repairs && struck {
+    } else if request.try_repairs && struck && !is_procedure {
         mends = repair::try_repairs(context, cell, &left, failed_start.as_ref()).await?;
     }
     let invalid = end.checkers_with(Verdict::Invalid).into_iter();

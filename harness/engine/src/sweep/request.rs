@@ -10,7 +10,7 @@ use harness_core::{
 use harness_lab::{Node, lab::Lab, provider::LabSpec};
 use harness_nemesis::{fault::Fault, faults};
 use harness_run::{clock, conduct::PointSetup};
-use harness_workloads::workload::membership::SINGLE_CHANGE_MEMBERS_MIN;
+use harness_workloads::{systems::alterations, workload::membership::SINGLE_CHANGE_MEMBERS_MIN};
 use regex::Regex;
 
 use crate::{
@@ -19,7 +19,9 @@ use crate::{
     options::ChosenSystem,
 };
 
-/// Default initial cluster size for a join.
+/// Among the [`SweepHead::system_arguments`] of an upgrade.
+pub(super) const UPGRADE_TO: &str = "--upgrade-to";
+/// Default initial cluster size for a join or a procedure.
 const MEMBERS_JOIN: usize = 3;
 /// Default initial cluster size for a remove: three voters and the member to remove.
 const MEMBERS_REMOVE: usize = 4;
@@ -35,6 +37,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct SweepChoice<'a> {
     pub op: &'a str,
     pub fail_by: Option<&'a str>,
+    pub upgrade_to: Option<&'a str>,
     /// The default is the node that joins or is removed.
     pub victim: Option<&'a str>,
     /// `functions`, the default, or `files`.
@@ -125,10 +128,26 @@ impl SweepRequest {
         if choice.is_at_files()? {
             arguments.extend(AT_FILES.map(str::to_owned));
         }
+        match (op, choice.upgrade_to) {
+            (SweepOp::Upgrade, Some(release)) => {
+                arguments.extend([UPGRADE_TO, release].map(str::to_owned))
+            }
+            (SweepOp::Upgrade, None) => {
+                return Err(Failure::usage(
+                    "op: upgrade needs a release; add --upgrade-to",
+                ));
+            }
+            (_, Some(_)) => {
+                return Err(Failure::usage(
+                    "upgrade-to: only an upgrade has a release; leave it out, or use --op upgrade",
+                ));
+            }
+            (_, None) => {}
+        }
         let members = choice.members.unwrap_or(match op {
             SweepOp::Form => 1,
             SweepOp::Remove => MEMBERS_REMOVE,
-            SweepOp::Join | SweepOp::FailedJoin => MEMBERS_JOIN,
+            _ => MEMBERS_JOIN,
         });
         let named = choice.points.map(names_in).transpose()?.unwrap_or_default();
         let unchanged = PointSetup::new(&*system.configured.on(&[])).unchanged;
@@ -199,6 +218,12 @@ impl SweepRequest {
     }
 
     pub(super) async fn versions(&self, up: &Lab) -> Result<BTreeMap<String, String>, Failure> {
+        // The last point of an earlier sweep may have upgraded them.
+        for node in &up.nodes {
+            alterations::undo(node)
+                .await
+                .map_err(|error| Failure::harness(chain(&error)))?;
+        }
         let system = self.system.configured.on(&up.nodes[..1]);
         let versions = system.versions(&up.nodes[0]).await;
         versions.map_err(|error| Failure::usage(chain(&error)))
@@ -263,7 +288,7 @@ impl SweepRequest {
                 self.head.members,
                 needed.saturating_mul(count)
             ))),
-            count => Ok((spec, count)),
+            count => super::point::check(self, &spec).map(|()| (spec, count)),
         }
     }
 
@@ -276,7 +301,7 @@ impl SweepRequest {
                 self.head.op, self.head.members
             )));
         }
-        Ok(spec)
+        super::point::check(self, &spec).map(|()| spec)
     }
 }
 
@@ -301,6 +326,7 @@ fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
         SweepOp::Form => Victim::First,
         SweepOp::Remove => Victim::Removed,
         SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
+        _ => Victim::Subject,
     };
     let victim = one_of(
         "victim",
@@ -309,11 +335,11 @@ fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
         Victim::as_str,
     )?;
     let offered: &[Victim] = match op {
-        SweepOp::Form => &[own],
-        SweepOp::Remove => &[own, Victim::Leader, Victim::Follower],
+        SweepOp::Form | SweepOp::Recover => &[own],
         SweepOp::Join | SweepOp::FailedJoin => {
             &[own, Victim::Leader, Victim::Follower, Victim::Issuer]
         }
+        _ => &[own, Victim::Leader, Victim::Follower],
     };
     if !offered.contains(&victim) {
         let names: Vec<&str> = offered.iter().map(|victim| victim.as_str()).collect();

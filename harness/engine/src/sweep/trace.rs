@@ -2,7 +2,7 @@
 //! points of a sweep.
 //!
 //! - An entry counts if the node's daemon made it between invocation and completion. Commands that run the
-//!   same program do not.
+//!   same program count only in a `recover` or `readdress`, whose work they do.
 //! - Functions that an idle cluster enters, while its sources are read and its members listed, are left out.
 //! - Times are those of the nodes' wall clocks, corrected by their offsets. The order of entries on two nodes
 //!   is certain only if they are further apart than the error bounds of both offsets.
@@ -293,8 +293,14 @@ impl<'a> Tracer<'a> {
             let end = watch.probe.disarm().await?;
             let offset = node.transport.clock_offset().await?;
             // The daemon may have restarted during the operation.
-            let daemons = [before, self.daemon.newest_process(node).await?];
+            let mut daemons = vec![before, self.daemon.newest_process(node).await?];
             let progress = watch.probe.progress();
+            if matches!(
+                context.request.head.op,
+                SweepOp::Recover | SweepOp::Readdress
+            ) {
+                daemons.extend(progress.hits.iter().map(|hit| Some(hit.pid)));
+            }
             let zero_ns = invoked_wall_ns.saturating_add(offset.wall_offset_ns);
             let reported = progress.hits.iter().map(|hit| ReportedEntry {
                 site: hit.site,
@@ -357,6 +363,7 @@ fn role(context: &SweepContext, cell: &Cell, node: &Node, leader: Option<&Node>)
             SweepOp::Form => "first",
             SweepOp::Remove => "removed",
             SweepOp::Join | SweepOp::FailedJoin => "joiner",
+            _ => "subject",
         };
     }
     if leader.is_some_and(|leader| leader.name == node.name) {

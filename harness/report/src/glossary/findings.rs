@@ -66,6 +66,11 @@ findings! {
     "way-out-refused", ["membership-progress"], "A half-joined member can be neither joined again without a wipe nor removed by force.";
     "never-converged", ["convergence-time"], "The sources did not agree again after a join, remove or heal.";
     "hung", ["no-hang"], "An operation timed out while no fault was active.";
+    "unfinished", ["procedures"], "An upgrade, a recovery or the like could not be finished in the healed cluster.";
+    "old-release", ["procedures"], "A member does not run the release that it was upgraded to.";
+    "old-identity", ["procedures"], "A source has a member's old name or address after it was changed.";
+    "old-certificate", ["procedures"], "A member does not have the cluster's new certificate.";
+    "two-clusters", ["procedures"], "The members that a recovery dropped have returned, and serve as a cluster of their own.";
 }
 
 pub fn findings() -> impl Iterator<Item = &'static Term> {

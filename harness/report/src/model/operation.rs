@@ -2,7 +2,7 @@
 
 use harness_core::{
     history::{History, Operation, Outcome},
-    membership::{change, member_of},
+    membership::{is_change_or_procedure, member_of},
 };
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use crate::text;
 
 /// An operation in a few words: its kind, and its result or else its arguments.
 pub fn label(operation: &Operation, limit_chars: usize) -> String {
-    let member = member_of(operation).filter(|_| change(&operation.f).is_some());
+    let member = member_of(operation).filter(|_| is_change_or_procedure(&operation.f));
     let shown = match operation.outcome {
         Outcome::Ok if !operation.output.is_null() => &operation.output,
         _ => &operation.input,

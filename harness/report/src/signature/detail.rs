@@ -127,6 +127,13 @@ pub(super) fn process_end(witness: &Witness) -> Option<String> {
     }
 }
 
+/// `the recover of a member cannot be finished`.
+pub(super) fn title_without_nodes(meta: &Meta, witness: &Witness) -> String {
+    let is_node = |word: &str| meta.nodes.iter().any(|node| node.name == word);
+    let words = tokens(&witness.title).map(|word| if is_node(word) { "a member" } else { word });
+    Vec::from_iter(words).join(" ").to_lowercase()
+}
+
 /// The line that matched, for a witness of `logs`.
 fn log_line(witness: &Witness) -> &str {
     let quoted = witness

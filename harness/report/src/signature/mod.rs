@@ -210,6 +210,7 @@ impl Finding<'_> {
         let detail = self.witness.and_then(|witness| match self.checker {
             "logs" => detail::log_message(witness),
             "crashes" => detail::process_end(witness),
+            "procedures" => Some(detail::title_without_nodes(meta, witness)),
             _ if self.member.is_some() => {
                 let pending = |other: &Self| other.member == self.member && other.kind == "pending";
                 detail::leftovers(witness, all.iter().any(pending))

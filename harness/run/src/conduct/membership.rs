@@ -4,12 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use harness_capabilities::Membership;
 use harness_checkers::membership::RestRule;
-use harness_core::{generator::Combine, length, view::Source};
+use harness_core::{generator::Combine, length, membership::procedure, view::Source};
 use harness_lab::Node;
 use harness_nemesis::exec::Members;
 use harness_workloads::{
     client::Clients,
-    membership::{MemberTracker, MembershipClients, client::ClientCapabilities},
+    membership::{MemberTracker, MembershipClients, Operator, client::ClientCapabilities},
     systems::SystemTiming,
     workload::{
         membership::{
@@ -83,6 +83,7 @@ impl MembershipRun {
             membership: Arc::clone(&membership),
             leader: capabilities.leader,
             start: capabilities.start,
+            operator: Operator::new(&setup.system, &setup.releases),
             data: setup.system.clients(&setup.nodes, &data),
         };
         Ok(Some(Self {
@@ -110,6 +111,11 @@ impl MembershipRun {
             options["settle_ms"] = json!(length::ms(point.unchanged));
         } else if let Some(rest) = self.timing.rest {
             options["rest"] = json!(rest);
+        }
+        let procedures = setup.script.procedures_with(&self.parameters);
+        match (procedures.is_empty(), options.as_object_mut()) {
+            (true, Some(options)) => drop(options.remove(procedure::OPTION)),
+            _ => options[procedure::OPTION] = json!(procedures),
         }
         options["canary"] = json!(self.cast.canary);
         options["floor"] = json!(self.cast.floor);

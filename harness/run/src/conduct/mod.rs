@@ -10,7 +10,7 @@
 //!
 //! Checking is separate: [`crate::judge`] works from the run's folder alone, for new and stored runs alike.
 //!
-//! This file orders the phases; `form`, `load`, `finish`, `settle` and `membership` implement them. `point` is the
+//! This file orders the phases; `form`, `load`, `finish`, `settle`, `membership` and `procedures` implement them. `point` is the
 //! shorter sequence for a single change, as at a crash point of a sweep.
 
 use std::{
@@ -35,7 +35,7 @@ use harness_nemesis::{
 use harness_workloads::{
     client::Clients,
     judges,
-    systems::{System, SystemError},
+    systems::{System, SystemError, alterations::Release},
     workload::Workload,
 };
 use thiserror::Error;
@@ -63,6 +63,7 @@ mod form;
 mod load;
 mod membership;
 mod point;
+mod procedures;
 mod settle;
 mod skip;
 mod steps;
@@ -81,6 +82,8 @@ pub struct RunSetup {
     pub nodes: Vec<Node>,
     pub workload: Arc<dyn Workload>,
     pub plan: Schedule,
+    /// What `upgrade` may install.
+    pub releases: Vec<Release>,
     /// A scenario's steps, and the phases that it skips.
     pub script: Script,
     pub seed: Seed,
@@ -354,6 +357,7 @@ impl<'a> ActiveRun<'a> {
 
     /// Runs the load and heal phases on a formed cluster.
     async fn load_and_heal(&mut self) -> Result<(Recorder, HealReport), ConductError> {
+        self.provide_releases().await?;
         self.end_phase();
         self.setup.folder.write_plan(&self.setup.plan.to_plan())?;
         let clock = self.set_origin();
@@ -378,8 +382,12 @@ impl<'a> ActiveRun<'a> {
         let (recorder, heal) = self.load_and_heal().await?;
         let skipped = self.setup.script.skip.clone();
         let has = |phase| !skipped.contains(&phase);
+        if has(FinalPhase::Finish) {
+            self.finish_procedures(&recorder).await?;
+        }
         if has(FinalPhase::Recover) {
             self.recover(&recorder).await?;
+            self.inspect_members(&recorder).await?;
         }
         if has(FinalPhase::Settle) {
             self.settle(&recorder).await?;
@@ -413,6 +421,9 @@ impl<'a> ActiveRun<'a> {
             self.end_system().await;
         }
         self.collect(ended_wall_ns).await;
+        if !self.setup.leave_running {
+            self.undo_alterations().await;
+        }
         self.end_phase();
         Ok(())
     }

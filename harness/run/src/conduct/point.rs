@@ -82,7 +82,9 @@ impl ActiveRun<'_> {
             if self.load_forms() {
                 self.finish_forming(&recorder).await?;
             }
+            self.finish_procedures(&recorder).await?;
             self.recover(&recorder).await?;
+            self.inspect_members(&recorder).await?;
             self.settle_until_unchanged(&setup).await?;
         }
         self.end(&recorder).await?;

@@ -12,8 +12,12 @@ use std::{
 use harness_capabilities::{ChangeError, NOT_OFFERED};
 use harness_core::{
     event::{Event, EventType, OpError, Process},
-    history::Outcome,
-    membership::{DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE, refusal::NoAnswer},
+    history::{self, Outcome},
+    membership::{
+        DATA_WRITE, FailBy, JOIN, JoinValue, REMOVE,
+        procedure::{Agenda, Procedure, ProcedureValue},
+        refusal::NoAnswer,
+    },
     view::Role,
 };
 use harness_lab::{Node, remedy::chain};
@@ -226,6 +230,16 @@ impl StepCluster {
                     .collect();
                 self.change(REMOVE, removes, step.within).await
             }
+            StepRequest::Procedure {
+                procedure,
+                members,
+                value,
+            } => {
+                let nodes = self.resolve(Some(members), picked).await?;
+                let value = json!(self.on_nodes(*procedure, value, &nodes)?);
+                self.change(procedure.as_str(), vec![value], step.within)
+                    .await
+            }
             StepRequest::Assign { member, role } => {
                 let via = self
                     .resolve(Some(chosen.as_deref().unwrap_or(LEADER)), picked)
@@ -275,6 +289,34 @@ impl StepCluster {
                     .await?
             }
         }
+    }
+
+    /// Completes a procedure's value. A recovery drops all other members, also those that are lost.
+    fn on_nodes(
+        &self,
+        procedure: Procedure,
+        value: &ProcedureValue,
+        nodes: &[Node],
+    ) -> Result<ProcedureValue, String> {
+        let names = |nodes: &[Node]| Vec::from_iter(nodes.iter().map(|node| node.name.to_string()));
+        let mut others = names(nodes);
+        let member = others.remove(0);
+        if matches!(procedure, Procedure::Recover | Procedure::Readdress) {
+            others = names(&self.current_members());
+            others.retain(|other| *other != member);
+        }
+        if procedure == Procedure::Recover {
+            let history =
+                history::pair(self.recorder.changes()).map_err(|error| error.to_string())?;
+            others.extend(Agenda::default().after(&history.operations).lost().cloned());
+            others.sort_unstable();
+            others.dedup();
+        }
+        Ok(ProcedureValue {
+            member,
+            others,
+            ..value.clone()
+        })
     }
 
     async fn assign(&self, via: &Node, member: &Node, role: Role, within: Duration) -> StepResult {

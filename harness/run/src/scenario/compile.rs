@@ -12,7 +12,10 @@ use harness_config::{
     options::unquoted,
     yaml::{YamlError, YamlStep, field_name},
 };
-use harness_core::membership::DATA_WRITE;
+use harness_core::membership::{
+    DATA_WRITE,
+    procedure::{Procedure, ProcedureValue},
+};
 use harness_nemesis::{
     plan::{Lane, TriggerSpec, phase::range_ms},
     targeting::{Selector, Target},
@@ -44,6 +47,7 @@ const REQUEST: &[&str] = &[
     "assert",
     "matches",
 ];
+const PROCEDURE: &[&str] = REQUEST.split_at(1).1;
 const KINDS: &FieldTable = &[
     ("phase", &[]),
     ("wait", &[]),
@@ -68,6 +72,35 @@ const KINDS: &FieldTable = &[
             "via",
             "force",
             "direct",
+            "within",
+            "as",
+            "background",
+            "expect",
+            "assert",
+            "matches",
+        ],
+    ),
+    (
+        "upgrade",
+        &[
+            "to",
+            "within",
+            "as",
+            "background",
+            "expect",
+            "assert",
+            "matches",
+        ],
+    ),
+    ("lose", PROCEDURE),
+    ("rebuild", PROCEDURE),
+    ("recover", PROCEDURE),
+    ("readdress", PROCEDURE),
+    ("rename", PROCEDURE),
+    (
+        "rotate-certificate",
+        &[
+            "valid-for",
             "within",
             "as",
             "background",
@@ -406,6 +439,9 @@ impl StepCompiler<'_> {
         if let Some(check) = step.check {
             return Ok(StepRequest::Check(check));
         }
+        if let Some(procedure) = Procedure::from_word(kind) {
+            return self.procedure(step, procedure, &value);
+        }
         Ok(match kind {
             "join" => {
                 let how = step
@@ -457,6 +493,55 @@ impl StepCompiler<'_> {
                 StepRequest::View(value)
             }
             _ => StepRequest::Shell(value),
+        })
+    }
+
+    fn procedure(
+        &self,
+        step: &WrittenStep,
+        procedure: Procedure,
+        text: &str,
+    ) -> Result<StepRequest, YamlError> {
+        let kind = procedure.as_str();
+        let Some(parameters) = self.target.workload.membership() else {
+            return Err(self.error(
+                kind,
+                "needs the workload membership; choose it under options",
+            ));
+        };
+        let mut value = ProcedureValue {
+            valid_s: self
+                .range("valid-for", step.valid_for.as_deref())?
+                .map(|(_, ms)| ms.div_ceil(1000)),
+            ..ProcedureValue::default()
+        };
+        if procedure == Procedure::Upgrade {
+            let releases = &parameters.upgrade_to;
+            let first = releases
+                .first()
+                .ok_or_else(|| self.error(kind, "needs a release; add upgrade-to under options"))?;
+            let to = step
+                .to
+                .as_ref()
+                .map_or_else(|| first.clone(), |to| self.expand(to));
+            if !releases.contains(&to) {
+                return Err(self.error(
+                    "to",
+                    unknown(
+                        "release of upgrade-to",
+                        &to,
+                        releases.iter().map(String::as_str),
+                    ),
+                ));
+            }
+            value.to = Some(to);
+        }
+        let several = matches!(procedure, Procedure::Upgrade | Procedure::Lose);
+        let members = self.nodes(kind, text, &[LEADER], several)?;
+        Ok(StepRequest::Procedure {
+            procedure,
+            members,
+            value,
         })
     }
 

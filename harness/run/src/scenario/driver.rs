@@ -49,7 +49,7 @@ impl Script {
             StepAction::Request(
                 StepRequest::Join { members, .. } | StepRequest::Remove { members, .. },
             ) => members.split('+').count() as u64 + 1,
-            StepAction::Request(StepRequest::Send { .. }) => 1,
+            StepAction::Request(StepRequest::Send { .. } | StepRequest::Procedure { .. }) => 1,
             _ => 0,
         };
         self.steps.iter().map(needed).sum()

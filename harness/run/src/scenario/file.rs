@@ -97,6 +97,13 @@ mapping! {
         pick: Option<Pick>,
         join: Option<String>,
         remove: Option<String>,
+        upgrade: Option<String>,
+        lose: Option<String>,
+        rebuild: Option<String>,
+        recover: Option<String>,
+        readdress: Option<String>,
+        rename: Option<String>,
+        rotate_certificate: Option<String>,
         assign: Option<String>,
         send: Option<String>,
         load: Option<String>,
@@ -113,6 +120,8 @@ mapping! {
         r#as: Option<String>,
         via: Option<String>,
         fail_by: Option<String>,
+        to: Option<String>,
+        valid_for: Option<String>,
         force: bool,
         direct: bool,
         #[schemars(with = "Option<String>", extend("enum" = ["voter", "stand-by", "spare"]))]
@@ -150,6 +159,8 @@ mapping! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FinalPhase {
+    /// Finishing the procedures that were begun.
+    Finish,
     Recover,
     Settle,
     /// Also skips the settling after the probes.

@@ -1,9 +1,17 @@
 //! A scenario's steps after validation, and the parsing that is repeated once nodes are picked.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
-use harness_core::{membership::FailBy, trigger::WatchCondition, view::Role};
+use harness_core::{
+    membership::{
+        FailBy,
+        procedure::{Procedure, ProcedureValue},
+    },
+    trigger::WatchCondition,
+    view::Role,
+};
 use harness_nemesis::plan::{self, Lane, TriggerSpec};
+use harness_workloads::workload::membership::MembershipParameters;
 use regex::bytes::Regex;
 
 pub use super::compile::{ScriptTarget, compile};
@@ -78,6 +86,12 @@ pub(super) enum StepRequest {
         force: bool,
         direct: bool,
     },
+    /// Its nodes are filled in when it runs.
+    Procedure {
+        procedure: Procedure,
+        members: String,
+        value: ProcedureValue,
+    },
     Assign {
         member: String,
         role: Role,
@@ -100,6 +114,18 @@ impl Script {
             StepAction::Fault(fault) => Some(&*fault.example),
             _ => None,
         })
+    }
+
+    /// The procedures of a run: those of the steps if there are any, or else those of the load.
+    pub fn procedures_with(&self, load: &MembershipParameters) -> BTreeSet<Procedure> {
+        if self.steps.is_empty() {
+            return load.procedures();
+        }
+        let of_step = |step: &ScriptStep| match step.action {
+            StepAction::Request(StepRequest::Procedure { procedure, .. }) => Some(procedure),
+            _ => None,
+        };
+        self.steps.iter().filter_map(of_step).collect()
     }
 
     /// Start and end of each `shell` step that ran.

@@ -260,6 +260,7 @@ impl Bench {
         let nodes = sim::nodes(3).into_iter().zip(&machines);
         let nodes = nodes.map(|(node, machine)| Node {
             machine: None,
+            identity: std::sync::Arc::default(),
             transport: Arc::new(Wire(node.name.to_string(), Arc::clone(machine))),
             ..node
         });
@@ -282,6 +283,7 @@ impl Bench {
         options["recovery_timeout_ms"] = json!(500);
         let dies_when_read = dies_when_read.then(|| Arc::clone(&self.second));
         let setting = RunSetup {
+            releases: Vec::new(),
             script: Default::default(),
             skipped_operations: Vec::new(),
             saved_cluster: None,

@@ -230,6 +230,7 @@ impl Sim {
         let count = self.world().nodes.len();
         let node = |at: usize| Node {
             machine: None,
+            identity: std::sync::Arc::default(),
             name: NodeName::new(format!("n{}", at + 1)),
             ordinal: at,
             address: address(at),

@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 
 use self::origin::NodeOrigin;
 use super::{
-    CoreDump, System, SystemError, SystemTiming, packages, raft_disk, save_restore::SaveRestore,
-    storage::Storage,
+    CoreDump, System, SystemError, SystemTiming, packages, procedures::Procedures, raft_disk,
+    save_restore::SaveRestore, storage::Storage,
 };
 use crate::{client::Clients, replicas::ReplicatedDatabase, sql, workload::Workload};
 
@@ -35,6 +35,7 @@ mod membership;
 pub mod origin;
 mod outcome;
 pub mod paths;
+mod procedures;
 mod process;
 mod query;
 mod replicas;
@@ -221,6 +222,10 @@ impl System for Dqlite {
             .iter()
             .any(|part| name.contains(part));
         name.starts_with("github.com/canonical/go-dqlite") && is_own && !name.contains(".With")
+    }
+
+    fn procedures(&self) -> Option<Arc<dyn Procedures>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {

@@ -50,7 +50,7 @@ pub fn data_folder(node: &Node) -> PathBuf {
 
 /// The address of its wire protocol.
 pub fn db_address(node: &Node) -> String {
-    SocketAddr::new(node.address, DB_PORT).to_string()
+    SocketAddr::new(node.member_address(), DB_PORT).to_string()
 }
 
 /// The address of its HTTP interface.

@@ -52,13 +52,9 @@ impl ReplicatedDatabase for Dqlite {
         let connection = connect(&connector, &address, Limits::default(), until).await;
         // No OPEN first: it would create the database.
         let mut connection = connection.map_err(message)?;
-        let mut dump = Dump::default();
-        for file in connection.dump(DATABASE, until).await.map_err(message)? {
-            match file.name.ends_with("-wal") {
-                true => dump.wal = file.data,
-                false => dump.database = file.data,
-            }
-        }
-        Ok(dump)
+        let files = connection.dump(DATABASE, until).await.map_err(message)?;
+        Ok(Dump::of(
+            files.into_iter().map(|file| (file.name, file.data)),
+        ))
     }
 }

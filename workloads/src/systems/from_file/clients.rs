@@ -108,12 +108,12 @@ impl Launcher {
         let all = self
             .nodes
             .iter()
-            .map(|node| json!({ "node": node.name, "address": node.address }));
+            .map(|node| json!({ "node": node.name, "address": node.member_address() }));
         let facts = json!({
             "workload": self.workload.name(),
             "parameters": self.workload.parameters(),
             "node": node.name,
-            "address": node.address,
+            "address": node.member_address(),
             "nodes": Value::from_iter(all),
             "options": self.system.settings.options,
         });

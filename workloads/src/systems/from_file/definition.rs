@@ -15,7 +15,7 @@ use crate::workload::WorkloadDescriptor;
 
 const NAME_CHARS: usize = 32;
 /// Folders of the harness beside those of systems.
-const RESERVED_NAMES: [&str; 2] = ["fresh", "faults"];
+const RESERVED_NAMES: [&str; 3] = ["fresh", "faults", "node"];
 const SETTLE: Duration = Duration::from_secs(30);
 const PATTERN_BYTES: usize = 1 << 20;
 /// The id with which the list shows a member.
@@ -92,6 +92,8 @@ impl Definition {
             ("stop", &file.stop),
             ("wipe", &file.wipe),
             ("leader", &file.leader),
+            ("local-data", &file.local_data),
+            ("certificate", &file.certificate),
         ] {
             all.extend(command.iter().map(|command| (field, command)));
         }
@@ -139,6 +141,10 @@ impl SystemFile {
             ("remove", &self.remove),
             ("force-remove", &self.force_remove),
             ("transfer", &self.transfer),
+            ("recover", &self.recover),
+            ("readdress", &self.readdress),
+            ("rename", &self.rename),
+            ("rotate-certificate", &self.rotate_certificate),
         ]
         .into_iter()
         .filter_map(|(field, steps)| Some((field, steps.as_deref()?)))

@@ -66,6 +66,25 @@ pub struct SystemFile {
     /// Steps that make the node the leader, which is {via}.
     pub transfer: Option<Vec<Step>>,
 
+    /// An upgraded member may serve nothing until all are upgraded.
+    #[serde(default)]
+    pub upgrade_waits: bool,
+    /// A wiped node may try to join while it is still listed.
+    #[serde(default)]
+    pub rebuild: bool,
+    /// Steps that restart the node as the only voter, after a majority was lost.
+    pub recover: Option<Vec<Step>>,
+    /// A command that prints the elements of the workload set which this node has, without a quorum.
+    pub local_data: Option<String>,
+    /// Steps that move the node to {new-address}. A start among them has that as {address}.
+    pub readdress: Option<Vec<Step>>,
+    /// Steps that give the node the name {new-name}. A start among them has that as {node}.
+    pub rename: Option<Vec<Step>>,
+    /// Steps that make {new-certificate} with {new-key} the cluster's certificate.
+    pub rotate_certificate: Option<Vec<Step>>,
+    /// A command that prints the cluster's certificate on this node, in PEM.
+    pub certificate: Option<String>,
+
     /// Where membership is stored. The first must show a change soon after it was made.
     #[serde(default)]
     pub sources: Vec<Reader>,
@@ -116,7 +135,7 @@ pub struct Step {
     pub set: BTreeMap<String, String>,
     /// Starts the server. With run, that command replaces the file's start for this once.
     pub start: bool,
-    /// Stops the server for good, in a removal.
+    /// Stops the server; in a removal, for good.
     pub stop: bool,
 
     pub at: At,

@@ -169,7 +169,7 @@ impl FileSystem {
     }
 
     /// Lists the members on `via`, and prepares an operation on `node` with its id, if it is listed.
-    async fn begin<'a>(
+    pub(super) async fn begin<'a>(
         &'a self,
         field: &'static str,
         (node, via): (&'a Node, &'a Node),
@@ -194,7 +194,10 @@ impl FileSystem {
     }
 }
 
-fn offered<'a>(steps: Option<&'a Vec<Step>>, field: &str) -> Result<&'a [Step], ChangeError> {
+pub(super) fn offered<'a>(
+    steps: Option<&'a Vec<Step>>,
+    field: &str,
+) -> Result<&'a [Step], ChangeError> {
     let lacking = || {
         ChangeError::Refused(op_error(
             NOT_OFFERED,

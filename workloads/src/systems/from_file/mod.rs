@@ -24,8 +24,8 @@ use self::{
     template::Variables,
 };
 use super::{
-    CoreDump, System, SystemError, SystemTiming, packages, save_restore::SaveRestore,
-    supervised::Supervised,
+    CoreDump, System, SystemError, SystemTiming, packages, procedures::Procedures,
+    save_restore::SaveRestore, supervised::Supervised,
 };
 use crate::{client::Clients, workload::Workload};
 
@@ -37,6 +37,7 @@ mod definition;
 mod draft;
 pub mod format;
 mod membership;
+mod procedures;
 mod process;
 pub mod protocol;
 mod reader;
@@ -102,8 +103,8 @@ impl FileSystem {
 
     fn values_of_item(&self, node: &Node) -> Variables {
         let mut values = self.settings.options.clone();
-        values.insert("node".to_owned(), node.name.to_string());
-        values.insert("address".to_owned(), node.address.to_string());
+        values.insert("node".to_owned(), node.member_name());
+        values.insert("address".to_owned(), node.member_address().to_string());
         values.insert("number".to_owned(), (node.ordinal + 1).to_string());
         values
     }
@@ -162,6 +163,10 @@ impl System for FileSystem {
 
     fn is_crash_point(&self, name: &str, _file: Option<&str>) -> bool {
         self.matches(self.file.crash_points.as_deref(), &Variables::new(), name)
+    }
+
+    fn procedures(&self) -> Option<Arc<dyn Procedures>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {

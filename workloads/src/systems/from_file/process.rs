@@ -133,9 +133,16 @@ impl FileSystem {
     }
 
     /// A server that ignores the request, as a paused one does, is killed.
-    pub(super) async fn stop_for_good(&self, node: &Node) -> Result<(), CapabilityError> {
+    pub(super) async fn stop_step(
+        &self,
+        node: &Node,
+        is_for_good: bool,
+    ) -> Result<(), CapabilityError> {
         let _ = self.stop(node, None).await;
-        self.retire(node).await
+        match is_for_good {
+            true => self.retire(node).await,
+            false => self.kill(node).await.map(drop),
+        }
     }
 
     /// Kills the process of a removed node, and keeps it from being started. Its data stays.

@@ -1,12 +1,12 @@
 //! What the nodes say about their members and their leader.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::{Leader, ReadCost, SourceStore, Sources, Start, StoreReading};
 use harness_core::{
     event::{ANSWERED_ERROR, OpError},
-    membership::{refusal::NoAnswer, roster::host},
+    membership::{procedure::other_address, refusal::NoAnswer, roster::host},
     sync::Lock,
     view::{Member, Reading, Role, Source, UnreadKind},
 };
@@ -53,11 +53,15 @@ impl FileSystem {
         let by_name = self
             .nodes
             .iter()
-            .find(|node| Some(node.name.as_str()) == name);
+            .find(|node| Some(node.name.as_str()) == name || Some(&*node.member_name()) == name);
         by_name.or_else(|| {
-            self.nodes
-                .iter()
-                .find(|node| Some(&*node.address.to_string()) == address.map(host))
+            let address: IpAddr = host(address?).parse().ok()?;
+            let first = self.nodes.iter().find(|node| node.address == address);
+            first.or_else(|| {
+                self.nodes
+                    .iter()
+                    .find(|node| other_address(node.address) == address)
+            })
         })
     }
 

@@ -49,8 +49,8 @@ impl<'a> Operation<'a> {
         until: Instant,
     ) -> Self {
         let mut values = system.values(node);
-        values.insert("via".to_owned(), via.name.to_string());
-        values.insert("via-address".to_owned(), via.address.to_string());
+        values.insert("via".to_owned(), via.member_name());
+        values.insert("via-address".to_owned(), via.member_address().to_string());
         values.extend(system.lists(ListOf::Members, members));
         Self {
             system,
@@ -131,7 +131,11 @@ impl<'a> Operation<'a> {
         }
         if step.stop {
             self.may_have_effect = true;
-            let stopped = self.system.stop_for_good(self.node).await;
+            self.has_started = false;
+            let stopped = self
+                .system
+                .stop_step(self.node, self.field.ends_with("remove"))
+                .await;
             return stopped.map_err(|error| {
                 self.failure(op_error(NoAnswer::ConnectionLost.as_str(), chain(&error)))
             });

@@ -11,7 +11,7 @@ use harness_config::{
     options::positive_time,
     yaml::{Document, LIMIT_BYTES, YamlError, YamlStep},
 };
-use harness_core::suggest::nearest;
+use harness_core::{membership::procedure::Procedure, suggest::nearest};
 use harness_lab::image::{Recipe, Suite};
 use regex_lite::Regex;
 
@@ -33,6 +33,17 @@ const OF_VIA: [&str; 2] = ["via", "via-address"];
 
 fn makes_a_member(operation: &str) -> bool {
     matches!(operation, "form" | "bootstrap" | "join")
+}
+
+/// The values that an operation on a member begins with.
+fn values_of(operation: &str) -> &'static [&'static str] {
+    match operation {
+        "recover" => &[],
+        "readdress" => &[ID, "new-address"],
+        "rename" => &[ID, "new-name"],
+        "rotate-certificate" => &[ID, "new-certificate", "new-key"],
+        _ => &[ID],
+    }
 }
 
 type Field<'a> = [YamlStep<'a>];
@@ -197,6 +208,8 @@ impl<'a> Validation<'a> {
             ("stop", &file.stop, &with_pid),
             ("wipe", &file.wipe, &fixed),
             ("leader", &file.leader, &kept),
+            ("local-data", &file.local_data, &kept),
+            ("certificate", &file.certificate, &kept),
         ] {
             self.template(
                 &[field.into()],
@@ -292,13 +305,23 @@ impl<'a> Validation<'a> {
                 file.leader.is_some() && has_list,
                 "needs leader and sources; add those",
             ),
+            (
+                "rotate-certificate",
+                file.rotate_certificate.is_some(),
+                file.certificate.is_some(),
+                "needs a way to see the certificate; add certificate",
+            ),
         ] {
             self.require(!is_there || has_need, &[field.into()], message)?;
         }
         let before_steps = |operation| -> Names<'_> {
             let own = match makes_a_member(operation) {
                 true => self.fixed(),
-                false => self.kept().into_iter().chain([ID]).collect(),
+                false => self
+                    .kept()
+                    .into_iter()
+                    .chain(values_of(operation).iter().copied())
+                    .collect(),
             };
             own.into_iter()
                 .chain(OF_VIA)
@@ -314,15 +337,22 @@ impl<'a> Validation<'a> {
                 self.step(operation, index, step, &mut known)?;
             }
             let starts = steps.iter().any(|step| step.start);
-            let message = match makes_a_member(operation) {
-                true => "never starts the server; add the step `start: true`",
-                false => "starts the server; only form, bootstrap and join do that",
+            let stops = steps.iter().any(|step| step.stop);
+            let (is_right, message) = match Procedure::from_word(operation) {
+                Some(_) => (
+                    starts == stops,
+                    "has only one of `stop: true` and `start: true`; add the other",
+                ),
+                None if makes_a_member(operation) => (
+                    starts,
+                    "never starts the server; add the step `start: true`",
+                ),
+                None => (
+                    !starts,
+                    "starts the server; only form, bootstrap, join and procedures do that",
+                ),
             };
-            self.require(
-                starts == makes_a_member(operation),
-                &[operation.into()],
-                message,
-            )?;
+            self.require(is_right, &[operation.into()], message)?;
         }
         Ok(())
     }
@@ -373,9 +403,11 @@ impl<'a> Validation<'a> {
             "a step has one of run, set, `start: true` and `stop: true`",
         )?;
         self.require(
-            !step.stop || operation.ends_with("remove"),
+            !step.stop
+                || operation.ends_with("remove")
+                || Procedure::from_word(operation).is_some(),
             &field,
-            "stops the server; only remove and force-remove do that",
+            "stops the server; only removals and procedures do that",
         )?;
         let patterns = [
             ("done", &step.done),

@@ -194,7 +194,8 @@ impl<F: Flavor> Membership for Cluster<F> {
         force: bool,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
-        let mut arguments = vec!["cluster", "remove", member.name.as_str(), "--yes"];
+        let name = member.member_name();
+        let mut arguments = vec!["cluster", "remove", &name, "--yes"];
         if force {
             arguments.push("--force");
         }
@@ -241,5 +242,5 @@ impl<F: Flavor> Membership for Cluster<F> {
 /// Whether the row describes a cluster member other than this node.
 fn names_another(row: &[Value], node: &Node) -> bool {
     let is = |column: usize, text: &str| row.get(column).and_then(Value::as_str) == Some(text);
-    !is(0, node.name.as_str()) && !is(1, NO_ADDRESS)
+    !is(0, &node.member_name()) && !is(1, NO_ADDRESS)
 }

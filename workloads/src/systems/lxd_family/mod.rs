@@ -10,6 +10,7 @@
 //! | [`rest`], [`commands`] | REST requests; running the programs, recovery |
 //! | `form` | starting a daemon, forming a cluster |
 //! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
+//! | `procedures` | recovery, and changes of names, addresses and the certificate |
 //! | `sources`, `rows` | the sources of membership, and their format in each version |
 //! | `facts` | the crashes that are known to leave traces of a member |
 //! | `versions` | the installed version and its generation |
@@ -23,7 +24,8 @@ use harness_core::meta::ProcessExit;
 use harness_lab::{Node, doctor::SystemNeeds};
 
 use super::{
-    CoreDump, System, SystemError, SystemTiming, rest_daemon::RestDaemon, save_restore::SaveRestore,
+    CoreDump, System, SystemError, SystemTiming, procedures::Procedures, rest_daemon::RestDaemon,
+    save_restore::SaveRestore,
 };
 use crate::{
     client::Clients,
@@ -38,6 +40,7 @@ pub mod flavor;
 mod form;
 pub mod membership;
 pub mod options;
+mod procedures;
 pub mod refusals;
 pub mod rest;
 mod rows;
@@ -75,6 +78,10 @@ impl<F: Flavor> System for Cluster<F> {
 
     fn is_crash_point(&self, name: &str, file: Option<&str>) -> bool {
         is_crash_point::<F>(name, file)
+    }
+
+    fn procedures(&self) -> Option<Arc<dyn Procedures>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {

@@ -275,7 +275,7 @@ impl Membership for Microcluster {
         } {
             let values = [
                 ("node", member.name.to_string()),
-                ("address", member.address.to_string()),
+                ("address", member.member_address().to_string()),
             ];
             let script = template::shell(
                 command,

@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     CoreDump, System, SystemError, SystemTiming, packages,
+    procedures::Procedures,
     rest_daemon::{
         POLL_INTERVAL, Product, RestDaemon, STEP_TIMEOUT, not_formed,
         rest::{self, RestError},
@@ -40,6 +41,7 @@ mod descriptor;
 mod facts;
 mod membership;
 mod options;
+mod procedures;
 mod sources;
 
 pub use descriptor::DESCRIPTOR;
@@ -238,6 +240,10 @@ impl System for Microcluster {
         is_crash_point(name)
     }
 
+    fn procedures(&self) -> Option<Arc<dyn Procedures>> {
+        Some(Arc::new(self.clone()))
+    }
+
     fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
         Some(Arc::new(self.clone()))
     }
@@ -343,7 +349,8 @@ impl System for Microcluster {
 
 /// The library's functions that change membership or its files, and go-dqlite's requests to raft.
 fn is_crash_point(name: &str) -> bool {
-    const PARTS: [&str; 8] = [
+    const PARTS: [&str; 9] = [
+        "/internal/recover.",
         "/internal/rest/resources.",
         "/internal/trust.(*Remotes).Add",
         "/internal/daemon.(*Daemon).StartAPI",

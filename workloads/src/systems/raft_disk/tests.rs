@@ -134,6 +134,7 @@ impl Fixture {
         });
         let node = Node {
             machine: None,
+            identity: std::sync::Arc::default(),
             name: NodeName::new("n1"),
             ordinal: 0,
             address: IpAddr::V4(Ipv4Addr::LOCALHOST),

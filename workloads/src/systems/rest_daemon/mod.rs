@@ -28,6 +28,7 @@ use super::{
 };
 
 pub(super) mod obstacle;
+mod procedures;
 mod process;
 pub(super) mod reading;
 pub mod rest;
@@ -155,7 +156,7 @@ impl<P: Product> RestDaemon<P> {
     }
 
     pub(super) fn socket(&self, node: &Node) -> SocketAddr {
-        SocketAddr::new(node.address, self.options.port())
+        SocketAddr::new(node.member_address(), self.options.port())
     }
 
     pub(super) async fn start_and_wait(

@@ -74,7 +74,7 @@ fn upgraded(head: &str) -> io::Result<()> {
 }
 
 impl<P: Product> RestDaemon<P> {
-    async fn pem(&self, node: &Node, name: &str) -> io::Result<Vec<u8>> {
+    pub(super) async fn pem(&self, node: &Node, name: &str) -> io::Result<Vec<u8>> {
         let path = self.options.state_folder().join(name);
         let read = node
             .transport
@@ -139,7 +139,7 @@ impl<P: Product> RestDaemon<P> {
         let mut queries = JoinSet::new();
         for other in self.nodes.iter().filter(|other| other.name != node.name) {
             let (this, node) = (self.clone(), node.clone());
-            let address = SocketAddr::new(other.address, self.options.port());
+            let address = self.socket(other);
             queries.spawn(tokio::time::timeout(timeout, async move {
                 this.dqlite(&node, address, timeout).await.map(drop)
             }));
@@ -260,7 +260,9 @@ impl<P: Product> RestDaemon<P> {
     /// The node that a member's address belongs to.
     pub(crate) fn node_at<'a>(&self, nodes: &'a [Node], address: &str) -> Option<&'a Node> {
         let address: SocketAddr = address.parse().ok()?;
-        nodes.iter().find(|node| node.address == address.ip())
+        nodes
+            .iter()
+            .find(|node| node.member_address() == address.ip())
     }
 }
 

@@ -20,6 +20,7 @@ pub fn nodes(count: usize) -> Vec<Node> {
         let last = u32::try_from(ordinal + 1).unwrap_or(u32::MAX);
         Node {
             machine: None,
+            identity: std::sync::Arc::default(),
             name: NodeName::new(&name),
             ordinal,
             address: Ipv4Addr::from(u32::from(FIRST_ADDRESS).saturating_add(last)).into(),

@@ -14,7 +14,7 @@ use harness_lab::{
 };
 
 use self::exits::{ExitFile, exits_in};
-use super::scripts;
+use super::{alterations, scripts};
 
 mod exits;
 mod program;
@@ -79,10 +79,13 @@ pub(super) async fn script(
 }
 
 /// Kills what earlier runs left running, which may hold the system's ports and would disturb the test.
+/// Undoes their alterations too.
 pub(super) async fn kill_other_systems(node: &Node) -> Result<(), CapabilityError> {
     let what = "end the systems that an earlier run left running";
     let timeout = Duration::from_secs(u64::from(scripts::KILL_WAIT_S)) + SCRIPT_TIMEOUT;
-    script(node, what, kill_systems(), timeout).await.map(drop)
+    node.identity.reset();
+    let text = kill_systems() + &alterations::undo_script();
+    script(node, what, text, timeout).await.map(drop)
 }
 
 fn unexpected_output(what: &str, node: &Node, text: &str) -> CapabilityError {

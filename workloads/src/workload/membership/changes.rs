@@ -134,6 +134,35 @@ impl ChangeGenerator {
             .count()
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_flight.is_empty() && !self.has_batch()
+    }
+
+    /// Whether joins of a batch have yet to begin.
+    pub(super) fn has_batch(&self) -> bool {
+        !self.rest.is_empty()
+    }
+
+    /// The members; `None` while a node is in doubt.
+    pub(super) fn known_members(&self) -> Option<Vec<String>> {
+        let mut members = Vec::new();
+        for (name, node) in &self.nodes {
+            match node.status {
+                ExpectedStatus::In => members.push(name.to_string()),
+                ExpectedStatus::Out(_) => {}
+                ExpectedStatus::InDoubt => return None,
+            }
+        }
+        Some(members)
+    }
+
+    /// A recovery has dropped the node, which stands by from now on.
+    pub(super) fn set_dropped(&mut self, name: &str) {
+        if let Some(node) = self.nodes.get_mut(name) {
+            (node.status, node.tries) = (ExpectedStatus::Out(OutReason::Never), 0);
+        }
+    }
+
     /// How the next join should fail, and the member that it conflicts with.
     fn failure(&self) -> Option<(FailBy, &str)> {
         let by = self.parameters.fail_by?;

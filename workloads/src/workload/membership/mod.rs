@@ -3,6 +3,7 @@
 //! The last node of the lab is the **canary**: it is untouched until the final phase joins and removes it.
 //! The first `initial` nodes form the cluster, and the others stand by to join. During the load:
 //! - [`changes`] joins nodes, removes members, and handles failures as an operator would;
+//! - [`procedures`] adds upgrades, recoveries and the like, if `--changes` names them;
 //! - one thread periodically requests the product's own member list;
 //! - the other threads do the operations of [`set`]: rows that must survive all of this.
 //!
@@ -16,7 +17,10 @@ use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
     length,
-    membership::{DATA_WRITE, FailBy, JOIN, LIST, REMOVE},
+    membership::{
+        DATA_WRITE, FailBy, JOIN, LIST, REMOVE,
+        procedure::{self, Procedure},
+    },
 };
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
@@ -29,6 +33,7 @@ use crate::sql::SqlWorkload;
 
 pub mod changes;
 pub mod probes;
+pub mod procedures;
 pub mod roster;
 mod single;
 
@@ -72,8 +77,19 @@ const OPTIONS: &[OptionSpec] = &[
         "changes",
         Type::List,
         "Changes allowed besides plain joins and removes: a comma list of remove-leader, remove-dead (by force, \
-         once refused), retry-failed, rejoin, join-while-down, force (also running members), concurrent (several at once), or none \
-         [default: all but force]",
+         once refused), retry-failed, rejoin, join-while-down, force (also running members), concurrent (several at once), or none; \
+         and the procedures upgrade, upgrade-all (at once), lose, rebuild, recover, readdress, rename, rotate-certificate \
+         [default: all but force and the procedures]",
+    ),
+    OptionSpec::new(
+        "upgrade-to",
+        Type::List,
+        "Upgrade the members to this suite, version or own build; with a comma list, to one after the other",
+    ),
+    OptionSpec::new(
+        "upgrade-command",
+        Type::Text("COMMAND"),
+        "Upgrade with this shell command on each node, as machines over SSH need",
     ),
     OptionSpec::new(
         "fail-by",
@@ -83,7 +99,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "only",
         Type::Text("CHANGE"),
-        "One change in place of the load, as at a point of a sweep: join, remove, form, or join:NODE for a token from that member",
+        "One change in place of the load, as at a point of a sweep: join, remove, form, a procedure, or join:NODE for a token from that member",
     ),
     OptionSpec::new(
         "change-timeout",
@@ -108,7 +124,15 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
     values.set_default("parallel-join", 1);
     values.set_default("change-timeout", length::write(CHANGE_TIMEOUT));
     values.set_default("change-interval", length::write(CHANGE_INTERVAL));
+    let names = values
+        .text("upgrade-to")
+        .or(values.text("upgrade-command").map(|_| NEW_RELEASE));
+    let names = names.unwrap_or_default().split(',').map(str::trim);
     Ok(Arc::new(MembershipParameters {
+        upgrade_to: names
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned)
+            .collect(),
         initial: values.positive_count("initial")?,
         floor: values.positive_count("floor")?,
         parallel_join: values.positive_count("parallel-join")?.unwrap_or_default(),
@@ -135,6 +159,8 @@ fn invariants() -> Checkers {
         .collect()
 }
 
+/// The name of the release that `--upgrade-command` installs, unless it is given.
+const NEW_RELEASE: &str = "new";
 /// The default number of initial members, if the lab has enough nodes.
 pub const INITIAL: usize = 3;
 /// The default timeout of a join or remove.
@@ -165,11 +191,25 @@ pub enum AllowedChange {
     Force,
     /// Start a change while a change of another member is in flight.
     Concurrent,
+    /// Upgrade all nodes at once.
+    UpgradeAll,
+    Procedure(Procedure),
 }
 
 impl AllowedChange {
     /// All, by the names in `--changes`.
-    pub const ALL: [(Self, &'static str); 7] = [
+    pub fn all() -> impl Iterator<Item = (Self, &'static str)> {
+        let procedures = Procedure::ALL
+            .iter()
+            .map(|it| (Self::Procedure(*it), it.as_str()));
+        Self::PLAIN
+            .into_iter()
+            .chain(procedures)
+            .chain([(Self::UpgradeAll, "upgrade-all")])
+    }
+
+    /// Those that are no procedures.
+    pub const PLAIN: [(Self, &'static str); 7] = [
         (Self::RemoveLeader, "remove-leader"),
         (Self::RemoveDead, "remove-dead"),
         (Self::RetryFailed, "retry-failed"),
@@ -208,7 +248,7 @@ impl AllowedChange {
 
 impl fmt::Display for AllowedChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = Self::ALL.iter().find(|(change, _)| change == self);
+        let named = Self::all().find(|(change, _)| change == self);
         f.write_str(named.map_or("", |(_, name)| name))
     }
 }
@@ -217,9 +257,9 @@ impl FromStr for AllowedChange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = Self::ALL.iter().find(|(_, name)| *name == text);
-        found.map(|(change, _)| *change).ok_or_else(|| {
-            let names: Vec<&str> = Self::ALL.iter().map(|(_, name)| *name).collect();
+        let found = Self::all().find(|(_, name)| *name == text);
+        found.map(|(change, _)| change).ok_or_else(|| {
+            let names: Vec<&str> = Self::all().map(|(_, name)| name).collect();
             format!(
                 "there is no change {text:?}; there are {}, or none",
                 names.join(", ")
@@ -252,6 +292,9 @@ pub struct MembershipParameters {
     /// How to make the load's first join fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_by: Option<FailBy>,
+    /// The names of the releases to upgrade to, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub upgrade_to: Vec<String>,
     /// Replaces the whole load. No node is then reserved as the canary.
     #[serde(skip)]
     pub only: Option<SingleChange>,
@@ -271,6 +314,7 @@ impl Default for MembershipParameters {
             change_timeout: CHANGE_TIMEOUT,
             change_interval: CHANGE_INTERVAL,
             fail_by: None,
+            upgrade_to: Vec::new(),
             only: None,
         }
     }
@@ -378,6 +422,20 @@ impl MembershipParameters {
         }
     }
 
+    /// The procedures that its own load does.
+    pub fn procedures(&self) -> BTreeSet<Procedure> {
+        let is_done = |procedure: &Procedure| match &self.only {
+            Some(only) => only.kind == SingleKind::Procedure(*procedure),
+            None if *procedure == Procedure::Upgrade
+                && (!self.upgrade_to.is_empty() || self.allows(AllowedChange::UpgradeAll)) =>
+            {
+                true
+            }
+            None => self.allows(AllowedChange::Procedure(*procedure)),
+        };
+        Procedure::ALL.iter().copied().filter(is_done).collect()
+    }
+
     pub fn allows(&self, change: AllowedChange) -> bool {
         self.changes.contains(&change)
     }
@@ -400,6 +458,9 @@ impl Workload for MembershipParameters {
         if let Some(only) = &self.only {
             options[single::STORED_AS] = json!(only.f());
         }
+        if !self.procedures().is_empty() {
+            options[procedure::OPTION] = json!(self.procedures());
+        }
         options
     }
 
@@ -410,16 +471,17 @@ impl Workload for MembershipParameters {
             return data;
         };
         if let Some(only) = &self.only {
-            let operation = only.operation(&load.names, assignment.initial.len(), self.fail_by);
+            let operation = only.operation(&load.names, assignment.initial.len(), self);
             return operation.once().boxed();
         }
         let changes = changes::ChangeGenerator::new(self, &assignment, load.seed);
-        reserve(
-            [(self.parallel_join + 1, changes.boxed()), (1, lists(load))],
-            data,
-        )
-        .time_limit(load.time_limit)
-        .boxed()
+        let changes = match self.procedures().is_empty() {
+            true => changes.boxed(),
+            false => procedures::WithProcedures::new(changes, self, load).boxed(),
+        };
+        reserve([(self.parallel_join + 1, changes), (1, lists(load))], data)
+            .time_limit(load.time_limit)
+            .boxed()
     }
 
     fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
@@ -503,7 +565,7 @@ mod tests {
                 .unwrap_err()
                 .contains("forec")
         );
-        for (change, name) in AllowedChange::ALL {
+        for (change, name) in AllowedChange::all() {
             assert_eq!(change.to_string(), name);
             assert_eq!(name.parse(), Ok(change));
         }

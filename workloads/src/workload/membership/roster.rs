@@ -7,6 +7,7 @@ use harness_core::{
     history::{self, HistoryError, Outcome},
     membership::{
         ChangeKind, Purpose, member_of,
+        procedure::Agenda,
         roster::Roster,
         standing::{Changes, MemberStatus},
     },
@@ -30,6 +31,7 @@ impl MembersAfterLoad {
     pub fn of(initial: &[String], events: Vec<Event>) -> Result<Self, HistoryError> {
         let operations = history::pair(events)?.operations;
         let mut names: Vec<&str> = operations.iter().filter_map(member_of).collect();
+        let agenda = Agenda::default().after(&operations);
         names.extend(initial.iter().map(String::as_str));
         names.sort_unstable();
         let roster = Roster::new([], names, &[]);
@@ -44,7 +46,9 @@ impl MembersAfterLoad {
                 all.in_doubt.push(name());
                 continue;
             }
-            if changes.status_at(id, u64::MAX).status == MemberStatus::In {
+            if changes.status_at(id, u64::MAX).status == MemberStatus::In
+                && !agenda.lost().any(|lost| lost == roster.name(id))
+            {
                 all.certain.push(name());
             }
             // Changes of one member do not overlap, so the last invoked is the last completed.

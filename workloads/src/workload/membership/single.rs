@@ -1,12 +1,14 @@
-//! `--only`: one join, remove or bootstrap in place of the load, as at a crash point of a sweep.
+//! `--only`: one join, remove, bootstrap or procedure in place of the load, as at a crash point of a sweep.
 
 use std::{str::FromStr, sync::Arc};
 
 use harness_core::{
     generator::OpSpec,
-    membership::{FailBy, JOIN, JoinValue, REMOVE, RemoveValue},
+    membership::{FailBy, JOIN, JoinValue, REMOVE, RemoveValue, procedure::Procedure},
     meta::Meta,
 };
+
+use super::{MembershipParameters, procedures};
 
 /// The key in a run's `workload_options`.
 pub(super) const STORED_AS: &str = "only";
@@ -21,6 +23,7 @@ pub enum SingleKind {
     Join,
     Remove,
     Form,
+    Procedure(Procedure),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +52,7 @@ impl SingleChange {
             SingleKind::Join => JOIN,
             SingleKind::Remove => REMOVE,
             SingleKind::Form => FORM,
+            SingleKind::Procedure(procedure) => procedure.as_str(),
         }
     }
 
@@ -57,17 +61,27 @@ impl SingleChange {
         usize::from(self.kind == SingleKind::Join)
     }
 
-    /// The node after the initial members joins, or the last of them is removed. There are at least two.
+    /// The node after the initial members joins, or it is about the last of them. There are at least two.
     pub(super) fn operation(
         &self,
         nodes: &[Arc<str>],
         initial: usize,
-        fail_by: Option<FailBy>,
+        parameters: &MembershipParameters,
     ) -> OpSpec {
         if self.kind == SingleKind::Form {
             return OpSpec::new(FORM, ());
         }
         let member = nodes[initial + self.joiners() - 1].to_string();
+        if let SingleKind::Procedure(procedure) = self.kind {
+            let members = Vec::from_iter(nodes[..initial].iter().map(ToString::to_string));
+            let mut value = procedures::of_member(procedure, &member, &members, false);
+            value.to = parameters
+                .upgrade_to
+                .first()
+                .filter(|_| procedure == Procedure::Upgrade)
+                .cloned();
+            return OpSpec::new(self.f(), value);
+        }
         if self.kind == SingleKind::Remove {
             let force = false;
             return OpSpec::new(REMOVE, RemoveValue { member, force });
@@ -77,7 +91,7 @@ impl SingleChange {
             issuer: self.issuer.clone(),
             ..JoinValue::default()
         };
-        match fail_by {
+        match parameters.fail_by {
             None => {}
             Some(by @ FailBy::UnreachableMember) => {
                 join.make_fail(by, self.leader.as_deref().unwrap_or(&nodes[0]));
@@ -99,9 +113,10 @@ impl FromStr for SingleChange {
             (FORM, _) => (SingleKind::Form, None),
             (_, Some((JOIN, issuer))) => (SingleKind::Join, Some(issuer.to_owned())),
             _ => {
-                return Err(format!(
-                    "unknown change {text:?}; write join, remove, form, or join:n2 for a token from n2"
-                ));
+                let procedure = Procedure::from_word(text).ok_or_else(|| format!(
+                    "unknown change {text:?}; write join, remove, form, a procedure such as recover, or join:n2 for a token from n2"
+                ))?;
+                (SingleKind::Procedure(procedure), None)
             }
         };
         Ok(Self {
@@ -117,7 +132,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::workload::membership::MembershipParameters;
 
     fn operation(text: &str, initial: Option<usize>) -> Result<serde_json::Value, String> {
         let nodes: Vec<Arc<str>> = ["a", "b", "c", "d"].map(Arc::from).into();
@@ -128,7 +142,7 @@ mod tests {
             ..MembershipParameters::default()
         };
         let initial = parameters.assign_nodes(&nodes)?.initial.len();
-        Ok(only.operation(&nodes, initial, None).value)
+        Ok(only.operation(&nodes, initial, &parameters).value)
     }
 
     #[test]

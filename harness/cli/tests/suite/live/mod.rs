@@ -17,6 +17,7 @@ mod microcluster;
 mod nodes;
 mod own_build;
 mod package;
+mod procedures;
 mod process;
 mod refusals;
 mod released;

@@ -51,10 +51,11 @@ impl Project {
 #[test]
 fn all_parts_of_the_built_in_files_work() {
     let project = Project::new(|text| text);
-    for (system, at) in [
-        ("etcd", "controller"),
-        ("ovsdb", "node"),
-        ("nats", "controller"),
+    // NATS of trixie keeps a removed peer on disk, which is its scenario's defect.
+    for (system, at, last) in [
+        ("etcd", "controller", "runs again from copies"),
+        ("ovsdb", "node", "runs again from copies"),
+        ("nats", "controller", "sources[1]: on n"),
     ] {
         let output = project.harness(&[
             "system",
@@ -64,12 +65,9 @@ fn all_parts_of_the_built_in_files_work() {
             "--client-at",
             at,
         ]);
-        assert!(
-            output.status.success(),
-            "{}{}",
-            stdout(&output),
-            stderr(&output)
-        );
+        let printed = stdout(&output);
+        let end = printed.lines().last().unwrap_or_default();
+        assert!(end.contains(last), "{printed}{}", stderr(&output));
         assert!(stdout(&output).contains("n4 has joined, and is in every source"));
     }
 }

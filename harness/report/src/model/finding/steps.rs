@@ -3,7 +3,7 @@
 use harness_core::{
     event::ANSWERED_ERROR,
     history::Outcome,
-    membership::{ChangeKind, FailBy, JoinValue, Purpose, RETRY_UNWIPED},
+    membership::{ChangeKind, FailBy, JoinValue, Purpose, RETRY_UNWIPED, procedure::Procedure},
 };
 use serde::Deserialize as _;
 
@@ -26,6 +26,7 @@ const AIMED_FAULT_LIMIT: usize = 6;
 const LATE_FAULT_NS: u64 = 10 * number::NS_PER_S;
 const RECENT_NS: u64 = 10 * number::NS_PER_S;
 const OPERATION_LIMIT: usize = 5;
+const PROCEDURE_LIMIT: usize = 3;
 const CAUSE_CHARS: usize = 110;
 const MESSAGE_CHARS: usize = 2000;
 
@@ -60,6 +61,7 @@ impl Draft {
     /// Notes that the step asks for this change.
     fn asking(mut self, change: &ChangeView, name: &String) -> Self {
         let kind = match change.kind {
+            _ if change.procedure.is_some() => &change.f,
             ChangeKind::Join => "join",
             ChangeKind::Remove if change.force => "force-remove",
             ChangeKind::Remove => "remove",
@@ -100,6 +102,7 @@ impl<'a> Evidence<'a> {
                 Draft::new(None, text, &check.anchor, link)
             })),
         };
+        self.add_procedures(&mut drafts);
         drafts.sort_by_key(|draft| draft.at_ns.unwrap_or(u64::MAX));
         let times_ns: Vec<u64> = drafts.iter().filter_map(|draft| draft.at_ns).collect();
         let is_faultless = self.faults.observed == 0 && self.input.meta.system != HISTORY_FILE;
@@ -116,6 +119,24 @@ impl<'a> Evidence<'a> {
         TimedSteps {
             steps: drafts.into_iter().map(written).collect(),
             times_ns,
+        }
+    }
+
+    /// Adds the last procedures that began before the last step.
+    fn add_procedures(&self, drafts: &mut Vec<Draft>) {
+        let last_ns = drafts.iter().filter_map(|draft| draft.at_ns).max();
+        let (Some(membership), Some(last_ns)) = (self.membership, last_ns) else {
+            return;
+        };
+        let before = membership
+            .procedures
+            .iter()
+            .filter(|it| it.start_ns <= last_ns);
+        let mut recent = Vec::from_iter(before);
+        recent.dedup_by_key(|it| it.index);
+        for procedure in recent.into_iter().rev().take(PROCEDURE_LIMIT) {
+            drafts.retain(|draft| draft.step.operation != Some(procedure.index));
+            drafts.extend(self.of_change(procedure, membership));
         }
     }
 
@@ -270,7 +291,7 @@ impl<'a> Evidence<'a> {
                 text += &format!(" It succeeds at {}.", number::instant(end_ns));
                 None
             }
-            (_, Some(end_ns)) => Some(self.of_failure(change, end_ns, noun(change.kind))),
+            (_, Some(end_ns)) => Some(self.of_failure(change, end_ns, noun(change))),
             (_, None) => {
                 text += " It never ends.";
                 None
@@ -363,8 +384,9 @@ fn obstacle_words(obstacle: FailBy) -> String {
     }
 }
 
-fn noun(kind: ChangeKind) -> &'static str {
-    match kind {
+fn noun(change: &ChangeView) -> &'static str {
+    match change.kind {
+        _ if change.procedure.is_some() => "It",
         ChangeKind::Join => "The join",
         ChangeKind::Remove => "The removal",
     }
@@ -372,6 +394,20 @@ fn noun(kind: ChangeKind) -> &'static str {
 
 /// `a forced removal of n4`.
 fn request(change: &ChangeView, name: &str) -> String {
+    if let Some(procedure) = change.procedure {
+        return match (procedure, change.kind) {
+            (Procedure::Upgrade, _) => format!("an upgrade of {name}"),
+            (Procedure::Lose, _) => format!("the loss of {name} with its data"),
+            (Procedure::Rebuild, _) => format!("a wipe and join of {name}, which is still listed,"),
+            (Procedure::Recover, ChangeKind::Remove) => format!("a recovery that drops {name}"),
+            (Procedure::Recover, _) => format!("a recovery with {name} as the survivor"),
+            (Procedure::Readdress, _) => format!("a change of the address of {name}"),
+            (Procedure::Rename, _) => format!("a change of the name of {name}"),
+            (Procedure::RotateCertificate, _) => {
+                format!("a change of the cluster's certificate through {name}")
+            }
+        };
+    }
     match (change.kind, change.purpose) {
         (ChangeKind::Join, Purpose::Load) => format!("a join of {name}"),
         (ChangeKind::Join, Purpose::Canary) => format!("a join of {name}, a fresh node,"),

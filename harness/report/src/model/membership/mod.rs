@@ -58,6 +58,8 @@ pub struct MembershipView {
     pub leaders: Vec<ValueInterval<TermLeaders>>,
     /// Joins and removes.
     pub changes: Vec<ChangeView>,
+    /// Upgrades, recoveries and the like.
+    pub procedures: Vec<ChangeView>,
     /// The final state; where the harness repaired something, the state before that.
     pub matrix: Matrix,
     /// The harness's repairs and the state after them.
@@ -91,6 +93,7 @@ impl MembershipView {
         let observations = Observations::new(input.views, u64::MAX, &mut identities, &proven);
         let roster = MemberNames::new(&identities);
         let changes = standing::changes(input, &identities);
+        let procedures = standing::procedures(input, &identities);
         let standings: Vec<_> = identities
             .ids()
             .map(|id| StatusView::of(id, &identities, &proven, u64::MAX))
@@ -118,7 +121,9 @@ impl MembershipView {
             .map(|id| {
                 let Stripes { sources, roles } = drawn.remove(id).unwrap_or_default();
                 let person = &roster.members[*id];
-                let own = changes.iter().filter(|change| change.member == *id);
+                let all = changes.iter().chain(&procedures);
+                let mut own = Vec::from_iter(all.filter(|it| it.member == *id).cloned());
+                own.sort_by_key(|change| change.position);
                 let targets_node = |index: &usize| {
                     let nodes = &faults.rows[*index].nodes;
                     nodes.contains(&person.name)
@@ -139,7 +144,7 @@ impl MembershipView {
                         .map(|(from, to)| (from.max(from_ns), to.min(to_ns)))
                         .filter(|(from, to)| from < to)
                         .collect(),
-                    changes: lanes::levels(own.cloned().collect()),
+                    changes: lanes::levels(own),
                     faults: (0..faults.rows.len()).filter(targets_node).collect(),
                     witnesses: about
                         .iter()
@@ -187,6 +192,7 @@ impl MembershipView {
             lanes,
             lanes_left_out,
             changes,
+            procedures,
             standings,
             roster,
         })

@@ -3,7 +3,8 @@
 use harness_core::{
     history::{Operation, Outcome},
     membership::{
-        ChangeKind, Purpose, change, member_of,
+        ChangeKind, Purpose, changes_in,
+        procedure::{Attempt, Procedure},
         roster::Roster,
         standing::{Changes, MemberStatus},
     },
@@ -18,6 +19,8 @@ pub struct ChangeView {
     pub member: Id,
     pub kind: ChangeKind,
     pub purpose: Purpose,
+    /// If it is set, `kind` only says whether the member is removed by it.
+    pub procedure: Option<Procedure>,
     /// Its position in the history.
     pub position: usize,
     /// Its identity; its anchor is `op-<index>`.
@@ -39,12 +42,39 @@ pub struct ChangeView {
 pub(super) fn changes(input: &ReportInput<'_>, roster: &Roster) -> Vec<ChangeView> {
     let operations = input.history.operations.iter().enumerate();
     operations
-        .filter_map(|(position, operation)| {
-            let (kind, purpose) = change(&operation.f)?;
-            let member = roster.named(member_of(operation)?)?;
-            Some(one(operation, position, (kind, purpose, member)))
+        .flat_map(|(position, operation)| {
+            let changes = changes_in(operation).into_iter();
+            changes.filter_map(move |(kind, purpose, name)| {
+                Some(one(
+                    operation,
+                    position,
+                    (kind, purpose, roster.named(&name)?),
+                ))
+            })
         })
         .collect()
+}
+
+/// Procedures, once for each node that they are about and do not remove.
+pub(super) fn procedures(input: &ReportInput<'_>, roster: &Roster) -> Vec<ChangeView> {
+    let mut all = Vec::new();
+    for (position, operation) in input.history.operations.iter().enumerate() {
+        let Some(attempt) = Attempt::of(operation) else {
+            continue;
+        };
+        let count = if attempt.procedure == Procedure::Readdress {
+            1
+        } else {
+            usize::MAX
+        };
+        let names = attempt.value.nodes().take(count);
+        let kept = names.filter(|name| !attempt.removed().contains(name));
+        all.extend(kept.filter_map(|name| {
+            let about = (ChangeKind::Join, Purpose::Load, roster.named(name)?);
+            Some(one(operation, position, about))
+        }));
+    }
+    all
 }
 
 fn one(
@@ -58,6 +88,7 @@ fn one(
         member,
         kind,
         purpose,
+        procedure: Procedure::from_word(&operation.f),
         position,
         index: operation.index,
         f: text::clip(&operation.f, 24),

@@ -1,0 +1,287 @@
+//! `procedures`: upgrades, recoveries and an operator's other changes reach their goals.
+//!
+//! The invariants judge the members afterwards, and `set-full` the data. This checker adds:
+//!
+//! | witness | |
+//! | --- | --- |
+//! | `unfinished` | in the healed cluster, the next step of a procedure fails [`TRIES`] times |
+//! | `old-release` | a member runs another release than that of its last upgrade |
+//! | `old-identity` | at quiescence a source has the name or address that a member had before |
+//! | `old-certificate` | a member has another certificate than that of the last rotation |
+//! | `two-clusters` | a member that a recovery dropped still reads or writes |
+
+use harness_core::{
+    history::{Operation, Outcome},
+    membership::{
+        ChangeKind, REMOVED_PROBE, member_of,
+        procedure::{self, Agenda, Attempt, FINISH, INSPECT, Inspection, Procedure},
+        refusal::NoAnswer,
+        roster::host,
+    },
+    verdict::{Budget, CheckInput, CheckResult, Checker},
+    view::Member,
+};
+use serde::Deserialize as _;
+
+use super::{
+    analysis::{MembershipAnalysis, SettledState, error_suffix},
+    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
+    order::still_inside,
+    presence::{describe_copies, sources_of},
+    quiet,
+    standing::MemberStatus,
+};
+use crate::{
+    descriptor::CheckerInfo,
+    reach, selftest,
+    verify::{self, Verifier},
+    words::{self, TimeFormatter, cut},
+};
+
+pub const NAME: &str = "procedures";
+/// How often a step must have failed after the heal.
+pub const TRIES: usize = 3;
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    verifier: Verifier::Each(verify::procedures::witness),
+    planted: || vec![selftest::procedures::family()],
+    ..CheckerInfo::new(
+        NAME,
+        "upgrades, recoveries and changes of names, addresses and certificates reach their goals",
+        |_, _| Ok(Box::new(Procedures)),
+    )
+};
+
+struct Procedures;
+
+impl Checker for Procedures {
+    fn name(&self) -> &str {
+        NAME
+    }
+
+    fn check(&self, input: &CheckInput<'_>, _: &dyn Budget) -> CheckResult {
+        let analysis = quiet::analyse(input);
+        let planned = procedure::planned(input.meta);
+        if planned.is_empty() && analysis.procedures.is_empty() {
+            return Judgement::not_applicable("the run had no procedure").result(NAME);
+        }
+        let has = |wanted| analysis.procedures.iter().any(|it| it.is_ok(wanted));
+        let mut judgement = match has(Procedure::Rename) || has(Procedure::Readdress) {
+            true => Judgement::at_quiescence(&analysis, "", |it| old_identities(&analysis, it)),
+            false => Judgement::default(),
+        };
+        unfinished(&analysis, &mut judgement);
+        inspections(&analysis, &mut judgement);
+        judgement.findings.extend(two_clusters(&analysis));
+        for procedure in planned {
+            if analysis
+                .procedures
+                .iter()
+                .all(|it| it.procedure != procedure)
+            {
+                let why = format!(
+                    "no {procedure} was begun: the cluster was never in a state for it; raise time-limit, or inject fewer faults"
+                );
+                judgement.gaps.push(("not-tried", why));
+            }
+        }
+        judgement.looked_at = analysis.procedures.len();
+        judgement.valid = summary(&analysis.procedures);
+        judgement.result(NAME)
+    }
+}
+
+/// `5 × upgrade (etcd 3.5.16 → 3.5.30), 1 × lose`.
+fn summary(attempts: &[Attempt<'_>]) -> String {
+    let parts = Procedure::ALL.iter().filter_map(|procedure| {
+        let own = || attempts.iter().filter(|it| it.procedure == *procedure);
+        let mut steps: Vec<String> = own()
+            .filter_map(|it| it.value.versions.first_key_value())
+            .map(|(package, (old, new))| cut(&format!("{package} {old} → {new}"), 80))
+            .collect();
+        steps.dedup();
+        let steps = match steps.is_empty() {
+            true => String::new(),
+            false => format!(" ({})", steps.join(", ")),
+        };
+        own().next()?;
+        Some(format!("{} × {procedure}{steps}", own().count()))
+    });
+    Vec::from_iter(parts).join(", ")
+}
+
+fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
+    let (meta, operations) = (analysis.input.meta, &analysis.input.history.operations);
+    let agenda = Agenda::new(meta.nodes.iter().map(|node| &node.name)).after(operations);
+    let (Some(phase), Some((f, value))) = (meta.phase(FINISH), agenda.next()) else {
+        return;
+    };
+    let member = value["member"].as_str().unwrap_or_default();
+    let from_ns = u64::try_from(phase.start_ns).unwrap_or(0);
+    let until_ns = phase.end_ns.and_then(|end| u64::try_from(end).ok());
+    let of_harness = [NoAnswer::NotAllowed, NoAnswer::NotReady].map(NoAnswer::as_str);
+    let is_failed = |it: &&Operation| {
+        (from_ns..until_ns.unwrap_or(u64::MAX)).contains(&it.invoked_ns)
+            && member_of(it) == Some(member)
+            && it
+                .error
+                .as_ref()
+                .is_some_and(|error| !of_harness.contains(&&*error.kind))
+    };
+    let failed = Vec::from_iter(operations.iter().filter(is_failed));
+    let unreached = reach::out_of_reach(&analysis.input, member, from_ns);
+    let (Some(last), true, None) = (failed.last(), failed.len() >= TRIES, &unreached) else {
+        let why = unreached.unwrap_or_else(|| "it was tried too few times".to_owned());
+        let text = format!("the {f} of {member} is left to do: {why}");
+        return judgement.gaps.push(("not-tried", text));
+    };
+    let is_lost = agenda.lost().any(|lost| lost == member);
+    let (short, title) = match is_lost {
+        true => (
+            "a lost member cannot be replaced".to_owned(),
+            format!("{member} was lost, and cannot be replaced."),
+        ),
+        false => (
+            format!("{f} cannot be finished"),
+            format!("The {f} of {member} cannot be finished."),
+        ),
+    };
+    let story = format!(
+        "After the heal it failed {} times. The last {} ended {}{}.",
+        failed.len(),
+        last.f,
+        last.outcome.as_str(),
+        error_suffix(last)
+    );
+    let finding = InvariantFinding::new("unfinished", short, title, story);
+    judgement.add(finding.about(&[last]).on([member.to_owned()]));
+}
+
+fn inspections(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
+    let last = |is_meant: &dyn Fn(&Attempt<'_>) -> bool| {
+        let last = analysis.procedures.iter().rfind(|it| is_meant(it));
+        last.filter(|it| it.operation.outcome == Outcome::Ok)
+    };
+    let rotation = last(&|it| it.procedure == Procedure::RotateCertificate);
+    let all = analysis.input.history.operations.iter();
+    for inspect in all.filter(|it| &*it.f == INSPECT) {
+        let member = member_of(inspect).unwrap_or_default();
+        let upgrade = last(&|it| {
+            it.procedure == Procedure::Upgrade && it.value.nodes().any(|name| name == member)
+        });
+        let found = Inspection::deserialize(&*inspect.output).ok();
+        let Some(found) = found.filter(|_| inspect.outcome == Outcome::Ok) else {
+            let why = format!("{member} could not be inspected{}", error_suffix(inspect));
+            judgement.gaps.push(("not-read", why));
+            continue;
+        };
+        for (kind, what, attempt, has) in [
+            ("old-release", "release", upgrade, found.release),
+            (
+                "old-certificate",
+                "certificate",
+                rotation,
+                found.certificate,
+            ),
+        ] {
+            let Some(attempt) = attempt.filter(|it| it.value.to != has) else {
+                continue;
+            };
+            let (wanted, has) = (attempt.value.to.as_deref(), has.as_deref());
+            let finding = InvariantFinding::new(
+                kind,
+                format!("a member has an old {what}"),
+                format!("{member} has an old {what}."),
+                format!(
+                    "Operation {} ({}) succeeded with the {what} {}, and afterwards {member} has {}.",
+                    attempt.operation.index,
+                    attempt.procedure,
+                    cut(wanted.unwrap_or_default(), 60),
+                    cut(has.unwrap_or("the one that it began with"), 80)
+                ),
+            );
+            let operations = [attempt.operation, inspect];
+            judgement.add(finding.about(&operations).on([member.to_owned()]));
+        }
+    }
+}
+
+fn old_identities(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
+) -> Vec<InvariantFinding> {
+    let found = analysis.procedures.iter().filter_map(|attempt| {
+        let name = &attempt.value.member;
+        let id = analysis.roster.named(name)?;
+        let node = analysis
+            .input
+            .meta
+            .nodes
+            .iter()
+            .find(|it| it.name == *name)?;
+        let is_rename = attempt.is_ok(Procedure::Rename);
+        // A node joins under its own name and address.
+        let has_joined_since = analysis.changes.of(id).any(|change| {
+            change.kind == ChangeKind::Join
+                && (attempt.end_ns()..=settled.until_ns).contains(&change.operation.invoked_ns)
+        });
+        let is_in_effect = (is_rename || attempt.is_ok(Procedure::Readdress))
+            && attempt.end_ns() <= settled.since_ns
+            && settled.statuses[id].status == MemberStatus::In
+            && !has_joined_since;
+        // An entry without an address is a certificate, whose name is only a label.
+        let is_old = |entry: &Member| match entry.address.as_deref() {
+            Some(_) if is_rename => entry.name.as_ref() == Some(name),
+            address => address.map(host) == Some(host(&node.address)),
+        };
+        let wrong: Vec<usize> = (settled.readings.iter().copied())
+            .filter(|number| is_in_effect && analysis.readings[*number].entries(id).any(is_old))
+            .collect();
+        wrong.first()?;
+        let what = if is_rename { "name" } else { "address" };
+        let clock = TimeFormatter::spanning([attempt.end_ns(), settled.until_ns]);
+        let finding = InvariantFinding::new(
+            "old-identity",
+            format!("an old {what} in {}", sources_of(analysis, &wrong)),
+            format!("{name} still has its old {what}."),
+            format!(
+                "The {} of {name} succeeded at {}, and at {} its old {what} is in {}.",
+                attempt.procedure,
+                clock.at(attempt.end_ns()),
+                clock.at(settled.until_ns),
+                describe_copies(analysis, &wrong)
+            ),
+        );
+        let finding = finding.about(&[attempt.operation]);
+        let finding = finding.between(attempt.end_ns(), settled.until_ns);
+        Some(finding.on(nodes_of(analysis, &wrong)))
+    });
+    found.collect()
+}
+
+fn two_clusters(analysis: &MembershipAnalysis<'_>) -> Option<InvariantFinding> {
+    let all = analysis.input.history.operations.iter();
+    let inside = all.filter(|it| &*it.f == REMOVED_PROBE && still_inside(it) == Some(true));
+    let (recovery, probe) = inside.into_iter().find_map(|probe| {
+        let id = analysis.roster.named(member_of(probe)?)?;
+        let removal = analysis.status_at(id, probe.invoked_ns).cause?;
+        let recovery = Attempt::of(removal.operation).filter(|it| it.is_ok(Procedure::Recover))?;
+        Some((recovery, probe))
+    })?;
+    let (survivor, old) = (&recovery.value.member, &recovery.value.others);
+    let clock = TimeFormatter::spanning([recovery.end_ns(), words::end_ns(probe)]);
+    let finding = InvariantFinding::new(
+        "two-clusters",
+        "two clusters after a recovery".to_owned(),
+        "There are two clusters.".to_owned(),
+        format!(
+            "{survivor} became a cluster without {} at {}. The old members have returned with their data: at {}, {} still served.",
+            join_names(old),
+            clock.at(recovery.end_ns()),
+            clock.at(words::end_ns(probe)),
+            member_of(probe)?
+        ),
+    );
+    let finding = finding.about(&[recovery.operation, probe]);
+    Some(finding.on(recovery.value.nodes().cloned()))
+}

@@ -1,0 +1,49 @@
+//! Procedures that a system or lab lacks are refused before a node is touched.
+
+use crate::support::{expect_code, harness, stderr};
+
+#[test]
+fn a_procedure_that_cannot_be_done_is_refused_with_the_reason() {
+    for (arguments, reason) in [
+        (
+            "--changes=rename",
+            "changes: dqlite offers no rename: its members have no names",
+        ),
+        (
+            "--system=nats --changes=recover",
+            "its file has no field recover",
+        ),
+        ("--system=sim --changes=lose", "sim offers no lose"),
+        ("--changes=upgrade", "add --upgrade-to"),
+        (
+            "--suite=trixie --upgrade-to=trixie",
+            "upgrade-to: the nodes have trixie already",
+        ),
+        (
+            "--upgrade-to=sid",
+            "\"sid\" is no release; there are bookworm, trixie, forky",
+        ),
+        (
+            "--system=lxd --upgrade-to=forky",
+            "upgrade-to: forky has no package of lxd",
+        ),
+        ("--upgrade-to=./missing", "upgrade-to: "),
+        (
+            "--nemesis=kill:subject@recover",
+            "the run has no recover; add it to --changes",
+        ),
+    ] {
+        let mut command = harness();
+        let output = command
+            .args(["run", "--dry-run"])
+            .args(arguments.split(' '))
+            .output()
+            .unwrap();
+        expect_code(&output, 254);
+        assert!(
+            stderr(&output).contains(reason),
+            "{arguments}: {}",
+            stderr(&output)
+        );
+    }
+}

@@ -1,0 +1,334 @@
+//! An operator's changes besides joins and removes. `workloads/procedures.md` is the manual.
+//!
+//! | f | `member` | `others` | `to` |
+//! | --- | --- | --- | --- |
+//! | `upgrade` | restarts on another release | do so at the same time | the release |
+//! | `lose` | loses its process and data | likewise | |
+//! | `rebuild` | is wiped, and joins while it is listed; `fail` if that join was refused | | |
+//! | `recover` | survives, and becomes a cluster of one | are dropped | |
+//! | `readdress` | gets [`other_address`] | the other members, which may restart | |
+//! | `rename` | gets [`other_name`] | | |
+//! | `rotate-certificate` | is asked to replace the cluster's certificate | | when ok, its fingerprint |
+//!
+//! Each states a goal, so one that did not succeed can be repeated. The [`Agenda`] says what is left to do.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{
+    JOIN, REMOVE,
+    refusal::{NoAnswer, Refusal},
+};
+use crate::{
+    event::OpError,
+    history::{Operation, Outcome},
+    meta::Meta,
+    named::words,
+};
+
+/// The field of `workload_options` that lists the procedures which the run was to do.
+pub const OPTION: &str = "procedures";
+/// The phase after the heal in which the [`Agenda`] is worked off.
+pub const FINISH: &str = "finish";
+/// After the recovery, reads a member's [`Inspection`].
+pub const INSPECT: &str = "inspect";
+/// The distance between a node's two addresses.
+const ADDRESS_OFFSET: u32 = 100;
+
+words! {
+    Procedure {
+        Upgrade = "upgrade",
+        Lose = "lose",
+        Rebuild = "rebuild",
+        Recover = "recover",
+        Readdress = "readdress",
+        Rename = "rename",
+        RotateCertificate = "rotate-certificate",
+    }
+}
+
+/// The procedures that a run was to do.
+pub fn planned(meta: &Meta) -> Vec<Procedure> {
+    Vec::deserialize(&meta.workload_options[OPTION]).unwrap_or_default()
+}
+
+/// The name that `rename` gives a node's member.
+pub fn other_name(name: &str) -> String {
+    format!("{name}-renamed")
+}
+
+/// The address that `readdress` gives a node's member.
+pub fn other_address(address: IpAddr) -> IpAddr {
+    match address {
+        IpAddr::V4(it) => IpAddr::V4(it.to_bits().wrapping_add(ADDRESS_OFFSET).into()),
+        IpAddr::V6(it) => IpAddr::V6(it.to_bits().wrapping_add(ADDRESS_OFFSET.into()).into()),
+    }
+}
+
+/// The value of a procedure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProcedureValue {
+    pub member: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+    /// It is refused as `not-allowed` unless the cluster is in a state for it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub guarded: bool,
+    /// A `recover` begins with the loss of the others.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub loses_others: bool,
+    /// The new certificate expires after so many seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub valid_s: Option<u64>,
+    /// When a `recover` is ok: the elements that the survivor had, if they could be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held: Option<BTreeSet<i64>>,
+    /// When an `upgrade` is ok: the old and the new version of each package that changed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub versions: BTreeMap<String, (String, String)>,
+}
+
+impl ProcedureValue {
+    pub fn of(member: impl Into<String>) -> Self {
+        Self {
+            member: member.into(),
+            ..Self::default()
+        }
+    }
+
+    /// `member`, then `others`.
+    pub fn nodes(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.member).chain(&self.others)
+    }
+}
+
+/// Value of an `inspect` that is ok.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Inspection {
+    pub member: String,
+    /// The release that its process runs; none for the one that it began with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
+    /// The fingerprint of its certificate, if that was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
+}
+
+/// A procedure in a history that may have had an effect.
+#[derive(Clone, Debug)]
+pub struct Attempt<'a> {
+    pub operation: &'a Operation,
+    pub procedure: Procedure,
+    /// As it was completed, if it is ok.
+    pub value: ProcedureValue,
+}
+
+impl<'a> Attempt<'a> {
+    pub fn of(operation: &'a Operation) -> Option<Self> {
+        let procedure = Procedure::from_word(&operation.f)?;
+        if is_not_begun(operation.outcome, operation.error.as_deref()) {
+            return None;
+        }
+        let value = ProcedureValue::deserialize(&*operation.output)
+            .ok()
+            .filter(|value| !value.member.is_empty())
+            .or_else(|| ProcedureValue::deserialize(&*operation.input).ok())?;
+        Some(Self {
+            operation,
+            procedure,
+            value,
+        })
+    }
+
+    pub fn is_ok(&self, procedure: Procedure) -> bool {
+        self.procedure == procedure && self.operation.outcome == Outcome::Ok
+    }
+
+    pub fn end_ns(&self) -> u64 {
+        self.operation.completed_ns.unwrap_or(u64::MAX)
+    }
+
+    /// The members that it removes, or may have removed. A failed join of a listed name may be reverted by that name.
+    pub fn removed(&self) -> &[String] {
+        match (self.procedure, self.operation.outcome) {
+            (Procedure::Recover, _) => &self.value.others,
+            (Procedure::Rebuild, Outcome::Info) => std::slice::from_ref(&self.value.member),
+            _ => &[],
+        }
+    }
+}
+
+fn is_not_begun(outcome: Outcome, error: Option<&OpError>) -> bool {
+    outcome == Outcome::Fail && error.is_some_and(|it| it.kind == NoAnswer::NotAllowed.as_str())
+}
+
+/// What an operator still has to do to finish the procedures that were begun.
+#[derive(Clone, Debug, Default)]
+pub struct Agenda {
+    /// All nodes of the lab, since those that stand by are upgraded too.
+    nodes: Vec<String>,
+    /// The procedure that has not succeeded yet.
+    repeated: Option<(Procedure, ProcedureValue)>,
+    /// Lost members, and whether each has been removed.
+    lost: BTreeMap<String, bool>,
+    /// The newest release, and the nodes that have it.
+    upgraded: Option<(Option<String>, BTreeSet<String>)>,
+}
+
+impl Agenda {
+    pub fn new(nodes: impl IntoIterator<Item = impl ToString>) -> Self {
+        Self {
+            nodes: nodes.into_iter().map(|name| name.to_string()).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The agenda after these operations.
+    pub fn after<'a>(mut self, operations: impl IntoIterator<Item = &'a Operation>) -> Self {
+        operations.into_iter().for_each(|it| self.add(it));
+        self
+    }
+
+    pub fn add(&mut self, operation: &Operation) {
+        let f = &*operation.f;
+        if [JOIN, REMOVE].contains(&f) || Procedure::from_word(f).is_some() {
+            let error = operation.error.as_deref();
+            self.record(f, &operation.input, operation.outcome, error);
+        }
+    }
+
+    /// Takes the end of an operation into account. `input` is its value as invoked.
+    pub fn record(&mut self, f: &str, input: &Value, outcome: Outcome, error: Option<&OpError>) {
+        if is_not_begun(outcome, error) {
+            return;
+        }
+        let is_ok = outcome == Outcome::Ok;
+        let Some(procedure) = Procedure::from_word(f) else {
+            let member = input["member"].as_str().unwrap_or_default();
+            match (f, self.lost.get_mut(member)) {
+                (JOIN, Some(_)) if is_ok => drop(self.lost.remove(member)),
+                (JOIN, Some(is_removed)) => *is_removed &= outcome == Outcome::Fail,
+                (REMOVE, Some(is_removed)) => {
+                    *is_removed |= is_ok || Refusal::of(error) == Some(Refusal::NotFound);
+                }
+                _ => {}
+            }
+            return;
+        };
+        let value = ProcedureValue::deserialize(input).unwrap_or_default();
+        match procedure {
+            Procedure::Upgrade => {
+                self.upgraded.take_if(|(to, _)| *to != value.to);
+                let (_, done) = self
+                    .upgraded
+                    .get_or_insert_with(|| (value.to.clone(), BTreeSet::new()));
+                done.extend(value.nodes().filter(|_| is_ok).cloned());
+            }
+            Procedure::Rebuild if is_ok => drop(self.lost.remove(&value.member)),
+            Procedure::Lose | Procedure::Rebuild => {
+                self.lost
+                    .extend(value.nodes().map(|name| (name.clone(), false)));
+            }
+            _ if is_ok => {
+                self.repeated.take_if(|(earlier, _)| *earlier == procedure);
+                if procedure == Procedure::Recover {
+                    self.lost.retain(|name, _| !value.others.contains(name));
+                }
+            }
+            _ => {
+                let guarded = false;
+                self.repeated = Some((procedure, ProcedureValue { guarded, ..value }));
+            }
+        }
+    }
+
+    /// The members that were lost, and have not been replaced.
+    pub fn lost(&self) -> impl Iterator<Item = &String> {
+        self.lost.keys()
+    }
+
+    /// The next operation: its `f` and its value.
+    pub fn next(&self) -> Option<(&'static str, Value)> {
+        if let Some((procedure, value)) = &self.repeated {
+            return Some((procedure.as_str(), json!(value)));
+        }
+        if let Some((member, is_removed)) = self.lost.first_key_value() {
+            return Some(match is_removed {
+                true => (JOIN, json!({ "member": member })),
+                false => (REMOVE, json!({ "member": member, "force": true })),
+            });
+        }
+        let (to, done) = self.upgraded.as_ref()?;
+        let member = self.nodes.iter().find(|name| !done.contains(*name))?;
+        let value = ProcedureValue {
+            to: to.clone(),
+            ..ProcedureValue::of(member)
+        };
+        Some((Procedure::Upgrade.as_str(), json!(value)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use Outcome::{Fail, Info, Ok};
+
+    use super::*;
+
+    /// What is next after these operations, each with its member, its outcome and the kind of its error.
+    fn next(operations: &[(&str, &str, Outcome, &str)]) -> String {
+        let mut agenda = Agenda::new(["n1", "n2"]);
+        for (f, member, outcome, kind) in operations {
+            let error = OpError {
+                kind: (*kind).to_owned(),
+                message: String::new(),
+            };
+            let others = Vec::from_iter((*f == "recover").then_some("n2"));
+            let value = json!({ "member": member, "others": others });
+            agenda.record(f, &value, *outcome, Some(&error));
+        }
+        let words =
+            |(f, value): (&str, Value)| format!("{f} {}", value["member"].as_str().unwrap());
+        agenda.next().map(words).unwrap_or_default()
+    }
+
+    #[test]
+    fn what_was_begun_is_finished() {
+        let (lose, removed) = (("lose", "n2", Ok, ""), ("remove", "n2", Ok, ""));
+        for (operations, expected) in [
+            (vec![("remove", "n2", Ok, "")], ""),
+            (vec![("upgrade", "n1", Ok, "")], "upgrade n2"),
+            (vec![("upgrade", "n1", Info, "")], "upgrade n1"),
+            (
+                vec![("upgrade", "n2", Ok, ""), ("upgrade", "n1", Ok, "")],
+                "",
+            ),
+            (vec![("lose", "n2", Fail, "not-allowed")], ""),
+            (vec![lose], "remove n2"),
+            (vec![lose, ("remove", "n2", Info, "")], "remove n2"),
+            (vec![lose, ("remove", "n2", Fail, "not-found")], "join n2"),
+            (vec![lose, removed, ("join", "n2", Fail, "")], "join n2"),
+            (vec![lose, removed, ("join", "n2", Info, "")], "remove n2"),
+            (vec![lose, removed, ("join", "n2", Ok, "")], ""),
+            (vec![("rebuild", "n2", Ok, "")], ""),
+            (vec![("rebuild", "n2", Fail, "in-use")], "remove n2"),
+            (vec![lose, ("recover", "n1", Info, "")], "recover n1"),
+            (vec![lose, ("recover", "n1", Ok, "")], ""),
+            (vec![("rename", "n1", Fail, "busy")], "rename n1"),
+            (
+                vec![("rename", "n1", Info, ""), ("rename", "n1", Ok, "")],
+                "",
+            ),
+        ] {
+            assert_eq!(next(&operations), expected, "{operations:?}");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Refuses the procedures that a run's system or lab lacks, and builds the images to upgrade to.
+
+use harness_core::membership::procedure::Procedure;
+use harness_lab::{
+    image::{ImageStore, Recipe, Suite},
+    provider::LabProgress,
+};
+use harness_workloads::systems::alterations::{Release, ReleaseSource};
+
+use super::PreparedRun;
+use crate::{
+    failure::{Failure, chain},
+    lab, observer,
+};
+
+/// A larger prefix leaves no room for the nodes' second addresses.
+const PREFIX_BITS_MAX: u8 = 25;
+
+impl PreparedRun {
+    pub(super) fn check_procedures(&self) -> Result<(), Failure> {
+        let Some(parameters) = self.config.workload.membership() else {
+            return Ok(());
+        };
+        let (planned, system) = (
+            self.script.procedures_with(parameters),
+            self.config.system.name,
+        );
+        let offered = self.config.configured.on(&[]).procedures();
+        for procedure in &planned {
+            let lacking = offered
+                .as_ref()
+                .map_or(Some("it has no procedures".to_owned()), |it| {
+                    it.lacks(*procedure)
+                });
+            if let Some(why) = lacking {
+                return Err(Failure::usage(format!(
+                    "changes: {system} offers no {procedure}: {why}; leave it out, or choose another --system"
+                )));
+            }
+        }
+        let built_in = self.lab.as_ref().and_then(|lab| lab.built_in());
+        if planned.contains(&Procedure::Readdress)
+            && built_in.is_none_or(|lab| lab.subnet.prefix_bits() > PREFIX_BITS_MAX)
+        {
+            return Err(Failure::usage(format!(
+                "changes: readdress needs free addresses, which only a built-in lab with a subnet of /{PREFIX_BITS_MAX} or more has; use one, or leave it out"
+            )));
+        }
+        if planned.contains(&Procedure::Upgrade) && parameters.upgrade_to.is_empty() {
+            return Err(Failure::usage(
+                "changes: upgrade needs a release; add --upgrade-to with a suite, a version or your own build, or --upgrade-command",
+            ));
+        }
+        for lane in &self.faults.lanes {
+            let awaited = lane
+                .trigger
+                .as_ref()
+                .and_then(|it| Procedure::from_word(&it.phase()?.f));
+            if let Some(procedure) = awaited.filter(|it| !planned.contains(it)) {
+                return Err(Failure::usage(format!(
+                    "nemesis: {lane}: the run has no {procedure}; add it to --changes"
+                )));
+            }
+        }
+        self.upgrade_images().map(drop)
+    }
+
+    /// Each release of `--upgrade-to` with its image, unless a command installs it.
+    fn upgrade_images(&self) -> Result<Vec<(&String, Option<Recipe>)>, Failure> {
+        let names = self
+            .config
+            .workload
+            .membership()
+            .into_iter()
+            .flat_map(|it| &it.upgrade_to);
+        let mut all: Vec<(&String, Option<Recipe>)> = Vec::new();
+        for name in names {
+            if all.iter().any(|(earlier, _)| *earlier == name) {
+                return Err(Failure::usage(format!(
+                    "upgrade-to: has {name} twice; leave one out"
+                )));
+            }
+            let image = match self.config.values.text("upgrade-command") {
+                Some(_) => None,
+                None => Some(
+                    self.image_for(name, all.last().and_then(|(_, image)| image.as_ref()))
+                        .map_err(|failure| {
+                            Failure::usage(format!(
+                                "upgrade-to: {}",
+                                failure.message.trim_start_matches("with-file: ")
+                            ))
+                        })?,
+                ),
+            };
+            all.push((name, image));
+        }
+        Ok(all)
+    }
+
+    fn image_for(&self, name: &str, before: Option<&Recipe>) -> Result<Recipe, Failure> {
+        let of_lab = self.lab.as_ref().and_then(|lab| lab.recipe());
+        let (Some(before), Some(software)) = (before.or(of_lab), self.config.configured.software)
+        else {
+            return Err(Failure::usage(
+                "the harness does not install this system on this lab; give --upgrade-command too",
+            ));
+        };
+        let system = self.config.system;
+        let mut versions = system.software.iter();
+        let version = versions.find(|it| {
+            it.name == name
+                || it
+                    .name
+                    .strip_prefix(system.name)
+                    .and_then(|it| it.strip_prefix('@'))
+                    == Some(name)
+        });
+        let plain = before.with_own_builds(Vec::new());
+        let image = if let Ok(suite) = name.parse::<Suite>() {
+            lab::moved(&plain, suite, software)?
+        } else if let Some(version) = version {
+            let suite = if version.runs_in(plain.suite(), false) {
+                plain.suite()
+            } else {
+                version.default_suite()
+            };
+            lab::moved(&plain.with_system(version.name), suite, version)?
+        } else if name.contains('/') || std::path::Path::new(name).exists() {
+            plain.with_own_builds(lab::own_builds(&[name.into()])?)
+        } else {
+            let known = Suite::ALL
+                .map(Suite::name)
+                .into_iter()
+                .chain(system.names().skip(1));
+            let known = Vec::from_iter(known).join(", ");
+            return Err(Failure::usage(format!(
+                "{name:?} is no release; there are {known}, or give the path of your own build"
+            )));
+        };
+        if image == *before {
+            return Err(Failure::usage(format!(
+                "the nodes have {name} already; begin with an older --suite or --system"
+            )));
+        }
+        Ok(image)
+    }
+
+    /// Blocks while an image is built.
+    pub(super) fn releases(&self) -> Result<Vec<Release>, Failure> {
+        let release = |(name, image): (&String, Option<Recipe>)| {
+            let source = match image {
+                None => ReleaseSource::Command(
+                    self.config
+                        .values
+                        .text("upgrade-command")
+                        .unwrap_or_default()
+                        .to_owned(),
+                ),
+                Some(recipe) => {
+                    let progress = &mut |step: &_| {
+                        observer::get().lab_step(&LabProgress::Image(Clone::clone(step)))
+                    };
+                    let built = ImageStore::new(&lab::state()?).build(
+                        &recipe,
+                        &lab::up_options(None).build,
+                        progress,
+                    );
+                    observer::clear();
+                    let image = built.map_err(|error| Failure::harness(chain(&error)))?;
+                    ReleaseSource::Image {
+                        name: image.name,
+                        rootfs: image.rootfs,
+                    }
+                }
+            };
+            Ok(Release {
+                name: name.clone(),
+                source,
+            })
+        };
+        self.upgrade_images()?.into_iter().map(release).collect()
+    }
+}

@@ -1,0 +1,159 @@
+//! Recovery and changes of address, by the steps that `.reconfigure` in go-dqlite's shell lists: stop all, write the
+//! new members on the node with the newest log, and copy its data to the others.
+
+use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
+
+use async_trait::async_trait;
+use dqlite_wire::client::{Deadline, Limits, connect};
+use harness_capabilities::{ChangeError, Kill, Start};
+use harness_core::{
+    membership::procedure::{Procedure, other_address},
+    view::{Member, Reading, Role},
+};
+use harness_lab::{Exec, Node, remedy::chain, shell::quote};
+
+use super::{Dqlite, paths, session::NodeConnector};
+use crate::systems::{
+    procedures::{Procedures, dumped_elements, fetch, interrupted, run, source_last, unreadable},
+    raft_disk, scripts,
+};
+
+fn folder(node: &Node) -> String {
+    quote(&paths::data_folder(node).display().to_string())
+}
+
+/// The configuration in the data folder of a stopped node.
+async fn stored_members(node: &Node, limit: Duration) -> Result<Vec<Member>, ChangeError> {
+    let readings = raft_disk::read(node, &paths::data_folder(node), limit).await;
+    let current = readings
+        .into_iter()
+        .find(|it| it.label == Some(raft_disk::LABEL));
+    match current.map(|it| it.reading) {
+        Some(Reading::Members(members)) => Ok(members),
+        other => Err(unreadable(format!(
+            "the members on {} cannot be read: {other:?}",
+            node.name
+        ))),
+    }
+}
+
+async fn reconfigure(node: &Node, members: &[Member], limit: Duration) -> Result<(), ChangeError> {
+    let entry = |member: &Member| {
+        let role = match member.role {
+            Some(Role::Voter) => 0,
+            Some(Role::StandBy) => 1,
+            _ => 2,
+        };
+        let (id, address) = (
+            member.raft_id.unwrap_or_default(),
+            member.address.as_deref(),
+        );
+        format!(
+            "- ID: {id}\n  Address: {:?}\n  Role: {role}\n",
+            address.unwrap_or_default()
+        )
+    };
+    // The shell reports some errors with exit code 0.
+    let script = format!(
+        "cd {} && cat >cluster.yaml || exit 1\n\
+         said=$(dqlite -s {} {} \".reconfigure $PWD $PWD/cluster.yaml\" 2>&1)\necho \"$said\"\n[ \"$said\" = OK ]",
+        folder(node),
+        paths::db_address(node),
+        paths::DATABASE
+    );
+    let exec = Exec::shell(script).stdin(String::from_iter(members.iter().map(entry)));
+    run(".reconfigure", node, exec.timeout(limit))
+        .await
+        .map(drop)
+}
+
+#[async_trait]
+impl Procedures for Dqlite {
+    fn lacks(&self, procedure: Procedure) -> Option<String> {
+        let why = match procedure {
+            Procedure::Rename => "its members have no names",
+            Procedure::RotateCertificate => "it runs without TLS",
+            Procedure::Recover | Procedure::Readdress if self.options.app.is_some() => {
+                "dqlite@app comes without dqlite's shell, which --system dqlite has"
+            }
+            _ => return None,
+        };
+        Some(why.to_owned())
+    }
+
+    async fn local_elements(
+        &self,
+        node: &Node,
+        limit: Duration,
+    ) -> Result<BTreeSet<i64>, ChangeError> {
+        let (connector, address) = (NodeConnector::new(node, limit), paths::db_address(node));
+        let own = connect(
+            &connector,
+            &address,
+            Limits::default(),
+            Deadline::after(limit),
+        )
+        .await;
+        dumped_elements(own.map_err(|error| unreadable(chain(&error)))?, limit).await
+    }
+
+    async fn recover(&self, survivor: &Node, limit: Duration) -> Result<(), ChangeError> {
+        self.kill(survivor).await.map_err(interrupted)?;
+        let mut members = stored_members(survivor, limit).await?;
+        members.retain(|member| member.address == Some(paths::db_address(survivor)));
+        let own = members
+            .first_mut()
+            .ok_or_else(|| unreadable("the survivor does not list itself"))?;
+        own.role = Some(Role::Voter);
+        reconfigure(survivor, &members, limit).await?;
+        self.start(survivor).await.map(drop).map_err(interrupted)
+    }
+
+    async fn readdress(
+        &self,
+        members: &[Node],
+        source: &Node,
+        member: &Node,
+        limit: Duration,
+    ) -> Result<(), ChangeError> {
+        for node in source_last(members, source) {
+            self.kill(node).await.map_err(interrupted)?;
+        }
+        let new = SocketAddr::new(other_address(member.address), paths::DB_PORT).to_string();
+        let mut entries = stored_members(source, limit).await?;
+        for entry in &mut entries {
+            if entry.address == Some(paths::db_address(member)) {
+                entry.address = Some(new.clone());
+            }
+        }
+        reconfigure(source, &entries, limit).await?;
+        let pack = format!(
+            "cd {} && tar -cz --exclude=info.yaml --exclude='metadata?' .",
+            folder(source)
+        );
+        let data = fetch(source, pack, limit).await?;
+        let change = async |node: &Node, command: String, input: &[u8]| {
+            let script = scripts::change_data(
+                paths::BASE,
+                &format!("cd {} && {command} || exit 1", folder(node)),
+            );
+            run(
+                "copy",
+                node,
+                Exec::shell(script).stdin(input).timeout(limit),
+            )
+            .await
+        };
+        for node in members.iter().filter(|node| node.name != source.name) {
+            let unpack = "find . -type f ! -name info.yaml ! -name 'metadata?' -delete && tar -xz";
+            change(node, unpack.to_owned(), &data).await?;
+        }
+        // The program looks for its data under its address.
+        let mv = format!(
+            "sed -i 's/^Address:.*/Address: \"{new}\"/' info.yaml && mv \"$PWD\" '../{new}'"
+        );
+        change(member, mv, &[]).await?;
+        member.identity.set_moved();
+        Ok(())
+    }
+}

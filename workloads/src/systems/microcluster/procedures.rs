@@ -1,0 +1,128 @@
+//! The library's recovery, through `microd cluster edit`, and its endpoint for certificates.
+
+use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
+
+use async_trait::async_trait;
+use harness_capabilities::{ChangeError, Kill, Start};
+use harness_core::membership::procedure::{Procedure, other_address};
+use harness_lab::{Exec, Node, shell::quote};
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{Microcluster, options::PROGRAM};
+use crate::systems::{
+    certificate::KeyPair,
+    procedures::{Procedures, fetch, interrupted, run, source_last, unreadable},
+    rest_daemon::Product,
+};
+
+/// An item of `cluster show`.
+#[derive(Serialize, Deserialize)]
+struct RaftMember {
+    id: u64,
+    address: String,
+    role: String,
+    name: String,
+}
+
+impl Microcluster {
+    /// Edits the members on a stopped node, and returns the path of the archive that the others need.
+    async fn edit(
+        &self,
+        node: &Node,
+        change: impl Fn(&mut RaftMember),
+        limit: Duration,
+    ) -> Result<String, ChangeError> {
+        let state = format!("--state-dir={}", self.options.state_folder().display());
+        let command = |verb| Exec::new([PROGRAM, &state, "cluster", verb]).timeout(limit);
+        let shown = run("cluster show", node, command("show")).await?;
+        let mut members: Vec<RaftMember> = serde_yaml::from_str(&shown).map_err(unreadable)?;
+        members.iter_mut().for_each(change);
+        let edited = serde_yaml::to_string(&members).map_err(unreadable)?;
+        let printed = run("cluster edit", node, command("edit").stdin(edited)).await?;
+        Ok(printed.lines().last().unwrap_or_default().to_owned())
+    }
+}
+
+#[async_trait]
+impl Procedures for Microcluster {
+    fn lacks(&self, procedure: Procedure) -> Option<String> {
+        let why = match procedure {
+            Procedure::Rename => "the library cannot rename a member",
+            Procedure::Recover | Procedure::Readdress if self.options.daemon.program != PROGRAM => {
+                "a product has a command of its own for it, which a scenario's shell step can run"
+            }
+            _ => return None,
+        };
+        Some(why.to_owned())
+    }
+
+    fn upgrade_waits_for_all(&self) -> bool {
+        true
+    }
+
+    async fn local_elements(
+        &self,
+        node: &Node,
+        limit: Duration,
+    ) -> Result<BTreeSet<i64>, ChangeError> {
+        self.own_elements(node, limit).await
+    }
+
+    async fn recover(&self, survivor: &Node, limit: Duration) -> Result<(), ChangeError> {
+        self.kill(survivor).await.map_err(interrupted)?;
+        let only_it_votes = |member: &mut RaftMember| {
+            let is_survivor = member.name == survivor.name.as_str();
+            member.role = if is_survivor { "voter" } else { "spare" }.to_owned();
+        };
+        self.edit(survivor, only_it_votes, limit).await?;
+        self.start(survivor).await.map(drop).map_err(interrupted)
+    }
+
+    async fn readdress(
+        &self,
+        members: &[Node],
+        source: &Node,
+        member: &Node,
+        limit: Duration,
+    ) -> Result<(), ChangeError> {
+        for node in source_last(members, source) {
+            self.kill(node).await.map_err(interrupted)?;
+        }
+        let new = SocketAddr::new(other_address(member.address), self.options.port());
+        let moved = |entry: &mut RaftMember| {
+            if entry.name == member.name.as_str() {
+                entry.address = new.to_string();
+            }
+        };
+        let path = quote(&self.edit(source, moved, limit).await?);
+        let archive = fetch(source, format!("cat {path}"), limit).await?;
+        for node in members.iter().filter(|node| node.name != source.name) {
+            let copy = Exec::shell(format!("cat >{path} && sync {path}")).stdin(archive.as_slice());
+            run("copy", node, copy.timeout(limit)).await?;
+        }
+        member.identity.set_moved();
+        Ok(())
+    }
+
+    async fn rotate_certificate(
+        &self,
+        via: &Node,
+        new: &KeyPair,
+        limit: Duration,
+    ) -> Result<(), ChangeError> {
+        let (path, body) = (
+            "/core/1.0/cluster/certificates/cluster",
+            json!({ "cert": new.certificate, "key": new.key }),
+        );
+        let answer = self.rest(via, &Method::PUT, path, Some(&body), limit).await;
+        answer
+            .map(drop)
+            .map_err(|error| ChangeError::Indeterminate(error.to_op_error()))
+    }
+
+    async fn certificate(&self, node: &Node, limit: Duration) -> Result<String, ChangeError> {
+        self.own_certificate(node, limit).await
+    }
+}
