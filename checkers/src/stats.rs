@@ -2,14 +2,14 @@
 //!
 //! A run in which no transfer ever succeeded proves nothing about transfers, however valid the rest is. So a
 //! kind without a single `ok` makes this checker `unknown`, and with it the run; figures hold counts, error
-//! kinds and latency quantiles for the report. `retry-unwiped` is exempt: `membership-progress` judges its
-//! refusals.
+//! kinds and latency quantiles for the report. `retry-unwiped` and `rebuild` are exempt: a system may
+//! refuse them, and the checkers of membership judge what follows.
 
 use std::collections::BTreeMap;
 
 use harness_core::{
     history::{Operation, Outcome},
-    membership::RETRY_UNWIPED,
+    membership::{RETRY_UNWIPED, procedure::Procedure},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::{Value, json};
@@ -109,7 +109,9 @@ impl Checker for Stats {
         }
         let never: Vec<&str> = by_f
             .iter()
-            .filter(|(f, counts)| counts.ok == 0 && **f != RETRY_UNWIPED)
+            .filter(|(f, counts)| {
+                counts.ok == 0 && ![RETRY_UNWIPED, Procedure::Rebuild.as_str()].contains(f)
+            })
             .map(|(f, _)| *f)
             .collect();
         let verdict = if never.is_empty() && !operations.is_empty() {

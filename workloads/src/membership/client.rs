@@ -367,6 +367,7 @@ impl SharedClientState {
         let name = remove.member.as_str();
         let node = self.node(name)?;
         if purpose == Purpose::Load
+            && self.group.status(name) != TrackedStatus::Down
             && !self.parameters.allows(AllowedChange::RemoveLeader)
             && let Some(leader) = &self.needs.leader
         {

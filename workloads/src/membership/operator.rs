@@ -290,6 +290,8 @@ impl Work<'_> {
             .find(|it| Some(&it.name) == self.value.to.as_ref());
         let release =
             release.ok_or_else(|| not_allowed("upgrade-to does not name that release"))?;
+        let is_repeated =
+            self.operator.upgraded.locked().get(&self.value.member) == Some(&release.name);
         let mut before = system.versions(&self.nodes[0]).await.unwrap_or_default();
         try_join_all(
             self.nodes
@@ -306,6 +308,10 @@ impl Work<'_> {
         if !procedures.upgrade_waits_for_all() {
             self.wait_until_serving(&restarted, until).await?;
         } else if !restarted.is_empty() && all.iter().all(has_it) {
+            // A member that ended while it waited is started again, as by its service manager.
+            for node in all.iter().filter(|_| is_repeated) {
+                self.start(node).await?;
+            }
             self.wait_until_serving(&all, until).await?;
         } else {
             for node in &restarted {
@@ -435,8 +441,7 @@ impl Work<'_> {
                 listed.contains(&node.member_name()) || listed.contains(&node.name.to_string());
             if is_listed || dropped.iter().any(|it| it.name == node.name) {
                 match membership.remove(survivor, node, true, left()).await {
-                    Err(ChangeError::Refused(error))
-                        if Refusal::of(Some(&error)) == Some(Refusal::NotFound) => {}
+                    Err(ChangeError::Refused(error)) if Refusal::is_unlisted(Some(&error)) => {}
                     removed => removed.map_err(partly_done)?,
                 }
             }

@@ -218,7 +218,7 @@ impl Agenda {
                 (JOIN, Some(_)) if is_ok => drop(self.lost.remove(member)),
                 (JOIN, Some(is_removed)) => *is_removed &= outcome == Outcome::Fail,
                 (REMOVE, Some(is_removed)) => {
-                    *is_removed |= is_ok || Refusal::of(error) == Some(Refusal::NotFound);
+                    *is_removed |= is_ok || Refusal::is_unlisted(error);
                 }
                 _ => {}
             }

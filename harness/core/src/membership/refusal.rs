@@ -43,9 +43,17 @@ words! {
     }
 }
 
+/// The kind of the error for a node that raft's configuration does not have.
+pub const NOT_A_MEMBER: &str = "not-a-member";
+
 impl Refusal {
     pub fn of(error: Option<&OpError>) -> Option<Self> {
         Self::from_word(&error?.kind)
+    }
+
+    /// Whether a removal failed because the member is not listed. Raft alone has a word of its own for that.
+    pub fn is_unlisted(error: Option<&OpError>) -> bool {
+        Self::of(error) == Some(Self::NotFound) || error.is_some_and(|it| it.kind == NOT_A_MEMBER)
     }
 }
 

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 use async_trait::async_trait;
 use dqlite_wire::{Role, client::Deadline, outcome::Sent};
 use harness_capabilities::{CapabilityError, ChangeError, ProcessEvidence, Transfer};
-use harness_core::membership::refusal::Refusal;
+use harness_core::membership::refusal::{NOT_A_MEMBER, Refusal};
 use harness_lab::Node;
 
 use super::{
@@ -156,7 +156,7 @@ pub(super) fn find_member<'a>(
         .find(|member| member.address == address)
         .ok_or_else(|| {
             let message = format!("the leader lists no member at {address}");
-            outcome::refused("not-a-member", message)
+            outcome::refused(NOT_A_MEMBER, message)
         })
 }
 

@@ -36,6 +36,9 @@ impl Microcluster {
     ) -> Result<String, ChangeError> {
         let state = format!("--state-dir={}", self.options.state_folder().display());
         let command = |verb| Exec::new([PROGRAM, &state, "cluster", verb]).timeout(limit);
+        // The library takes the socket of a killed daemon for a running one.
+        let socket = self.options.control_socket().display().to_string();
+        run("rm", node, Exec::new(["rm", "-f", &socket]).timeout(limit)).await?;
         let shown = run("cluster show", node, command("show")).await?;
         let mut members: Vec<RaftMember> = serde_yaml::from_str(&shown).map_err(unreadable)?;
         members.iter_mut().for_each(change);

@@ -19,7 +19,6 @@ use harness_core::{
     membership::{
         JOIN,
         procedure::{Agenda, Procedure, ProcedureValue},
-        refusal::NoAnswer,
     },
     seed::Stream,
 };
@@ -260,7 +259,6 @@ impl Generator for WithProcedures {
         if (&*event.f, event.event_type) == (JOIN, EventType::Ok) {
             self.changed.retain(|(_, name)| name != member);
         }
-        let was_open = self.finisher.agenda.next().is_some();
         let Some(op) = self.finisher.ended(thread, event) else {
             return self.changes.update(context, thread, event);
         };
@@ -269,14 +267,7 @@ impl Generator for WithProcedures {
             .change_interval
             .saturating_mul(CHANGES_BETWEEN);
         self.next_ns = event.time_ns.saturating_add(length::ns(pause));
-        let is_refused = event
-            .error
-            .as_ref()
-            .is_some_and(|it| it.kind == NoAnswer::NotAllowed.as_str());
         match (Procedure::from_word(&op.f), event.event_type) {
-            (Some(it), EventType::Fail) if is_refused && !was_open => {
-                self.begun.entry(it).and_modify(|begun| *begun -= 1);
-            }
             (Some(it @ (Procedure::Rename | Procedure::Readdress)), EventType::Ok) => {
                 self.changed.insert((it, member.to_owned()));
             }
