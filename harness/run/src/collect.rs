@@ -6,12 +6,12 @@
 //! - An exit is expected only if explained by an injected fault, a join or remove of its node, or the start
 //!   or end of the run. On a node whose own clock a fault moved, times are not compared.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 use harness_core::{
     event::{Event, EventType},
     fault::FaultRecord,
-    membership,
+    membership::{self, procedure::Procedure},
     meta::{NodeData, NodeMeta, ProcessExit, Unread},
 };
 use harness_lab::{
@@ -55,6 +55,8 @@ pub struct ChangeSpan {
     pub start_ns: u64,
     /// `u64::MAX` if no completion was recorded.
     pub end_ns: u64,
+    /// Whether it asks the process to stop, as the first try of an upgrade does.
+    pub stops: bool,
 }
 
 /// The spans of recorded joins, removes and procedures.
@@ -62,8 +64,11 @@ pub fn change_spans(events: &[Event]) -> Vec<ChangeSpan> {
     let invoked = events.iter().enumerate().filter(|(_, event)| {
         event.event_type == EventType::Invoke && membership::is_change_or_procedure(&event.f)
     });
+    let mut upgrades = BTreeSet::new();
     invoked
         .flat_map(|(at, event)| {
+            let stops = *event.f == *Procedure::Upgrade.as_str()
+                && upgrades.insert(event.value.to_string());
             let end = events[at + 1..]
                 .iter()
                 .find(|later| later.process == event.process);
@@ -74,6 +79,7 @@ pub fn change_spans(events: &[Event]) -> Vec<ChangeSpan> {
                     node: node.as_str()?.to_owned(),
                     start_ns: event.time_ns,
                     end_ns: end.map_or(u64::MAX, |end| end.time_ns),
+                    stops,
                 })
             })
         })
@@ -200,6 +206,7 @@ impl RunCollector<'_> {
             };
             let offset = meta.clock_offset_ns.unwrap_or(0).wrapping_neg();
             meta.exits = gathered.exits;
+            excuse_stops(&mut meta.exits, offset, &meta.name, causes);
             for exit in &mut meta.exits {
                 let wall_ns = exit.wall_ns.saturating_add_signed(offset);
                 exit.expected |= wall_ns < causes.started_wall_ns
@@ -238,6 +245,24 @@ pub(crate) async fn unless_lost<T>(
     match heartbeat {
         Some(heartbeat) => heartbeat.unless_lost(node, work).await,
         None => Ok(work.await),
+    }
+}
+
+/// Some programs answer SIGTERM with an exit code other than 0. A later exit is that of the new release.
+fn excuse_stops(exits: &mut [ProcessExit], offset_ns: i64, node: &str, causes: &ExitCauses<'_>) {
+    for change in causes
+        .changes
+        .iter()
+        .filter(|it| it.stops && it.node == node)
+    {
+        let first = exits.iter_mut().find(|exit| {
+            let wall_ns = exit.wall_ns.saturating_add_signed(offset_ns);
+            (change.start_ns..=change.end_ns)
+                .contains(&wall_ns.saturating_sub(causes.started_wall_ns))
+        });
+        if let Some(exit) = first {
+            exit.expected |= exit.code.is_some();
+        }
     }
 }
 
@@ -503,6 +528,29 @@ mod tests {
                 "{kind} {exit:?}"
             );
         }
+    }
+
+    #[test]
+    fn an_upgrade_excuses_the_exit_code_of_the_old_release_only() {
+        let span = |start_ns, stops| ChangeSpan {
+            node: "n1".into(),
+            start_ns,
+            end_ns: start_ns + 10,
+            stops,
+        };
+        let causes = ExitCauses {
+            faults: &[],
+            changes: &[span(10, true), span(30, false)],
+            began_wall_ns: 0,
+            started_wall_ns: 0,
+            ended_wall_ns: u64::MAX,
+        };
+        let mut exits = [5, 12, 18, 32].map(|wall_ns| ProcessExit {
+            wall_ns,
+            ..exit(Some(1), None)
+        });
+        excuse_stops(&mut exits, 0, "n1", &causes);
+        assert_eq!(exits.map(|it| it.expected), [false, true, false, false]);
     }
 
     #[test]

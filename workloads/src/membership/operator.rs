@@ -173,9 +173,14 @@ impl Work<'_> {
             return Ok(None);
         };
         let members = self.members();
-        match timeout(scaled(READ_LIMIT), leader.leader(&members)).await {
-            Ok(Some(_)) => Ok(leader.voters(&members).await),
-            _ => Err(not_allowed("no leader is known")),
+        let has_leader = async {
+            while leader.leader(&members).await.is_none() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        match timeout(scaled(READ_LIMIT), has_leader).await {
+            Ok(()) => Ok(leader.voters(&members).await),
+            Err(_) => Err(not_allowed("no leader is known")),
         }
     }
 
@@ -424,26 +429,29 @@ impl Work<'_> {
                 .map_err(partly_done)?;
             self.wait_until_serving(&self.nodes[..1], until).await?;
         }
-        // A survivor that was behind may also list members that were removed before.
         let membership = &self.shared.needs.membership;
-        let listed = membership
-            .list(survivor, left())
-            .await
-            .map_err(partly_done)?;
-        for node in self
-            .shared
-            .group
-            .nodes()
-            .iter()
-            .filter(|it| it.name != survivor.name)
-        {
-            let is_listed =
-                listed.contains(&node.member_name()) || listed.contains(&node.name.to_string());
-            if is_listed || dropped.iter().any(|it| it.name == node.name) {
-                match membership.remove(survivor, node, true, left()).await {
-                    Err(ChangeError::Refused(error)) if Refusal::is_unlisted(Some(&error)) => {}
-                    removed => removed.map_err(partly_done)?,
-                }
+        let is_listed = async |node: &Node| {
+            let listed = membership.list(survivor, left()).await;
+            let names = [node.member_name(), node.name.to_string()];
+            Ok::<_, Completion>(
+                listed
+                    .map_err(partly_done)?
+                    .iter()
+                    .any(|it| names.contains(it)),
+            )
+        };
+        let nodes = self.shared.group.nodes();
+        for node in nodes.iter().filter(|it| it.name != survivor.name) {
+            // A survivor that was behind may also list members that were removed before.
+            let was_listed = is_listed(node).await?;
+            if !was_listed && dropped.iter().all(|it| it.name != node.name) {
+                continue;
+            }
+            match membership.remove(survivor, node, true, left()).await {
+                Err(ChangeError::Refused(error)) if Refusal::is_unlisted(Some(&error)) => {}
+                // It was removed, but the other dropped members could not be notified.
+                Err(ChangeError::Indeterminate(_)) if was_listed && !is_listed(node).await? => {}
+                removed => removed.map_err(partly_done)?,
             }
         }
         Ok(())

@@ -14,7 +14,10 @@ use std::{
 };
 
 use harness_capabilities::Program;
-use harness_core::sweep::{CrashPoint, OpEnd, SweepOp, Trace};
+use harness_core::{
+    membership::refusal::NoAnswer,
+    sweep::{CrashPoint, OpEnd, SweepOp, Trace},
+};
 use harness_lab::Node;
 use harness_nemesis::{
     points::{ArmedTrace as Watch, ProgramFile},
@@ -131,7 +134,14 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
             cell.victim(request).await?,
             format!("{TRACE_PREFIX}-{number}"),
         );
-        traces.push(crash_points(tracer.operation(&[victim], &name).await?));
+        let traced = tracer.operation(&[victim], &name).await?;
+        if traced.outcome.kind.as_deref() == Some(NoAnswer::NotAllowed.as_str()) {
+            let (op, why) = (request.head.op, traced.outcome.message.unwrap_or_default());
+            return Err(SweepError::Refused(format!(
+                "op: the {op} could not begin, so it has no points: {why}"
+            )));
+        }
+        traces.push(crash_points(traced));
     }
     Ok(Trace::union(traces).unwrap_or_default())
 }
