@@ -157,6 +157,7 @@ pub(super) async fn inject(
         entry,
         program,
         node: &context.cluster.nodes[at],
+        kills_commands: progress.is_done_by_commands() && signal(fault) == ProbeSignal::Kill,
     };
     let armed = tokio::select! {
         biased;
@@ -265,6 +266,8 @@ struct CrashSite<'a> {
     entry: &'a FunctionEntry,
     program: &'a dyn Program,
     node: &'a Node,
+    /// Whether a hit counts in any process of the program.
+    kills_commands: bool,
 }
 
 impl CrashSite<'_> {
@@ -427,7 +430,9 @@ impl CrashSite<'_> {
             ));
         }
         confirm(node, pid, signal(fault)).await?;
-        self.check_is_system(pid).await?;
+        if !self.kills_commands {
+            self.check_is_system(pid).await?;
+        }
         let place = match self.entry.file_operation() {
             Some(operation) => format!("after its {} {operation} (", ordinal(hit.hit)),
             None => format!(

@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 use harness_core::{
     fault::Triggered,
     length,
+    membership::procedure::Procedure,
     meta::{Moment, OperationPhase},
     trigger::{FaultMoment, FaultStep},
 };
@@ -201,6 +202,15 @@ impl TriggerProgress {
             hold,
             ..Self::default()
         }
+    }
+
+    /// Whether the operation does its work in commands, while the system's process is down.
+    pub fn is_done_by_commands(&self) -> bool {
+        let procedure = self
+            .running
+            .as_ref()
+            .and_then(|(f, _)| Procedure::from_word(f));
+        matches!(procedure, Some(Procedure::Recover | Procedure::Readdress))
     }
 
     pub fn of(fired: FiredTrigger) -> Self {

@@ -403,7 +403,7 @@ impl Work<'_> {
                 .local_elements(survivor, scaled(READ_LIMIT))
                 .await;
             *held.locked() = read
-                .inspect_err(|error| tracing::warn!("the survivor's data was not read: {error}"))
+                .inspect_err(|error| tracing::info!("the survivor's data was not read: {error}"))
                 .ok();
         }
         self.set(&self.nodes[..1], TrackedStatus::Down);

@@ -80,6 +80,8 @@ impl SingleChange {
                 .first()
                 .filter(|_| procedure == Procedure::Upgrade)
                 .cloned();
+            // The members of a fresh cluster are fit, and a guard's functions would be crash points.
+            value.guarded = false;
             return OpSpec::new(self.f(), value);
         }
         if self.kind == SingleKind::Remove {

@@ -50,7 +50,8 @@ fn a_member_moves_and_then_survives_the_others_with_its_data() {
     let history = fs::read_to_string(folder.latest().join("history.jsonl")).unwrap();
     assert!(history.contains(r#""held":["#) && !history.contains(r#""held":[]"#));
     let report = fs::read_to_string(folder.latest().join("report.html")).unwrap();
-    assert!(report.contains("◆ readdress") && report.contains("− recover"));
+    assert!(report.contains("◆ readdress") && report.contains("◆ recover"));
+    assert!(!report.contains(" at once · term"));
 }
 
 #[test]

@@ -1,11 +1,15 @@
 //! Leader and term over time, from the nodes' views of raft.
 //!
 //! At each time, the highest reported term counts, with the leaders named for it. If a view has only term or
-//! leader, the other comes from that node's previous view.
+//! leader, the other comes from that node's previous view. A recovery can use a term again, so what the
+//! nodes reported before it is forgotten.
 
 use std::collections::BTreeMap;
 
-use harness_core::membership::observations::Observations;
+use harness_core::{
+    history::Operation,
+    membership::{observations::Observations, procedure::Procedure},
+};
 
 use super::{
     lanes::ValueInterval,
@@ -41,15 +45,26 @@ impl TermLeaders {
 pub(super) fn leaders_over_time(
     observations: &Observations<'_>,
     roster: &MemberNames,
+    operations: &[Operation],
     until_ns: u64,
 ) -> Vec<ValueInterval<TermLeaders>> {
     let mut stretches: Vec<ValueInterval<TermLeaders>> = Vec::new();
     let mut reported: BTreeMap<Id, (Option<u64>, Option<u64>)> = BTreeMap::new();
+    let mut recoveries_ns: Vec<u64> = operations
+        .iter()
+        .filter(|it| *it.f == *Procedure::Recover.as_str())
+        .flat_map(|it| [Some(it.invoked_ns), it.completed_ns])
+        .flatten()
+        .collect();
     for lead in observations
         .leads
         .iter()
         .filter(|lead| lead.at_ns < until_ns)
     {
+        if recoveries_ns.iter().any(|at_ns| *at_ns <= lead.at_ns) {
+            recoveries_ns.retain(|at_ns| *at_ns > lead.at_ns);
+            reported.clear();
+        }
         let entry = reported.entry(lead.node).or_default();
         if lead.term.is_some() && lead.term != entry.0 {
             // A new term invalidates the previous leader, but the first one that is read is not new.

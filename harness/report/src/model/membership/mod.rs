@@ -185,7 +185,12 @@ impl MembershipView {
             }
         };
         Some(Self {
-            leaders: leader::leaders_over_time(&observations, &roster, until_ns),
+            leaders: leader::leaders_over_time(
+                &observations,
+                &roster,
+                &input.history.operations,
+                until_ns,
+            ),
             matrix,
             repairs,
             readings: input.views.len() as u64,
