@@ -70,21 +70,24 @@ fn single_change(op: SweepOp) -> SingleChange {
 /// The plan of one fault at one point, on one node.
 fn plan(request: &SweepRequest, victim: &str, point: &CrashPoint) -> Schedule {
     let (kind, options) = request.fault();
+    let phase = |moment| OperationPhase {
+        f: single_change(request.head.op).f().to_owned(),
+        moment,
+        delay_ms: 0,
+    };
     let entry = FunctionEntry {
         name: point.function.clone(),
         nth: point.nth,
-        after: None,
+        // Only a trigger that names these may hit their commands.
+        after: matches!(request.head.op, SweepOp::Recover | SweepOp::Readdress)
+            .then(|| phase(Moment::Invoked)),
     };
     let (on_ms, nodes) = (length::ms(request.fault_on), request.nodes_per_cluster());
     let mut plan = Schedule::at_function(kind, victim, entry, on_ms, nodes);
     for fault in &mut plan.faults {
         fault.options = kind.parse_options(options).unwrap_or_default();
         if point.function == ACKNOWLEDGED {
-            fault.trigger = Some(Trigger::Phase(OperationPhase {
-                f: single_change(request.head.op).f().to_owned(),
-                moment: Moment::Completed,
-                delay_ms: 0,
-            }));
+            fault.trigger = Some(Trigger::Phase(phase(Moment::Completed)));
         }
     }
     plan
