@@ -156,7 +156,7 @@ impl<F: Flavor> System for Cluster<F> {
     }
 
     async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
-        Ok(F::PROCESS.read_exits(node).await?)
+        Ok(F::PROCESS.read_exits_of_one_release(node).await?)
     }
 
     async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError> {

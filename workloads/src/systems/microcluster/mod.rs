@@ -339,7 +339,7 @@ impl System for Microcluster {
     }
 
     async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
-        Ok(PROCESS.read_exits(node).await?)
+        Ok(PROCESS.read_exits_of_one_release(node).await?)
     }
 
     async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError> {

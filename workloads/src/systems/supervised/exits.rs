@@ -38,7 +38,34 @@ pub(super) fn exits_in(text: &str) -> Vec<ExitFile> {
         .collect()
 }
 
+/// A daemon on dqlite refuses to start with these words while other members have a newer release.
+const BEHIND: &str = "version is behind, please upgrade";
+
+/// Each exit with code 1 prints one of `errors`. If their numbers differ, none can be assigned.
+fn excuse_those_behind(exits: &mut [ProcessExit], errors: &[&str]) {
+    let failed = Vec::from_iter(exits.iter_mut().filter(|exit| exit.code == Some(1)));
+    if failed.len() == errors.len() {
+        for (exit, error) in failed.into_iter().zip(errors) {
+            exit.expected = error.contains(BEHIND);
+        }
+    }
+}
+
 impl Supervised {
+    /// The exits of a daemon whose members must all have one release. A refusal to start for that reason is expected.
+    pub(in crate::systems) async fn read_exits_of_one_release(
+        &self,
+        node: &Node,
+    ) -> Result<Vec<ProcessExit>, CapabilityError> {
+        let mut exits = self.read_exits(node).await?;
+        if exits.iter().any(|exit| exit.code == Some(1)) {
+            let search = format!("grep -a '^Error: ' {} || true", self.log_file().display());
+            let errors = script(node, "search its log", search, SCRIPT_TIMEOUT).await?;
+            excuse_those_behind(&mut exits, &Vec::from_iter(errors.lines()));
+        }
+        Ok(exits)
+    }
+
     /// The process exits on a node so far, oldest first.
     pub(in crate::systems) async fn read_exits(
         &self,
@@ -105,6 +132,30 @@ fn core_dump(line: &str) -> Option<CoreDump> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_exit_of_a_member_that_is_behind_is_excused() {
+        let behind =
+            "Error: failed to ensure schema: This node's version is behind, please upgrade";
+        for (errors, expected) in [
+            (
+                vec![behind, "Error: database is locked"],
+                [true, false, false],
+            ),
+            (vec![behind], [false; 3]),
+        ] {
+            let mut exits = [1, 2, 1].map(|code| ProcessExit {
+                pid: 1,
+                code: Some(code),
+                signal: None,
+                core: false,
+                wall_ns: 0,
+                expected: false,
+            });
+            excuse_those_behind(&mut exits, &errors);
+            assert_eq!(exits.map(|exit| exit.expected), expected);
+        }
+    }
 
     #[test]
     fn a_core_dump_is_a_time_and_a_path() {
