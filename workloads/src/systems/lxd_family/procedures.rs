@@ -58,14 +58,18 @@ impl<F: Flavor> Procedures for Cluster<F> {
             self.options.daemon_in_shell(),
             F::RECOVERY.join(" ")
         );
-        let shown = run(
-            "cluster show",
-            source,
-            Exec::shell(format!("{command} show")).timeout(limit),
-        )
-        .await?;
-        let edited = shown.replace(&self.address(member), &new.to_string());
+        let show = |node| {
+            let exec = Exec::shell(format!("{command} show"));
+            run("cluster show", node, exec.timeout(limit))
+        };
+        let shown = show(source).await?;
         for node in members {
+            let mut edited = shown.replace(&self.address(member), &new.to_string());
+            // An edit may not change a name, and a node learns of a rename only with a heartbeat.
+            let own = show(node).await?;
+            for renamed in members.iter().filter(|it| !own.contains(&it.member_name())) {
+                edited = edited.replace(&renamed.member_name(), renamed.name.as_str());
+            }
             let exec = Exec::shell(format!("{command} edit")).stdin(edited.as_str());
             run("cluster edit", node, exec.timeout(limit)).await?;
         }
