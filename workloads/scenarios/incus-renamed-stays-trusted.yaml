@@ -1,4 +1,5 @@
 title: A member that was renamed is still trusted after its removal
+link: https://github.com/lxc/incus/blob/v7.0.1/internal/server/cluster/membership.go#L1160
 summary: One of three members is renamed, and then removed.
 symptoms: All members keep its server certificate, under its first name.
 root-cause: A rename leaves the certificate's name as it is, and a removal deletes the certificate by the member's name.
