@@ -7,12 +7,15 @@ use serde_json::Value;
 use super::lab::{holds_on, run};
 use crate::support::{Folder, checker, expect_code};
 
+/// On a busy machine the load may acknowledge no write within a second, and a run without one is unknown.
+const WRITE: &str = "{send: add, via: n1, within: 60s}";
+
 /// Runs these steps on three members and one further node, and returns the verdict.
 fn verdict_of(folder: &Folder, steps: &[&str], options: &[&str], code: i32) -> Value {
     let file = folder.path().join("steps.yaml");
     let steps = String::from_iter(steps.iter().map(|step| format!("  - {step}\n")));
     let text = format!(
-        "title: Procedures\noptions: {{initial: 3, rate: 5}}\nsteps:\n  - wait: 1s\n{steps}  - wait: 1s\nreproduced: [checker: procedures]\n"
+        "title: Procedures\noptions: {{initial: 3, rate: 5}}\nsteps:\n  - {WRITE}\n  - wait: 1s\n{steps}  - wait: 1s\nreproduced: [checker: procedures]\n"
     );
     fs::write(&file, text).unwrap();
     let scenario = format!("--scenario={}", file.display());
