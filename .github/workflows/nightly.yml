@@ -43,6 +43,33 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@v4
         with: { name: "shard-${{ matrix.shard }}", path: results/nightly/shards, retention-days: 3, overwrite: true }
+  explore:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [dqlite@app, incus, microcluster]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: { name: binary, path: target/release }
+      - run: ./.github/nightly/install
+      - uses: actions/cache/restore@v4
+        with:
+          path: results/nightly/carried
+          key: kept-${{ matrix.system }}-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: kept-${{ matrix.system }}-
+      - run: ./.github/nightly/explore ${{ matrix.system }}
+      - if: always()
+        uses: actions/cache/save@v4
+        with:
+          path: results/nightly/carried
+          key: kept-${{ matrix.system }}-${{ github.run_id }}-${{ github.run_attempt }}
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with: { name: "explored-${{ matrix.system }}", path: results/nightly/explored.tar.gz, retention-days: 14, overwrite: true }
   merge:
     needs: shard
     if: ${{ !cancelled() }}

@@ -270,10 +270,9 @@ impl<'a> MembershipAnalysis<'a> {
 
     /// Whether a procedure had begun by then that writes a whole configuration into raft's log, outside any term.
     pub fn is_rewritten_by(&self, at_ns: u64) -> bool {
-        self.procedures.iter().any(|it| {
-            matches!(it.procedure, Procedure::Recover | Procedure::Readdress)
-                && it.operation.invoked_ns <= at_ns
-        })
+        self.procedures
+            .iter()
+            .any(|it| it.procedure.reconfigures() && it.operation.invoked_ns <= at_ns)
     }
 
     /// A member's presence in each source over time.

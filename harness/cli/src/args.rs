@@ -26,6 +26,7 @@ pub mod compare;
 pub mod consent;
 mod errors;
 pub mod explain;
+pub mod explore;
 pub mod export;
 pub mod flags;
 pub mod issue;
@@ -113,8 +114,8 @@ pub fn require_free_flags(registry: &Registry) -> Result<(), Failure> {
     for option in new {
         let mut all = Cli::command();
         all.build();
-        let with_options =
-            ["run", "sweep", "trace", "points", "doctor"].map(|name| all.find_subcommand(name));
+        let with_options = ["run", "sweep", "trace", "points", "doctor", "explore"]
+            .map(|name| all.find_subcommand(name));
         let mut flags = with_options
             .into_iter()
             .flatten()
@@ -157,6 +158,8 @@ pub enum Command {
     Shrink(Box<shrink::ShrinkArgs>),
     /// Run a matrix of configurations, and group the failures by signature
     Campaign(Box<campaign::CampaignArgs>),
+    /// Search for defects, with episodes that are varied when they reach something new
+    Explore(Box<explore::ExploreArgs>),
     /// Show what differs between two runs
     Compare(Box<compare::CompareArgs>),
     /// Pack a run into an archive for a bug report

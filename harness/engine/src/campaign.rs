@@ -4,6 +4,7 @@ pub mod execute;
 pub mod file;
 pub mod merge;
 pub mod plan;
+pub(crate) mod record;
 pub mod stored;
 
 use std::path::{Path, PathBuf};

@@ -8,13 +8,14 @@
 //!
 //! - A [`RunRequest`](request::RunRequest) describes one run, and [`run::PreparedRun`] validates and makes it.
 //! - A [`Pool`](pool::Pool) makes the runs of a [`Series`](pool::Series) side by side: a [`campaign`], the [`tries`] of
-//!   a scenario or of a [`recorded`] run, or a search for a smaller run ([`shrink`]).
+//!   a scenario or of a [`recorded`] run, a search for a smaller run ([`shrink`]), or one for defects ([`explore`]).
 //! - A [`sweep`] makes a run for each crash point, on saved clusters in one lab.
 //! - The engine knows no flags and prints nothing. Results are values, and progress goes to the [`observer`].
 
 pub mod campaign;
 pub mod effects;
 pub mod elevate;
+pub mod explore;
 pub mod export;
 pub mod failure;
 pub mod lab;

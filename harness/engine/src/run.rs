@@ -99,7 +99,7 @@ fn lab_of(config: &RunConfig, lanes: &[Lane], in_pool: bool) -> Result<Option<La
     lab::spec_with(&choice, config.configured.software).map(Some)
 }
 
-fn fresh_seed() -> Seed {
+pub fn fresh_seed() -> Seed {
     // 24 bits, so that the seed is easy to type.
     let mixed = clock::wall_ns() ^ (u64::from(std::process::id()) << 32);
     Seed(mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40)
@@ -185,7 +185,7 @@ impl PreparedRun {
         Ok(run)
     }
 
-    fn node_names(&self) -> Vec<String> {
+    pub(crate) fn node_names(&self) -> Vec<String> {
         match &self.lab {
             None => sim::nodes(self.config.nodes.unwrap_or(SIMULATED_NODES))
                 .iter()
@@ -278,6 +278,7 @@ impl PreparedRun {
             rate: config.rate,
             skipped_operations: config.skipped_operations.clone(),
             saved_cluster: config.saved_cluster(),
+            records_coverage: config.values.switch("coverage"),
             time_limit: config.time_limit,
             op_timeout: config.op_timeout,
             recovery_timeout: config.recovery_timeout,

@@ -178,11 +178,7 @@ impl Series for ShrinkSession<'_> {
                 (Recurrence::Undecided, why)
             }
         };
-        let word = match outcome {
-            Recurrence::Reproduced => "reproduced",
-            Recurrence::Missed => "missed",
-            Recurrence::Undecided => "undecided",
-        };
+        let word = outcome.as_str();
         observer::note(&format!(
             "try {:<3}{:>7}  {:<12}{word:<11}{} ({detail})",
             self.journal.tries.len() + 1,

@@ -11,6 +11,7 @@ pub mod check;
 pub mod clock;
 pub mod collect;
 pub mod conduct;
+pub mod coverage;
 pub mod deadlines;
 pub mod files;
 pub mod heartbeat;

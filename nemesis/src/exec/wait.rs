@@ -210,7 +210,7 @@ impl TriggerProgress {
             .running
             .as_ref()
             .and_then(|(f, _)| Procedure::from_word(f));
-        matches!(procedure, Some(Procedure::Recover | Procedure::Readdress))
+        procedure.is_some_and(Procedure::reconfigures)
     }
 
     pub fn of(fired: FiredTrigger) -> Self {

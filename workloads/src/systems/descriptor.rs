@@ -48,7 +48,14 @@ pub struct SystemDescriptor {
     pub checkers: fn(&Meta) -> Checkers,
     /// For bug reports: what a user of the product types for what the harness does.
     pub by_hand: &'static [ByHand],
+    /// For `harness explore`: options that make its timers short.
+    pub short_timers: OptionValues,
+    /// For `harness explore`: other configurations, each of which changes what the system does.
+    pub settings: &'static [OptionValues],
 }
+
+/// Options of a system with their values. A version of the system that refuses them goes without.
+pub type OptionValues = &'static [(&'static str, &'static str)];
 
 /// An action (`join`, `remove`, `force-remove` or a kind of fault), where it is typed, and the command. `{node}` and
 /// `{address}` stand for the node that it is about.
@@ -116,6 +123,8 @@ impl SystemDescriptor {
             log_errors: &[],
             checkers: |_| Vec::new(),
             by_hand: &[],
+            short_timers: &[],
+            settings: &[],
         }
     }
 

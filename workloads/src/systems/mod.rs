@@ -47,7 +47,7 @@ pub mod scripts;
 mod storage;
 pub mod supervised;
 
-pub use descriptor::{ByHand, Configured, Symptom, SystemDescriptor};
+pub use descriptor::{ByHand, Configured, OptionValues, Symptom, SystemDescriptor};
 
 pub mod dqlite;
 pub mod incus;

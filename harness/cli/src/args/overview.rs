@@ -5,7 +5,10 @@ use std::fmt::Write as _;
 use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Run tests", &["run", "scenario", "campaign", "faults"]),
+    (
+        "Run tests",
+        &["run", "scenario", "campaign", "explore", "faults"],
+    ),
     (
         "Read results",
         &[

@@ -19,6 +19,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "concurrency",
             "skip-operations",
             "saved-cluster",
+            "coverage",
             "op-timeout",
             "config",
             "scenario",

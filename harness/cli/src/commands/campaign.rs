@@ -27,11 +27,26 @@ use serde_json::json;
 
 use super::consent;
 use crate::{
-    args::campaign::{CampaignArgs, CampaignCommand, CampaignOutput},
+    args::{
+        campaign::{CampaignArgs, CampaignCommand, CampaignOutput},
+        consent::ConsentArgs,
+    },
     terminal,
 };
 
+/// The flags that give a campaign its time and its labs, also when it is resumed.
+pub(super) struct Allotment<'a> {
+    pub budget: Option<&'a str>,
+    pub lab: Option<&'a Path>,
+    pub jobs: Option<usize>,
+}
+
 pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
+    let allotment = Allotment {
+        budget: args.budget.as_deref(),
+        lab: args.lab.as_deref(),
+        jobs: args.jobs,
+    };
     match (&args.command, &args.resume, &args.file) {
         (Some(CampaignCommand::Merge { shards, output }), ..) => conclude(
             &merge::merge(shards, &output.judgement(), &output.results)?,
@@ -45,13 +60,13 @@ pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
             // Like `harness report`, unless a verdict was asked for.
             Ok(output.fail_on.map_or(Exit::Valid, |_| exit))
         }
-        (None, Some(which), _) => resume(which, &args),
-        (None, None, Some(file)) => start(file, &args),
+        (None, Some(which), _) => resume(which, &allotment, args.consent, &args.output),
+        (None, None, Some(file)) => start(file, &allotment, &args),
         (None, None, None) => Err(Failure::usage("name a campaign's file")),
     }
 }
 
-fn start(path: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
+fn start(path: &Path, allotment: &Allotment<'_>, args: &CampaignArgs) -> Result<Exit, Failure> {
     if path == Path::new("report") && !path.is_file() {
         return Err(Failure::usage(
             "write the options after the subcommand: harness campaign report --results DIR",
@@ -67,45 +82,71 @@ fn start(path: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
         lab: args.lab.as_deref(),
     };
     let mut plan = plan::plan(&file, &options)?;
-    args.output
-        .judgement()
-        .apply(&mut plan, &args.output.results)?;
-    let known = plan
-        .known
-        .as_deref()
-        .map(KnownSignatures::read)
-        .transpose()?
-        .unwrap_or_default();
-    let labs = allot(args, &mut plan)?;
+    let (labs, known) = complete(&mut plan, allotment, &args.output)?;
+    let known = known.unwrap_or_default();
     if args.dry_run {
         print_warnings(&known);
         print_plan(&plan, args.output.json);
         return Ok(Exit::Valid);
     }
-    let pool = Pool::open(labs, plan.jobs)?;
-    plan.started_wall_ns = clock::wall_ns();
-    let campaign = StoredCampaign::create(&args.output.results, plan, known)?;
-    origin::mark(&campaign.folder);
-    campaign.write(stored::SOURCE, file.text())?;
-    run(campaign, pool, labs, &args.output)
+    begin(plan, (labs, known), Some(file.text()), &args.output)
 }
 
-fn resume(which: &Path, args: &CampaignArgs) -> Result<Exit, Failure> {
-    let mut campaign = open(which, &args.output)?;
+/// Adds the flags to a new plan. Returns its labs, and its known signatures if it has a file of them.
+pub(super) fn complete(
+    plan: &mut CampaignPlan,
+    allotment: &Allotment<'_>,
+    output: &CampaignOutput,
+) -> Result<(Labs, Option<KnownSignatures>), Failure> {
+    output.judgement().apply(plan, &output.results)?;
+    let known = plan
+        .known
+        .as_deref()
+        .map(KnownSignatures::read)
+        .transpose()?;
+    Ok((allot(allotment, plan)?, known))
+}
+
+/// `source` is the text of the campaign's file.
+pub(super) fn begin(
+    mut plan: CampaignPlan,
+    (labs, known): (Labs, KnownSignatures),
+    source: Option<&str>,
+    output: &CampaignOutput,
+) -> Result<Exit, Failure> {
+    let pool = Pool::open(labs, plan.jobs)?;
+    plan.started_wall_ns = clock::wall_ns();
+    let campaign = StoredCampaign::create(&output.results, plan, known)?;
+    origin::mark(&campaign.folder);
+    source.map_or(Ok(()), |text| campaign.write(stored::SOURCE, text))?;
+    run(campaign, pool, labs, output)
+}
+
+pub(super) fn resume(
+    which: &Path,
+    allotment: &Allotment<'_>,
+    consent: ConsentArgs,
+    output: &CampaignOutput,
+) -> Result<Exit, Failure> {
+    let mut campaign = open(which, output)?;
     campaign.observe_runs();
-    let labs = allot(args, &mut campaign.plan)?;
+    let labs = allot(allotment, &mut campaign.plan)?;
     let mut effects = StoredEffects::of(&campaign.folder);
     for configuration in &campaign.plan.configurations {
         let request = plan::request(configuration, 0, campaign.plan.lab.as_deref());
-        let has_given_lab = args.lab.is_some() && !configuration.simulated;
+        let has_given_lab = allotment.lab.is_some() && !configuration.simulated;
         effects.add_run(&request, has_given_lab.then_some("lab").as_slice());
     }
-    consent::confirm(&effects, args.consent)?;
+    if let Some(exploration) = &mut campaign.plan.exploration {
+        // A folder from elsewhere must not name a file to overwrite.
+        exploration.kept_file.take_if(|_| !effects.is_recorded_here);
+    }
+    consent::confirm(&effects, consent)?;
     let pool = Pool::open(labs, campaign.plan.jobs)?;
     campaign.plan.state = CampaignState::Unfinished;
     campaign.plan.missing_shards.clear();
     campaign.save()?;
-    run(campaign, pool, labs, &args.output)
+    run(campaign, pool, labs, output)
 }
 
 fn open(which: &Path, output: &CampaignOutput) -> Result<StoredCampaign, Failure> {
@@ -117,11 +158,11 @@ fn open(which: &Path, output: &CampaignOutput) -> Result<StoredCampaign, Failure
 }
 
 /// Settles time budget, lab and the number of runs at once.
-fn allot(args: &CampaignArgs, plan: &mut CampaignPlan) -> Result<Labs, Failure> {
-    if let Some(budget) = &args.budget {
+fn allot(args: &Allotment<'_>, plan: &mut CampaignPlan) -> Result<Labs, Failure> {
+    if let Some(budget) = args.budget {
         plan.budget_ms = Some(length::ms(positive_time("budget", budget)?));
     }
-    plan.lab = args.lab.as_deref().map(absolute).or(plan.lab.take());
+    plan.lab = args.lab.map(absolute).or(plan.lab.take());
     let labs = Labs::of(
         plan.configurations.iter().all(|it| it.simulated),
         plan.lab.as_deref(),
@@ -136,7 +177,11 @@ fn allot(args: &CampaignArgs, plan: &mut CampaignPlan) -> Result<Labs, Failure> 
         (None, 0) => labs.default_jobs(),
         (None, before) => before.min(labs.default_jobs()),
     };
-    plan.jobs = jobs.min(plan.own_runs().count()).max(1);
+    let runs = match &plan.exploration {
+        Some(exploration) => exploration.max_episodes.unwrap_or(usize::MAX),
+        None => plan.own_runs().count(),
+    };
+    plan.jobs = jobs.min(runs).max(1);
     Ok(labs)
 }
 
@@ -185,7 +230,9 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
         }
         terminal::print(&format!("  page    {folder}/{PAGE}"));
         if summary.state == CampaignState::Unfinished
-            || (summary.state == CampaignState::Complete && summary.counts.errors > 0)
+            || (summary.state == CampaignState::Complete
+                && summary.counts.errors > 0
+                && summary.exploration.is_none())
         {
             terminal::print(&format!(
                 "  resume  harness campaign --resume {}",
@@ -206,17 +253,23 @@ fn print_warnings(known: &KnownSignatures) {
     }
 }
 
-fn outline(plan: &CampaignPlan) -> String {
+pub(super) fn outline(plan: &CampaignPlan) -> String {
     let shard = plan.shard.map(|shard| format!(", shard {shard}"));
     let budget = plan
         .budget_ms
         .map(|ms| format!(", for at most {}", length::write(Duration::from_millis(ms))));
+    let (kind, runs) = match &plan.exploration {
+        Some(exploration) => ("", format!("seed {}", Seed(exploration.seed))),
+        None => {
+            let runs = counted(plan.own_runs().count() as u64, "run");
+            let configurations = counted(plan.configurations.len() as u64, "configuration");
+            ("campaign ", format!("{runs} of {configurations}"))
+        }
+    };
     format!(
-        "campaign {}{}: {} of {}, {} at once{}",
+        "{kind}{}{}: {runs}, {} at once{}",
         plan.name,
         shard.unwrap_or_default(),
-        counted(plan.own_runs().count() as u64, "run"),
-        counted(plan.configurations.len() as u64, "configuration"),
         plan.jobs,
         budget.unwrap_or_default()
     )

@@ -11,6 +11,7 @@ mod consent;
 mod convert;
 mod doctor;
 mod explain;
+mod explore;
 mod export;
 mod faults;
 mod issue;
@@ -46,6 +47,7 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Replay(args) => replay::replay(*args),
         Command::Shrink(args) => shrink::shrink(*args),
         Command::Campaign(args) => campaign::campaign(*args),
+        Command::Explore(args) => explore::explore(&args),
         Command::Compare(args) => compare::compare(*args),
         Command::Export(args) => export::export(*args),
         Command::Issue(args) => issue::issue(*args),

@@ -52,6 +52,13 @@ words! {
     }
 }
 
+impl Procedure {
+    /// Whether it may stop members and rewrite raft's configuration from outside, by the product's commands.
+    pub fn reconfigures(self) -> bool {
+        matches!(self, Self::Recover | Self::Readdress)
+    }
+}
+
 /// The procedures that a run was to do.
 pub fn planned(meta: &Meta) -> Vec<Procedure> {
     Vec::deserialize(&meta.workload_options[OPTION]).unwrap_or_default()

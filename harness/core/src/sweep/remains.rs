@@ -150,7 +150,7 @@ pub fn remains(
             } else if *name != subject && !members.contains(name) {
                 found
                     .odd
-                    .insert(format!("{place}: {}, which never joined", shown(name)));
+                    .insert(format!("{place}: {}, which is no member", shown(name)));
             }
         }
         // Caches may be stale by design, so a missing member is not an anomaly there.

@@ -45,6 +45,9 @@ pub fn merge(
         merged.runs.extend(shard.runs.clone());
     }
     merged.observe_runs();
+    if merged.plan.exploration.is_some() {
+        crate::explore::merge(&mut merged, &shards)?;
+    }
     Ok(merged)
 }
 

@@ -66,7 +66,7 @@ fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Failure> {
     files::write_json(path, value, FileOwner::from_sudo()).map_err(unwritable(path))
 }
 
-fn read_json<T: DeserializeOwned>(path: &Path, remedy: &str) -> Result<T, Failure> {
+pub(crate) fn read_json<T: DeserializeOwned>(path: &Path, remedy: &str) -> Result<T, Failure> {
     let bad = |why: String| Failure::usage(format!("{}: {why}; {remedy}", path.display()));
     let bytes = fs::read(path).map_err(|error| bad(error.to_string()))?;
     let text = decode(&bytes).map_err(|error| bad(error.reason))?;
@@ -247,9 +247,13 @@ impl StoredCampaign {
             .map_err(unwritable(&path))
     }
 
+    pub fn save_plan(&self) -> Result<(), Failure> {
+        write_json(&self.folder.join(PLAN), &self.plan)
+    }
+
     /// Writes the whole record, which also drops a line that a crash has torn.
     pub fn save(&self) -> Result<(), Failure> {
-        write_json(&self.folder.join(PLAN), &self.plan)?;
+        self.save_plan()?;
         let known =
             serde_yaml::to_string(&self.known).map_err(|error| Failure::because(KNOWN, &error))?;
         self.write(KNOWN, &known)?;
@@ -357,7 +361,10 @@ fn read_journal(path: &Path, plan: &CampaignPlan) -> Result<BTreeMap<usize, Camp
         let planned = plan.runs.get(run.number.wrapping_sub(1));
         // A merge copies to this path.
         let mut parts = run.folder.iter().flat_map(|it| Path::new(it).components());
-        planned.is_some_and(|it| it.configuration == run.configuration)
+        let is_episode = plan.exploration.is_some()
+            && run.number <= crate::explore::MAX_EPISODES
+            && run.configuration < plan.configurations.len();
+        (is_episode || planned.is_some_and(|it| it.configuration == run.configuration))
             && parts.all(|part| matches!(part, Component::Normal(_)))
     };
     let mut runs = BTreeMap::new();
@@ -396,6 +403,10 @@ pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
         ),
         None => "no checker applied".to_owned(),
     });
+    if run.episode.is_some() && names.iter().all(|name| ["faults", "stats"].contains(name)) {
+        // A search expects that some triggers do not fire, and that the only join of an episode fails.
+        run.reason = None;
+    }
     if stored.meta.interrupted {
         // A part of a run can show a failure, but not that there is none.
         run.verdict = run.verdict.filter(|verdict| *verdict == Verdict::Invalid);

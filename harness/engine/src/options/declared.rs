@@ -64,6 +64,11 @@ pub const COMMON: &[OptionSpec] = &[
         "Restore the cluster from copies on the nodes instead of forming it; the first run saves them",
     ),
     OptionSpec::new(
+        "coverage",
+        Type::Switch,
+        "Record the system's cluster functions that each node enters, and with --data-layer its file operations",
+    ),
+    OptionSpec::new(
         "op-timeout",
         Type::Text("TIME"),
         "Timeout for each operation",

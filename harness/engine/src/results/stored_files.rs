@@ -9,7 +9,7 @@ use harness_workloads::systems;
 use super::PAGE;
 use crate::failure::Failure;
 
-const RUN_FILES: [&str; 11] = [
+const RUN_FILES: [&str; 12] = [
     "meta.json",
     "plan.json",
     "history.jsonl",
@@ -17,6 +17,7 @@ const RUN_FILES: [&str; 11] = [
     "ledger.jsonl",
     "verdict.json",
     "steps.json",
+    harness_run::coverage::FILE,
     "lanes.yaml",
     "lab.yaml",
     "system.yaml",
@@ -32,6 +33,7 @@ const OTHER_FOLDERS: [&[&str]; 3] = [
         "campaign.json",
         "campaign.yaml",
         "known.yaml",
+        crate::explore::STATE,
     ],
     &["sweep.jsonl", "sweep.json"],
     &["shrink.json", "shrunk.yaml"],

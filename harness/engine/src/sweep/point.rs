@@ -12,7 +12,7 @@ use std::{
 use harness_core::{
     history::Operation,
     length,
-    membership::FailBy,
+    membership::{FailBy, procedure::Procedure},
     meta::FunctionEntry,
     sweep::{
         ACKNOWLEDGED, CrashPoint, OpEnd, PointResult, RepairAttempt, RepairKind, SweepOp, Victim,
@@ -79,7 +79,11 @@ fn plan(request: &SweepRequest, victim: &str, point: &CrashPoint) -> Schedule {
         name: point.function.clone(),
         nth: point.nth,
         // Only a trigger that names these may hit their commands.
-        after: matches!(request.head.op, SweepOp::Recover | SweepOp::Readdress)
+        after: request
+            .head
+            .op
+            .procedure()
+            .is_some_and(Procedure::reconfigures)
             .then(|| phase(Moment::Invoked)),
     };
     let (on_ms, nodes) = (length::ms(request.fault_on), request.nodes_per_cluster());

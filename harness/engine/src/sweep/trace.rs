@@ -15,7 +15,7 @@ use std::{
 
 use harness_capabilities::Program;
 use harness_core::{
-    membership::refusal::NoAnswer,
+    membership::{procedure::Procedure, refusal::NoAnswer},
     sweep::{CrashPoint, OpEnd, SweepOp, Trace},
 };
 use harness_lab::Node;
@@ -305,10 +305,8 @@ impl<'a> Tracer<'a> {
             // The daemon may have restarted during the operation.
             let mut daemons = vec![before, self.daemon.newest_process(node).await?];
             let progress = watch.probe.progress();
-            if matches!(
-                context.request.head.op,
-                SweepOp::Recover | SweepOp::Readdress
-            ) {
+            let procedure = context.request.head.op.procedure();
+            if procedure.is_some_and(Procedure::reconfigures) {
                 daemons.extend(progress.hits.iter().map(|hit| Some(hit.pid)));
             }
             let zero_ns = invoked_wall_ns.saturating_add(offset.wall_offset_ns);

@@ -2,6 +2,7 @@
 //!
 //! [`CampaignSummary`] is computed once and stored as `campaign.json`; [`page`] and [`text`] only format it.
 
+pub mod exploration;
 pub mod page;
 mod summary;
 pub mod text;
@@ -20,6 +21,7 @@ pub use summary::{
     CampaignSummary, ConfigurationSummary, KnownAs, RunCounts, SignatureGroup, SignatureRate,
 };
 
+use self::exploration::Exploration;
 use crate::signature::Signature;
 
 pub const FORMAT_VERSION: u32 = 1;
@@ -97,6 +99,9 @@ pub struct CampaignPlan {
     /// Time used until the last orderly end; after a crash, [`CampaignRun::spent_ms`] is newer.
     pub spent_ms: u64,
     pub state: CampaignState,
+    /// Set if the runs are episodes, which are chosen as it goes on. `runs` is empty then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exploration: Option<Exploration>,
 }
 
 impl CampaignPlan {
@@ -145,6 +150,9 @@ pub struct CampaignRun {
     /// The `log` patterns of known signatures that were found in its logs.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub logged: BTreeSet<String>,
+    /// In an exploration, its changes and faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub episode: Option<String>,
     pub command: String,
     /// Relative to the results folder.
     pub folder: Option<String>,

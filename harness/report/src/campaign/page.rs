@@ -25,6 +25,7 @@ struct CampaignPage<'a> {
     signatures: Vec<SignatureRow<'a>>,
     configurations: Vec<ConfigurationRow<'a>>,
     undecided: Vec<RunLink<'a>>,
+    spent: String,
 }
 
 struct SignatureRow<'a> {
@@ -59,7 +60,7 @@ pub fn render(
     let links = summary.runs.iter().map(|run| RunLink {
         run,
         glyph: run.verdict.map_or("!", Verdict::glyph),
-        label: summary.label_of(run),
+        label: summary.name_of(run),
         took: duration(run.duration_ms),
         report: report_of(run),
     });
@@ -105,6 +106,7 @@ pub fn render(
             STANDARD.encode(Sha256::digest(CSS))
         ),
         css: CSS,
+        spent: duration(summary.spent_ms),
         tone: match (summary.new_signatures(), summary.has_gaps()) {
             (1.., _) => Verdict::Invalid,
             (_, true) => Verdict::Unknown,

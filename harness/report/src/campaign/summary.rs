@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CampaignPlan, CampaignRun, CampaignState, FORMAT_VERSION, PastCampaign, PastSignature, Shard,
-    SignatureHistory,
+    SignatureHistory, exploration::Exploration,
 };
 use crate::signature::Signature;
 
@@ -43,6 +43,8 @@ pub struct CampaignSummary {
     pub gone: Vec<PastSignature>,
     pub configurations: Vec<ConfigurationSummary>,
     pub runs: Vec<CampaignRun>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exploration: Option<Exploration>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -200,7 +202,9 @@ impl CampaignSummary {
             .last()
             .map_or_else(Vec::new, |past| past.signatures.clone());
         gone.retain(|past| !sightings.contains_key(past.id.as_str()));
+        let undecided = runs.iter().filter(|run| is_gap(run)).count();
         let mut summary = Self {
+            exploration: plan.exploration.clone(),
             format_version: FORMAT_VERSION,
             id: plan.id.clone(),
             name: plan.name.clone(),
@@ -216,7 +220,7 @@ impl CampaignSummary {
                 .fold(plan.spent_ms, u64::max),
             jobs: plan.jobs,
             counts,
-            mostly_unknown: counts.valid + counts.invalid < (counts.unknown + counts.errors).max(1),
+            mostly_unknown: counts.valid + counts.invalid < undecided.max(1),
             signatures,
             previous: earlier.last().map(|past| past.id.clone()),
             earlier_campaigns: earlier.len(),
@@ -241,8 +245,9 @@ impl CampaignSummary {
 
     /// Whether a failure may have gone unnoticed. Runs that the budget left out are no gap.
     pub fn has_gaps(&self) -> bool {
-        self.counts.unknown + self.counts.errors > 0
-            || (self.counts.judged() == 0 && self.counts.planned > 0)
+        self.runs.iter().any(is_gap)
+            || (self.counts.judged() == 0
+                && (self.counts.planned > 0 || self.exploration.is_some()))
             || self.state == CampaignState::Unfinished
     }
 
@@ -259,6 +264,12 @@ impl CampaignSummary {
     }
 }
 
+/// Whether the run is unknown or an error. An episode that is unknown as a search must expect has no reason.
+fn is_gap(run: &CampaignRun) -> bool {
+    let is_decided = matches!(run.verdict, Some(Verdict::Valid | Verdict::Invalid));
+    !is_decided && (run.episode.is_none() || run.reason.is_some())
+}
+
 fn count(plan: &CampaignPlan, runs: &[CampaignRun]) -> (RunCounts, Vec<ConfigurationSummary>) {
     let mut total = RunCounts::default();
     let rows = plan.configurations.iter().map(|it| ConfigurationSummary {
@@ -268,9 +279,11 @@ fn count(plan: &CampaignPlan, runs: &[CampaignRun]) -> (RunCounts, Vec<Configura
         counts: RunCounts::default(),
     });
     let mut rows: Vec<_> = rows.collect();
-    for (_, run) in plan.own_runs() {
+    let planned = plan.own_runs().map(|(_, run)| run.configuration);
+    let episodes = runs.iter().filter(|_| plan.exploration.is_some());
+    for configuration in planned.chain(episodes.map(|run| run.configuration)) {
         total.planned += 1;
-        rows[run.configuration].counts.planned += 1;
+        rows[configuration].counts.planned += 1;
     }
     for run in runs {
         total.add(run);

@@ -2,7 +2,10 @@
 
 use harness_core::rate::Rate;
 
-use super::{CampaignRun, CampaignState, CampaignSummary, KnownAs, PastSignature, SignatureGroup};
+use super::{
+    CampaignRun, CampaignState, CampaignSummary, KnownAs, PastSignature, SignatureGroup,
+    exploration::FindingSummary,
+};
 use crate::{
     number::{self, counted},
     text::{clip, markdown as escaped, one_line},
@@ -33,8 +36,10 @@ impl CampaignSummary {
     pub fn title(&self) -> String {
         let shard = self.shard.map(|shard| format!(", shard {shard}"));
         let simulated = if self.simulated { " (SIMULATION)" } else { "" };
+        // The name of an exploration says what it is.
+        let kind = self.exploration.as_ref().map_or("campaign ", |_| "");
         format!(
-            "campaign {}{}{simulated}",
+            "{kind}{}{}{simulated}",
             self.name,
             shard.unwrap_or_default()
         )
@@ -66,6 +71,7 @@ impl CampaignSummary {
         let why = match self.state {
             _ if !missing.is_empty() => format!("shards are missing ({})", missing.join(", ")),
             CampaignState::Complete => return None,
+            _ if self.exploration.is_some() => return Some("not finished".to_owned()),
             CampaignState::BudgetSpent => "stopped at the time budget".to_owned(),
             CampaignState::Unfinished => "not finished".to_owned(),
         };
@@ -139,10 +145,41 @@ impl CampaignSummary {
             .map_or("", |it| &it.label)
     }
 
+    /// What sets the run apart: its episode, or else its configuration.
+    pub(super) fn name_of<'a>(&'a self, run: &'a CampaignRun) -> &'a str {
+        run.episode.as_deref().unwrap_or(self.label_of(run))
+    }
+
+    pub(super) fn findings(&self) -> &[FindingSummary] {
+        self.exploration
+            .as_ref()
+            .map_or(&[], |it| &it.result.findings)
+    }
+
+    fn exploration_facts(&self) -> Vec<String> {
+        let Some(exploration) = self
+            .exploration
+            .as_ref()
+            .filter(|it| !it.result.curves.is_empty())
+        else {
+            return Vec::new();
+        };
+        let is_missed = |run: &&CampaignRun| run.outcome() == "unknown" && run.reason.is_none();
+        let missed = match self.runs.iter().filter(is_missed).count() {
+            0 => None,
+            count => Some(format!(
+                "{count} of the unknown ones only had a fault that never came, or a change that never succeeded"
+            )),
+        };
+        let facts = missed.into_iter().chain([exploration.result.reached()]);
+        facts
+            .chain(exploration.result.notes.iter().cloned())
+            .collect()
+    }
+
     pub(super) fn facts(&self) -> impl Iterator<Item = String> {
-        [Some(self.totals()), self.shortfall(), self.comparison()]
-            .into_iter()
-            .flatten()
+        let own = [self.totals()].into_iter().chain(self.exploration_facts());
+        own.chain(self.shortfall()).chain(self.comparison())
     }
 
     fn undecided_lines(&self) -> Vec<String> {
@@ -151,7 +188,7 @@ impl CampaignSummary {
             format!(
                 "{}: {} · seed {}: {reason}",
                 run.outcome(),
-                self.label_of(run),
+                self.name_of(run),
                 run.seed
             )
         });
@@ -232,7 +269,26 @@ pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
         .into_iter()
         .chain(summary.gone_lines())
         .collect();
-    for group in summary.signatures.iter().rev() {
+    for finding in summary.findings().iter().rev() {
+        lines.push(format!(
+            "{:5}  {}  {}",
+            finding.status(),
+            finding.id,
+            finding.words
+        ));
+        let details = [
+            finding.episode.clone(),
+            finding.history(),
+            finding.command(),
+        ];
+        lines.extend(details.map(|it| format!("       {it}")));
+    }
+    // One finding stands for the signatures of all its crash points.
+    let groups = summary
+        .signatures
+        .iter()
+        .filter(|_| summary.findings().is_empty());
+    for group in groups.rev() {
         lines.push(format!(
             "{:5}  {}  {} · {}",
             group.status(),
@@ -269,6 +325,13 @@ pub fn markdown(summary: &CampaignSummary) -> String {
         summary.headline()
     );
     text.extend(summary.facts().map(item));
+    for finding in summary.findings().iter().filter(|it| !it.is_known) {
+        let (id, words, episode) = (&finding.id, &finding.words, &finding.episode);
+        text += &item(format!(
+            "new {id} {words}: {episode}; {}",
+            finding.history()
+        ));
+    }
     if !summary.signatures.is_empty() {
         text += "\n| status | signature | failure | runs (95 % interval) | before |\n| --- | --- | --- | --- | --- |\n";
         for group in &summary.signatures {

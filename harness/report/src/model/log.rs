@@ -92,7 +92,7 @@ pub struct LogClock {
 }
 
 impl LogClock {
-    pub(super) fn of(meta: &Meta, node: &NodeMeta) -> Self {
+    pub fn of(meta: &Meta, node: &NodeMeta) -> Self {
         Self {
             started_wall_ns: meta.started_wall_ns,
             offset_ns: node.clock_offset_ns.unwrap_or_default(),

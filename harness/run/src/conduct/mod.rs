@@ -30,7 +30,7 @@ use harness_lab::{BoxFuture, Node, patience::scaled};
 use harness_nemesis::{
     exec::{Executor, HealReport, PrepareError},
     plan::Schedule,
-    points::Functions,
+    points::{Functions, Programs},
 };
 use harness_workloads::{
     client::Clients,
@@ -44,6 +44,7 @@ use self::membership::MembershipRun;
 use crate::{
     cancel::{Cancel, CancelLevel},
     clock::{self, RunClock},
+    coverage::CoverageProbes,
     deadlines::Deadlines,
     heartbeat::{Heartbeat, HeartbeatTiming},
     integrity,
@@ -95,6 +96,8 @@ pub struct RunSetup {
     pub skipped_operations: Vec<String>,
     /// Start from the cluster that was saved with these settings of the system, after saving one if needed.
     pub saved_cluster: Option<String>,
+    /// Whether to write `coverage.json`.
+    pub records_coverage: bool,
     /// How long load lasts.
     pub time_limit: Duration,
     /// Deadline of each operation.
@@ -242,6 +245,7 @@ struct ActiveRun<'a> {
     /// Set if the workload changes membership.
     membership: Option<MembershipRun>,
     sampler: Option<Sampler>,
+    coverage: Option<CoverageProbes>,
     /// Joins and removes, once all are recorded.
     changes: Vec<Event>,
     settled: Option<SettleOutcome>,
@@ -260,6 +264,7 @@ impl<'a> ActiveRun<'a> {
             executor: None,
             membership: None,
             sampler: None,
+            coverage: None,
             changes: Vec::new(),
             settled: None,
         }
@@ -358,6 +363,13 @@ impl<'a> ActiveRun<'a> {
     /// Runs the load and heal phases on a formed cluster.
     async fn load_and_heal(&mut self) -> Result<(Recorder, HealReport), ConductError> {
         self.provide_releases().await?;
+        if self.setup.records_coverage {
+            let (programs, setup) = (Arc::new(Programs::default()), &mut self.setup);
+            self.coverage =
+                Some(CoverageProbes::arm(&*setup.system, &setup.nodes, &programs).await);
+            // The faults then need not read the program again.
+            setup.functions.get_or_insert(programs);
+        }
         self.end_phase();
         self.setup.folder.write_plan(&self.setup.plan.to_plan())?;
         let clock = self.set_origin();
@@ -409,6 +421,9 @@ impl<'a> ActiveRun<'a> {
     async fn end(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         self.begin_phase("collect", None)?;
         self.end_sampler().await;
+        if let Some(probes) = self.coverage.take() {
+            probes.finish(&self.meta).write(&self.setup.folder)?;
+        }
         self.changes = recorder.changes();
         let recorder = recorder.clone();
         let recorded = tokio::task::spawn_blocking(move || recorder.finish())

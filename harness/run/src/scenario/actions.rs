@@ -301,7 +301,7 @@ impl StepCluster {
         let names = |nodes: &[Node]| Vec::from_iter(nodes.iter().map(|node| node.name.to_string()));
         let mut others = names(nodes);
         let member = others.remove(0);
-        if matches!(procedure, Procedure::Recover | Procedure::Readdress) {
+        if procedure.reconfigures() {
             others = names(&self.current_members());
             others.retain(|other| *other != member);
         }

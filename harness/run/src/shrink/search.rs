@@ -31,6 +31,16 @@ pub enum Recurrence {
     Undecided,
 }
 
+impl Recurrence {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Reproduced => "reproduced",
+            Self::Missed => "missed",
+            Self::Undecided => "undecided",
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub struct SearchLimits {
     /// From 0 to 1, for each rejected step.

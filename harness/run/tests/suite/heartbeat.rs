@@ -287,6 +287,7 @@ impl Bench {
             script: Default::default(),
             skipped_operations: Vec::new(),
             saved_cluster: None,
+            records_coverage: false,
             system: Arc::new(OnMachines {
                 sim: Sim::new(Seed(1), None),
                 dies_when_read,

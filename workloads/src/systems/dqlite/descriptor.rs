@@ -58,6 +58,14 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     explain,
     log_errors: &[],
     checkers: |_| Vec::new(),
+    short_timers: &[
+        (app::ROLES_INTERVAL.name, "1s"),
+        (app::LATENCY.name, "70ms"),
+    ],
+    settings: &[
+        &[(app::THRESHOLD.name, "4"), (app::TRAILING.name, "4")],
+        &[(app::STAND_BYS.name, "0")],
+    ],
     by_hand: &[
         [
             "join",

@@ -145,7 +145,7 @@ impl FileSystem {
             };
             while let Err(mut error) = serves().await {
                 let is_running = self.is_running(node).await?;
-                // A reader that still shows nobody after writes were accepted will not get better.
+                // A source that lists no member although writes are accepted is misread, and waiting cannot help.
                 let is_misread = began.elapsed() >= self.settings.settle.max(scaled(POLL_TIMEOUT))
                     && self.write(node, scaled(POLL_TIMEOUT)).await.is_ok()
                     && matches!(self.listed(node, scaled(POLL_TIMEOUT)).await, Some(Ok(entries)) if entries.is_empty());

@@ -40,6 +40,9 @@ pub(crate) const fn descriptor<F: Flavor>(
         log_errors: &[],
         checkers: |_| Vec::new(),
         by_hand: F::BY_HAND,
+        // The default of `offline-threshold` is the shortest.
+        short_timers: &[],
+        settings: &[&[("max-standby", "0")]],
     }
 }
 

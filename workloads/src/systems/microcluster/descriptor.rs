@@ -83,9 +83,11 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     },
     known_behaviour: facts::known_behaviour,
     explain: |_, _| None,
-    // The commands of the library's own example.
     log_errors: &[],
     checkers: |_| Vec::new(),
+    short_timers: &[("heartbeat", "1s")],
+    settings: &[&[("hooks", "pre-join=2s,pre-remove=2s")]],
+    // The commands of the library's own example.
     by_hand: &[
         ["join", "a member", "microctl tokens add {node}"],
         [

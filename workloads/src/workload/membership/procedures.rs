@@ -213,8 +213,7 @@ pub(super) fn of_member(
     members: &[String],
     all_at_once: bool,
 ) -> ProcedureValue {
-    let has_others = matches!(procedure, Procedure::Recover | Procedure::Readdress)
-        || (procedure == Procedure::Upgrade && all_at_once);
+    let has_others = procedure.reconfigures() || (procedure == Procedure::Upgrade && all_at_once);
     ProcedureValue {
         others: members
             .iter()

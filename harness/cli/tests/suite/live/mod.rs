@@ -2,6 +2,7 @@
 
 mod campaign;
 mod defects;
+mod explore;
 mod faults;
 mod file_sweep;
 mod function;

@@ -1,0 +1,77 @@
+//! Arguments of `harness explore`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum, builder::RangedU64ValueParser};
+use harness_core::seed::Seed;
+use harness_engine::{explore::MAX_EPISODES, options::default_system, pool::MAX_JOBS};
+use harness_report::campaign::Shard;
+
+use super::{LabFlags, campaign::CampaignOutput, consent::ConsentArgs, flags::SystemOptions};
+
+const EXAMPLES: &str = "\
+Examples:
+  harness explore --system microcluster --budget 30m
+  harness explore --system ./mydb.yaml --kept kept.json --fail-on new
+  harness explore --resume latest --budget 1h
+  harness explore --system incus --shard 1/2 --results one    # then: harness campaign merge one two";
+
+#[derive(Args, Debug)]
+#[command(
+    after_help = EXAMPLES,
+    mut_arg("known", |flag| flag.help("File of known signatures, which are not shrunk [default: those that come with the harness]"))
+)]
+pub struct ExploreArgs {
+    /// The system under test, or the path of its YAML file
+    #[arg(long, env = "HARNESS_SYSTEM", default_value = default_system(), value_name = "NAME")]
+    pub system: String,
+    /// Time budget of each shard; it includes the time before --resume [default: 30m]
+    #[arg(long, value_name = "TIME")]
+    pub budget: Option<String>,
+    /// Continue an exploration: its folder, its id or "latest"
+    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "faults", "kept", "no_shrink", "seed", "max_episodes", "shard", "dry_run"])]
+    pub resume: Option<PathBuf>,
+    /// How episodes are chosen
+    #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
+    pub strategy: StrategyChoice,
+    /// Kinds of faults, the most wanted first [default: kill,partition,pause,stop,lose-writes,power-cut, where offered]
+    #[arg(long, value_delimiter = ',', value_name = "LIST")]
+    pub faults: Vec<String>,
+    /// Start from the episodes that earlier explorations kept in this file, and write it at the end
+    #[arg(long, value_name = "FILE")]
+    pub kept: Option<PathBuf>,
+    /// Do not replay and shrink new findings
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Seed of the draws [default: random]
+    #[arg(long, value_name = "SEED")]
+    pub seed: Option<Seed>,
+    /// Number of episodes of all shards together, if the budget lasts
+    #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_EPISODES as u64))]
+    pub max_episodes: Option<usize>,
+    /// Episodes at once, each in its own lab [default: 2.5 per processor, at most 1 per GiB of free memory]
+    #[arg(long, short, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS as u64))]
+    pub jobs: Option<usize>,
+    /// Be the I-th of N explorations that `harness campaign merge` joins
+    #[arg(long, value_name = "I/N")]
+    pub shard: Option<Shard>,
+    /// Print the options, the faults and the first episodes, and exit
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub choice: LabFlags,
+    #[command(flatten)]
+    pub consent: ConsentArgs,
+    #[command(flatten)]
+    pub output: CampaignOutput,
+    #[command(flatten)]
+    pub system_options: SystemOptions,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum StrategyChoice {
+    /// Vary the episodes that reached something new
+    Guided,
+    /// Draw each anew, without feedback
+    Random,
+}

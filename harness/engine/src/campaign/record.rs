@@ -1,0 +1,169 @@
+//! Records the runs of a campaign as they end, and keeps its page and its time.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    time::Instant,
+};
+
+use harness_core::{exit::Exit, length, verdict::Verdict};
+use harness_report::campaign::{CampaignPlan, CampaignRun, text::duration};
+use harness_run::{load::LoadedRun, store::RunFolder};
+
+use super::{
+    plan,
+    stored::{StoredCampaign, copy_verdict},
+};
+use crate::{
+    failure::Failure,
+    observer,
+    pool::{Finished, Labs},
+    results::signatures::{command_line, without_defaults},
+};
+
+/// The page is written after a run if it is this many times as old as writing it took.
+const PAGE_PAUSE_FACTOR: u32 = 10;
+/// After this many errors in a row, the machine is taken to be broken.
+const MAX_ERRORS_IN_A_ROW: usize = 10;
+
+pub struct Recorder<'a> {
+    pub campaign: &'a mut StoredCampaign,
+    errors_in_a_row: usize,
+    started: Instant,
+    spent_before_ms: u64,
+    page_due: Instant,
+    labs: Labs,
+}
+
+impl<'a> Recorder<'a> {
+    pub fn new(campaign: &'a mut StoredCampaign, labs: Labs) -> Self {
+        Self {
+            errors_in_a_row: 0,
+            started: Instant::now(),
+            spent_before_ms: campaign.spent_ms(),
+            page_due: Instant::now(),
+            labs,
+            campaign,
+        }
+    }
+
+    pub fn spent_ms(&self) -> u64 {
+        self.spent_before_ms
+            .saturating_add(length::ms(self.started.elapsed()))
+    }
+
+    pub fn left_ms(&self) -> Option<u64> {
+        let budget_ms = self.campaign.plan.budget_ms?;
+        Some(budget_ms.saturating_sub(self.spent_ms()))
+    }
+
+    /// Stores and shows a run. `heading` follows its outcome.
+    pub fn add(
+        &mut self,
+        mut run: CampaignRun,
+        heading: &str,
+        end: &Finished,
+    ) -> Result<(), Failure> {
+        run.spent_ms = self.spent_ms();
+        let results = self.campaign.results();
+        self.campaign.known.observe(&mut run, results);
+        self.errors_in_a_row = run.verdict.map_or(self.errors_in_a_row + 1, |_| 0);
+        let label = &self.campaign.plan.configurations[run.configuration].label;
+        let mut lines = vec![format!(
+            "{:7}  {heading}  {} · seed {} · {}",
+            run.outcome(),
+            run.episode.as_ref().unwrap_or(label),
+            run.seed,
+            duration(run.duration_ms)
+        )];
+        lines.extend(run.reason.clone());
+        lines.extend(run.signatures.iter().map(|signature| {
+            let status = self
+                .campaign
+                .known
+                .find(&run, signature)
+                .map_or("new", |_| "known");
+            format!("{status} {} {}", signature.id, signature.words)
+        }));
+        self.campaign.append(run)?;
+        observer::note(&lines.join("\n"));
+        if self.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
+            return Err(Failure::harness(format!(
+                "{MAX_ERRORS_IN_A_ROW} runs in a row ended with an error; fix its cause (harness doctor may find it), then resume"
+            )));
+        }
+        self.require_healed(end)
+    }
+
+    /// Fails if the run left faults in a lab that the pool cannot replace.
+    pub fn require_healed(&self, end: &Finished) -> Result<(), Failure> {
+        if end.exit == Exit::LabDirty && !matches!(self.labs, Labs::PerSlot { .. }) {
+            return Err(Failure {
+                exit: Exit::LabDirty,
+                message: "faults are left on the nodes; harness lab heal, then resume".to_owned(),
+            });
+        }
+        Ok(())
+    }
+
+    pub fn write_page_if_due(
+        &mut self,
+        prepare: impl FnOnce(&mut StoredCampaign) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let now = Instant::now();
+        if now >= self.page_due {
+            prepare(self.campaign)?;
+            self.campaign.write_reports()?;
+            self.page_due = now + now.elapsed() * PAGE_PAUSE_FACTOR;
+        }
+        Ok(())
+    }
+}
+
+pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> CampaignRun {
+    run.duration_ms = length::ms(end.elapsed);
+    if let Some(folder) = &end.folder
+        && let Ok(stored) = LoadedRun::load_without_history(RunFolder::at(folder))
+    {
+        copy_verdict(&stored, &mut run);
+        let files = plan::files(&plan.configurations[run.configuration], plan.lab.as_deref());
+        let arguments = with_original_files(stored.meta.repeat.clone(), &files);
+        run.command = command_line(&without_defaults(&stored.meta, &arguments));
+        run.folder = Some(within_results(folder).display().to_string());
+    }
+    // A witness stands even if the harness failed afterwards; no other verdict does.
+    if !end.is_judged() || run.verdict.is_none() {
+        run.verdict = run.verdict.filter(|verdict| *verdict == Verdict::Invalid);
+        run.reason = Some(end.error.clone());
+    }
+    run
+}
+
+/// `runs/KIND/ID`.
+fn within_results(folder: &Path) -> PathBuf {
+    let parts: Vec<_> = folder.iter().collect();
+    Path::new("runs").join(
+        parts[parts.len().saturating_sub(2)..]
+            .iter()
+            .collect::<PathBuf>(),
+    )
+}
+
+/// A run's own command names the copies in its folder. Paths from the current folder are shorter, and work in
+/// another checkout after the CI machine is gone.
+fn with_original_files(
+    mut arguments: Vec<String>,
+    files: &BTreeMap<String, String>,
+) -> Vec<String> {
+    let here = format!("{}/", super::absolute(Path::new(".")).display());
+    for (name, value) in files {
+        let flag = arguments
+            .iter()
+            .position(|it| it.strip_prefix("--") == Some(name.as_str()));
+        if let Some(argument) = flag.and_then(|at| arguments.get_mut(at + 1)) {
+            let (mark, path) = value.split_at(usize::from(value.starts_with('@')));
+            *argument = format!("{mark}{}", path.strip_prefix(&here).unwrap_or(path));
+        }
+    }
+    arguments
+}

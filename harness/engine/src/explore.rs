@@ -1,0 +1,185 @@
+//! An exploration: a campaign whose runs are chosen while it goes on. `workloads/explore.md` is the manual.
+//!
+//! ```text
+//! vocabulary ──► draw ──► episode ──► run ──► feedback ──► knowledge ──► draw …
+//!                                      └────► finding ──► replay, shrink ──► scenario
+//! ```
+//!
+//! 1. It knows no defect. Functions, log lines, files and states come from its own runs, and known signatures only
+//!    decide what is not shrunk.
+//! 2. An episode does only what an operator may do, and is an ordinary run with all checkers.
+//! 3. Its folder, history, shards and page are those of a campaign. The rest of its state is in [`STATE`].
+//!
+//! The feedback follows Mallory (arXiv 2305.02601), on a program that is not instrumented.
+
+use std::{collections::BTreeMap, path::Path};
+
+use harness_config::options::{Type, unquoted};
+use harness_report::campaign::{
+    CampaignPlan, Configuration, FORMAT_VERSION, exploration::Exploration,
+};
+use harness_workloads::systems::from_file;
+
+mod draw;
+mod episode;
+mod feedback;
+mod finding;
+mod knowledge;
+mod series;
+mod state;
+#[cfg(test)]
+mod tests;
+mod vocabulary;
+
+pub(crate) use series::execute;
+
+use self::{
+    state::SearchState,
+    vocabulary::{Vocabulary, with_options},
+};
+use crate::{
+    campaign::{absolute, stored::StoredCampaign},
+    failure::Failure,
+    options::declared,
+    request::RunRequest,
+    run::PreparedRun,
+};
+
+pub const STATE: &str = "search.json";
+pub const MAX_EPISODES: usize = 100_000;
+/// A light load: the fewest clients that the workload takes.
+const LOAD: [(&str, &str); 3] = [
+    ("workload", "membership"),
+    ("rate", "5"),
+    ("concurrency", "4"),
+];
+/// A change that a fault has left waiting takes this long. Machines keep the default.
+const CHANGE_TIMEOUT: &str = "30s";
+
+/// The plan of an exploration. `given` has the options that choose the system and the lab; they are not varied.
+pub fn plan(given: &RunRequest, exploration: Exploration) -> Result<CampaignPlan, Failure> {
+    let mut request = RunRequest {
+        in_pool: true,
+        ..with_options(given, &LOAD)
+    };
+    let prepared = PreparedRun::new(&request)?;
+    let (system, Some(lab)) = (prepared.config.system, &prepared.lab) else {
+        return Err(Failure::usage(
+            "system: an exploration injects faults, which a simulation does not take; choose another --system",
+        ));
+    };
+    if !lab.traits().has_machines {
+        request = request.with("change-timeout", CHANGE_TIMEOUT);
+    }
+    for (name, value) in system.short_timers {
+        let shorter = request.clone().with(name, *value);
+        if !request.options.contains_key(*name) && PreparedRun::new(&shorter).is_ok() {
+            request = shorter;
+        }
+    }
+    let lab = request.options.remove("lab");
+    let options = request
+        .options
+        .iter()
+        .map(|(name, value)| (name.clone(), unquoted(value)));
+    let options = BTreeMap::from_iter(options);
+    let named = options.get("system").filter(|it| !from_file::is_path(it));
+    let suite = Some(prepared.column()).filter(|_| lab.is_none());
+    let parts = [named.map_or(system.name, String::as_str)]
+        .into_iter()
+        .chain(suite.as_deref());
+    let parts = Vec::from_iter(parts);
+    let plan = CampaignPlan {
+        format_version: FORMAT_VERSION,
+        name: format!("explore {}", parts.join(" ")),
+        configurations: vec![Configuration {
+            label: parts.join(" · "),
+            system: system.name.to_owned(),
+            simulated: false,
+            files: options
+                .iter()
+                .filter_map(|(name, value)| with_absolute_paths(name, value))
+                .collect(),
+            options,
+        }],
+        lab: lab.map(|file| absolute(Path::new(&unquoted(&file)))),
+        fail_on_known: true,
+        exploration: Some(exploration),
+        ..CampaignPlan::default()
+    };
+    // Mistakes are refused before any lab is made.
+    if let Some(file) = open(&plan)?.0.kept_file {
+        SearchState::read(&file, system.name)?;
+    }
+    Ok(plan)
+}
+
+fn with_absolute_paths(option: &str, value: &str) -> Option<(String, String)> {
+    let resolve = |path: &str| absolute(Path::new(path)).display().to_string();
+    let value = match declared::all().find(|known| known.name == option)?.value {
+        _ if option == "system" && from_file::is_path(value) => resolve(value),
+        Type::Paths(_) => Vec::from_iter(value.split(',').map(resolve)).join(","),
+        Type::Path(_) | Type::File => resolve(value),
+        _ => return None,
+    };
+    Some((option.to_owned(), value))
+}
+
+fn open(plan: &CampaignPlan) -> Result<(Exploration, Vocabulary), Failure> {
+    let (Some(exploration), [configuration]) = (&plan.exploration, &plan.configurations[..]) else {
+        return Err(Failure::usage(format!(
+            "{} is no exploration; resume it with harness campaign --resume",
+            plan.id
+        )));
+    };
+    let vocabulary = Vocabulary::new(configuration, plan.lab.as_deref(), &exploration.faults)?;
+    Ok((exploration.clone(), vocabulary))
+}
+
+/// What episodes will consist of, as a heading and its items.
+pub fn outline(plan: &CampaignPlan) -> Result<[(&'static str, Vec<String>); 3], Failure> {
+    let (_, vocabulary) = open(plan)?;
+    let options = plan.configurations.iter().flat_map(|it| &it.options);
+    let mut faults = Vec::from_iter(vocabulary.settings.iter().flat_map(|it| it.faults.clone()));
+    faults.sort();
+    faults.dedup();
+    let survey = vocabulary.survey().into_iter();
+    Ok([
+        (
+            "options",
+            options
+                .map(|(name, value)| format!("{name} {value}"))
+                .collect(),
+        ),
+        ("faults", faults),
+        (
+            "survey",
+            survey.map(|it| it.describe(&vocabulary.nodes)).collect(),
+        ),
+    ])
+}
+
+/// Joins what the shards have learnt and found.
+pub(crate) fn merge(merged: &mut StoredCampaign, shards: &[StoredCampaign]) -> Result<(), Failure> {
+    // The lab's file may be on the shards' machines only.
+    merged.plan.lab.take_if(|file| !file.is_file());
+    let (_, vocabulary) = open(&merged.plan)?;
+    let mut state = SearchState::default();
+    let mut findings = Vec::new();
+    for shard in shards {
+        let own = SearchState::of(shard)?;
+        state.knowledge.system.clone_from(&own.knowledge.system);
+        state.knowledge.format_version = own.knowledge.format_version;
+        state.knowledge.merge(own.knowledge);
+        state.surveyed = own.surveyed;
+        findings.extend(own.findings);
+        for note in &own.notes {
+            state.add_note(note);
+        }
+    }
+    findings.sort_by_key(|finding| (finding.tries.is_empty(), finding.found_ms));
+    findings
+        .into_iter()
+        .for_each(|finding| state.add_finding(finding));
+    state.store(merged, &vocabulary)
+}

@@ -1,0 +1,131 @@
+//! A failure that an episode found. A new one is replayed on fresh clusters and shrunk, by the search of `harness shrink`.
+
+use harness_core::rate::Rate;
+use harness_report::signature::Signature;
+use harness_run::{
+    scenario::file::{Condition, ScenarioFile, Versions},
+    shrink::{
+        candidate::{Candidate, CandidateSpace, Dimension, Proposal},
+        search::{Recurrence, SearchLimits, ShrinkSearch},
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use super::{episode::Episode, vocabulary::Vocabulary};
+
+/// Lower than those of `harness shrink`, since all findings share a third of the budget.
+const LIMITS: SearchLimits = SearchLimits {
+    confidence: 0.6,
+    max_tries: 3,
+    confirmations: 2,
+};
+/// Among a candidate's operations, beside the numbers of its rounds.
+const SETTING: &str = "setting";
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Finding {
+    pub signature: Signature,
+    pub is_known: bool,
+    pub found_ms: u64,
+    pub versions: String,
+    pub episode: Episode,
+    pub tries: Vec<(Dimension, Candidate, Recurrence)>,
+}
+
+pub struct Progress {
+    /// The smallest episode that has failed so.
+    pub smallest: Episode,
+    pub rate: Rate,
+    /// The next try; none once the search is finished.
+    pub next: Option<(Proposal, Episode)>,
+}
+
+impl Finding {
+    /// Whether the signature differs from this one's at most in its crash point. One defect often has many.
+    pub fn covers(&self, other: &Signature) -> bool {
+        let own = &self.signature;
+        (&own.checker, &own.kind, &own.detail) == (&other.checker, &other.kind, &other.detail)
+    }
+
+    pub fn file(&self) -> String {
+        format!(
+            "finding-{}.yaml",
+            harness_report::text::slug(&self.signature.id)
+        )
+    }
+
+    /// `None` if it keeps a fault without its round.
+    fn episode_of(&self, candidate: &Candidate) -> Option<Episode> {
+        let has = |name: String| candidate.operations.contains(&name);
+        let kept = |index| u32::try_from(index).is_ok_and(|it| candidate.faults.contains(&it));
+        let mut episode = self.episode.with_faults(kept);
+        for at in (0..episode.rounds.len()).rev() {
+            if !has(at.to_string()) && !episode.rounds.remove(at).faults.is_empty() {
+                return None;
+            }
+        }
+        if !has(SETTING.to_owned()) {
+            episode.setting.clear();
+        }
+        Some(episode)
+    }
+
+    pub fn progress(&self, vocabulary: &Vocabulary) -> Progress {
+        // The last fault and the last round are the most suspect.
+        let faults = Vec::from_iter((0..).zip(self.episode.faults()).map(|(id, _)| (id, 0)));
+        let rounds = (0..self.episode.rounds.len())
+            .rev()
+            .map(|at| at.to_string());
+        let setting = Some(SETTING.to_owned()).filter(|_| !self.episode.setting.is_empty());
+        let operations = Vec::from_iter(rounds.chain(setting));
+        let offered = |it: &Candidate| self.episode_of(it).filter(|it| vocabulary.offers(it));
+        let is_runnable = |candidate: &Candidate| offered(candidate).is_some();
+        let space = CandidateSpace {
+            original: Candidate {
+                faults: faults.iter().map(|(id, _)| *id).collect(),
+                operations: operations.iter().cloned().collect(),
+                clients: 1,
+                nodes: 1,
+                time_limit_s: 1,
+            },
+            faults: faults.into_iter().rev().collect(),
+            operations,
+            is_runnable: &is_runnable,
+        };
+        let mut search = ShrinkSearch::new(space, LIMITS);
+        for (dimension, candidate, outcome) in &self.tries {
+            search.record(*dimension, candidate, *outcome);
+        }
+        let smallest = search.best().and_then(offered);
+        let next = search.next(&[]);
+        Progress {
+            smallest: smallest.unwrap_or_else(|| self.episode.clone()),
+            rate: search.rate(),
+            next: next.and_then(|it| offered(&it.candidate).map(|episode| (it, episode))),
+        }
+    }
+
+    pub fn scenario(&self, vocabulary: &Vocabulary, progress: &Progress) -> Option<ScenarioFile> {
+        let steps = vocabulary.scenario(&progress.smallest)?;
+        let rate = match progress.rate.tries {
+            0 => "It has not been replayed.".to_owned(),
+            _ => format!(
+                "Replays on fresh clusters reproduced it in {}.",
+                progress.rate
+            ),
+        };
+        Some(ScenarioFile {
+            title: self.signature.words.clone(),
+            summary: format!("Found by harness explore: {}. {rate}", steps.title),
+            versions: Versions {
+                affected: self.versions.clone(),
+                ..Versions::default()
+            },
+            reproduced: vec![Condition {
+                signature: Some(self.signature.id.clone()),
+                ..Condition::default()
+            }],
+            ..steps
+        })
+    }
+}

@@ -1,0 +1,212 @@
+//! What an exploration has learnt: what was reached, which triggers there are, and the episodes worth varying.
+//!
+//! Every collection has a limit, so its size does not depend on the number of episodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use harness_core::trigger::FILE_POINT;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    episode::{Change, Cue, Episode},
+    feedback::{Observation, Point, Signals},
+    vocabulary::Vocabulary,
+};
+
+pub const FORMAT_VERSION: u32 = 1;
+const MAX_REACHED: usize = 20_000;
+const MAX_POINTS: usize = 10_000;
+const MAX_KEPT: usize = 200;
+const MAX_POINTS_OF_KEPT: usize = 150;
+/// A failing episode is varied less: most of its variations fail alike, and take long.
+const WEIGHT_OF_FAILING: f64 = 0.3;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Knowledge {
+    pub format_version: u32,
+    pub system: String,
+    /// Each with the second of the exploration in which it was first reached; 0 if an earlier one did.
+    pub reached: Signals<BTreeMap<String, u64>>,
+    pub watched: BTreeSet<String>,
+    /// The functions, file operations and words of a cluster that is left alone.
+    routine: BTreeSet<String>,
+    #[serde(with = "pairs")]
+    pub points: BTreeMap<Point, PointRecord>,
+    pub kept: Vec<KeptEpisode>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct PointRecord {
+    /// The changes that led to it.
+    pub changes: BTreeSet<Change>,
+    /// In how many episodes.
+    pub seen: u32,
+    /// How many episodes were given a fault there.
+    pub tried: u32,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct KeptEpisode {
+    pub episode: Episode,
+    /// Where a further fault can go, by round.
+    pub points: Vec<(usize, Point)>,
+    /// How much it and its variations reached first.
+    pub gain: u32,
+    pub variations: u32,
+    pub is_failing: bool,
+}
+
+impl KeptEpisode {
+    /// How likely it is to be varied, relative to the others.
+    pub fn weight(&self) -> f64 {
+        let share = if self.is_failing {
+            WEIGHT_OF_FAILING
+        } else {
+            1.0
+        };
+        share * (1.0 + f64::from(self.gain)).ln_1p() / (1.0 + f64::from(self.variations)).sqrt()
+    }
+}
+
+fn text_of(cue: &Cue) -> Option<&String> {
+    match cue {
+        Cue::Entry(text, _) | Cue::Log(_, text) => Some(text),
+        _ => None,
+    }
+}
+
+impl Knowledge {
+    pub fn is_routine(&self, point: &Point) -> bool {
+        text_of(&point.cue).is_some_and(|text| self.routine.contains(text))
+    }
+
+    /// Adds what an episode showed, and returns how much of each signal was new. The episode is kept if any was, or if
+    /// it has no fault and is the first with one of its points.
+    pub fn learn(
+        &mut self,
+        seen: Observation,
+        parent: Option<&Episode>,
+        is_failing: bool,
+        at_s: u64,
+    ) -> Signals<usize> {
+        let new = [0, 1, 2].map(|signal| {
+            let (all, before) = (&mut self.reached[signal], seen.reached[signal].iter());
+            let known = all.len();
+            for item in before {
+                if all.len() < MAX_REACHED {
+                    all.entry(item.clone()).or_insert(at_s.max(1));
+                }
+            }
+            all.len() - known
+        });
+        if !seen.watched.is_empty() && seen.watched != self.watched {
+            self.watch(seen.watched);
+        }
+        let episode = seen.episode;
+        if episode == Episode::of("", Change::Idle) {
+            let texts = seen.points.iter().filter_map(|(_, it)| text_of(&it.cue));
+            self.routine = texts.take(MAX_POINTS).cloned().collect();
+        }
+        let mut points = Vec::from_iter(seen.points);
+        points.retain(|(round, _)| *round < episode.rounds.len());
+        let known_points = self.points.len();
+        for (round, point) in &points {
+            if self.points.len() < MAX_POINTS || self.points.contains_key(point) {
+                let record = self.points.entry(point.clone()).or_default();
+                record.changes.insert(episode.rounds[*round].change);
+                record.seen = record.seen.saturating_add(1);
+            }
+        }
+        let gain = u32::try_from(new.iter().sum::<usize>()).unwrap_or(u32::MAX);
+        if let Some(parent) = self.kept.iter_mut().find(|it| Some(&it.episode) == parent) {
+            parent.gain = parent.gain.saturating_add(gain);
+        }
+        if gain > 0 || (episode.faults().count() == 0 && self.points.len() > known_points) {
+            let seen_in = |point: &Point| self.points.get(point).map_or(0, |it| it.seen);
+            points.sort_by_key(|(_, point)| (self.is_routine(point), seen_in(point)));
+            points.truncate(MAX_POINTS_OF_KEPT);
+            self.keep(KeptEpisode {
+                episode,
+                points,
+                gain,
+                variations: 0,
+                is_failing,
+            });
+        }
+        new
+    }
+
+    fn keep(&mut self, new: KeptEpisode) {
+        if new.episode.rounds.is_empty() || self.kept.iter().any(|it| it.episode == new.episode) {
+            return;
+        }
+        self.kept.push(new);
+        if self.kept.len() > MAX_KEPT {
+            self.kept.sort_by(|a, b| b.weight().total_cmp(&a.weight()));
+            self.kept.pop();
+        }
+    }
+
+    /// Forgets the functions that this build of the system lacks.
+    fn watch(&mut self, watched: BTreeSet<String>) {
+        let exists = |cue: &Cue| match cue {
+            Cue::Entry(name, _) => name.starts_with(FILE_POINT) || watched.contains(name),
+            _ => true,
+        };
+        self.points.retain(|point, _| exists(&point.cue));
+        self.kept.retain_mut(|kept| {
+            kept.points.retain(|(_, point)| exists(&point.cue));
+            kept.episode.faults().all(|(_, fault)| exists(&fault.cue))
+        });
+        self.reached[1].retain(|name, _| watched.contains(name));
+        self.watched = watched;
+    }
+
+    /// Prepares what another exploration left for use in this one.
+    pub fn carry_over(&mut self, vocabulary: &Vocabulary) {
+        let times = self.reached.iter_mut().flat_map(BTreeMap::values_mut);
+        times.for_each(|at_s| *at_s = 0);
+        self.kept.retain(|kept| vocabulary.offers(&kept.episode));
+    }
+
+    /// Adds what another shard has learnt.
+    pub fn merge(&mut self, other: Self) {
+        for (own, others) in self.reached.iter_mut().zip(other.reached) {
+            for (item, at_s) in others {
+                if own.len() < MAX_REACHED || own.contains_key(&item) {
+                    let first_s = own.entry(item).or_insert(at_s);
+                    *first_s = at_s.min(*first_s);
+                }
+            }
+        }
+        self.watched.extend(other.watched);
+        self.routine.extend(other.routine);
+        for (point, record) in other.points {
+            if self.points.len() < MAX_POINTS || self.points.contains_key(&point) {
+                let own = self.points.entry(point).or_default();
+                own.changes.extend(record.changes);
+                (own.seen, own.tried) = (own.seen.max(record.seen), own.tried.max(record.tried));
+            }
+        }
+        other.kept.into_iter().for_each(|kept| self.keep(kept));
+    }
+}
+
+/// A map as a list of pairs, since the keys of JSON are text.
+mod pairs {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    use super::{Point, PointRecord};
+
+    type Points = BTreeMap<Point, PointRecord>;
+
+    pub fn serialize<S: Serializer>(points: &Points, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(points)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Points, D::Error> {
+        Vec::<(Point, PointRecord)>::deserialize(from).map(BTreeMap::from_iter)
+    }
+}

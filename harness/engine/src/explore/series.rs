@@ -1,0 +1,384 @@
+//! The runs of an exploration: the survey, the drawn episodes, and between them the tries of findings.
+
+use std::{fs, path::PathBuf, time::Duration};
+
+use harness_core::{exit::Exit, length, seed::Seed, verdict::Verdict};
+use harness_report::campaign::{
+    CampaignRun, CampaignState, Shard,
+    exploration::{Exploration, Strategy},
+};
+use harness_run::{
+    clock,
+    load::LoadedRun,
+    scenario::file::{Condition, ScenarioFile},
+    shrink::{candidate::Proposal, search::Recurrence},
+    store::RunFolder,
+};
+
+use super::{
+    MAX_EPISODES, draw::Drawing, episode::Episode, feedback::Observation, finding::Finding,
+    state::SearchState, vocabulary::Vocabulary,
+};
+use crate::{
+    campaign::{
+        record::{Recorder, completed},
+        stored::StoredCampaign,
+    },
+    failure::Failure,
+    observer,
+    pool::{Finished, Labs, Pool, Series},
+    recorded::JudgedTry,
+    request::RunRequest,
+    results,
+};
+
+/// Tries get at most one in so many of the labs' seconds.
+const TRIES_ONE_IN: u64 = 3;
+/// The folder of the tries' results, in the exploration's.
+const TRIES: &str = "tries";
+
+enum Work {
+    Episode {
+        run: Box<CampaignRun>,
+        episode: Episode,
+        parent: Option<Episode>,
+    },
+    /// Of the finding with this index.
+    Try(usize, Proposal),
+}
+
+struct Explorer<'a> {
+    recorder: Recorder<'a>,
+    exploration: Exploration,
+    vocabulary: Vocabulary,
+    survey: Vec<Episode>,
+    state: SearchState,
+    jobs: usize,
+    /// The number of the next episode, among those of all shards.
+    number: usize,
+    /// The longest episode or try so far.
+    longest_ms: u64,
+    /// Why no more runs can be started.
+    failure: Option<Failure>,
+}
+
+/// Also after a failure, the campaign holds every episode that ended.
+pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result<(), Failure> {
+    let (exploration, mut vocabulary) = super::open(&campaign.plan)?;
+    let mut state = SearchState::of(campaign)?;
+    if let (Some(file), true) = (&exploration.kept_file, state.surveyed.is_empty()) {
+        state = SearchState::carried(SearchState::read(file, &state.knowledge.system)?.knowledge);
+        state.knowledge.carry_over(&vocabulary);
+    }
+    vocabulary
+        .settings
+        .retain(|it| !state.broken_settings.contains(&it.label));
+    state
+        .knowledge
+        .kept
+        .retain(|it| vocabulary.offers(&it.episode));
+    let shard = campaign.plan.shard.unwrap_or(Shard { number: 1, of: 1 });
+    let last = campaign.runs.keys().next_back();
+    let mut explorer = Explorer {
+        number: last.map_or(shard.number, |last| last + shard.of),
+        longest_ms: campaign
+            .runs
+            .values()
+            .map(|it| it.duration_ms)
+            .max()
+            .unwrap_or(0),
+        recorder: Recorder::new(campaign, labs),
+        survey: vocabulary.survey(),
+        jobs: pool.jobs(),
+        failure: None,
+        exploration,
+        vocabulary,
+        state,
+    };
+    let budget = explorer.recorder.left_ms().map(Duration::from_millis);
+    let outcome = pool.drive(&mut explorer, budget);
+    let spent_ms = explorer.recorder.spent_ms();
+    let Explorer {
+        recorder: Recorder { campaign, .. },
+        state,
+        failure,
+        ..
+    } = explorer;
+    campaign.plan.spent_ms = spent_ms;
+    campaign.plan.state = match pool.is_stopped() || failure.is_some() {
+        true => CampaignState::Unfinished,
+        false => CampaignState::Complete,
+    };
+    let mut stored = state.store(campaign, &explorer.vocabulary);
+    if let Some(file) = &explorer.exploration.kept_file {
+        stored = stored.and(SearchState::carried(state.knowledge).write(file));
+    }
+    outcome.and(failure.map_or(stored, Err))
+}
+
+impl Explorer<'_> {
+    /// The input of a run. The run keeps its own copy.
+    fn file_of(&self, work: &Work) -> PathBuf {
+        let name = match work {
+            Work::Episode { run, .. } => format!("episode-{}.yaml", run.number),
+            Work::Try(finding, _) => format!("try-{finding}.yaml"),
+        };
+        self.recorder.campaign.folder.join(name)
+    }
+
+    fn request(&self, work: &Work, episode: &Episode) -> Result<RunRequest, Failure> {
+        let (campaign, file) = (&self.recorder.campaign, self.file_of(work));
+        let mut failure = Condition::default();
+        match work {
+            Work::Episode { .. } => failure.checker = Some("membership".to_owned()),
+            Work::Try(at, _) => {
+                failure.signature = Some(self.state.findings[*at].signature.id.clone())
+            }
+        }
+        let scenario = self.vocabulary.scenario(episode).map(|steps| ScenarioFile {
+            reproduced: vec![failure],
+            ..steps
+        });
+        let text = serde_yaml::to_string(&scenario);
+        let text = text.map_err(|error| Failure::because("encode the episode", &error))?;
+        campaign.write(
+            &file.file_name().unwrap_or_default().to_string_lossy(),
+            &text,
+        )?;
+        let mut request = RunRequest::default().with("scenario", file.to_string_lossy());
+        if let Some(lab) = &campaign.plan.lab {
+            request = request.with("lab", lab.to_string_lossy());
+        }
+        Ok(match work {
+            // A lab has one saved cluster, and another setting would replace it.
+            Work::Episode { run, .. } => request
+                .with("seed", run.seed.as_str())
+                .with("coverage", true)
+                .with(
+                    "saved-cluster",
+                    self.vocabulary.restores && episode.setting.is_empty(),
+                )
+                .with("results", campaign.results().to_string_lossy()),
+            Work::Try(..) => request.with("results", campaign.folder.join(TRIES).to_string_lossy()),
+        })
+    }
+
+    /// The next try of the new finding that has had the fewest, if their share of the labs and the budget allows one.
+    fn next_try(&self, running: &[&Work]) -> Option<(Work, Episode)> {
+        let busy = Vec::from_iter(running.iter().filter_map(|work| match work {
+            Work::Try(at, _) => Some(*at),
+            Work::Episode { .. } => None,
+        }));
+        let budget_ms = self.recorder.campaign.plan.budget_ms?;
+        let share_ms = budget_ms.saturating_mul(self.jobs as u64) / TRIES_ONE_IN;
+        let needed_ms = self.state.tries_ms + self.longest_ms * (busy.len() as u64 + 1);
+        if !self.exploration.shrinks
+            || busy.len() >= self.jobs.div_ceil(TRIES_ONE_IN as usize)
+            || needed_ms > share_ms
+        {
+            return None;
+        }
+        let findings = self.state.findings.iter().enumerate();
+        let mut open =
+            Vec::from_iter(findings.filter(|(at, it)| !it.is_known && !busy.contains(at)));
+        open.sort_by_key(|(_, finding)| finding.tries.len());
+        open.into_iter().find_map(|(at, finding)| {
+            let (proposal, episode) = finding.progress(&self.vocabulary).next?;
+            Some((Work::Try(at, proposal), episode))
+        })
+    }
+
+    fn next_episode(&mut self, running: &[&Work]) -> Option<(Work, Episode)> {
+        if self.number > self.exploration.max_episodes.unwrap_or(MAX_EPISODES) {
+            return None;
+        }
+        let is_due = |episode: &&Episode| {
+            let runs =
+                |it: &&Work| matches!(it, Work::Episode { episode: own, .. } if own == *episode);
+            !self.state.surveyed.contains(episode) && !running.iter().any(runs)
+        };
+        // Once there is something to draw from, the survey gets every other episode.
+        let started = self.recorder.campaign.runs.len() + running.len();
+        let is_its_turn = self.state.surveyed.is_empty() || started.is_multiple_of(2);
+        let due = self
+            .survey
+            .iter()
+            .find(is_due)
+            .filter(|_| is_its_turn)
+            .cloned();
+        let seed = Seed(self.exploration.seed);
+        let mut drawing = Drawing {
+            vocabulary: &self.vocabulary,
+            knowledge: &mut self.state.knowledge,
+            rng: seed.stream("explore").draw(self.number as u64),
+        };
+        let (episode, parent) = match (due, self.exploration.strategy) {
+            (Some(episode), _) => (episode, None),
+            (None, Strategy::Random) => (drawing.random(), None),
+            (None, Strategy::Guided) => drawing.guided(),
+        };
+        let run = Box::new(CampaignRun {
+            number: self.number,
+            seed: Seed(seed.0.wrapping_add(self.number as u64)).to_string(),
+            episode: Some(episode.describe(&self.vocabulary.nodes)),
+            started_wall_ns: clock::wall_ns(),
+            ..CampaignRun::default()
+        });
+        self.number += self
+            .recorder
+            .campaign
+            .plan
+            .shard
+            .map_or(1, |shard| shard.of);
+        let work = Work::Episode {
+            run,
+            episode: episode.clone(),
+            parent,
+        };
+        Some((work, episode))
+    }
+
+    fn note(&mut self, note: &str) {
+        if self.state.add_note(note) {
+            observer::note(note);
+        }
+    }
+
+    fn record_episode(
+        &mut self,
+        run: CampaignRun,
+        (episode, parent): (Episode, Option<Episode>),
+        end: &Finished,
+    ) -> Result<(), Failure> {
+        let mut run = completed(run, end, &self.recorder.campaign.plan);
+        if self.survey.contains(&episode) && !self.state.surveyed.contains(&episode) {
+            self.state.surveyed.push(episode.clone());
+            if run.verdict.is_none() && !episode.setting.is_empty() {
+                self.note(&format!("left out {}: {}", episode.setting, end.error));
+                self.vocabulary
+                    .settings
+                    .retain(|it| it.label != episode.setting);
+                self.state.broken_settings.push(episode.setting.clone());
+            }
+        }
+        let folder = end.folder.as_deref().filter(|_| run.verdict.is_some());
+        let loaded = folder.and_then(|folder| LoadedRun::load(RunFolder::at(folder)).ok());
+        let mut seen = loaded
+            .map(|run| Observation::of(&episode, &run))
+            .unwrap_or_default();
+        for problem in std::mem::take(&mut seen.problems) {
+            self.note(&problem);
+        }
+        let (at_ms, effective) = (self.recorder.spent_ms(), seen.episode.clone());
+        let is_failing = run.verdict == Some(Verdict::Invalid);
+        let new = self
+            .state
+            .knowledge
+            .learn(seen, parent.as_ref(), is_failing, at_ms / 1000);
+        if let (Some(folder), [0, 0, 0], false, None) = (folder, new, is_failing, &run.reason) {
+            // Nothing in it is of use, and there are thousands a night.
+            if fs::remove_dir_all(folder).is_ok() {
+                let _ = results::store(self.recorder.campaign.results()).repair_latest();
+                run.folder = None;
+            }
+        }
+        let heading = match new {
+            [0, 0, 0] => format!("[{}]", run.number),
+            [states, functions, lines] => {
+                format!(
+                    "[{}] +{states} states, +{functions} functions, +{lines} lines",
+                    run.number
+                )
+            }
+        };
+        let number = run.number;
+        let added = self.recorder.add(run, &heading, end);
+        let campaign = &self.recorder.campaign;
+        let found = Some(effective)
+            .filter(|it| self.vocabulary.offers(it))
+            .unwrap_or(episode);
+        for run in campaign.runs.get(&number).into_iter() {
+            for signature in &run.signatures {
+                self.state.add_finding(Finding {
+                    is_known: campaign.known.find(run, signature).is_some(),
+                    signature: signature.clone(),
+                    found_ms: at_ms,
+                    versions: run.versions.clone(),
+                    episode: found.clone(),
+                    tries: Vec::new(),
+                });
+            }
+        }
+        added
+    }
+
+    fn record_try(&mut self, at: usize, proposal: Proposal, end: &Finished) {
+        self.state.tries_ms += length::ms(end.elapsed);
+        let finding = &mut self.state.findings[at];
+        let judged = JudgedTry::read(end);
+        let outcome = judged.map_or(Recurrence::Undecided, |it| {
+            it.recurrence(&finding.signature)
+        });
+        observer::note(&format!(
+            "try      {} {}: {}",
+            finding.signature.id,
+            proposal.dimension.as_str(),
+            outcome.as_str()
+        ));
+        finding
+            .tries
+            .push((proposal.dimension, proposal.candidate, outcome));
+    }
+}
+
+impl Series for Explorer<'_> {
+    type Key = Work;
+
+    fn next(&mut self, running: &[&Work]) -> Option<(Work, RunRequest)> {
+        if self.failure.is_some() {
+            return None;
+        }
+        let (work, episode) = self
+            .next_try(running)
+            .or_else(|| self.next_episode(running))?;
+        let request = self.request(&work, &episode);
+        Some((work, request.map_err(|it| self.failure = Some(it)).ok()?))
+    }
+
+    fn record(&mut self, work: Work, end: Finished) -> Result<(), Failure> {
+        let _ = fs::remove_file(self.file_of(&work));
+        if end.was_cut {
+            return Ok(());
+        }
+        if end.exit != Exit::HarnessFailure {
+            self.longest_ms = self.longest_ms.max(length::ms(end.elapsed));
+        }
+        match work {
+            Work::Episode {
+                run,
+                episode,
+                parent,
+            } => self.record_episode(*run, (episode, parent), &end)?,
+            Work::Try(at, proposal) => {
+                self.record_try(at, proposal, &end);
+                self.recorder.require_healed(&end)?;
+            }
+        }
+        let (state, vocabulary) = (&self.state, &self.vocabulary);
+        self.recorder.write_page_if_due(|campaign| {
+            state
+                .store(campaign, vocabulary)
+                .and_then(|()| campaign.save_plan())
+        })
+    }
+
+    fn status(&self, running: &[&Work]) -> String {
+        let [states, functions, lines] = self.state.knowledge.reached.each_ref().map(|it| it.len());
+        format!(
+            "explore: {} episodes, {} running; {states} states, {functions} functions, {lines} lines; {} findings",
+            self.recorder.campaign.runs.len(),
+            running.len(),
+            self.state.findings.len()
+        )
+    }
+}

@@ -1,0 +1,267 @@
+//! What episodes may consist of: the changes, faults and settings that `harness run` accepts for this system and lab.
+
+use std::{collections::BTreeMap, path::Path};
+
+use harness_core::membership::{FailBy, procedure::Procedure};
+use harness_nemesis::{fault::AtFunction, faults, plan::parse_trigger};
+use harness_report::campaign::Configuration;
+use harness_run::scenario::file::ScenarioFile;
+use harness_workloads::systems::OptionValues;
+use serde_json::Value;
+
+use super::episode::{Change, Cue, Episode, Injection, Victim};
+use crate::{
+    campaign::plan, failure::Failure, options::declared, request::RunRequest, run::PreparedRun,
+};
+
+/// Those that the system, the lab and the setting allow are used.
+const DEFAULT_FAULTS: [&str; 6] = [
+    "kill",
+    "partition",
+    "pause",
+    "stop",
+    "lose-writes",
+    "power-cut",
+];
+/// Settings of any system.
+const COMMON_SETTINGS: [OptionValues; 3] = [
+    &[("data-layer", "true")],
+    &[("initial", "1")],
+    &[("initial", "2")],
+];
+const INITIAL: usize = 3;
+/// Two members, a joiner and the canary.
+const FEWEST_NODES: usize = 4;
+pub const DURATIONS_MS: [u64; 3] = [1000, 2500, 6000];
+pub const MAX_DELAY_MS: u64 = 2000;
+
+/// A configuration of the system. The first of a vocabulary is the plain one, whose label is empty.
+#[derive(Clone, Debug)]
+pub struct Setting {
+    pub label: String,
+    options: BTreeMap<String, Value>,
+    pub initial: usize,
+    pub faults: Vec<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Vocabulary {
+    /// Without the canary, which the run needs for its final probes.
+    pub nodes: Vec<String>,
+    pub settings: Vec<Setting>,
+    pub join_failures: Vec<FailBy>,
+    pub procedures: Vec<Procedure>,
+    /// Whether restoring a saved cluster is faster than forming one.
+    pub restores: bool,
+}
+
+pub fn with_options(request: &RunRequest, options: OptionValues) -> RunRequest {
+    let with = |request: RunRequest, (name, value): &(&str, &str)| request.with(name, *value);
+    options.iter().fold(request.clone(), with)
+}
+
+/// Whether the fault can be injected while a process stands at a function.
+pub fn acts_at_entries(kind: &str) -> bool {
+    let fault = kind.split('/').next().and_then(faults::named);
+    fault.is_some_and(|fault| !matches!(fault.at_function, AtFunction::Refused(_)))
+}
+
+impl Vocabulary {
+    /// `faults` replaces the default kinds. Fails if a run with these options is refused, or one of these faults.
+    pub fn new(
+        configuration: &Configuration,
+        lab: Option<&Path>,
+        faults: &[String],
+    ) -> Result<Self, Failure> {
+        let request = plan::request(configuration, 0, lab);
+        let prepared = PreparedRun::new(&request)?;
+        let mut nodes = prepared.node_names();
+        if nodes.len() < FEWEST_NODES {
+            return Err(Failure::usage(format!(
+                "nodes: an exploration needs at least {FEWEST_NODES}, and the lab has {}; give it more",
+                nodes.len()
+            )));
+        }
+        nodes.pop();
+        let initial = INITIAL.min(nodes.len() - 1);
+        let request = request.with("initial", initial);
+        let kinds = match faults {
+            [] => DEFAULT_FAULTS.map(str::to_owned).to_vec(),
+            given => given.to_vec(),
+        };
+        let with_fault = |request: &RunRequest, kind: &str| {
+            PreparedRun::new(
+                &request
+                    .clone()
+                    .with("nemesis", format!("{kind}:{}", nodes[0])),
+            )
+        };
+        let system = prepared.config.system;
+        let others = system.settings.iter().chain(&COMMON_SETTINGS).copied();
+        let mut settings = Vec::new();
+        for options in [OptionValues::default()].into_iter().chain(others) {
+            let is_fixed = |(name, _): &(&str, &str)| configuration.options.contains_key(*name);
+            let varied = with_options(&request, options);
+            let own = options.iter().find(|(name, _)| *name == "initial");
+            let own = own.and_then(|(_, count)| count.parse().ok());
+            if options.iter().any(is_fixed)
+                || own >= Some(initial)
+                || PreparedRun::new(&varied).is_err()
+            {
+                continue;
+            }
+            let label = options
+                .iter()
+                .map(|(name, value)| format!("{name} {value}"));
+            let offered = kinds
+                .iter()
+                .filter(|kind| with_fault(&varied, kind).is_ok());
+            settings.push(Setting {
+                label: Vec::from_iter(label).join(", "),
+                faults: offered.cloned().collect(),
+                options: scenario_options(&varied)?,
+                initial: own.unwrap_or(initial),
+            });
+        }
+        for kind in faults {
+            if settings
+                .iter()
+                .all(|setting| !setting.faults.contains(kind))
+            {
+                with_fault(&request, kind).map_err(|failure| {
+                    Failure::usage(failure.message.replacen("nemesis: ", "faults: ", 1))
+                })?;
+            }
+        }
+        let is_offered = |procedure: &&Procedure| {
+            PreparedRun::new(&request.clone().with("changes", procedure.as_str())).is_ok()
+        };
+        let mut join_failures = system.join_failures.to_vec();
+        // Such a join may wait for minutes, which is no hang. A partition tries the same, and is known as a fault.
+        join_failures.retain(|by| *by != FailBy::UnreachableMember);
+        Ok(Self {
+            settings,
+            join_failures,
+            procedures: Procedure::ALL.iter().filter(is_offered).copied().collect(),
+            restores: prepared.config.gains_by_restoring(),
+            nodes,
+        })
+    }
+
+    pub fn setting(&self, episode: &Episode) -> Option<&Setting> {
+        self.settings.iter().find(|it| it.label == episode.setting)
+    }
+
+    /// Every change of this node, whatever its standing.
+    pub fn changes_of(&self, node: usize) -> impl Iterator<Item = Change> {
+        let failed = self
+            .join_failures
+            .iter()
+            .map(move |by| Change::Join(node, Some(*by)));
+        let procedures = self
+            .procedures
+            .iter()
+            .map(move |it| Change::Procedure(node, *it));
+        let plain = [Change::Remove, Change::Leave, Change::ForceRemove].map(|it| it(node));
+        [Change::Join(node, None)]
+            .into_iter()
+            .chain(plain)
+            .chain(failed)
+            .chain(procedures)
+    }
+
+    /// Each change and each setting once, without faults. They show which triggers there are.
+    pub fn survey(&self) -> Vec<Episode> {
+        let initial = self.settings.first().map_or(INITIAL, |plain| plain.initial);
+        // The first node leads a new cluster.
+        let changes = [Change::Idle, Change::Remove(0)].into_iter();
+        let changes = changes
+            .chain(self.changes_of(initial))
+            .chain(self.changes_of(initial - 1));
+        let settings = self.settings.iter().skip(1);
+        let settings = settings.map(|it| Episode::of(&it.label, Change::Join(it.initial, None)));
+        let all = changes
+            .map(|change| Episode::of("", change))
+            .chain(settings);
+        all.filter(|episode| self.offers(episode)).collect()
+    }
+
+    /// Whether the episode can run here. One that is not offered, as from another's file, must not be used.
+    pub fn offers(&self, episode: &Episode) -> bool {
+        let Some(setting) = self.setting(episode) else {
+            return false;
+        };
+        let has_change = |change: Change| {
+            let subject = change.subject();
+            subject.is_none_or(|node| self.changes_of(node).any(|it| it == change))
+        };
+        episode.is_permitted(setting.initial, self.nodes.len())
+            && episode.rounds.iter().all(|round| has_change(round.change))
+            && episode
+                .faults()
+                .all(|(_, fault)| self.offers_fault(setting, fault))
+    }
+
+    fn offers_fault(&self, setting: &Setting, fault: &Injection) -> bool {
+        let fits_target = match fault.target {
+            Victim::Mute(_) | Victim::Deaf(_) => fault.kind == "partition",
+            Victim::All => fault.kind != "partition",
+            _ => true,
+        };
+        let fits_cue = match &fault.cue {
+            Cue::Entry(name, _) => {
+                let has_layer = setting.options.get("data-layer") == Some(&true.into());
+                matches!(fault.target, Victim::Node(_))
+                    && acts_at_entries(&fault.kind)
+                    && (has_layer || !name.starts_with(harness_core::trigger::FILE_POINT))
+            }
+            _ => true,
+        };
+        setting.faults.contains(&fault.kind)
+            && fits_target
+            && fits_cue
+            && is_writable(&fault.cue)
+            && DURATIONS_MS.contains(&fault.duration_ms)
+            && fault.nodes().all(|node| node < self.nodes.len())
+    }
+
+    /// The scenario of an offered episode, without conditions.
+    pub fn scenario(&self, episode: &Episode) -> Option<ScenarioFile> {
+        let setting = self.setting(episode)?;
+        Some(ScenarioFile {
+            title: episode.describe(&self.nodes),
+            options: setting.options.clone(),
+            steps: episode.steps(setting.initial, &self.nodes),
+            ..ScenarioFile::default()
+        })
+    }
+}
+
+/// Whether the cue's text, which comes from a node, stays text in a trigger.
+pub fn is_writable(cue: &Cue) -> bool {
+    match cue {
+        Cue::During(ms) => *ms <= MAX_DELAY_MS,
+        Cue::Entry(name, nth) => {
+            !name.contains([',', '$', '#', '@', '"'])
+                && parse_trigger(&format!("fn={name}#{nth}")).is_ok()
+        }
+        Cue::Log(_, words) => {
+            let is_plain = words
+                .chars()
+                .all(|it| it.is_ascii_alphabetic() || it == ' ');
+            is_plain && parse_trigger(&format!("log={words}")).is_ok()
+        }
+        _ => true,
+    }
+}
+
+/// The request's options with their declared types, except those that a scenario does not name.
+fn scenario_options(request: &RunRequest) -> Result<BTreeMap<String, Value>, Failure> {
+    let mut options = BTreeMap::new();
+    for option in declared::all().filter(|option| !["lab", "seed"].contains(&option.name)) {
+        if let Some(given) = request.options.get(option.name) {
+            options.insert(option.name.to_owned(), option.typed(given)?);
+        }
+    }
+    Ok(options)
+}

@@ -1,0 +1,160 @@
+//! What an exploration adds to a campaign: how its episodes are drawn, what they reached, and its findings.
+
+use std::path::PathBuf;
+
+use harness_core::rate::Rate;
+use serde::{Deserialize, Serialize};
+
+use super::text::duration;
+use crate::{number, text::shell_word};
+
+/// Points of one curve, at most.
+const CURVE_POINTS: usize = 200;
+/// The size of a curve's drawing, as in the template.
+const WIDTH: u64 = 300;
+const HEIGHT: usize = 100;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Strategy {
+    /// Varies the episodes that reached something new.
+    #[default]
+    Guided,
+    /// Draws each episode anew, from the same changes, faults and triggers.
+    Random,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Exploration {
+    pub strategy: Strategy,
+    pub seed: u64,
+    /// Whether new findings are replayed and shrunk.
+    pub shrinks: bool,
+    /// Empty for the default kinds.
+    pub faults: Vec<String>,
+    /// Of all shards together.
+    pub max_episodes: Option<usize>,
+    /// Carries the kept episodes from one exploration to the next.
+    pub kept_file: Option<PathBuf>,
+    #[serde(flatten)]
+    pub result: ExplorationResult,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ExplorationResult {
+    pub curves: Vec<Curve>,
+    /// Episodes that are kept to be varied.
+    pub kept: usize,
+    /// Functions that were watched.
+    pub watched: usize,
+    pub never_entered: Vec<String>,
+    pub findings: Vec<FindingSummary>,
+    /// What could not be watched or tried.
+    pub notes: Vec<String>,
+}
+
+/// How much of one kind of feedback was reached over time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Curve {
+    pub name: String,
+    /// Each is a second and the count by then. The count at 0 is from earlier explorations.
+    pub points: Vec<(u64, usize)>,
+}
+
+/// The first of the signatures that differ only in their crash point.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FindingSummary {
+    pub id: String,
+    pub words: String,
+    pub is_known: bool,
+    pub found_ms: u64,
+    /// The smallest one that failed so.
+    pub episode: String,
+    /// Of the replays on fresh clusters.
+    pub rate: Rate,
+    pub is_shrunk: bool,
+    pub scenario: PathBuf,
+}
+
+impl Curve {
+    pub fn new(name: &str, first_seen_s: impl Iterator<Item = u64>) -> Self {
+        let mut times_s = Vec::from_iter(first_seen_s);
+        times_s.sort_unstable();
+        let step_s = times_s.last().map_or(0, |last| last / CURVE_POINTS as u64) + 1;
+        let mut points: Vec<(u64, usize)> = vec![(0, 0)];
+        for (at_s, count) in times_s.into_iter().zip(1..) {
+            points.pop_if(|last| last.0.div_ceil(step_s) == at_s.div_ceil(step_s));
+            points.push((at_s, count));
+        }
+        Self {
+            name: name.to_owned(),
+            points,
+        }
+    }
+
+    pub fn total(&self) -> usize {
+        self.points.last().map_or(0, |last| last.1)
+    }
+
+    /// An SVG path of steps, up to the end of the exploration.
+    pub fn path(&self, spent_ms: &u64) -> String {
+        let x = |at_s: u64| (at_s.saturating_mul(1000 * WIDTH) / spent_ms.max(&1)).min(WIDTH);
+        let y = |count: usize| {
+            HEIGHT - (count.saturating_mul(HEIGHT) / self.total().max(1)).min(HEIGHT)
+        };
+        let steps = self
+            .points
+            .iter()
+            .map(|(at_s, count)| format!("H{}V{}", x(*at_s), y(*count)));
+        format!("M0 {HEIGHT}{}H{WIDTH}", String::from_iter(steps))
+    }
+}
+
+impl ExplorationResult {
+    /// For example `reached 120 states of membership, 80 functions; 31 episodes kept`.
+    pub fn reached(&self) -> String {
+        let curves = self.curves.iter();
+        let each = curves.map(|it| format!("{} {}", number::count(it.total() as u64), it.name));
+        let kept = number::counted(self.kept as u64, "episode");
+        format!("reached {}; {kept} kept", Vec::from_iter(each).join(", "))
+    }
+}
+
+impl FindingSummary {
+    pub fn status(&self) -> &'static str {
+        if self.is_known { "known" } else { "new" }
+    }
+
+    /// When it was found, and what became of it.
+    pub fn history(&self) -> String {
+        let then = match (self.rate.tries, self.rate.seen, self.is_shrunk) {
+            (0, ..) => "not replayed".to_owned(),
+            (tries, 0, _) => format!(
+                "did not come again in {}",
+                number::counted(tries as u64, "replay")
+            ),
+            (.., true) => format!("reproduced in {}, and shrunk", self.rate),
+            _ => format!("reproduced in {}; it may be smaller", self.rate),
+        };
+        format!("found after {}; {then}", duration(self.found_ms))
+    }
+
+    pub fn command(&self) -> String {
+        let file = self.scenario.display().to_string();
+        format!("harness scenario run {}", shell_word(&file))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_curve_counts_what_was_reached_by_each_time() {
+        let curve = Curve::new("states", [30, 0, 10, 10, 0].into_iter());
+        assert_eq!(curve.points, [(0, 2), (10, 4), (30, 5)]);
+        assert_eq!(curve.path(&60_000), "M0 100H0V60H50V20H150V0H300");
+        let long = Curve::new("states", 1..=20_000);
+        assert!(long.points.len() <= CURVE_POINTS + 2 && long.total() == 20_000);
+    }
+}
