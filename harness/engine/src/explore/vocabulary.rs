@@ -129,7 +129,11 @@ impl Vocabulary {
                 .all(|setting| !setting.faults.contains(kind))
             {
                 with_fault(&request, kind).map_err(|failure| {
-                    Failure::usage(failure.message.replacen("nemesis: ", "faults: ", 1))
+                    let message = failure.message.replacen("nemesis: ", "faults: ", 1);
+                    Failure::usage(match message.split_once("choose another --workload") {
+                        Some((problem, _)) => format!("{problem}leave it out"),
+                        None => message,
+                    })
                 })?;
             }
         }
