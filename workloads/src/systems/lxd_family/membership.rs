@@ -95,6 +95,7 @@ impl<F: Flavor> Cluster<F> {
             .map_err(|error| {
                 ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), error.to_string()))
             })?;
+        let _under_way = self.joins.begin(member.name.as_str());
         let output = self
             .init(member, &preseed, deadline)
             .await

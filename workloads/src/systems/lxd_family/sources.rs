@@ -76,6 +76,12 @@ impl<F: Flavor> Cluster<F> {
         (columns, table): Query,
         deadline: Duration,
     ) -> Rows {
+        // `/internal/sql` ignores the lock with which a join keeps other queries out. If it dials the daemon itself
+        // while `Gateway.init` waits for the gateway's lock, the join deadlocks.
+        if database == Database::Global && self.joins.has(node.name.as_str()) {
+            let message = "it is joining, and a query of the global database could deadlock it";
+            return Err(unread(UnreadKind::Refused, message.to_owned()));
+        }
         let query = format!("SELECT {columns} FROM {table}");
         let error = match self.sql(node, database, &query, deadline).await {
             Ok(rows) => return Ok(rows),

@@ -27,6 +27,7 @@ use super::{
     supervised::{Supervised, kill_other_systems},
 };
 
+pub(super) mod joins;
 pub(super) mod obstacle;
 mod procedures;
 mod process;
@@ -107,6 +108,7 @@ pub struct RestDaemon<P> {
     pub(super) options: Arc<P>,
     pub(super) nodes: Arc<[Node]>,
     pub(super) disk: Arc<raft_disk::FolderReader>,
+    pub(super) joins: Arc<joins::JoinsUnderWay>,
     tls: Arc<tls::Clients>,
 }
 
@@ -142,6 +144,7 @@ impl<P: Product> RestDaemon<P> {
             options: Arc::new(options),
             nodes: nodes.into(),
             disk: Arc::default(),
+            joins: Arc::default(),
             tls: Arc::default(),
         }
     }
