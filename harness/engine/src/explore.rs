@@ -14,7 +14,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use harness_config::options::{Type, unquoted};
+use harness_config::options::unquoted;
 use harness_report::campaign::{
     CampaignPlan, Configuration, FORMAT_VERSION, exploration::Exploration,
 };
@@ -98,7 +98,9 @@ pub fn plan(given: &RunRequest, exploration: Exploration) -> Result<CampaignPlan
             simulated: false,
             files: options
                 .iter()
-                .filter_map(|(name, value)| with_absolute_paths(name, value))
+                .filter_map(|(name, value)| {
+                    Some((name.clone(), declared::with_paths(name, value, absolute)?))
+                })
                 .collect(),
             options,
         }],
@@ -112,17 +114,6 @@ pub fn plan(given: &RunRequest, exploration: Exploration) -> Result<CampaignPlan
         SearchState::read(&file, system.name)?;
     }
     Ok(plan)
-}
-
-fn with_absolute_paths(option: &str, value: &str) -> Option<(String, String)> {
-    let resolve = |path: &str| absolute(Path::new(path)).display().to_string();
-    let value = match declared::all().find(|known| known.name == option)?.value {
-        _ if option == "system" && from_file::is_path(value) => resolve(value),
-        Type::Paths(_) => Vec::from_iter(value.split(',').map(resolve)).join(","),
-        Type::Path(_) | Type::File => resolve(value),
-        _ => return None,
-    };
-    Some((option.to_owned(), value))
 }
 
 fn open(plan: &CampaignPlan) -> Result<(Exploration, Vocabulary), Failure> {

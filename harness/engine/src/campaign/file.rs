@@ -9,12 +9,11 @@ use std::{
 };
 
 use harness_config::{
-    options::{Type, positive_time},
+    options::positive_time,
     yaml::{Document, YamlError, YamlStep},
 };
 use harness_core::seed::Seed;
 use harness_report::text::{VALUE_CHARS, one_line, slug};
-use harness_workloads::systems::from_file;
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
 
@@ -168,15 +167,7 @@ impl CampaignFile {
 
     /// The value with absolute paths, if it names files.
     pub fn resolved(&self, option: &str, value: &str) -> Option<String> {
-        let absolute = |path: &str| self.beside(Path::new(path)).display().to_string();
-        match declared::all().find(|known| known.name == option)?.value {
-            _ if option == "nemesis" => Some(format!("@{}", absolute(value.strip_prefix('@')?))),
-            _ if option == "system" && from_file::is_path(value) => Some(absolute(value)),
-            _ if option == "scenario" && !value.contains(['.', '/']) => None,
-            Type::Paths(_) => Some(value.split(',').map(absolute).collect::<Vec<_>>().join(",")),
-            Type::Path(_) | Type::File => Some(absolute(value)),
-            _ => None,
-        }
+        declared::with_paths(option, value, |path| self.beside(path))
     }
 
     fn error(&self, field: &[YamlStep<'_>], message: impl Display) -> YamlError {

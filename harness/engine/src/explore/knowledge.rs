@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::{
     episode::{Change, Cue, Episode},
     feedback::{Observation, Point, Signals},
-    vocabulary::Vocabulary,
 };
 
 pub const FORMAT_VERSION: u32 = 1;
@@ -162,11 +161,10 @@ impl Knowledge {
         self.watched = watched;
     }
 
-    /// Prepares what another exploration left for use in this one.
-    pub fn carry_over(&mut self, vocabulary: &Vocabulary) {
+    /// Counts what another exploration reached as reached before this one began.
+    pub fn carry_over(&mut self) {
         let times = self.reached.iter_mut().flat_map(BTreeMap::values_mut);
         times.for_each(|at_s| *at_s = 0);
-        self.kept.retain(|kept| vocabulary.offers(&kept.episode));
     }
 
     /// Adds what another shard has learnt.

@@ -68,7 +68,7 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
     let mut state = SearchState::of(campaign)?;
     if let (Some(file), true) = (&exploration.kept_file, state.surveyed.is_empty()) {
         state = SearchState::carried(SearchState::read(file, &state.knowledge.system)?.knowledge);
-        state.knowledge.carry_over(&vocabulary);
+        state.knowledge.carry_over();
     }
     vocabulary
         .settings

@@ -161,7 +161,7 @@ fn the_kept_set_is_bounded_and_is_carried_without_what_a_build_lacks() {
     );
 
     let mut carried = SearchState::read(&file, "dqlite").unwrap().knowledge;
-    carried.carry_over(&vocabulary);
+    carried.carry_over();
     let cues = |knowledge: &Knowledge| {
         let faults = knowledge.kept.iter().flat_map(|it| it.episode.faults());
         BTreeSet::from_iter(faults.map(|(_, it)| it.cue.clone()))

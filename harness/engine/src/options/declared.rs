@@ -1,7 +1,12 @@
 //! The options that every run has, and the list of all options with those of systems and workloads.
 
+use std::path::{Path, PathBuf};
+
 use harness_config::options::{OptionSpec, Type};
-use harness_workloads::{systems, workload};
+use harness_workloads::{
+    systems::{self, from_file},
+    workload,
+};
 
 pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
@@ -160,4 +165,21 @@ pub fn all() -> impl Iterator<Item = &'static OptionSpec> {
     COMMON
         .iter()
         .chain(of_workloads().chain(of_systems()).map(|(_, option)| option))
+}
+
+/// An option's value with each path replaced, if it names files.
+pub(crate) fn with_paths(
+    option: &str,
+    value: &str,
+    replace: impl Fn(&Path) -> PathBuf,
+) -> Option<String> {
+    let replaced = |path: &str| replace(Path::new(path)).display().to_string();
+    match all().find(|known| known.name == option)?.value {
+        _ if option == "nemesis" => Some(format!("@{}", replaced(value.strip_prefix('@')?))),
+        _ if option == "system" && from_file::is_path(value) => Some(replaced(value)),
+        _ if option == "scenario" && !value.contains(['.', '/']) => None,
+        Type::Paths(_) => Some(value.split(',').map(replaced).collect::<Vec<_>>().join(",")),
+        Type::Path(_) | Type::File => Some(replaced(value)),
+        _ => None,
+    }
 }
