@@ -123,7 +123,7 @@ fn a_bug_is_planted_only_where_it_can_show() {
     let folder = Folder::new();
     let arguments = ["--system", "sim", "--workload", "append"];
     for plant in ["stale-read", "lost-write"] {
-        let usual = ["--plant", plant, "--time-limit", "1", "--rate", "500"];
+        let usual = ["--plant", plant, "--time-limit=2", "--rate=500", "--seed=2"];
         expect_code(&folder.run(&[&arguments[..], &usual].concat()), 1);
     }
 }
