@@ -135,6 +135,7 @@ pub(super) fn one_leader_per_term(analysis: &MembershipAnalysis<'_>) -> Judgemen
                     && (at.leader.is_some() || at.index.is_none())
             })
         })
+        .filter(|name| !has_no_log(analysis, name))
         .collect();
     if !silent.is_empty() {
         judgement.gaps.push((
@@ -143,6 +144,16 @@ pub(super) fn one_leader_per_term(analysis: &MembershipAnalysis<'_>) -> Judgemen
         ));
     }
     judgement
+}
+
+/// Whether the node's raft was empty when it was last read. So is that of a spare, which has no term and cannot lead.
+fn has_no_log(analysis: &MembershipAnalysis<'_>, node: &str) -> bool {
+    let last = analysis.by_copy.iter().filter_map(|copy| copy.last());
+    last.map(|at| &analysis.readings[*at]).any(|reading| {
+        let view = reading.view;
+        (view.source, &*view.node, view.raft) == (Source::Raft, node, None)
+            && reading.members.as_ref().is_some_and(Vec::is_empty)
+    })
 }
 
 /// Warns if two nodes name different leaders at once. Without terms this is not proof of a violation.

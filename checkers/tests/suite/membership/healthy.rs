@@ -30,6 +30,26 @@ fn a_spare_that_missed_its_demotion_has_no_say_on_roles() {
 }
 
 #[test]
+fn a_member_that_never_got_the_log_has_no_term_to_read() {
+    let mut run = load(&folder("demoted-spare"));
+    let is_own = |view: &View| view.source == Source::Raft && &*view.node == "n2";
+    let terms = |run: &ModelRun| result(run, "one-leader-per-term").verdict;
+    // The recorded answers lack either the term or the leader.
+    for at in run.views.iter_mut().filter_map(|view| view.raft.as_mut()) {
+        (at.term, at.leader) = (Some(2), Some(1));
+    }
+    assert_eq!(terms(&run), Verdict::Valid);
+    for view in run.views.iter_mut().filter(|view| is_own(view)) {
+        view.raft = None;
+    }
+    assert_eq!(terms(&run), Verdict::Unknown);
+    for view in run.views.iter_mut().filter(|view| is_own(view)) {
+        view.reading = Reading::Members(Vec::new());
+    }
+    assert_eq!(terms(&run), Verdict::Valid);
+}
+
+#[test]
 fn a_removal_is_not_called_refused_right_after_one_that_may_have_worked() {
     let mut run = load(&folder("forced-removal-worked"));
     let way_out = |run: &ModelRun| {
