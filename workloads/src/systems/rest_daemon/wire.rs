@@ -244,6 +244,10 @@ impl<P: Product> RestDaemon<P> {
             .iter()
             .find(|server| server.address == address)
             .ok_or_else(|| failed(format!("the leader lists no member at {address}")))?;
+        // dqlite refuses a transfer to the leader itself.
+        if target.id == leader.node.id {
+            return Ok(());
+        }
         if target.role != Some(dqlite_wire::Role::Voter) {
             return Err(failed(format!(
                 "{} has no vote, so it cannot lead",
