@@ -4,13 +4,20 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::{ChangeError, Kill, Start};
-use harness_core::membership::procedure::{Procedure, other_address};
+use harness_core::{
+    event::OpError,
+    membership::{
+        procedure::{Procedure, other_address},
+        refusal::NoAnswer,
+    },
+};
 use harness_lab::{Exec, Node, shell::quote};
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tokio::time::timeout;
 
-use super::{Microcluster, options::PROGRAM};
+use super::{Microcluster, MicroclusterOptions, options::PROGRAM};
 use crate::systems::{
     certificate::KeyPair,
     procedures::{Procedures, fetch, interrupted, run, source_last, unreadable},
@@ -115,6 +122,15 @@ impl Procedures for Microcluster {
         new: &KeyPair,
         limit: Duration,
     ) -> Result<(), ChangeError> {
+        // Until its database is open, a member replaces only its own certificate, and answers with success.
+        let ready = timeout(limit / 2, MicroclusterOptions::wait_ready(self, via)).await;
+        if !matches!(ready, Ok(Ok(()))) {
+            let message = format!("{} is not ready, so the request was not sent", via.name);
+            return Err(ChangeError::Refused(OpError {
+                kind: NoAnswer::NotSent.as_str().to_owned(),
+                message,
+            }));
+        }
         let (path, body) = (
             "/core/1.0/cluster/certificates/cluster",
             json!({ "cert": new.certificate, "key": new.key }),
