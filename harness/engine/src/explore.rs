@@ -16,7 +16,8 @@ use std::{collections::BTreeMap, path::Path};
 
 use harness_config::options::unquoted;
 use harness_report::campaign::{
-    CampaignPlan, Configuration, FORMAT_VERSION, exploration::Exploration,
+    CampaignPlan, Configuration, FORMAT_VERSION,
+    exploration::{Exploration, OmittedEpisodes},
 };
 use harness_workloads::systems::from_file;
 
@@ -53,8 +54,9 @@ const LOAD: [(&str, &str); 3] = [
     ("rate", "5"),
     ("concurrency", "4"),
 ];
-/// A change that a fault has left waiting takes this long. Machines keep the default.
-const CHANGE_TIMEOUT: &str = "30s";
+/// A change that a fault has left waiting takes this long. Machines keep the default. Raft takes 50 s to give up
+/// the promotion of a member that is down, and a join that waits for that is no hang.
+const CHANGE_TIMEOUT: &str = "75s";
 
 /// The plan of an exploration. `given` has the options that choose the system and the lab; they are not varied.
 pub fn plan(given: &RunRequest, exploration: Exploration) -> Result<CampaignPlan, Failure> {
@@ -157,7 +159,11 @@ pub(crate) fn merge(merged: &mut StoredCampaign, shards: &[StoredCampaign]) -> R
     let (_, vocabulary) = open(&merged.plan)?;
     let mut state = SearchState::default();
     let mut findings = Vec::new();
+    let mut omitted = OmittedEpisodes::default();
     for shard in shards {
+        if let Some(exploration) = &shard.plan.exploration {
+            omitted.merge(&exploration.omitted);
+        }
         let own = SearchState::of(shard)?;
         state.knowledge.system.clone_from(&own.knowledge.system);
         state.knowledge.format_version = own.knowledge.format_version;
@@ -167,6 +173,9 @@ pub(crate) fn merge(merged: &mut StoredCampaign, shards: &[StoredCampaign]) -> R
         for note in &own.notes {
             state.add_note(note);
         }
+    }
+    if let Some(exploration) = &mut merged.plan.exploration {
+        exploration.omitted = omitted;
     }
     findings.sort_by_key(|finding| (finding.tries.is_empty(), finding.found_ms));
     findings

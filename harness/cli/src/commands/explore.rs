@@ -5,7 +5,7 @@ use harness_engine::{
     campaign::absolute, explore, failure::Failure, request::RunRequest,
     results::known::KnownSignatures, run::fresh_seed,
 };
-use harness_report::campaign::exploration::{Exploration, ExplorationResult, Strategy};
+use harness_report::campaign::exploration::{Exploration, Strategy};
 use serde_json::json;
 
 use super::campaign::{self, Allotment};
@@ -36,7 +36,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         faults: args.faults.iter().map(|it| it.trim().to_owned()).collect(),
         max_episodes: args.max_episodes,
         kept_file: args.kept.as_deref().map(absolute),
-        result: ExplorationResult::default(),
+        ..Exploration::default()
     };
     let mut plan = explore::plan(&request(args)?, exploration)?;
     plan.shard = args.shard;

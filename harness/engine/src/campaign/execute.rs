@@ -119,7 +119,7 @@ impl Series for Scheduler<'_> {
         self.ended += 1;
         note_duration(&mut self.shortest_ms, &run);
         let heading = format!("[{}/{}]", self.ended, self.planned);
-        self.recorder.add(run, &heading, &end)?;
+        self.recorder.add(run, &heading, false, &end)?;
         self.recorder.write_page_if_due(|_| Ok(()))
     }
 

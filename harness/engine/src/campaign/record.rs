@@ -18,13 +18,15 @@ use crate::{
     failure::Failure,
     observer,
     pool::{Finished, Labs},
-    results::signatures::{command_line, without_defaults},
+    results::signatures::{Signature, command_line, without_defaults},
 };
 
 /// The page is written after a run if it is this many times as old as writing it took.
 const PAGE_PAUSE_FACTOR: u32 = 10;
 /// After this many errors in a row, the machine is taken to be broken.
 const MAX_ERRORS_IN_A_ROW: usize = 10;
+/// Recorded episodes with one signature, after which further ones are only counted.
+const EXAMPLES: usize = 10;
 
 pub struct Recorder<'a> {
     pub campaign: &'a mut StoredCampaign,
@@ -57,11 +59,13 @@ impl<'a> Recorder<'a> {
         Some(budget_ms.saturating_sub(self.spent_ms()))
     }
 
-    /// Stores and shows a run. `heading` follows its outcome.
+    /// Stores and shows a run. `heading` follows its outcome. An episode that is `routine`, and fails only as enough
+    /// others did, is counted and deleted.
     pub fn add(
         &mut self,
         mut run: CampaignRun,
         heading: &str,
+        routine: bool,
         end: &Finished,
     ) -> Result<(), Failure> {
         run.spent_ms = self.spent_ms();
@@ -85,7 +89,10 @@ impl<'a> Recorder<'a> {
                 .map_or("new", |_| "known");
             format!("{status} {} {}", signature.id, signature.words)
         }));
-        self.campaign.append(run)?;
+        match routine && self.is_covered(&run) {
+            true => self.campaign.omit(&run)?,
+            false => self.campaign.append(run)?,
+        }
         observer::note(&lines.join("\n"));
         if self.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
             return Err(Failure::harness(format!(
@@ -93,6 +100,19 @@ impl<'a> Recorder<'a> {
             )));
         }
         self.require_healed(end)
+    }
+
+    fn is_covered(&self, run: &CampaignRun) -> bool {
+        let has_examples = |signature: &Signature| {
+            let is_known = |run: &CampaignRun| self.campaign.known.find(run, signature).is_some();
+            let is_example = |other: &&CampaignRun| {
+                other.signatures.iter().any(|it| it.id == signature.id)
+                    && is_known(other) == is_known(run)
+            };
+            self.campaign.runs.values().filter(is_example).count() >= EXAMPLES
+        };
+        let is_unexplained = run.verdict == Some(Verdict::Invalid) && run.signatures.is_empty();
+        run.reason.is_none() && !is_unexplained && run.signatures.iter().all(has_examples)
     }
 
     /// Fails if the run left faults in a lab that the pool cannot replace.
@@ -166,4 +186,53 @@ fn with_original_files(
         }
     }
     arguments
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_report::campaign::exploration::Exploration;
+
+    use super::*;
+    use crate::{explore, request::RunRequest, results::known::KnownSignatures};
+
+    #[test]
+    fn episodes_that_repeat_others_are_counted_without_a_record() {
+        let results = tempfile::tempdir().unwrap();
+        let plan = explore::plan(&RunRequest::default(), Exploration::default()).unwrap();
+        let known = KnownSignatures::default();
+        let mut campaign = StoredCampaign::create(results.path(), plan, known).unwrap();
+        let mut recorder = Recorder::new(&mut campaign, Labs::None);
+        let end = Finished {
+            exit: Exit::Valid,
+            folder: None,
+            error: String::new(),
+            elapsed: std::time::Duration::ZERO,
+            was_cut: false,
+        };
+        let signature = Signature {
+            id: "0000000a".to_owned(),
+            system: "dqlite".to_owned(),
+            ..Signature::default()
+        };
+        for number in 1..=60 {
+            let mut run = CampaignRun {
+                number,
+                verdict: Some(Verdict::Valid),
+                episode: Some("no change".to_owned()),
+                ..CampaignRun::default()
+            };
+            if number % 2 == 0 {
+                run.verdict = Some(Verdict::Invalid);
+                run.signatures.push(signature.clone());
+            }
+            recorder.add(run, "", number < 60, &end).unwrap();
+        }
+        let folder = campaign.folder.clone();
+        drop(campaign);
+        let summary = StoredCampaign::open(&folder, None).unwrap();
+        let summary = summary.write_reports().unwrap();
+        assert_eq!(summary.runs.len(), EXAMPLES + 1);
+        assert_eq!((summary.counts.valid, summary.counts.invalid), (30, 30));
+        assert_eq!(summary.signatures[0].frequency(), "30 of 60 (38–62 %)");
+    }
 }

@@ -10,7 +10,11 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use harness_core::{text::decode, verdict::Verdict};
+use harness_core::{
+    membership::{JOIN, REMOVE, RETRY_UNWIPED, procedure::Procedure},
+    text::decode,
+    verdict::{CheckResult, Verdict},
+};
 use harness_report::{
     campaign::{
         CampaignPlan, CampaignRun, CampaignSummary, FORMAT_VERSION, KnownAs, SignatureHistory,
@@ -275,6 +279,21 @@ impl StoredCampaign {
         .map_err(unwritable(&path))
     }
 
+    /// Counts an episode without a record of it, and deletes its run.
+    pub fn omit(&mut self, run: &CampaignRun) -> Result<(), Failure> {
+        if let Some(exploration) = &mut self.plan.exploration {
+            exploration.omitted.add(run);
+        }
+        self.plan.spent_ms = run.spent_ms;
+        self.save_plan()?;
+        if let Some(folder) = &run.folder
+            && fs::remove_dir_all(self.results().join(folder)).is_ok()
+        {
+            let _ = crate::results::store(self.results()).repair_latest();
+        }
+        Ok(())
+    }
+
     pub fn spent_ms(&self) -> u64 {
         self.runs
             .values()
@@ -381,6 +400,21 @@ fn read_journal(path: &Path, plan: &CampaignPlan) -> Result<BTreeMap<usize, Camp
     Ok(runs)
 }
 
+/// Whether the result is unknown only because a trigger did not fire, a kind of change never succeeded, or a fault was
+/// too short to judge a restart during it.
+fn is_expected_of_a_search(result: &CheckResult) -> bool {
+    let by_f = result.figures.get("by_f").and_then(|it| it.as_object());
+    let is_change =
+        |f: &str| [JOIN, REMOVE].contains(&f) || Procedure::ALL.iter().any(|it| it.as_str() == f);
+    match (result.checker.as_str(), by_f) {
+        ("stats", Some(by_f)) => {
+            let mut never = by_f.iter().filter(|(_, counts)| counts["ok"] == 0);
+            !by_f.is_empty() && never.all(|(f, _)| is_change(f) || f == RETRY_UNWIPED)
+        }
+        (checker, _) => ["faults", "restart-one-restores"].contains(&checker),
+    }
+}
+
 /// Fills in verdict, signatures and versions from the stored run.
 pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
     let Some(file) = &stored.verdict else { return };
@@ -403,8 +437,7 @@ pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
         ),
         None => "no checker applied".to_owned(),
     });
-    if run.episode.is_some() && names.iter().all(|name| ["faults", "stats"].contains(name)) {
-        // A search expects that some triggers do not fire, and that the only join of an episode fails.
+    if run.episode.is_some() && undecided.clone().all(is_expected_of_a_search) {
         run.reason = None;
     }
     if stored.meta.interrupted {

@@ -3,10 +3,12 @@
 //! Both use the same changes, faults and triggers. Only a variation knows which points its episode will pass, so it can
 //! put a fault into the revert or the recovery that an earlier one causes.
 
+use std::collections::BTreeMap;
+
 use rand::{Rng, seq::IndexedRandom as _};
 
 use super::{
-    episode::{Change, Cue, Episode, Injection, MAX_ROUNDS, Round, Victim},
+    episode::{Change, Cue, Episode, FAMILIES, Injection, MAX_FAULTS, MAX_ROUNDS, Round, Victim},
     feedback::Point,
     knowledge::Knowledge,
     vocabulary::{DURATIONS_MS, MAX_DELAY_MS, Vocabulary},
@@ -16,6 +18,11 @@ use super::{
 const ATTEMPTS: usize = 200;
 /// Points that are compared to choose one.
 const CONTENDERS: usize = 6;
+/// How often a kept episode with no fault, one, two or three is varied. Most that are kept have several, and would
+/// otherwise leave the first faults untried.
+const DEPTHS: [f64; MAX_FAULTS + 1] = [0.55, 0.3, 0.12, 0.03];
+/// The same by the family of its last change.
+const FAMILY_SHARES: [f64; FAMILIES] = [0.35, 0.25, 0.25, 0.15];
 /// The share of faults that get the first of the kinds, which is `kill` by default.
 const FIRST_KIND: f64 = 0.5;
 /// The share of random faults that wait for a point, and not for a time.
@@ -40,10 +47,10 @@ impl<R: Rng> Drawing<'_, R> {
     pub fn guided(&mut self) -> (Episode, Option<Episode>) {
         for _ in 0..ATTEMPTS {
             let varied = match self.rng.random_range(0..100) {
-                0..55 => self.at_rare_point(),
-                55..70 => self.vary(Self::add_timed_fault),
-                70..85 => self.vary(Self::add_round),
-                85..92 => self.vary(Self::change_fault),
+                0..65 => self.at_rare_point(),
+                65..78 => self.vary(Self::add_timed_fault),
+                78..86 => self.vary(Self::add_round),
+                86..92 => self.vary(Self::change_fault),
                 92..96 => self.vary(Self::change_setting),
                 _ => break,
             };
@@ -86,9 +93,21 @@ impl<R: Rng> Drawing<'_, R> {
         Some(episode).filter(|episode| self.vocabulary.offers(episode))
     }
 
+    /// Chooses a number of faults and a family of changes, and among such kept episodes one by its weight.
     fn parent(&mut self) -> Option<usize> {
-        let kept = Vec::from_iter(self.knowledge.kept.iter().enumerate());
-        let chosen = kept.choose_weighted(&mut self.rng, |(_, kept)| kept.weight());
+        let mut classes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (at, kept) in self.knowledge.kept.iter().enumerate() {
+            let depth = kept.episode.faults().count().min(MAX_FAULTS);
+            let family = kept.episode.rounds.last()?.change.family();
+            classes.entry((depth, family)).or_default().push((at, kept));
+        }
+        let classes = Vec::from_iter(classes);
+        let (_, class) = classes
+            .choose_weighted(&mut self.rng, |((depth, family), _)| {
+                DEPTHS[*depth] * FAMILY_SHARES[*family]
+            })
+            .ok()?;
+        let chosen = class.choose_weighted(&mut self.rng, |(_, kept)| kept.weight());
         chosen.ok().map(|(at, _)| *at)
     }
 
@@ -100,12 +119,9 @@ impl<R: Rng> Drawing<'_, R> {
 
     /// Adds a fault at a point of a kept episode. Points that were tried least win, then those of the fewest episodes.
     fn at_rare_point(&mut self) -> Option<(Episode, usize)> {
-        let mut contenders = Vec::new();
-        for _ in 0..CONTENDERS {
-            let parent = self.parent()?;
-            let points = &self.knowledge.kept[parent].points;
-            contenders.extend(points.choose(&mut self.rng).map(|it| (parent, it.clone())));
-        }
+        let parent = self.parent()?;
+        let points = &self.knowledge.kept[parent].points;
+        let contenders = points.choose_multiple(&mut self.rng, CONTENDERS);
         let rank = |point: &Point| {
             let counts = self
                 .knowledge
@@ -114,7 +130,7 @@ impl<R: Rng> Drawing<'_, R> {
                 .map(|it| (it.tried, it.seen));
             (self.knowledge.is_routine(point), counts.unwrap_or_default())
         };
-        let (parent, (round, point)) = contenders.into_iter().min_by_key(|(_, it)| rank(&it.1))?;
+        let (round, point) = contenders.min_by_key(|(_, point)| rank(point))?.clone();
         let mut episode = self.knowledge.kept[parent].episode.clone();
         let fault = self.fault(&episode, Victim::Node(point.node), point.cue.clone())?;
         episode.rounds.get_mut(round)?.faults.push(fault);
@@ -174,24 +190,18 @@ impl<R: Rng> Drawing<'_, R> {
             .map(|round| round.faults.push(fault))
     }
 
-    /// Appends a permitted change. Each of these is as likely: a join, a failed join, a removal, anything else.
+    /// Appends a permitted change. Each family is as likely.
     fn add_round(&mut self, episode: &mut Episode) -> Option<()> {
         let nodes = 0..self.vocabulary.nodes.len();
         let all = nodes.flat_map(|node| self.vocabulary.changes_of(node));
-        let mut groups = [const { Vec::new() }; 4];
+        let mut groups = [const { Vec::new() }; FAMILIES];
         for change in all.chain([Change::Idle]) {
             let mut longer = episode.clone();
             longer.rounds.push(Round {
                 change,
                 faults: Vec::new(),
             });
-            let group = match change {
-                Change::Join(_, None) => 0,
-                Change::Join(..) => 1,
-                Change::Remove(_) | Change::Leave(_) | Change::ForceRemove(_) => 2,
-                Change::Procedure(..) | Change::Idle => 3,
-            };
-            groups[group].extend(Some(longer).filter(|it| self.vocabulary.offers(it)));
+            groups[change.family()].extend(Some(longer).filter(|it| self.vocabulary.offers(it)));
         }
         let groups = Vec::from_iter(groups.iter().filter(|group| !group.is_empty()));
         *episode = groups.choose(&mut self.rng)?.choose(&mut self.rng)?.clone();

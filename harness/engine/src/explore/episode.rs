@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 pub const MAX_ROUNDS: usize = 3;
 pub const MAX_FAULTS: usize = 3;
+/// How many values [`Change::family`] has.
+pub const FAMILIES: usize = 4;
 /// Time after a change and its faults, for what the system does late.
 const LINGER_MS: u64 = 1000;
 /// How long a round without a change lasts.
@@ -101,6 +103,16 @@ impl Change {
             | Self::Leave(node)
             | Self::ForceRemove(node)
             | Self::Procedure(node, _) => Some(node),
+        }
+    }
+
+    /// Changes of one family get the same share of a search, however many there are.
+    pub fn family(self) -> usize {
+        match self {
+            Self::Join(_, None) => 0,
+            Self::Join(..) => 1,
+            Self::Remove(_) | Self::Leave(_) | Self::ForceRemove(_) => 2,
+            Self::Procedure(..) | Self::Idle => 3,
         }
     }
 

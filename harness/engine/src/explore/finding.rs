@@ -105,6 +105,16 @@ impl Finding {
         }
     }
 
+    /// Whether it was found in this episode too, and its search would make this try next.
+    pub fn shares_try(&self, episode: &Episode, tried: &Proposal, vocabulary: &Vocabulary) -> bool {
+        let is_same = |(next, _): (Proposal, Episode)| {
+            (next.dimension, &next.candidate) == (tried.dimension, &tried.candidate)
+        };
+        !self.is_known
+            && self.episode == *episode
+            && self.progress(vocabulary).next.is_some_and(is_same)
+    }
+
     pub fn scenario(&self, vocabulary: &Vocabulary, progress: &Progress) -> Option<ScenarioFile> {
         let steps = vocabulary.scenario(&progress.smallest)?;
         let rate = match progress.rate.tries {

@@ -29,7 +29,6 @@ use crate::{
     pool::{Finished, Labs, Pool, Series},
     recorded::JudgedTry,
     request::RunRequest,
-    results,
 };
 
 /// Tries get at most one in so many of the labs' seconds.
@@ -78,7 +77,11 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
         .kept
         .retain(|it| vocabulary.offers(&it.episode));
     let shard = campaign.plan.shard.unwrap_or(Shard { number: 1, of: 1 });
-    let last = campaign.runs.keys().next_back();
+    let recorded = campaign.runs.keys().copied();
+    let last = recorded
+        .chain([exploration.omitted.last_number])
+        .max()
+        .filter(|it| *it > 0);
     let mut explorer = Explorer {
         number: last.map_or(shard.number, |last| last + shard.of),
         longest_ms: campaign
@@ -117,6 +120,12 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
 }
 
 impl Explorer<'_> {
+    fn ended(&self) -> usize {
+        let campaign = &self.recorder.campaign;
+        let omitted = campaign.plan.exploration.as_ref().map(|it| &it.omitted);
+        campaign.runs.len() + omitted.map_or(0, |it| it.counts.planned)
+    }
+
     /// The input of a run. The run keeps its own copy.
     fn file_of(&self, work: &Work) -> PathBuf {
         let name = match work {
@@ -178,9 +187,10 @@ impl Explorer<'_> {
         {
             return None;
         }
-        let findings = self.state.findings.iter().enumerate();
-        let mut open =
-            Vec::from_iter(findings.filter(|(at, it)| !it.is_known && !busy.contains(at)));
+        let all = &self.state.findings;
+        let is_busy = |it: &Finding| busy.iter().any(|at| all[*at].episode == it.episode);
+        let findings = all.iter().enumerate();
+        let mut open = Vec::from_iter(findings.filter(|(_, it)| !it.is_known && !is_busy(it)));
         open.sort_by_key(|(_, finding)| finding.tries.len());
         open.into_iter().find_map(|(at, finding)| {
             let (proposal, episode) = finding.progress(&self.vocabulary).next?;
@@ -198,7 +208,7 @@ impl Explorer<'_> {
             !self.state.surveyed.contains(episode) && !running.iter().any(runs)
         };
         // Once there is something to draw from, the survey gets every other episode.
-        let started = self.recorder.campaign.runs.len() + running.len();
+        let started = self.ended() + running.len();
         let is_its_turn = self.state.surveyed.is_empty() || started.is_multiple_of(2);
         let due = self
             .survey
@@ -250,7 +260,7 @@ impl Explorer<'_> {
         (episode, parent): (Episode, Option<Episode>),
         end: &Finished,
     ) -> Result<(), Failure> {
-        let mut run = completed(run, end, &self.recorder.campaign.plan);
+        let run = completed(run, end, &self.recorder.campaign.plan);
         if self.survey.contains(&episode) && !self.state.surveyed.contains(&episode) {
             self.state.surveyed.push(episode.clone());
             if run.verdict.is_none() && !episode.setting.is_empty() {
@@ -275,13 +285,6 @@ impl Explorer<'_> {
             .state
             .knowledge
             .learn(seen, parent.as_ref(), is_failing, at_ms / 1000);
-        if let (Some(folder), [0, 0, 0], false, None) = (folder, new, is_failing, &run.reason) {
-            // Nothing in it is of use, and there are thousands a night.
-            if fs::remove_dir_all(folder).is_ok() {
-                let _ = results::store(self.recorder.campaign.results()).repair_latest();
-                run.folder = None;
-            }
-        }
         let heading = match new {
             [0, 0, 0] => format!("[{}]", run.number),
             [states, functions, lines] => {
@@ -292,7 +295,7 @@ impl Explorer<'_> {
             }
         };
         let number = run.number;
-        let added = self.recorder.add(run, &heading, end);
+        let added = self.recorder.add(run, &heading, new == [0; 3], end);
         let campaign = &self.recorder.campaign;
         let found = Some(effective)
             .filter(|it| self.vocabulary.offers(it))
@@ -312,22 +315,26 @@ impl Explorer<'_> {
         added
     }
 
-    fn record_try(&mut self, at: usize, proposal: Proposal, end: &Finished) {
+    /// A try counts for each finding of that episode that would have made it next.
+    fn record_try(&mut self, at: usize, proposal: &Proposal, end: &Finished) {
         self.state.tries_ms += length::ms(end.elapsed);
-        let finding = &mut self.state.findings[at];
         let judged = JudgedTry::read(end);
-        let outcome = judged.map_or(Recurrence::Undecided, |it| {
-            it.recurrence(&finding.signature)
-        });
-        observer::note(&format!(
-            "try      {} {}: {}",
-            finding.signature.id,
-            proposal.dimension.as_str(),
-            outcome.as_str()
-        ));
-        finding
-            .tries
-            .push((proposal.dimension, proposal.candidate, outcome));
+        let episode = self.state.findings[at].episode.clone();
+        for (index, finding) in self.state.findings.iter_mut().enumerate() {
+            if index != at && !finding.shares_try(&episode, proposal, &self.vocabulary) {
+                continue;
+            }
+            let recurrence = judged.as_ref().map(|it| it.recurrence(&finding.signature));
+            let outcome = recurrence.unwrap_or(Recurrence::Undecided);
+            observer::note(&format!(
+                "try      {} {}: {}",
+                finding.signature.id,
+                proposal.dimension.as_str(),
+                outcome.as_str()
+            ));
+            let tried = (proposal.dimension, proposal.candidate.clone(), outcome);
+            finding.tries.push(tried);
+        }
     }
 }
 
@@ -360,7 +367,7 @@ impl Series for Explorer<'_> {
                 parent,
             } => self.record_episode(*run, (episode, parent), &end)?,
             Work::Try(at, proposal) => {
-                self.record_try(at, proposal, &end);
+                self.record_try(at, &proposal, &end);
                 self.recorder.require_healed(&end)?;
             }
         }
@@ -376,7 +383,7 @@ impl Series for Explorer<'_> {
         let [states, functions, lines] = self.state.knowledge.reached.each_ref().map(|it| it.len());
         format!(
             "explore: {} episodes, {} running; {states} states, {functions} functions, {lines} lines; {} findings",
-            self.recorder.campaign.runs.len(),
+            self.ended(),
             running.len(),
             self.state.findings.len()
         )

@@ -201,6 +201,8 @@ fn a_finding_is_shrunk_to_the_fault_that_matters() {
         tries: Vec::new(),
     };
     while let Some((proposal, tried)) = finding.progress(&vocabulary).next {
+        assert!(finding.shares_try(&episode(&rounds), &proposal, &vocabulary));
+        assert!(!finding.shares_try(&needed, &proposal, &vocabulary));
         let outcome = match tried.faults().any(|(_, it)| it.cue == entry("main.needed")) {
             true => Recurrence::Reproduced,
             false => Recurrence::Missed,

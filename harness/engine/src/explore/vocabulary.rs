@@ -15,20 +15,19 @@ use crate::{
 };
 
 /// Those that the system, the lab and the setting allow are used.
-const DEFAULT_FAULTS: [&str; 6] = [
+const DEFAULT_FAULTS: [&str; 7] = [
     "kill",
     "partition",
     "pause",
     "stop",
+    "stall-io",
     "lose-writes",
     "power-cut",
 ];
+/// Faults of the disk need it, so each of a system's own settings is also tried with it.
+const LAYER: OptionValues = &[("data-layer", "true")];
 /// Settings of any system.
-const COMMON_SETTINGS: [OptionValues; 3] = [
-    &[("data-layer", "true")],
-    &[("initial", "1")],
-    &[("initial", "2")],
-];
+const COMMON_SETTINGS: [OptionValues; 3] = [LAYER, &[("initial", "1")], &[("initial", "2")]];
 const INITIAL: usize = 3;
 /// Two members, a joiner and the canary.
 const FEWEST_NODES: usize = 4;
@@ -55,7 +54,7 @@ pub struct Vocabulary {
     pub restores: bool,
 }
 
-pub fn with_options(request: &RunRequest, options: OptionValues) -> RunRequest {
+pub fn with_options(request: &RunRequest, options: &[(&str, &str)]) -> RunRequest {
     let with = |request: RunRequest, (name, value): &(&str, &str)| request.with(name, *value);
     options.iter().fold(request.clone(), with)
 }
@@ -97,11 +96,13 @@ impl Vocabulary {
             )
         };
         let system = prepared.config.system;
-        let others = system.settings.iter().chain(&COMMON_SETTINGS).copied();
+        let single = COMMON_SETTINGS.iter().chain(system.settings);
+        let layered = system.settings.iter().map(|own| [*own, LAYER].concat());
+        let others = single.map(|options| options.to_vec()).chain(layered);
         let mut settings = Vec::new();
-        for options in [OptionValues::default()].into_iter().chain(others) {
+        for options in [Vec::new()].into_iter().chain(others) {
             let is_fixed = |(name, _): &(&str, &str)| configuration.options.contains_key(*name);
-            let varied = with_options(&request, options);
+            let varied = with_options(&request, &options);
             let own = options.iter().find(|(name, _)| *name == "initial");
             let own = own.and_then(|(_, count)| count.parse().ok());
             if options.iter().any(is_fixed)
@@ -187,7 +188,19 @@ impl Vocabulary {
         let all = changes
             .map(|change| Episode::of("", change))
             .chain(settings);
-        all.filter(|episode| self.offers(episode)).collect()
+        // Families and settings take turns, so that a short search has seen some of each.
+        let mut turns = BTreeMap::new();
+        let with_turn = |episode: Episode| {
+            let family = episode.rounds[0].change.family();
+            let turn = turns
+                .entry((family, episode.setting.is_empty()))
+                .or_insert(0);
+            *turn += 1;
+            (*turn, episode)
+        };
+        let mut all = Vec::from_iter(all.filter(|episode| self.offers(episode)).map(with_turn));
+        all.sort_by_key(|(turn, _)| *turn);
+        all.into_iter().map(|(_, episode)| episode).collect()
     }
 
     /// Whether the episode can run here. One that is not offered, as from another's file, must not be used.

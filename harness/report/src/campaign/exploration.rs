@@ -1,11 +1,11 @@
 //! What an exploration adds to a campaign: how its episodes are drawn, what they reached, and its findings.
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use harness_core::rate::Rate;
 use serde::{Deserialize, Serialize};
 
-use super::text::duration;
+use super::{CampaignRun, RunCounts, text::duration};
 use crate::{number, text::shell_word};
 
 /// Points of one curve, at most.
@@ -36,8 +36,39 @@ pub struct Exploration {
     pub max_episodes: Option<usize>,
     /// Carries the kept episodes from one exploration to the next.
     pub kept_file: Option<PathBuf>,
+    #[serde(default)]
+    pub omitted: OmittedEpisodes,
     #[serde(flatten)]
     pub result: ExplorationResult,
+}
+
+/// Episodes that are only counted, since they showed nothing that recorded ones do not.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct OmittedEpisodes {
+    pub counts: RunCounts,
+    /// How many showed each signature, by its id.
+    pub signatures: BTreeMap<String, usize>,
+    pub last_number: usize,
+}
+
+impl OmittedEpisodes {
+    pub fn add(&mut self, run: &CampaignRun) {
+        self.counts.planned += 1;
+        self.counts.add(run);
+        self.last_number = self.last_number.max(run.number);
+        for signature in &run.signatures {
+            *self.signatures.entry(signature.id.clone()).or_default() += 1;
+        }
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        self.counts.merge(other.counts);
+        self.last_number = self.last_number.max(other.last_number);
+        for (id, count) in &other.signatures {
+            let own = self.signatures.entry(id.clone()).or_default();
+            *own = own.saturating_add(*count);
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -69,7 +69,15 @@ impl RunCounts {
         SignatureRate::new(self.invalid, self.judged())
     }
 
-    fn add(&mut self, run: &CampaignRun) {
+    pub(super) fn merge(&mut self, other: Self) {
+        self.planned += other.planned;
+        self.valid += other.valid;
+        self.invalid += other.invalid;
+        self.unknown += other.unknown;
+        self.errors += other.errors;
+    }
+
+    pub(super) fn add(&mut self, run: &CampaignRun) {
         match run.verdict {
             Some(Verdict::Valid) => self.valid += 1,
             Some(Verdict::Invalid) => self.invalid += 1,
@@ -187,9 +195,16 @@ impl CampaignSummary {
                     .push((run, signature));
             }
         }
+        let omitted = |id: &str| {
+            let exploration = plan.exploration.as_ref();
+            exploration.and_then(|it| it.omitted.signatures.get(id).copied())
+        };
         let mut signatures: Vec<_> = sightings
-            .values()
-            .filter_map(|seen| group(seen, &configurations, &earlier, known))
+            .iter()
+            .filter_map(|(id, seen)| {
+                let omitted = omitted(id).unwrap_or(0);
+                group(seen, omitted, &configurations, &earlier, known)
+            })
             .collect();
         signatures.sort_by_key(|it| {
             (
@@ -289,13 +304,19 @@ fn count(plan: &CampaignPlan, runs: &[CampaignRun]) -> (RunCounts, Vec<Configura
         total.add(run);
         rows[run.configuration].counts.add(run);
     }
+    if let (Some(exploration), [row]) = (&plan.exploration, &mut rows[..]) {
+        total.merge(exploration.omitted.counts);
+        row.counts.merge(exploration.omitted.counts);
+    }
     (total, rows)
 }
 
 type Sighting<'a> = (&'a CampaignRun, &'a Signature);
 
+/// `omitted` further runs of the first one's configuration showed the signature too.
 fn group(
     seen: &[Sighting<'_>],
+    omitted: usize,
     configurations: &[ConfigurationSummary],
     earlier: &[&PastCampaign],
     known: &dyn Fn(&CampaignRun, &Signature) -> Option<KnownAs>,
@@ -310,7 +331,7 @@ fn group(
         &new_in
     };
     let shown = || shown.iter().copied();
-    let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+    let mut counts = BTreeMap::from([(first.configuration, omitted)]);
     for run in runs() {
         *counts.entry(run.configuration).or_default() += 1;
     }
@@ -342,7 +363,10 @@ fn group(
             .collect(),
         known: known(first, signature).filter(|_| new_in.is_empty()),
         known_runs: known_in.iter().map(|run| run.number).collect(),
-        rate: SignatureRate::new(seen.len(), of_system.map(|it| it.counts.judged()).sum()),
+        rate: SignatureRate::new(
+            seen.len() + omitted,
+            of_system.map(|it| it.counts.judged()).sum(),
+        ),
         configurations: counts
             .keys()
             .map(|at| (configurations[*at].label.clone(), rate_in(*at)))

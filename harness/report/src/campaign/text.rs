@@ -165,13 +165,20 @@ impl CampaignSummary {
             return Vec::new();
         };
         let is_missed = |run: &&CampaignRun| run.outcome() == "unknown" && run.reason.is_none();
-        let missed = match self.runs.iter().filter(is_missed).count() {
+        let omitted = exploration.omitted.counts;
+        let missed = match self.runs.iter().filter(is_missed).count() + omitted.unknown {
             0 => None,
             count => Some(format!(
-                "{count} of the unknown ones only had a fault that never came, or a change that never succeeded"
+                "{count} of the unknown ones only had a fault that never came or was short, or a change that never succeeded"
             )),
         };
-        let facts = missed.into_iter().chain([exploration.result.reached()]);
+        let unlisted = Some(omitted.planned).filter(|count| *count > 0);
+        let unlisted =
+            unlisted.map(|count| format!("{count} showed nothing new, and are only counted"));
+        let facts = missed
+            .into_iter()
+            .chain(unlisted)
+            .chain([exploration.result.reached()]);
         facts
             .chain(exploration.result.notes.iter().cloned())
             .collect()

@@ -48,7 +48,7 @@ fn shards_watch_functions_and_their_merge_has_what_both_reached() {
     assert_eq!(functions(&second, <[_]>::first), reached);
 
     let merged = summary(&folder, &["campaign", "merge", "one", "two"]);
-    assert_eq!(merged["runs"].as_array().unwrap().len(), 2);
+    assert_eq!(merged["counts"]["planned"], 2);
     assert_eq!(
         functions(&merged, <[_]>::last),
         functions(&second, <[_]>::last)
