@@ -19,6 +19,11 @@ known:
   - { id: 9818c9e1, log: "Failed to fix JSON columns: database is locked", title: An Incus member exits at the end of a rolling upgrade }
   - { id: 30e7a55e, log: 'Config\)\.MaxVoters', title: A member that waits for an upgrade panics in a handover }
   - { id: 7b79bcb6, scenario: incus-renamed-stays-trusted, title: A member that was renamed is still trusted after its removal }
+  - id: ee659cbf
+    scenario: incus-edit-diverges
+    title: &edited After cluster edit the members' logs differ
+    link: https://github.com/canonical/lxd/issues/13524
+  - { id: e930ed8f, version: incus 7.0, title: *edited }
 
   - id: b8c3824f
     scenario: mallory-segment-truncate
@@ -30,6 +35,7 @@ known:
     log: &repeated "join cluster: server ID already in use"
     title: &unready A joiner that misses that it was added never becomes ready
   - { id: 2e45d660, log: *repeated, title: *unready }
+  - { words: member left in raft after a join, system: dqlite, log: *repeated, title: *unready }
   - { id: 59f31112, log: inconsistent info.yaml and cluster.yaml, title: A node that dies in its first start never starts again }
   - id: 874419b3
     title: Reads are not linearizable, by design
@@ -40,6 +46,7 @@ known:
     title: &trusted A failed join leaves its server certificate trusted
     link: https://github.com/canonical/lxd/issues/18617
   - { id: 75172de6, version: [incus 6.0, incus 7.0], title: *trusted }
+  - { words: "member left in truststore after a join, at", system: incus, version: [incus 6.0, incus 7.0], title: *trusted }
 
   - { id: 139c1a50, version: lxd 5.0, title: A member keeps trusting one that joined and left between two heartbeats }
 
@@ -80,8 +87,11 @@ known:
     scenario: microcluster-774-ghost
     title: A removal that is cut short leaves a ghost in raft
     link: https://github.com/canonical/microcluster/pull/774
+  - { id: "87942187", log: No dqlite record exists for, title: A joiner whose join failed before raft added it needs a wipe }
   - { id: edb6416a, log: Cannot leave a cluster with 1 members, title: A cluster of one cannot grow after a failed join }
   - { id: 3aaa3270, log: failed to find any PEM data, title: After a power cut a new member does not start }
+  - { id: 3aaa3270, log: &moved in info.yaml does not match, title: &unpacked A member that dies while it takes its new address never starts again }
+  - { id: b3db920f, log: *moved, title: *unpacked }
 
   - id: d9c50589
     version: [microcluster v2.2, microcluster v3.1]
@@ -89,6 +99,8 @@ known:
 
   - { id: 590be045, title: &hangup A daemon panics when a client of dqlite hangs up }
   - { id: "65720693", log: "panic: failed to write connection header", title: *hangup }
+  # If it was the only voter, the others cannot write.
+  - { id: 64e939c2, log: "panic: failed to write connection header", title: *hangup }
   - id: 2e2ed17a
     title: One connection to dqlite that fails ends the whole daemon
     link: https://github.com/canonical/microcluster/issues/544
