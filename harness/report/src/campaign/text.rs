@@ -173,8 +173,12 @@ impl CampaignSummary {
             )),
         };
         let unlisted = Some(omitted.planned).filter(|count| *count > 0);
-        let unlisted =
-            unlisted.map(|count| format!("{count} showed nothing new, and are only counted"));
+        let unlisted = unlisted.map(|count| {
+            format!(
+                "{} showed nothing new; such are only counted",
+                counted(count as u64, "episode")
+            )
+        });
         let facts = missed
             .into_iter()
             .chain(unlisted)
