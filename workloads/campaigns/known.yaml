@@ -90,13 +90,15 @@ known:
     link: https://github.com/canonical/microcluster/pull/774
   - { id: "87942187", log: No dqlite record exists for, title: A joiner whose join failed before raft added it needs a wipe }
   - { id: edb6416a, log: Cannot leave a cluster with 1 members, title: A cluster of one cannot grow after a failed join }
+  - { words: member left pending in database+truststore, version: [microcluster v2.2, microcluster v3.1], title: *pending }
   - { id: 3aaa3270, log: failed to find any PEM data, title: After a power cut a new member does not start }
   - { id: 3aaa3270, log: &moved in info.yaml does not match, title: &unpacked A member that dies while it takes its new address never starts again }
   - { id: b3db920f, log: *moved, title: *unpacked }
 
   - id: d9c50589
     version: [microcluster v2.2, microcluster v3.1]
-    title: A removal that fails in raft has deleted the member's row
+    title: &row A removal that fails in raft has deleted the member's row
+  - { id: 0a939001, version: [microcluster v2.2, microcluster v3.1], title: *row }
 
   - { id: 590be045, title: &hangup A daemon panics when a client of dqlite hangs up }
   - { id: "65720693", log: "panic: failed to write connection header", title: *hangup }

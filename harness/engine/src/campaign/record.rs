@@ -190,7 +190,7 @@ fn with_original_files(
 
 #[cfg(test)]
 mod tests {
-    use harness_report::campaign::exploration::Exploration;
+    use harness_report::campaign::exploration::{Exploration, FindingSummary};
 
     use super::*;
     use crate::{explore, request::RunRequest, results::known::KnownSignatures};
@@ -229,8 +229,21 @@ mod tests {
         }
         let folder = campaign.folder.clone();
         drop(campaign);
-        let summary = StoredCampaign::open(&folder, None).unwrap();
-        let summary = summary.write_reports().unwrap();
+        let mut campaign = StoredCampaign::open(&folder, None).unwrap();
+        let exploration = campaign.plan.exploration.as_mut().unwrap();
+        exploration.result.findings.push(FindingSummary {
+            id: signature.id,
+            words: String::new(),
+            is_known: true,
+            found_ms: 0,
+            episode: String::new(),
+            rate: harness_core::rate::Rate { seen: 0, tries: 0 },
+            is_shrunk: false,
+            scenario: PathBuf::new(),
+        });
+        let summary = campaign.write_reports().unwrap();
+        let finding = &summary.exploration.as_ref().unwrap().result.findings[0];
+        assert_eq!(finding.status(), "new", "no entry names it any more");
         assert_eq!(summary.runs.len(), EXAMPLES + 1);
         assert_eq!((summary.counts.valid, summary.counts.invalid), (30, 30));
         assert_eq!(summary.signatures[0].frequency(), "30 of 60 (38–62 %)");

@@ -1,11 +1,14 @@
 //! What an exploration adds to a campaign: how its episodes are drawn, what they reached, and its findings.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use harness_core::rate::Rate;
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignRun, RunCounts, text::duration};
+use super::{CampaignRun, RunCounts, SignatureGroup, text::duration};
 use crate::{number, text::shell_word};
 
 /// Points of one curve, at most.
@@ -142,6 +145,18 @@ impl Curve {
 }
 
 impl ExplorationResult {
+    /// The known signatures may have changed since a finding was made.
+    pub(super) fn update_known(&mut self, groups: &[SignatureGroup]) {
+        let mut distinct = BTreeSet::new();
+        self.findings.retain_mut(|finding| {
+            if let Some(group) = groups.iter().find(|it| it.id == finding.id) {
+                let is_still_known = finding.is_known && !group.known_runs.is_empty();
+                finding.is_known = group.known.is_some() || is_still_known;
+            }
+            distinct.insert((finding.id.clone(), finding.is_known))
+        });
+    }
+
     /// For example `reached 120 states of membership, 80 functions; 31 episodes kept`.
     pub fn reached(&self) -> String {
         let curves = self.curves.iter();

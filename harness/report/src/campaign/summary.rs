@@ -218,8 +218,12 @@ impl CampaignSummary {
             .map_or_else(Vec::new, |past| past.signatures.clone());
         gone.retain(|past| !sightings.contains_key(past.id.as_str()));
         let undecided = runs.iter().filter(|run| is_gap(run)).count();
+        let mut exploration = plan.exploration.clone();
+        if let Some(exploration) = &mut exploration {
+            exploration.result.update_known(&signatures);
+        }
         let mut summary = Self {
-            exploration: plan.exploration.clone(),
+            exploration,
             format_version: FORMAT_VERSION,
             id: plan.id.clone(),
             name: plan.name.clone(),
