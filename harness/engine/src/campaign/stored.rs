@@ -404,8 +404,7 @@ fn read_journal(path: &Path, plan: &CampaignPlan) -> Result<BTreeMap<usize, Camp
 /// too short to judge a restart during it.
 fn is_expected_of_a_search(result: &CheckResult) -> bool {
     let by_f = result.figures.get("by_f").and_then(|it| it.as_object());
-    let is_change =
-        |f: &str| [JOIN, REMOVE].contains(&f) || Procedure::ALL.iter().any(|it| it.as_str() == f);
+    let is_change = |f: &str| [JOIN, REMOVE].contains(&f) || Procedure::from_word(f).is_some();
     match (result.checker.as_str(), by_f) {
         ("stats", Some(by_f)) => {
             let mut never = by_f.iter().filter(|(_, counts)| counts["ok"] == 0);

@@ -106,7 +106,7 @@ impl Change {
         }
     }
 
-    /// Changes of one family get the same share of a search, however many there are.
+    /// A family's share of a search does not depend on how many changes it has.
     pub fn family(self) -> usize {
         match self {
             Self::Join(_, None) => 0,
