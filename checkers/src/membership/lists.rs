@@ -9,6 +9,10 @@
 //! - an indeterminate one, until a later change of the member succeeds or the cluster is quiescent, unless the
 //!   logs show that every such change of the member was committed.
 //!
+//! Any other system may revert a join that does not succeed, and that may outlast the answer. Its lists say nothing
+//! about the joiner from the start of an indeterminate join until a later change of it succeeds or the cluster is
+//! quiescent.
+//!
 //! Lists also say nothing about a member after a [`shell`](super::shell) step added or removed it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,7 +72,7 @@ pub(super) fn linearizable_membership(
         add_result(analysis, whole, &mut judgement);
         return judgement;
     }
-    judgement.valid += ", apart from changes that were not committed or not recorded";
+    judgement.valid += ", apart from changes that were not committed, reverted or not recorded";
     let is_sure = |id: Option<Id>| id.is_none_or(|id| !unsure.contains_key(&id));
     let (_, others) = linearize(analysis, is_sure, &[], budget);
     add_result(analysis, others, &mut judgement);
@@ -79,13 +83,19 @@ pub(super) fn linearizable_membership(
             && analysis.changed_by_shell_ns(*member).is_none()
             && let Some(undone) = alone(&[]).witnesses.first()
         {
-            let text = format!(
-                "A change of {} was listed before it was committed, and then undone, as raft allows. {}",
-                analysis.name(*member),
-                undone.story
-            );
-            let note = words::note("uncommitted-change", Severity::Warning, text);
-            judgement.notes.push(note);
+            let (name, story) = (analysis.name(*member), &undone.story);
+            judgement.notes.push(match list_anomaly(analysis) {
+                Some(_) => words::note(
+                    "uncommitted-change",
+                    Severity::Warning,
+                    format!("A change of {name} was listed before it was committed, and then undone, as raft allows. {story}"),
+                ),
+                None => words::note(
+                    "reverted-join",
+                    Severity::Info,
+                    format!("{name} was listed as a member until its join, which did not succeed, was reverted."),
+                ),
+            });
         }
         add_result(analysis, result, &mut judgement);
     }
@@ -197,15 +207,19 @@ fn list_anomaly<'a>(analysis: &MembershipAnalysis<'a>) -> Option<&'a String> {
 /// For each member, the intervals that contain a list which says nothing about it.
 fn unsure_intervals(analysis: &MembershipAnalysis<'_>) -> BTreeMap<Id, Vec<Interval>> {
     let changes = analysis.changes.all.iter();
-    let uncommitted = changes
-        .filter(|_| list_anomaly(analysis).is_some())
-        .filter_map(|change| Some((change.member, uncommitted(analysis, change)?)));
+    let undoable = changes.filter_map(|change| {
+        let until_ns = match list_anomaly(analysis) {
+            Some(_) => uncommitted_until_ns(analysis, change),
+            None => revertible_until_ns(analysis, change),
+        };
+        Some((change.member, (change.operation.invoked_ns, until_ns?)))
+    });
     let ids = analysis.roster.ids();
     let by_shell = ids.filter_map(|id| Some((id, (analysis.changed_by_shell_ns(id)?, u64::MAX))));
     let operations = analysis.input.history.operations.iter();
     let lists: Vec<&Operation> = operations.filter(|list| is_list(list)).collect();
     let mut unsure: BTreeMap<Id, Vec<Interval>> = BTreeMap::new();
-    for (member, interval) in uncommitted.chain(by_shell) {
+    for (member, interval) in undoable.chain(by_shell) {
         if lists.iter().any(|list| overlaps(list, interval)) {
             unsure.entry(member).or_default().push(interval);
         }
@@ -213,22 +227,30 @@ fn unsure_intervals(analysis: &MembershipAnalysis<'_>) -> BTreeMap<Id, Vec<Inter
     unsure
 }
 
-fn uncommitted(analysis: &MembershipAnalysis<'_>, change: &Change<'_>) -> Option<Interval> {
-    let until_ns = match change.operation.outcome {
-        Outcome::Fail => return None,
+fn uncommitted_until_ns(analysis: &MembershipAnalysis<'_>, change: &Change<'_>) -> Option<u64> {
+    match change.operation.outcome {
+        Outcome::Fail => None,
         Outcome::Info if !all_committed(analysis, change.member, change.kind) => {
-            let later = analysis.changes.of(change.member).filter(|later| {
-                later.operation.outcome == Outcome::Ok
-                    && later.operation.invoked_ns >= change.end_ns()
-            });
-            let quiet = analysis.windows.iter().map(|window| window.start_ns);
-            let quiet = quiet.filter(|start_ns| *start_ns >= change.end_ns());
-            let ends = later.map(Change::end_ns).chain(quiet);
-            ends.min().unwrap_or(u64::MAX)
+            Some(settled_ns(analysis, change))
         }
-        Outcome::Ok | Outcome::Info => change.end_ns(),
-    };
-    Some((change.operation.invoked_ns, until_ns))
+        Outcome::Ok | Outcome::Info => Some(change.end_ns()),
+    }
+}
+
+fn revertible_until_ns(analysis: &MembershipAnalysis<'_>, change: &Change<'_>) -> Option<u64> {
+    (change.kind == ChangeKind::Join && change.operation.outcome == Outcome::Info)
+        .then(|| settled_ns(analysis, change))
+}
+
+/// When a later change of the member succeeded or the cluster became quiescent.
+fn settled_ns(analysis: &MembershipAnalysis<'_>, change: &Change<'_>) -> u64 {
+    let later = analysis.changes.of(change.member).filter(|later| {
+        later.operation.outcome == Outcome::Ok && later.operation.invoked_ns >= change.end_ns()
+    });
+    let quiet = analysis.windows.iter().map(|window| window.start_ns);
+    let quiet = quiet.filter(|start_ns| *start_ns >= change.end_ns());
+    let ends = later.map(Change::end_ns).chain(quiet);
+    ends.min().unwrap_or(u64::MAX)
 }
 
 /// Whether the logs have a committed entry for every change of this kind that may have taken effect.

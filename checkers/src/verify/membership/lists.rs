@@ -168,8 +168,8 @@ fn listed(world: &RunFacts<'_>, list: &Operation) -> Option<Vec<Value>> {
     Some(names.iter().map(name).collect())
 }
 
-/// Whether a list says nothing about a member: a shell step changed it, or the system lists uncommitted changes
-/// and one of this member may have been uncommitted.
+/// Whether a list says nothing about a member: a shell step changed it, or a change of it could still be undone. That
+/// is an uncommitted one if the system lists those, and else an indeterminate join.
 fn is_silent(world: &RunFacts<'_>, list: &Operation, member: &Value) -> bool {
     let (Some(name), Some(listed_ns)) = (member.as_str(), list.completed_ns) else {
         return false;
@@ -177,22 +177,27 @@ fn is_silent(world: &RunFacts<'_>, list: &Operation, member: &Value) -> bool {
     let by_shell = world.changed_by_shell(name, world.horizon_ns);
     let known = world.input.meta.known_behaviour.as_ref();
     let own = || world.changes.iter().filter(|change| change.member == name);
-    let uncommitted = |change: &VerifiedChange<'_>| {
+    let lists_uncommitted = known.is_some_and(|known| known.list_anomaly.is_some());
+    let can_be_undone = |change: &VerifiedChange<'_>| {
+        let outcome = change.operation.outcome;
+        let is_of_that_kind = match lists_uncommitted {
+            true => outcome != Outcome::Fail,
+            false => outcome == Outcome::Info && change.kind == ChangeKind::Join,
+        };
         let superseded = own().any(|later| {
             is_ok(later.operation) && change.before(later) && later.ended() < list.invoked_ns
         });
         let lasts = || {
-            change.operation.outcome == Outcome::Info
+            outcome == Outcome::Info
                 && !superseded
                 && !was_quiescent(world, change.ended(), list.invoked_ns)
-                && !all_committed(world, change)
+                && (!lists_uncommitted || !all_committed(world, change))
         };
-        change.operation.outcome != Outcome::Fail
+        is_of_that_kind
             && change.began() <= listed_ns
             && (change.ended() >= list.invoked_ns || lasts())
     };
-    by_shell.is_some_and(|since_ns| since_ns <= listed_ns)
-        || (known.is_some_and(|known| known.list_anomaly.is_some()) && own().any(uncommitted))
+    by_shell.is_some_and(|since_ns| since_ns <= listed_ns) || own().any(can_be_undone)
 }
 
 /// Whether the cluster was quiescent at some time in the interval. Quiescence lasts until something begins.

@@ -246,12 +246,14 @@ fn a_list_may_show_an_uncommitted_change_that_is_undone() {
         let lists = result(&undone, "linearizable-membership");
         assert_eq!(lists.verdict, Verdict::Valid, "{lists:#?}");
         assert_eq!(lists.notes[0].kind, "uncommitted-change");
-        let mut promised = undone.clone();
-        promised.meta.known_behaviour = None;
-        let wrong = result(&promised, "linearizable-membership");
-        assert_eq!(confirms(&promised, &wrong), [true]);
-        assert_eq!(confirms(&undone, &wrong), [false]);
     }
+    let promised = |mut run: ModelRun| {
+        run.meta.known_behaviour = None;
+        run
+    };
+    let wrong = result(&promised(removed(Info)), "linearizable-membership");
+    assert_eq!(confirms(&promised(removed(Info)), &wrong), [true]);
+    assert_eq!(confirms(&removed(Info), &wrong), [false]);
     let mut in_the_log = joined(Info);
     in_the_log.views = vec![committed(7, &three), committed(8, &four)];
     let another_is_lost = sequence(&[change("join", "n4", Info), list(&four), list(&three[1..])]);
@@ -259,6 +261,30 @@ fn a_list_may_show_an_uncommitted_change_that_is_undone() {
         let lists = result(&contradicted, "linearizable-membership");
         assert_eq!(confirms(&contradicted, &lists), [true]);
     }
+}
+
+#[test]
+fn a_list_may_show_a_join_that_is_reverted() {
+    use EventType::{Fail, Info, Ok};
+    let list = |names: &[&str]| ("list", json!(names), Ok);
+    let reverted = |ends: &[EventType]| {
+        let joins = ends
+            .iter()
+            .map(|end| ("join", json!({ "member": "n4" }), *end));
+        let lists = [list(&["n1", "n2", "n3", "n4"]), list(&["n1", "n2", "n3"])];
+        let mut run = sequence(&Vec::from_iter(joins.chain(lists)));
+        run.meta.known_behaviour = None;
+        run
+    };
+    let lists = result(&reverted(&[Info]), "linearizable-membership");
+    assert_eq!(lists.verdict, Verdict::Valid, "{lists:#?}");
+    assert_eq!(lists.notes[0].kind, "reverted-join");
+    for contradicted in [reverted(&[Ok]), reverted(&[Fail]), reverted(&[Info, Ok])] {
+        let lists = result(&contradicted, "linearizable-membership");
+        assert_eq!(confirms(&contradicted, &lists), [true]);
+    }
+    let lost = result(&reverted(&[Ok]), "linearizable-membership");
+    assert_eq!(confirms(&reverted(&[Info]), &lost), [false]);
 }
 
 /// A run in which `change` is applied to n4's entries and to lists in the last quiet window, and the same run
