@@ -13,10 +13,7 @@ use hyper::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{
-    Microcluster,
-    options::{MicroclusterOptions, hook_file},
-};
+use super::{Microcluster, options::hook_file};
 use crate::{
     client::op_error,
     systems::from_file::{self, template},
@@ -106,10 +103,8 @@ impl Microcluster {
         node: &Node,
         timeout: Duration,
     ) -> Result<Vec<String>, RestError> {
-        let query = "SELECT name FROM core_cluster_members WHERE role <> 'PENDING'";
-        let names = MicroclusterOptions::query(self, node, query, timeout)
-            .await?
-            .concat();
+        let rows = self.member_rows(node, "name", "WHERE role <> 'PENDING'", timeout);
+        let names = rows.await?.concat();
         serde_json::from_value(names.into())
             .map_err(|error| RestError::Malformed(error.to_string()))
     }

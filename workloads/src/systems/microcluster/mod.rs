@@ -110,6 +110,21 @@ impl Microcluster {
             .await
     }
 
+    /// Reads `core_cluster_members`. `rest_of_query` follows the table's name.
+    async fn member_rows(
+        &self,
+        node: &Node,
+        columns: &str,
+        rest_of_query: &str,
+        timeout: Duration,
+    ) -> Result<Vec<Vec<Value>>, RestError> {
+        let query = format!(
+            "SELECT row_number() OVER (), {columns} FROM core_cluster_members {rest_of_query}"
+        );
+        let rows = rest::rows(self.execute(node, &query, timeout).await?)?;
+        Ok(last_attempt(rows))
+    }
+
     async fn is_initialized(&self, node: &Node, timeout: Duration) -> Result<bool, RestError> {
         match self.execute(node, "SELECT 1", timeout).await {
             Err(error) if error.message_contains(NOT_INITIALIZED) => Ok(false),
@@ -126,6 +141,14 @@ impl Microcluster {
         }
         Ok(())
     }
+}
+
+/// The daemon repeats a transaction that fails, and answers with the rows of all attempts. The first column numbers
+/// the rows of each, and is dropped.
+fn last_attempt(mut rows: Vec<Vec<Value>>) -> Vec<Vec<Value>> {
+    let first = rows.iter().rposition(|row| row.first() == Some(&json!(1)));
+    let last = rows.drain(first.unwrap_or(0)..);
+    last.map(|row| row.into_iter().skip(1).collect()).collect()
 }
 
 #[async_trait]
@@ -385,6 +408,17 @@ fn is_crash_point(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_rows_of_the_last_attempt_count() {
+        let names = |rows: Value| last_attempt(serde_json::from_value(rows).unwrap()).concat();
+        assert_eq!(
+            names(json!([[1, "a"], [2, "b"], [3, "c"], [1, "a"], [2, "c"]])),
+            ["a", "c"]
+        );
+        assert_eq!(names(json!([[1, "a"], [2, "a"]])), ["a", "a"]);
+        assert!(names(json!([])).is_empty());
+    }
 
     #[test]
     fn crash_points_include_the_reverter_and_requests_to_raft() {

@@ -21,7 +21,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{Microcluster, NOT_INITIALIZED, options::MicroclusterOptions};
+use super::{Microcluster, NOT_INITIALIZED};
 use crate::systems::{
     cluster_yaml, raft_disk,
     rest_daemon::{
@@ -42,7 +42,7 @@ const CLUSTER_YAML: SourceStore =
 const LIST: SourceStore = source_store(Source::Cache, Some("list"), ReadCost::High);
 
 /// In the order of the fields of [`MemberRecord`].
-const MEMBERS_QUERY: &str = "SELECT name, address, certificate, role FROM core_cluster_members";
+const MEMBER_COLUMNS: &str = "name, address, certificate, role";
 /// Prints the truststore in the state folder `$1` as one stream of YAML documents.
 const TRUSTSTORE_SCRIPT: &str = r#"set -- "$1"/truststore/*.yaml
 case "$1" in */'*.yaml') ;; *) exec sed -s '1i---' "$@" ;; esac"#;
@@ -163,7 +163,7 @@ impl Microcluster {
                     .await;
             }
             DATABASE => {
-                let rows = MicroclusterOptions::query(self, node, MEMBERS_QUERY, deadline).await;
+                let rows = self.member_rows(node, MEMBER_COLUMNS, "", deadline).await;
                 self.members_in(node, rows.map(Value::from)).await?
             }
             LIST => {
