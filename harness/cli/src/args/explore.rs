@@ -34,7 +34,7 @@ pub struct ExploreArgs {
     /// How episodes are chosen
     #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
     pub strategy: StrategyChoice,
-    /// Kinds of faults, the most wanted first [default: kill,partition,pause,stop,lose-writes,power-cut, where offered]
+    /// Kinds of faults, the most wanted first [default: kill,partition,pause,stop,stall-io,lose-writes,power-cut, where offered]
     #[arg(long, value_delimiter = ',', value_name = "LIST")]
     pub faults: Vec<String>,
     /// Start from the episodes that earlier explorations kept in this file, and write it at the end
