@@ -36,8 +36,9 @@ known:
     log: &repeated "join cluster: server ID already in use"
     title: &unready A joiner that misses that it was added never becomes ready
   - { id: 2e45d660, log: *repeated, title: *unready }
+  - { id: a8717223, log: *repeated, title: *unready }
   - { words: member left in raft after a join, system: dqlite, log: *repeated, title: *unready }
-  - { id: 59f31112, log: inconsistent info.yaml and cluster.yaml, title: A node that dies in its first start never starts again }
+  - { id: 59f31112, log: inconsistent info.yaml and cluster.yaml, title: &first A node that dies in its first start never starts again }
   - id: 874419b3
     title: Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model
@@ -91,9 +92,14 @@ known:
   - { id: "87942187", log: No dqlite record exists for, title: A joiner whose join failed before raft added it needs a wipe }
   - { id: edb6416a, log: Cannot leave a cluster with 1 members, title: A cluster of one cannot grow after a failed join }
   - { words: member left pending in database+truststore, version: [microcluster v2.2, microcluster v3.1], title: *pending }
-  - { id: 3aaa3270, log: failed to find any PEM data, title: After a power cut a new member does not start }
+  - { id: 3aaa3270, log: &pem failed to find any PEM data, title: &empty After a power cut a new member does not start }
+  - { id: b3db920f, log: *pem, title: *empty }
   - { id: 3aaa3270, log: &moved in info.yaml does not match, title: &unpacked A member that dies while it takes its new address never starts again }
   - { id: b3db920f, log: *moved, title: *unpacked }
+  - { id: 3aaa3270, log: inconsistent info.yaml and cluster.yaml, title: *first }
+  - { id: 3aaa3270, log: "joining cluster: Updated 0 rows instead of 1", title: A member that dies while it is removed does not start }
+  - { id: 3aaa3270, log: &leaderless "re-establish cluster connection: .*no available dqlite leader", title: &exits A daemon that loses the leader while it starts exits }
+  - { id: 64e939c2, log: *leaderless, title: *exits }
 
   - id: d9c50589
     version: [microcluster v2.2, microcluster v3.1]
@@ -101,9 +107,11 @@ known:
   - { id: 0a939001, version: [microcluster v2.2, microcluster v3.1], title: *row }
 
   - { id: 590be045, title: &hangup A daemon panics when a client of dqlite hangs up }
-  - { id: "65720693", log: "panic: failed to write connection header", title: *hangup }
-  # If it was the only voter, the others cannot write.
-  - { id: 64e939c2, log: "panic: failed to write connection header", title: *hangup }
+  - { id: 3500dbbb, title: *hangup }
+  - { id: "65720693", log: &header "panic: failed to write connection header", title: *hangup }
+  # If it was needed for a majority, the others cannot write.
+  - { id: 64e939c2, log: *header, title: *hangup }
+  - { id: eb878fe7, log: *header, title: *hangup }
   - id: 2e2ed17a
     title: One connection to dqlite that fails ends the whole daemon
     link: https://github.com/canonical/microcluster/issues/544
