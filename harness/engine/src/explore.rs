@@ -32,6 +32,7 @@ mod state;
 mod tests;
 mod vocabulary;
 
+pub use feedback::states;
 pub(crate) use series::execute;
 
 use self::{

@@ -191,7 +191,7 @@ fn node_of(member: &Member, nodes: &[NodeMeta]) -> Option<usize> {
 
 /// The distinct states of the sampler's rounds. A state says for each node what the copies of each source show of it,
 /// and whether it runs. It does not say which node that is, nor which node has which copy.
-fn states(views: &[View], nodes: &[NodeMeta]) -> BTreeSet<String> {
+pub fn states(views: &[View], nodes: &[NodeMeta]) -> BTreeSet<String> {
     let mut rounds: BTreeMap<u64, Vec<BTreeSet<String>>> = BTreeMap::new();
     let empty = || vec![BTreeSet::new(); nodes.len()];
     for (view, members) in readings(views) {
