@@ -121,7 +121,7 @@ impl Microcluster {
         let query = format!(
             "SELECT row_number() OVER (), {columns} FROM core_cluster_members {rest_of_query}"
         );
-        let rows = rest::rows(self.execute(node, &query, timeout).await?)?;
+        let rows = MicroclusterOptions::query(self, node, &query, timeout).await?;
         Ok(last_attempt(rows))
     }
 
