@@ -6,8 +6,9 @@
 //! may list the member late.
 //!
 //! `quorum-safety`: after an accepted change, a majority of the voters is running. The voters come from the
-//! first raft reading between this change and the next. A voter is down if a fault with `keeps_node_down` was
-//! active on it from before the operation until after that reading.
+//! first round of raft readings that show this change, before the next one. A copy may be old, so all of that round
+//! must lack the majority. A voter is down if a fault with `keeps_node_down` was active on it from before the
+//! operation until after the reading.
 
 use harness_core::{
     fault::FaultRecord,
@@ -187,27 +188,20 @@ pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
     }
     let mut judgement = Judgement::default();
     for change in &accepted {
-        let Some((reading, voters)) = voters_after(analysis, change) else {
+        let copies = voters_after(analysis, change);
+        let Some((reading, voters)) = copies.first() else {
             continue;
         };
         judgement.looked_at += 1;
-        let down = |voter: &Id| {
-            analysis.input.faults.iter().any(|fault| {
-                fault.keeps_node_down
-                    && !fault.self_healed
-                    && fault.nodes.iter().any(|node| node == analysis.name(*voter))
-                    && fault
-                        .observed_ns
-                        .is_some_and(|at| at <= change.operation.invoked_ns)
-                    && fault
-                        .heal_asked_ns
-                        .or(fault.healed_ns)
-                        .is_none_or(|at| at >= reading.view.end_ns)
-                    && !ran_again(analysis, fault, *voter, reading.view.end_ns)
-            })
+        let split = |reading: &MatchedView<'_>, voters: &[Id]| -> (Vec<Id>, Vec<Id>) {
+            let down = |voter: &&Id| is_down(analysis, **voter, change, reading.view.end_ns);
+            voters.iter().partition(down)
         };
-        let (dead, running): (Vec<Id>, Vec<Id>) = voters.iter().partition(|voter| down(voter));
-        if running.len() * 2 <= voters.len() {
+        let lacks_majority = |(reading, voters): &(&MatchedView<'_>, Vec<Id>)| {
+            split(reading, voters).1.len() * 2 <= voters.len()
+        };
+        if copies.iter().all(lacks_majority) {
+            let (dead, running) = split(reading, voters);
             let name = |ids: &[Id]| -> Vec<String> {
                 ids.iter().map(|id| analysis.name(*id).to_owned()).collect()
             };
@@ -225,12 +219,12 @@ pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
                     format!(
                         "After the change, {} lists the voters {}, of which {} did not run.",
                         reading.view.describe_source(),
-                        join_names(&name(&voters)),
+                        join_names(&name(voters)),
                         join_names(&name(&dead))
                     ),
                 )
                 .between(change.operation.invoked_ns, reading.view.end_ns)
-                .on(name(&voters))
+                .on(name(voters))
                 .caused_by(analysis, Some(change)),
             );
         }
@@ -246,6 +240,28 @@ pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
         words::plural(judgement.looked_at, "accepted change", "accepted changes")
     );
     judgement
+}
+
+/// Whether a fault kept a voter down from the start of a change until `until_ns`.
+fn is_down(
+    analysis: &MembershipAnalysis<'_>,
+    voter: Id,
+    change: &Change<'_>,
+    until_ns: u64,
+) -> bool {
+    analysis.input.faults.iter().any(|fault| {
+        fault.keeps_node_down
+            && !fault.self_healed
+            && fault.nodes.iter().any(|node| node == analysis.name(voter))
+            && fault
+                .observed_ns
+                .is_some_and(|at| at <= change.operation.invoked_ns)
+            && fault
+                .heal_asked_ns
+                .or(fault.healed_ns)
+                .is_none_or(|at| at >= until_ns)
+            && !ran_again(analysis, fault, voter, until_ns)
+    })
 }
 
 /// Whether a faulted node ran again before the heal: the workload may remove, wipe and rejoin it.
@@ -277,11 +293,11 @@ fn ran_again(
     joined || answered()
 }
 
-/// The first reading of raft after a change and before the next one, and its voters.
+/// The first round of readings of raft that show a change, before the next one, each with its voters.
 fn voters_after<'b, 'a>(
     analysis: &'b MembershipAnalysis<'a>,
     change: &Change<'_>,
-) -> Option<(&'b MatchedView<'a>, Vec<Id>)> {
+) -> Vec<(&'b MatchedView<'a>, Vec<Id>)> {
     let after_ns = change.end_ns();
     let disturbed = analysis.changes.all.iter().any(|other| {
         other.operation.index != change.operation.index
@@ -289,7 +305,7 @@ fn voters_after<'b, 'a>(
             && other.end_ns() > after_ns
     });
     if disturbed {
-        return None;
+        return Vec::new();
     }
     let next_ns = analysis
         .changes
@@ -302,17 +318,18 @@ fn voters_after<'b, 'a>(
     let first = analysis
         .readings
         .partition_point(|reading| reading.view.start_ns <= after_ns);
-    analysis.readings[first..]
+    let mut copies = analysis.readings[first..]
         .iter()
         .take_while(|reading| reading.view.start_ns < next_ns)
         .filter(|reading| reading.view.source == Source::Raft && !reading.view.is_history())
         .filter(|reading| reading.view.end_ns < next_ns)
+        .filter(|reading| reading.lists(change.member) == (change.kind == ChangeKind::Join))
         .filter(|reading| {
             analysis.node_of(reading).is_some_and(|node| {
                 analysis.stayed(node, change.operation.invoked_ns, reading.view.end_ns)
             })
         })
-        .find_map(|reading| {
+        .filter_map(|reading| {
             let voters: Vec<Id> = reading
                 .members
                 .as_ref()?
@@ -322,4 +339,9 @@ fn voters_after<'b, 'a>(
                 .collect();
             (!voters.is_empty()).then_some((reading, voters))
         })
+        .peekable();
+    let round = copies.peek().map(|(reading, _)| reading.view.sample);
+    copies
+        .take_while(|(reading, _)| Some(reading.view.sample) == round)
+        .collect()
 }

@@ -94,8 +94,11 @@ pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Finding {
         view.source == Source::Raft
             && !view.is_history()
             && view.start_ns > change.ended()
-            && view.end_ns == claim.witness.end_ns
             && world.stayed(&view.node, change.began(), view.end_ns)
+            && view.members().is_some_and(|members| {
+                let is_listed = members.iter().any(|it| world.identify(it) == change.member);
+                !members.is_empty() && is_listed == change.is(ChangeKind::Join, Outcome::Ok)
+            })
     };
     let lost = |view: &View| {
         let members = view.members().unwrap_or_default();
@@ -106,7 +109,8 @@ pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Finding {
             .filter(|name| is_down(world, name, change.began(), view.end_ns));
         !voters.is_empty() && 2 * (voters.len() - down.count()) <= voters.len()
     };
-    let proved = world.input.views.iter().filter(shows).any(lost);
+    let mut copies = world.input.views.iter().filter(shows);
+    let proved = copies.any(|view| view.end_ns == claim.witness.end_ns && lost(view));
     Finding::of(proved, "more than half of raft's voters ran")
 }
 

@@ -30,6 +30,26 @@ fn a_spare_that_missed_its_demotion_has_no_say_on_roles() {
 }
 
 #[test]
+fn the_disk_of_a_dead_voter_does_not_say_who_votes_after_a_change() {
+    let mut run = load(&folder("dead-voter-on-disk"));
+    assert_eq!(result(&run, "quorum-safety").verdict, Verdict::Valid);
+    assert_eq!(confirms(&run, &false_result("dead-voter-on-disk")), [false]);
+    // Nor if it happens to lack the member that was removed.
+    let without = |run: &mut ModelRun, node: &str, copy: &str| {
+        for view in run.views.iter_mut().filter(|it| it.node.starts_with(copy)) {
+            if let Reading::Members(members) = &mut view.reading {
+                members.retain(|it| it.address.as_deref() != Some(node));
+            }
+        }
+    };
+    without(&mut run, "10.83.104.12:9001", "n1");
+    assert_eq!(result(&run, "quorum-safety").verdict, Verdict::Valid);
+    // If no copy has the third voter, the quorum is gone.
+    without(&mut run, "10.83.104.14:9001", "n");
+    assert_eq!(confirms(&run, &result(&run, "quorum-safety")), [true]);
+}
+
+#[test]
 fn a_member_that_never_got_the_log_has_no_term_to_read() {
     let mut run = load(&folder("demoted-spare"));
     let is_own = |view: &View| view.source == Source::Raft && &*view.node == "n2";
