@@ -95,7 +95,7 @@ const PACKAGES: &[&str] = &["go-dqlite"];
 const SETTLE_OPTION: OptionSpec = OptionSpec::new(
     "settle",
     Type::Text("TIME"),
-    "How long dqlite's sources may differ after a change or a fault [default: the roles interval and 15s]",
+    "How long dqlite's sources may differ after a change or a fault [default: the roles interval and 15s; at least 45s with a lower --snapshot-trailing]",
 );
 
 fn configure(values: &mut Values) -> Result<Configured, OptionError> {

@@ -60,6 +60,8 @@ const REFRESH_MS: u64 = 2_000;
 pub const ROLES_PERIOD: Duration = Duration::from_secs(30);
 /// go-dqlite's timeout per server during leader discovery. A silent server delays a refresh by this much.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
+/// Raft sends a snapshot again after this long if the first one got no answer.
+const SNAPSHOT_RETRY: Duration = Duration::from_secs(30);
 /// After this long without a disturbance, every node has refreshed its view of the cluster.
 pub const SETTLE: Duration = ROLES_PERIOD.saturating_add(ATTEMPT_TIMEOUT);
 
@@ -93,6 +95,18 @@ impl DqliteOptions {
 
     fn voters(&self) -> usize {
         self.app.map_or(VOTER_TARGET, |app| app.voters)
+    }
+
+    /// With a short log, a member that was down for a moment catches up by a snapshot only.
+    fn settle(&self) -> Duration {
+        let longest_wait = match self.app {
+            Some(app) if app.snapshot_trailing < app::DEFAULT_TRAILING => {
+                app.roles_interval.max(SNAPSHOT_RETRY)
+            }
+            Some(app) => app.roles_interval,
+            None => ROLES_PERIOD,
+        };
+        self.settle.unwrap_or(longest_wait + ATTEMPT_TIMEOUT)
     }
 }
 
@@ -242,7 +256,7 @@ impl System for Dqlite {
             .app
             .map_or(ROLES_PERIOD, |app| app.roles_interval);
         Some(SystemTiming {
-            settle: self.options.settle.unwrap_or(period + ATTEMPT_TIMEOUT),
+            settle: self.options.settle(),
             max_voters: Some(self.options.voters()),
             heartbeat: period,
             // Its timers copy the leader's configuration as it is then, and no source has a status.

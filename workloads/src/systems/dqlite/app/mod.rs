@@ -91,6 +91,7 @@ pub(super) const LATENCY: OptionSpec = OptionSpec::new(
 
 const MEMBERS_MAX: usize = 99;
 const ENTRIES_MAX: usize = 1_000_000_000;
+pub(super) const DEFAULT_TRAILING: usize = 8192;
 /// dqlite refuses to start with fewer.
 const TRAILING_MIN: usize = 4;
 const TIMES: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(3600);
@@ -140,7 +141,12 @@ impl AppOptions {
             return Err(OptionError::new(VOTERS.name, message));
         }
         let snapshot_threshold = count(values, THRESHOLD.name, 1024, 1..=ENTRIES_MAX)?;
-        let snapshot_trailing = count(values, TRAILING.name, 8192, TRAILING_MIN..=ENTRIES_MAX)?;
+        let snapshot_trailing = count(
+            values,
+            TRAILING.name,
+            DEFAULT_TRAILING,
+            TRAILING_MIN..=ENTRIES_MAX,
+        )?;
         if snapshot_trailing < snapshot_threshold {
             let message = format!(
                 "{snapshot_trailing} is below the threshold of {snapshot_threshold}, which dqlite refuses; raise it, or lower snapshot-threshold"
@@ -210,6 +216,20 @@ mod tests {
         values.set("system", system);
         values.set(option, count);
         AppOptions::from_values(&values)
+    }
+
+    #[test]
+    fn with_a_short_log_the_settle_time_outlasts_a_lost_snapshot() {
+        let settle_s = |trailing| {
+            let mut app = parse(NAME, "snapshot-trailing", trailing).unwrap().unwrap();
+            app.roles_interval = Duration::from_secs(1);
+            let options = super::super::DqliteOptions {
+                app: Some(app),
+                ..Default::default()
+            };
+            options.settle().as_secs()
+        };
+        assert_eq!([8192, 1024].map(settle_s), [16, 45]);
     }
 
     #[test]
