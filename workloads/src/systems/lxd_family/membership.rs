@@ -19,7 +19,6 @@ use super::{
 use crate::{
     client::op_error,
     systems::rest_daemon::{
-        POLL_INTERVAL,
         obstacle::{self, Obstacle},
         rest::RestError,
     },
@@ -68,17 +67,6 @@ impl<F: Flavor> Cluster<F> {
                 format!("invalid join token: {detail}"),
             ))
         })
-    }
-
-    /// Removes the obstacle once the daemon has died, and never returns. A daemon cannot start with a folder in
-    /// place of its certificate, and Incus 7's client keeps the join open until it has.
-    async fn clear_way_for_restart<T>(member: &Node) -> T {
-        while !matches!(F::PROCESS.running_by_files(member).await, Ok(None)) {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        // The end of the join removes it again, and reports a failure.
-        let _ = obstacle::remove(member).await;
-        std::future::pending().await
     }
 
     async fn join_as(
@@ -179,13 +167,7 @@ impl<F: Flavor> Membership for Cluster<F> {
         let left = || until.saturating_duration_since(Instant::now());
         let token = self.token(via, name, deadline).await?;
         let join = async { self.join_as(member, name, &address, &token, left()).await };
-        let join = async {
-            tokio::select! {
-                joined = join => joined,
-                never = Self::clear_way_for_restart(member), if fail_by == FailBy::UnwritableCertificate => never,
-            }
-        };
-        obstacle::during(member, obstacle, join).await
+        obstacle::during(member, &F::PROCESS, obstacle, join).await
     }
 
     async fn remove(

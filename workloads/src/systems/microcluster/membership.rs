@@ -13,7 +13,7 @@ use hyper::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Microcluster, options::hook_file};
+use super::{Microcluster, PROCESS, options::hook_file};
 use crate::{
     client::op_error,
     systems::from_file::{self, template},
@@ -250,7 +250,8 @@ impl Membership for Microcluster {
         let token = self.token(via, name, until).await;
         let token = token.map_err(|error| ChangeError::Refused(error.to_op_error()))?;
         let join = self.join_as(member, name, &address, &token, until);
-        obstacle::during(member, self.obstacle(fail_by, member, other), join).await
+        let obstacle = self.obstacle(fail_by, member, other);
+        obstacle::during(member, &PROCESS, obstacle, join).await
     }
 
     /// A forced removal passes the address, which v3 needs for a member outside the truststore and v2

@@ -9,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use crate::client::op_error;
+use super::POLL_INTERVAL;
+use crate::{client::op_error, systems::supervised::Supervised};
 use harness_capabilities::ChangeError;
 use harness_lab::shell::quote;
 use harness_lab::{Exec, Node, patience::scaled};
@@ -129,17 +130,33 @@ pub(crate) async fn remove(joiner: &Node) -> Result<(), String> {
     run(joiner, TAKE_DOWN.to_owned()).await
 }
 
+/// Removes the obstacle once the daemon has died, and never returns. The join can outlast the daemon's restart,
+/// which would fail on a folder in place of its certificate, or on a bad patch of the schema.
+async fn clear_way_for_restart<T>(joiner: &Node, daemon: &Supervised) -> T {
+    while !matches!(daemon.running_by_files(joiner).await, Ok(None)) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    // The end of the join removes it again, and reports a failure.
+    let _ = remove(joiner).await;
+    std::future::pending().await
+}
+
 /// Runs a join with the obstacle installed on the joiner.
 pub(crate) async fn during(
     joiner: &Node,
+    daemon: &Supervised,
     obstacle: Option<Obstacle>,
     join: impl Future<Output = Result<(), ChangeError>>,
 ) -> Result<(), ChangeError> {
     let Some(obstacle) = obstacle else {
         return join.await;
     };
+    let is_on_disk = matches!(obstacle, Obstacle::File(..) | Obstacle::Folder(_));
     let joined = match run(joiner, install_script(obstacle)).await {
-        Ok(()) => join.await,
+        Ok(()) => tokio::select! {
+            joined = join => joined,
+            never = clear_way_for_restart(joiner, daemon), if is_on_disk => never,
+        },
         Err(message) => Err(ChangeError::Refused(op_error("no-obstacle", message))),
     };
     match remove(joiner).await {

@@ -86,6 +86,27 @@ fn a_joiner_killed_in_its_reverter_leaves_the_sources_in_disagreement() {
 }
 
 #[test]
+fn a_joiner_that_is_killed_starts_again_without_the_bad_patch() {
+    let folder = Folder::new();
+    let point = "github.com/canonical/microcluster/v2/internal/db.(*DqliteDB).waitUpgrade";
+    let arguments = [
+        "--system=microcluster@v2.2.4",
+        "--heartbeat=1s",
+        "--fail-by=schema-error",
+        &format!("--nemesis=kill:subject@join/fn={point}"),
+        "--interval=1s",
+        "--changes=none",
+        "--time-limit=6",
+        "--seed=1",
+    ];
+    run(&folder, &arguments);
+    let verdict = folder.json("verdict.json");
+    assert_eq!(checker(&verdict, "faults")["verdict"], "valid");
+    let log = std::fs::read_to_string(folder.latest().join("logs/n4/microcluster.log")).unwrap();
+    assert!(!log.contains("Daemon failed to start"), "{log}");
+}
+
+#[test]
 fn a_products_own_commands_start_wipe_and_remove() {
     let folder = Folder::new();
     let file = folder.path().join("own.yaml");
