@@ -14,7 +14,8 @@ known:
   - { id: d7d0cad6, version: [incus 6.0, incus 7.0], title: *pending }
   - { id: bff3694c, title: *pending, link: "https://github.com/lxc/incus/issues/2063" }
   - { id: 0c69be9b, title: *pending }
-  - { id: 9818c9e1, log: No node registered with address, title: A joiner that dies in cluster.Join no longer starts }
+  - { id: 9818c9e1, log: &unregistered No node registered with address, title: &stuck A joiner that dies in cluster.Join no longer starts }
+  - { id: a94bff74, log: *unregistered, title: *stuck }
   - { id: 9818c9e1, log: failed to find any PEM data, title: After a power cut a new Incus member does not start }
   - { id: 9818c9e1, log: "Failed to fix JSON columns: database is locked", title: An Incus member exits at the end of a rolling upgrade }
   - { id: 9818c9e1, log: "Bind network address: .* cannot assign requested address", title: A node that asked for a member's address no longer starts }

@@ -6,7 +6,7 @@ root-cause: The archive is deleted before the new address is written to daemon.y
 fault-type: kill at a function
 workload: one change of an address, beside a few writes
 versions:
-  affected: microcluster v3.1.0
+  affected: microcluster v2.2.4, v3.1.0
   seen-here: [microcluster v3.1.0 on forky]
 
 options: {system: microcluster@v3.1.0, nodes: 4, initial: 3, rate: 2, heartbeat: 1s}
