@@ -5,7 +5,7 @@ known:
   - id: 5ae53999
     title: A joiner that dies in cluster.Join stays pending
     link: https://github.com/canonical/lxd/issues/6313
-  # The same state, from a fault that was timed and not aimed at a function.
+  # The same state, from a fault that was timed or aimed at another function.
   - words: member left pending in database+truststore
     system: lxd
     version: lxd 5.0
@@ -14,6 +14,7 @@ known:
   - { id: d7d0cad6, version: [incus 6.0, incus 7.0], title: *pending }
   - { id: bff3694c, title: *pending, link: "https://github.com/lxc/incus/issues/2063" }
   - { id: 0c69be9b, title: *pending }
+  - { words: "member left pending in database+truststore, at ", version: [incus 6.0, incus 7.0], title: *pending }
   - { id: 9818c9e1, log: &unregistered No node registered with address, title: &stuck A joiner that dies in cluster.Join no longer starts }
   - { id: a94bff74, log: *unregistered, title: *stuck }
   - { id: 9818c9e1, log: failed to find any PEM data, title: After a power cut a new Incus member does not start }
