@@ -109,3 +109,17 @@ fn every_file_has_signature_replay_and_scenario() {
         assert!(!text.contains("<img") && !text.contains('\u{1b}'));
     }
 }
+
+#[test]
+fn a_procedure_that_keeps_failing_is_told_by_its_first_and_last_try() {
+    let model = model(&synthetic::membership::failed_rotations());
+    let steps = model.findings[0].steps.iter();
+    let tries = steps.filter(|step| {
+        step.text
+            .starts_with("A change of the cluster's certificate")
+    });
+    assert_eq!(
+        Vec::from_iter(tries.map(|step| step.at.as_str())),
+        ["10.00 s", "30.00 s"]
+    );
+}

@@ -99,6 +99,24 @@ pub fn repaired() -> SyntheticRun {
     world.done(&["none"])
 }
 
+/// Five nodes: the certificate is replaced five times, always in vain, and then n4 is trusted without a join.
+pub fn failed_rotations() -> SyntheticRun {
+    let mut world = SyntheticCluster::new(5, 120);
+    world.canary_rows();
+    for second in [10, 15, 20, 25, 30] {
+        world.operation(
+            (second * S, second * S + 100 * MS),
+            "rotate-certificate",
+            json!({"member": "n3"}),
+            EventType::Info,
+            Some(("answered-error", "bad certificate")),
+        );
+    }
+    world.lives[3].trusted.push((41 * S, EVER));
+    world.probes(4);
+    world.done(&["none"])
+}
+
 /// Twelve nodes: eight join one after the other, then leave in another order; nothing breaks.
 pub fn joins_and_removes() -> SyntheticRun {
     let mut world = SyntheticCluster::new(12, 160);

@@ -122,7 +122,8 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Adds the last procedures that began before the last step.
+    /// Adds the last procedures that began before the last step. Of one that was tried again and again, the first
+    /// try shows what went wrong, and the last one how it ended.
     fn add_procedures(&self, drafts: &mut Vec<Draft>) {
         let last_ns = drafts.iter().filter_map(|draft| draft.at_ns).max();
         let (Some(membership), Some(last_ns)) = (self.membership, last_ns) else {
@@ -134,7 +135,12 @@ impl<'a> Evidence<'a> {
             .filter(|it| it.start_ns <= last_ns);
         let mut recent = Vec::from_iter(before);
         recent.dedup_by_key(|it| it.index);
-        for procedure in recent.into_iter().rev().take(PROCEDURE_LIMIT) {
+        let is_retried = |one: &&ChangeView, next: &&ChangeView| {
+            one.outcome != Outcome::Ok && (&one.f, one.member) == (&next.f, next.member)
+        };
+        let tries = recent.chunk_by(is_retried);
+        let told = tries.flat_map(|tries| tries[..1].iter().chain(tries[1..].last()));
+        for procedure in told.rev().take(PROCEDURE_LIMIT) {
             drafts.retain(|draft| draft.step.operation != Some(procedure.index));
             drafts.extend(self.of_change(procedure, membership));
         }
