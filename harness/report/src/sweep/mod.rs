@@ -281,6 +281,7 @@ points  from                         to                  operation  left        
 1–2     main.clusterPutJoin          cluster.SetupTrust  info       nothing; own view: one member                                   the restart
 3       cluster.(*Gateway).init                          info       database (pending) + truststore, not raft; own view: one member  a forced removal
 4       main.clusterPutJoin.func3.5                      info       not reached, or fault not observed
+violated at 1–2, 3, 4: no-pending
 ";
         let squeezed = |text: &str| {
             let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");

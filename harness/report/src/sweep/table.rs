@@ -9,7 +9,7 @@ use super::{left, numbers, repaired_by, title};
 /// Columns before the last one are never wider than this.
 const COLUMN_LIMIT: usize = 60;
 
-/// One line per range of consecutive points with the same outcome.
+/// One line per range of consecutive points with the same outcome, and then what they violated.
 pub fn table(sweep: &Sweep) -> String {
     let mut out = format!("{}\n", title(&sweep.head));
     let trace = &sweep.trace;
@@ -82,6 +82,13 @@ pub fn table(sweep: &Sweep) -> String {
         }
         out.push_str(line.trim_end());
         out.push('\n');
+    }
+    // A row tells of one member's entries, which can be in order although the run is invalid.
+    let invalid = sweep.ranges.iter().filter(|it| !it.invalid.is_empty());
+    for ranges in Vec::from_iter(invalid).chunk_by(|one, next| one.invalid == next.invalid) {
+        let points = Vec::from_iter(ranges.iter().map(|range| numbers(range))).join(", ");
+        let violated = ranges[0].invalid.join(", ");
+        let _ = writeln!(out, "violated at {points}: {violated}");
     }
     out
 }
