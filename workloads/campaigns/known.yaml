@@ -27,6 +27,10 @@ known:
     title: &edited After cluster edit the members' logs differ
     link: https://github.com/canonical/lxd/issues/13524
   - { id: e930ed8f, version: incus 7.0, title: *edited }
+  - { id: e6397576, version: [incus 6.0, incus 7.0], title: &locked A member that dies while it replaces the cluster's certificate is locked out }
+  - { id: e8560e39, log: &refused "tls: bad certificate", title: *locked }
+  - { id: a710223c, log: &untrusted Invalid client certificate, title: &forced A running member that is forced out keeps its connection to the database }
+  - { id: 6fd8b3d9, log: *untrusted, title: *forced }
 
   - id: b8c3824f
     scenario: mallory-segment-truncate
@@ -39,6 +43,7 @@ known:
     title: &unready A joiner that misses that it was added never becomes ready
   - { id: 2e45d660, log: *repeated, title: *unready }
   - { id: a8717223, log: *repeated, title: *unready }
+  - { id: 372e3ca2, log: *repeated, title: *unready }
   - { words: member left in raft after a join, system: dqlite, log: *repeated, title: *unready }
   - { id: 59f31112, log: inconsistent info.yaml and cluster.yaml, title: &first A node that dies in its first start never starts again }
   - id: 874419b3
@@ -102,6 +107,10 @@ known:
   - { id: 3aaa3270, log: "joining cluster: Updated 0 rows instead of 1", title: A member that dies while it is removed does not start }
   - { id: 3aaa3270, log: &leaderless "re-establish cluster connection: .*no available dqlite leader", title: &exits A daemon that loses the leader while it starts exits }
   - { id: 64e939c2, log: *leaderless, title: *exits }
+  - { id: 1077d393, log: *refused, title: &split A change of the certificate that fails on one member splits the cluster }
+  - { id: 59af89c6, log: *refused, title: *split }
+  - { id: 64e939c2, log: *refused, title: *split }
+  - { id: 3aaa3270, log: *refused, title: *split }
 
   - id: d9c50589
     version: [microcluster v2.2, microcluster v3.1]
