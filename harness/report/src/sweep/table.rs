@@ -83,7 +83,7 @@ pub fn table(sweep: &Sweep) -> String {
         out.push_str(line.trim_end());
         out.push('\n');
     }
-    // A row tells of one member's entries, which can be in order although the run is invalid.
+    // A row shows only one member's entries, which can be correct in an invalid run.
     let invalid = sweep.ranges.iter().filter(|it| !it.invalid.is_empty());
     for ranges in Vec::from_iter(invalid).chunk_by(|one, next| one.invalid == next.invalid) {
         let points = Vec::from_iter(ranges.iter().map(|range| numbers(range))).join(", ");

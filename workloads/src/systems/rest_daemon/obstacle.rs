@@ -126,7 +126,7 @@ async fn run(node: &Node, script: String) -> Result<(), String> {
 }
 
 /// Removes the obstacle, if any.
-pub(crate) async fn remove(joiner: &Node) -> Result<(), String> {
+async fn remove(joiner: &Node) -> Result<(), String> {
     run(joiner, TAKE_DOWN.to_owned()).await
 }
 

@@ -122,8 +122,8 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Adds the last procedures that began before the last step. Of one that was tried again and again, the first
-    /// try shows what went wrong, and the last one how it ended.
+    /// Adds the last procedures that began before the last step. A retried procedure keeps its first try, which
+    /// shows the cause, and its last.
     fn add_procedures(&self, drafts: &mut Vec<Draft>) {
         let last_ns = drafts.iter().filter_map(|draft| draft.at_ns).max();
         let (Some(membership), Some(last_ns)) = (self.membership, last_ns) else {
@@ -139,8 +139,8 @@ impl<'a> Evidence<'a> {
             one.outcome != Outcome::Ok && (&one.f, one.member) == (&next.f, next.member)
         };
         let tries = recent.chunk_by(is_retried);
-        let told = tries.flat_map(|tries| tries[..1].iter().chain(tries[1..].last()));
-        for procedure in told.rev().take(PROCEDURE_LIMIT) {
+        let first_and_last = tries.flat_map(|tries| tries[..1].iter().chain(tries[1..].last()));
+        for procedure in first_and_last.rev().take(PROCEDURE_LIMIT) {
             drafts.retain(|draft| draft.step.operation != Some(procedure.index));
             drafts.extend(self.of_change(procedure, membership));
         }
