@@ -72,7 +72,8 @@ pub(super) fn detect(bytes: &[u8]) -> Format {
         Some(b'{' | b'[' | b'(' | b'#' | b';' | b'^') | None => head,
         Some(_) => &start[..start.len().min(LOG_BYTES)],
     };
-    if holds(log, LOG_WORD) {
+    // Porcupine's logs have no time before the process.
+    if holds(log, LOG_WORD) && !holds(log, &format!("{LOG_WORD}[")) {
         return Format::PorcupineEtcd;
     }
     if text::is_log(log) {

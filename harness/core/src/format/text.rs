@@ -4,6 +4,7 @@
 //! 0⇥:info⇥:write⇥2⇥:timeout
 //! 2021-02-26 11:42:48,813{GMT}⇥INFO⇥[jepsen worker 1] jepsen.util: 1⇥:ok⇥:read⇥[0 2]
 //! INFO [2019-04-01 11:25:23,791] jepsen worker 1 - jepsen.util 1⇥:ok⇥:read⇥2
+//! INFO [2026-01-05 10:00:01,000] jepsen worker 1 - jepsen.print [12.034] 1⇥:ok⇥:read⇥2
 //! ```
 //!
 //! - Columns are EDN forms separated by tabs or spaces. Only the error may be free text, on several lines.
@@ -21,8 +22,8 @@ use super::{
 };
 use crate::event::{Event, OpError, Process};
 
-/// Precedes each operation in a log.
-const LOGGER: &str = "jepsen.util";
+/// One of these precedes each operation in a log.
+const LOGGERS: [&str; 2] = ["jepsen.print", "jepsen.util"];
 /// Valid values of the second column.
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
@@ -66,10 +67,30 @@ fn columns_offset(line: &str) -> Option<usize> {
     if typed(0) {
         return Some(0);
     }
-    let from = line.find(LOGGER)? + LOGGER.len();
-    let colon = usize::from(line[from..].starts_with(':'));
-    let from = line.len() - line[from + colon..].trim_start().len();
-    typed(from).then_some(from)
+    let messages = LOGGERS.iter().filter_map(|logger| {
+        let message = line.split_once(logger)?.1;
+        Some(
+            message
+                .strip_prefix(" - ")
+                .unwrap_or_else(|| message.trim_start_matches(':')),
+        )
+    });
+    let mut offsets = messages
+        .chain([line])
+        .map(|message| line.len() - without_time(message).len());
+    offsets.find(|from| typed(*from))
+}
+
+/// Strips white space and a leading time in brackets.
+fn without_time(message: &str) -> &str {
+    let message = message.trim_start();
+    match message
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'))
+    {
+        Some((time, rest)) if !time.contains('{') => rest.trim_start(),
+        _ => message,
+    }
 }
 
 pub(super) fn read(bytes: &[u8]) -> Result<(Vec<Event>, Vec<String>), FormatError> {
@@ -223,6 +244,11 @@ mod tests {
             format!("\u{feff}{HISTORY}"),
             logged("2021-02-26 11:42:48,813{GMT}\tINFO\t[jepsen worker 1] jepsen.util: "),
             logged("INFO [2019-04-01 11:25:23,791] jepsen worker 1 - jepsen.util "),
+            logged("2026-01-05 10:00:01,000{GMT}\tINFO\t[jepsen worker 0] jepsen.print: "),
+            logged("INFO [2026-01-05 10:00:01,000] jepsen worker 1 - jepsen.print [ 12.034 s]\t"),
+            logged("INFO  jepsen.print - "),
+            logged("INFO  jepsen.util - [12034] "),
+            logged("[10:00:01] "),
         ] {
             assert_eq!(
                 Format::detect(text.as_bytes()),
