@@ -134,11 +134,12 @@ fn by_key(operations: &[Operation], role: impl Fn(&str) -> ValueRole) -> Vec<(&V
         });
         let history = &mut all[at].1;
         history.event_count += 1 + u64::from(operation.completed_index.is_some());
-        history.operations.push(Operation {
-            input: input.clone().into(),
+        let mut bare = Operation {
             output: output.clone().into(),
             ..operation.clone()
-        });
+        };
+        *bare.input = input.clone();
+        history.operations.push(bare);
     }
     all
 }

@@ -98,6 +98,14 @@ pub(crate) fn plural(number: usize, one: &str, many: &str) -> String {
     }
 }
 
+/// The first few items, with commas between them.
+pub(crate) fn list(mut items: impl Iterator<Item = String>) -> String {
+    const LISTED: usize = 10;
+    let mut listed: Vec<String> = items.by_ref().take(LISTED).collect();
+    listed.extend(items.next().map(|_| "…".to_owned()));
+    listed.join(", ")
+}
+
 /// ` on n3` or nothing.
 pub(crate) fn on_node(operation: &Operation) -> String {
     operation
@@ -186,11 +194,16 @@ pub(crate) fn unreadable(
         first.index,
         show(shown)
     );
+    left_out(result, "unreadable", text);
+}
+
+/// Notes a part of the input that was not judged. A valid result becomes unknown.
+pub(crate) fn left_out(result: &mut CheckResult, kind: &str, text: String) {
     if result.verdict == Verdict::Valid {
         result.verdict = Verdict::Unknown;
         result.summary.clone_from(&text);
     }
-    result.notes.push(note("unreadable", Severity::Error, text));
+    result.notes.push(note(kind, Severity::Error, text));
 }
 
 /// The value as an integer. Accepts `2.0`, since some JSON writers emit only floats.

@@ -8,8 +8,9 @@
 //! read             │                      ├─ 5 is not in ─┤     ← lost: no later read has it
 //! ```
 //!
-//! - **stable**: the last read (by invocation) that contains it is later than the last that lacks it;
-//! - **lost**: a read invoked after it was known lacks it, and no later read contains it;
+//! - **lost**: a read invoked after it was known lacks it, and that is a member's last read (see `last_reads`)
+//!   or no later read contains it;
+//! - **stable**: not lost, and the last read (by invocation) that contains it is later than the last that lacks it;
 //! - **never-read**: neither, for example because no read was invoked after it was acknowledged;
 //! - **stale**: stable, but a read invoked after it was known lacks it. Invalid with the option
 //!   `linearizable`, otherwise a warning;
@@ -18,14 +19,17 @@
 //! - **unexpected**: a read contains it, but no add of it had been invoked.
 //!
 //! An indeterminate add may appear at any time or never. The verdict is unknown without a read invoked after
-//! the last acknowledged add, since losses could go undetected, or if a read is not a list. Null reads are
-//! skipped. Based on Jepsen's set-full.
+//! the last acknowledged add, or if all final reads of a member failed, since losses could go undetected.
+//! Based on Jepsen's set-full.
 //!
 //! An element that the survivor of a `recover` did not have is not lost, but that recovery's cost, and a warning.
 //!
 //! Histories of `[key, value]` pairs are checked per key (see `keyed`).
 
+mod last_reads;
 mod story;
+
+use std::collections::BTreeMap;
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -47,6 +51,7 @@ use crate::{
     verify::{self, Verifier},
     words,
 };
+use last_reads::{LastReads, member};
 use story::witness;
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -63,8 +68,6 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-/// Elements that a note lists.
-const LISTED: usize = 10;
 const WITNESSES_PER_KIND: usize = 3;
 /// Elements between budget checks.
 const SPEND_EVERY: usize = 1 << 14;
@@ -118,6 +121,9 @@ struct SetElement<'a> {
     last_absent: u32,
     last_stale: u32,
     duplicated_in: u32,
+    /// A last read that lacks it although it was known.
+    lacking_in: u32,
+    is_in_a_last_read: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -142,12 +148,44 @@ struct SetAnalysis<'a> {
     /// Reads of null.
     null_reads: usize,
     recoveries: Vec<Attempt<'a>>,
+    last_reads: LastReads,
+    /// By member: how many known elements its last read lacks.
+    lacking: BTreeMap<String, usize>,
 }
 
 impl SetAnalysis<'_> {
+    /// Index of the last acknowledgement of an add.
+    fn last_add(&self) -> Option<u64> {
+        let acknowledged = self.elements.iter().filter(|element| element.acknowledged);
+        acknowledged
+            .filter_map(|element| element.add?.completed_index)
+            .max()
+    }
+
+    /// Names the members that lack what others have, and those that were not read.
+    fn name_members(&self, result: &mut CheckResult) {
+        let is_disputed =
+            |element: &SetElement<'_>| element.lacking_in != NONE && element.is_in_a_last_read;
+        if self.elements.iter().any(is_disputed) {
+            let members = self
+                .lacking
+                .iter()
+                .map(|(member, count)| format!("{member} lacks {}", words::count(*count)));
+            let text = format!("the last reads differ: {}", words::list(members));
+            result.summary = format!("{}; {text}", result.summary);
+        }
+        if !self.last_reads.unread.is_empty() {
+            let members = words::list(self.last_reads.unread.iter().cloned());
+            let text = format!(
+                "no final read through {members} succeeded: a loss there could not be seen"
+            );
+            words::left_out(result, "not-read", text);
+        }
+    }
+
     /// The first recovery after an element's add, unless its survivor is known to have had the element.
     fn recovery_without(&self, element: &SetElement<'_>) -> Option<&Attempt<'_>> {
-        let add = element.add?;
+        let add = element.add.filter(|_| !element.is_in_a_last_read)?;
         let mut recoveries = self.recoveries.iter();
         let first = recoveries.find(|it| it.operation.completed_index > Some(add.index))?;
         let had = first.value.held.as_ref().zip(add.input.as_i64());
@@ -175,7 +213,7 @@ impl Checker for SetFull {
 
 impl SetFull {
     fn check_one(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let analysis = match self.analyze(&input.history.operations, budget) {
+        let analysis = match self.analyze(input, budget) {
             Ok(analysis) => analysis,
             Err(limit) => {
                 return CheckResult::new(
@@ -196,29 +234,32 @@ impl SetFull {
         } else if result.verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
+        analysis.name_members(&mut result);
         words::finish(result)
     }
 
     fn analyze<'a>(
         &self,
-        operations: &'a [Operation],
+        input: &CheckInput<'a>,
         budget: &dyn Budget,
     ) -> Result<SetAnalysis<'a>, Exhausted> {
         let mut analysis = SetAnalysis::default();
         let mut read = Vec::new();
-        for operation in operations {
+        for operation in &input.history.operations {
             if *operation.f == *self.options.add {
                 analysis.add(operation);
                 if analysis.elements.len().is_multiple_of(SPEND_EVERY) {
                     budget.spend(analysis.memory_bytes())?;
                 }
-            } else if *operation.f == *self.options.read && operation.outcome == Outcome::Ok {
+            } else if *operation.f == *self.options.read {
                 read.push(operation);
             } else {
                 let recovery = Attempt::of(operation).filter(|it| it.is_ok(Procedure::Recover));
                 analysis.recoveries.extend(recovery);
             }
         }
+        analysis.last_reads = LastReads::among(&read, analysis.last_add(), input.meta);
+        read.retain(|operation| operation.outcome == Outcome::Ok);
         let mut found = Vec::new();
         for operation in read {
             match analysis.atoms.read_list(&operation.output, &mut found) {
@@ -229,6 +270,7 @@ impl SetFull {
             budget.spend(analysis.memory_bytes())?;
         }
         analysis.absences();
+        analysis.compare_last_reads(budget)?;
         Ok(analysis)
     }
 
@@ -267,12 +309,7 @@ impl SetFull {
             of(ElementOutcome::NeverRead),
             of(ElementOutcome::Stable),
         );
-        let last_known = analysis
-            .elements
-            .iter()
-            .filter(|element| element.acknowledged)
-            .filter_map(|element| element.add.and_then(|add| add.completed_index))
-            .max();
+        let last_known = analysis.last_add();
         let final_read =
             last_known.is_none_or(|known| analysis.reads.iter().any(|read| read.index > known));
         let stale_counts = self.options.linearizable && !stale.is_empty();
@@ -445,19 +482,13 @@ impl SetFull {
             if elements.is_empty() {
                 continue;
             }
-            let listed: Vec<String> = elements
-                .iter()
-                .take(LISTED)
-                .map(|at| analysis.show(*at))
-                .collect();
-            let more = if elements.len() > LISTED { ", …" } else { "" };
             result.notes.push(words::note(
                 kind,
                 severity,
                 format!(
-                    "{} {words}: {}{more}",
+                    "{} {words}: {}",
                     words::plural(elements.len(), "element", "elements"),
-                    listed.join(", ")
+                    words::list(elements.iter().map(|at| analysis.show(*at)))
                 ),
             ));
             if severity == Severity::Error {
@@ -514,6 +545,8 @@ impl<'a> SetAnalysis<'a> {
                 last_absent: NONE,
                 last_stale: NONE,
                 duplicated_in: NONE,
+                lacking_in: NONE,
+                is_in_a_last_read: false,
             });
         }
         &mut self.elements[at]
@@ -557,6 +590,37 @@ impl<'a> SetAnalysis<'a> {
             element.known = earlier(element.known, operation.completed_index);
             element.last_present = number;
         }
+    }
+
+    fn compare_last_reads(&mut self, budget: &dyn Budget) -> Result<(), Exhausted> {
+        let mut present = vec![NONE; self.elements.len()];
+        let mut found = Vec::new();
+        for (number, read) in (0..).zip(&self.reads) {
+            if !self.last_reads.indices.contains(&read.index) {
+                continue;
+            }
+            budget.spend(self.memory_bytes())?;
+            self.atoms.read_list(&read.output, &mut found);
+            for at in found
+                .iter()
+                .filter_map(|value| self.indices.get(&value.word()))
+            {
+                present[*at as usize] = number;
+            }
+            let mut lacking = 0;
+            for (element, present) in self.elements.iter_mut().zip(&present) {
+                if *present == number {
+                    element.is_in_a_last_read = true;
+                } else if element.known.is_some_and(|known| known < read.index) {
+                    element.lacking_in = number;
+                    lacking += 1;
+                }
+            }
+            if lacking > 0 {
+                self.lacking.insert(member(read), lacking);
+            }
+        }
+        Ok(())
     }
 
     /// Finds for each element the latest read without it, and the latest one that began after it was known.
@@ -608,6 +672,9 @@ fn fate(element: &SetElement<'_>, reads: &[&Operation]) -> ElementOutcome {
             }
             Some(_) => {}
         }
+    }
+    if element.lacking_in != NONE {
+        return ElementOutcome::Lost;
     }
     if present && (element.last_absent == NONE || element.last_absent < element.last_present) {
         return ElementOutcome::Stable;

@@ -2,7 +2,7 @@
 
 use harness_core::{history::Operation, verdict::Witness};
 
-use super::SetAnalysis;
+use super::{SetAnalysis, member};
 use crate::words::{self, TimeFormatter, end_ns};
 
 /// The story of a lost, stale, duplicated, failed or unexpected element.
@@ -13,7 +13,7 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
     let add = element.add;
     let missing = match kind {
         "stale" => read(element.last_stale),
-        _ => read(element.last_absent),
+        _ => read(element.lacking_in).or_else(|| read(element.last_absent)),
     };
     match kind {
         "lost" | "stale" => {
@@ -33,6 +33,11 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
                 _ => format!("{value} was read"),
             };
             let seen = match read(element.last_present) {
+                Some(last) if kind == "lost" && element.is_in_a_last_read => format!(
+                    " That is the last read through {}; a read through {} has it.",
+                    member(missing),
+                    member(last)
+                ),
                 Some(last) if kind == "lost" => {
                     format!(
                         " It was last read by process {}, ending at {}.",

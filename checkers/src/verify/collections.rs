@@ -29,6 +29,29 @@ fn elements(operation: &Operation) -> &[Value] {
         .unwrap_or_default()
 }
 
+/// Whether `bad` is a final read after which its node, its process or (without marks) any client read no more.
+fn is_last_read(input: &CheckInput<'_>, bad: &Operation, add: &str, read: &str) -> bool {
+    let all = || input.history.operations.iter();
+    let succeeded = || all().filter(|one| one.outcome == Outcome::Ok);
+    let phase = input.meta.phase("final-reads");
+    let is_final = |one: &Operation| {
+        phase.map_or(one.is_final(), |phase| {
+            i128::from(phase.start_ns) <= i128::from(one.invoked_ns)
+        })
+    };
+    let mut later =
+        succeeded().filter(|one| *one.f == *read && Some(one.index) > bad.completed_index);
+    if !all().any(|one| *one.f == *read && is_final(one)) {
+        let mut adds = succeeded().filter(|one| *one.f == *add);
+        return later.next().is_none() && adds.all(|one| one.completed_index < Some(bad.index));
+    }
+    let is_same_reader = |one: &Operation| match (phase, &bad.node) {
+        (Some(_), Some(_)) => one.node == bad.node,
+        _ => one.process == bad.process,
+    };
+    is_final(bad) && !later.any(|one| is_final(one) && is_same_reader(one))
+}
+
 /// A set: `lost`, `stale`, `duplicated`, `failed-present`, `unexpected`.
 pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let word = |name: &str, default: &'static str| {
@@ -85,6 +108,7 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
                     }
                 })
                 .collect();
+            let is_last = is_last_read(input, bad, &add, &read);
             let gone = |value: &Value| {
                 let acknowledged = all.iter().any(|other| {
                     *other.f == *add
@@ -100,7 +124,7 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
                     reads().any(|other| other.index > bad.index && elements(other).contains(value));
                 (acknowledged || seen)
                     && !elements(bad).contains(value)
-                    && (back == (witness.kind == "stale"))
+                    && ((back && !is_last) == (witness.kind == "stale"))
             };
             Finding::of(
                 candidates.into_iter().any(gone),

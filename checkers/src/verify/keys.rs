@@ -118,10 +118,11 @@ pub(super) fn part(history: &History, witness: &Witness) -> History {
         _ => value.clone(),
     };
     let of_key = |one: &&Operation| key_and_value(&one.input).is_some_and(|(of, _)| of == key);
-    let operations = all.iter().filter(of_key).map(|one| Operation {
-        input: bare(&one.input).into(),
-        output: bare(&one.output).into(),
-        ..one.clone()
+    let operations = all.iter().filter(of_key).map(|one| {
+        let mut stripped = one.clone();
+        *stripped.input = bare(&one.input);
+        *stripped.output = bare(&one.output);
+        stripped
     });
     History {
         operations: operations.collect(),

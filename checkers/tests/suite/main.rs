@@ -5,6 +5,7 @@ mod common;
 mod corpora;
 mod initial;
 mod keyed;
+mod last_reads;
 mod membership;
 mod nothing;
 mod objects;

@@ -71,6 +71,22 @@ pub struct Operation {
     pub error: Option<Arc<OpError>>,
 }
 
+impl Operation {
+    /// Whether the history marks it with Jepsen's `:final?`. The mark is kept with `input`: it survives
+    /// `*operation.input = value`, but not a new `input`.
+    pub fn is_final(&self) -> bool {
+        self.input.is_final()
+    }
+}
+
+/// Jepsen's mark of a final operation. An event carries it as the error kind of an `invoke` or `ok`, which
+/// have no error of their own, so that it survives a conversion.
+pub(crate) const FINAL_MARK: &str = "final?";
+
+pub(crate) fn is_final_mark(error: Option<&OpError>) -> bool {
+    error.is_some_and(|error| error.kind == FINAL_MARK)
+}
+
 /// A whole history.
 #[derive(Clone, Debug, Default)]
 pub struct History {
@@ -231,7 +247,7 @@ pub(crate) struct Pairing {
 }
 
 impl Pairing {
-    pub fn push(&mut self, head: Head, value: LazyValue) -> Result<(), HistoryError> {
+    pub fn push(&mut self, head: Head, mut value: LazyValue) -> Result<(), HistoryError> {
         let history = &mut self.history;
         history.event_count += 1;
         let Process::Client(client) = head.process else {
@@ -252,7 +268,11 @@ impl Pairing {
             process: head.process,
             detail,
         };
+        let is_final = is_final_mark(head.error.as_deref());
         if head.event_type == EventType::Invoke {
+            if is_final {
+                value.mark_final();
+            }
             if self.open.insert(client, history.operations.len()).is_some() {
                 return Err(refused(
                     "invokes an operation while another of its operations is open",
@@ -285,7 +305,11 @@ impl Pairing {
         operation.completed_index = Some(head.index);
         operation.completed_ns = Some(head.time_ns);
         operation.output = value;
-        operation.error = head.error;
+        if is_final {
+            operation.input.mark_final();
+        } else {
+            operation.error = head.error;
+        }
         Ok(())
     }
 }

@@ -28,6 +28,8 @@ use crate::format::{Cursor, Format, Syntax, strip_bom};
 const WINDOW_BYTES: usize = 64 * 1024;
 /// Windows that may be read before their memory is released.
 const WINDOWS_KEPT: usize = 256;
+/// In place of the offset of a value without a text: the value is the argument of a final operation.
+const FINAL: usize = usize::MAX;
 
 /// The bytes of a history: in memory, or mapped from a file.
 pub trait Bytes: AsRef<[u8]> + fmt::Debug + Send + Sync {
@@ -119,6 +121,15 @@ impl LazyValue {
             text: Some(Arc::clone(text)),
             offset,
         }
+    }
+
+    pub(crate) fn mark_final(&mut self) {
+        *self = self.read().into_owned().into();
+        self.offset = FINAL;
+    }
+
+    pub(crate) fn is_final(&self) -> bool {
+        self.offset == FINAL
     }
 
     /// Returns the value without caching it.

@@ -8,7 +8,10 @@ use std::{
 use serde_json::{Number, Value};
 
 use super::nameless::ValueMatcher;
-use crate::event::{Event, EventType, OpError, Process};
+use crate::{
+    event::{Event, EventType, OpError, Process},
+    history::FINAL_MARK,
+};
 
 /// Maximum number of non-client process names in a remark.
 const LISTED_NAMES_LIMIT: usize = 5;
@@ -28,6 +31,7 @@ pub(super) struct Fields {
     pub error: Option<Value>,
     pub exception: Option<Value>,
     pub node: Option<Value>,
+    pub is_final: Option<Value>,
 }
 
 impl Fields {
@@ -43,6 +47,7 @@ impl Fields {
             "error" => &mut self.error,
             "exception" => &mut self.exception,
             "node" => &mut self.node,
+            FINAL_MARK => &mut self.is_final,
             _ => return None,
         })
     }
@@ -205,7 +210,10 @@ impl Assembler {
         };
         let Stamp { index, time_ns } =
             self.stamp(fields.index.as_ref().and_then(Value::as_u64), time);
-        let error = fields.error.or(fields.exception);
+        let error = match (event_type, fields.is_final) {
+            (EventType::Invoke | EventType::Ok, Some(Value::Bool(true))) => Some(FINAL_MARK.into()),
+            _ => fields.error.or(fields.exception),
+        };
         let node = match fields.node {
             Some(Value::String(name)) => Some(self.intern(name)),
             _ => None,

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     event::{Event, OpError, Process},
-    history::without_position,
+    history::{FINAL_MARK, is_final_mark, without_position},
     huge,
 };
 
@@ -237,7 +237,9 @@ pub fn encode_json_event(event: &Event, into: &mut Vec<u8>) {
     if let Some(node) = &event.node {
         map["node"] = json!(&**node);
     }
-    if let Some(error) = &event.error {
+    if is_final_mark(event.error.as_ref()) {
+        map[FINAL_MARK] = json!(true);
+    } else if let Some(error) = &event.error {
         map["error"] = json!([error.kind, error.message]);
     }
     into.extend_from_slice(map.to_string().as_bytes());
@@ -270,7 +272,9 @@ pub fn encode_edn_event(event: &Event, into: &mut Vec<u8>) {
         into.extend_from_slice(b", :node ");
         string(node, into);
     }
-    if let Some(OpError { kind, message }) = &event.error {
+    if is_final_mark(event.error.as_ref()) {
+        into.extend_from_slice(b", :final? true");
+    } else if let Some(OpError { kind, message }) = &event.error {
         into.extend_from_slice(b", :error [");
         name(kind, into);
         into.push(b' ');
