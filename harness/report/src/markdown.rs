@@ -14,10 +14,9 @@ pub(crate) fn steps(finding: &Finding, in_full: bool) -> Vec<String> {
             at => format!("- {at}: {}", markdown(&step.text)),
         });
         let action = step.action.iter().filter(|_| in_full);
-        lines.extend(action.flat_map(|it| &it.by_hand).map(|(place, command)| {
-            let command = one_line(command).replace('`', "'");
-            format!("  - On {}: `{command}`", markdown(place))
-        }));
+        for (place, command) in action.flat_map(|action| &action.by_hand) {
+            lines.extend(command_item(place, command));
+        }
         let whole = step.whole.as_ref().filter(|_| in_full);
         lines.extend(whole.map(|whole| format!("  - In full: {}", markdown(whole))));
         lines.extend(step.table.iter().flat_map(table));
@@ -26,6 +25,23 @@ pub(crate) fn steps(finding: &Finding, in_full: bool) -> Vec<String> {
         lines.pop();
     }
     lines
+}
+
+/// A command that can be copied from the rendered page as it is.
+fn command_item(place: &str, command: &str) -> Vec<String> {
+    let head = format!("  - On {}:", markdown(place));
+    if !command.contains(['\n', '\t', '`']) {
+        return vec![format!("{head} `{}`", one_line(command))];
+    }
+    // A fence longer than any run of backticks inside cannot be closed from inside.
+    let longest = command.split(|letter| letter != '`').map(str::len).max();
+    let fence = "`".repeat(longest.unwrap_or_default().max(2) + 1);
+    let block = format!("{fence}sh\n{command}\n{fence}");
+    let indented = block.lines().map(|line| {
+        let between_tabs = Vec::from_iter(line.split('\t').map(one_line));
+        format!("    {}", between_tabs.join("\t"))
+    });
+    [head].into_iter().chain(indented).collect()
 }
 
 fn table(table: &SourceTable) -> Vec<String> {

@@ -131,14 +131,17 @@ impl Anchors {
     }
 }
 
-/// Quotes an argument for a POSIX shell.
+/// Quotes an argument for a POSIX shell, on one line. Line ends at its end are lost.
 pub fn shell_word(argument: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=,@%+".contains(&byte);
-    let clean = one_line(argument);
-    if !clean.is_empty() && clean.bytes().all(plain) {
-        clean
+    let quote = |text: &str| format!("'{}'", one_line(text).replace('\'', "'\\''"));
+    if !argument.is_empty() && argument.bytes().all(plain) {
+        argument.to_owned()
+    } else if argument.contains(['\n', '\t']) {
+        let escaped = argument.replace('\\', r"\\").replace('\n', r"\n");
+        format!("\"$(printf %b {})\"", quote(&escaped.replace('\t', r"\t")))
     } else {
-        format!("'{}'", clean.replace('\'', "'\\''"))
+        quote(argument)
     }
 }
 
@@ -221,6 +224,7 @@ mod tests {
         assert_eq!(shell_word("n1,n2|n3"), "'n1,n2|n3'");
         assert_eq!(shell_word("it's"), "'it'\\''s'");
         assert_eq!(shell_word(""), "''");
+        assert_eq!(shell_word("# a\nb \\n"), r#""$(printf %b '# a\nb \\n')""#);
         assert_eq!(markdown("<b>|@all `x`"), "&lt;b&gt;\\|&#64;all \\`x\\`");
     }
 }

@@ -21,8 +21,13 @@ use harness_nemesis::{fault::ExitAfterFault, faults};
 use harness_workloads::systems::{CoreDump, System};
 use tokio::task::JoinSet;
 
-use crate::{heartbeat::Heartbeat, store::RunFolder};
+use crate::{
+    heartbeat::Heartbeat,
+    store::{RunFolder, StoreError},
+};
 
+/// The run's file of [`System::captured_values`], which is never exported.
+pub const CAPTURED: &str = "captured.json";
 /// Maximum size fetched of each log file.
 pub const LOG_LIMIT_BYTES: u64 = 256 * 1024 * 1024;
 /// Timeout of one command on a node.
@@ -231,7 +236,23 @@ impl RunCollector<'_> {
             meta.unread = gathered.unread;
             problems.harness_failures.extend(gathered.harness_failures);
         }
+        if let Err(error) = self.store_captured().await {
+            problems.harness_failures.push(remedy::chain(&error));
+        }
         problems
+    }
+
+    async fn store_captured(&self) -> Result<(), StoreError> {
+        let (heartbeat, mut captured) = (self.heartbeat.map(Arc::as_ref), BTreeSet::new());
+        for node in self.nodes {
+            let values = self.system.captured_values(node);
+            let values = unless_lost(heartbeat, node.name.as_str(), values).await;
+            captured.extend(values.unwrap_or_default());
+        }
+        if captured.is_empty() {
+            return Ok(());
+        }
+        self.run.write_json(CAPTURED, &captured)
     }
 }
 

@@ -219,6 +219,11 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Name and value of what the product handed out and this node may have logged, such as join tokens.
+    async fn captured_values(&self, _node: &Node) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
     /// Checks that it is installed, and returns versions by package or program.
     async fn versions(&self, _node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
         Ok(BTreeMap::new())

@@ -6,6 +6,7 @@
 use clap::{
     Arg, ArgMatches, Args, Command, FromArgMatches,
     builder::{BoolishValueParser, NonEmptyStringValueParser, StringValueParser, TypedValueParser},
+    error::ErrorKind,
     parser::ValueSource,
 };
 use harness_config::options::{OptionOrigin, OptionSpec, Type, Values, unquoted, variable};
@@ -70,8 +71,18 @@ impl<const RUN: bool> FromArgMatches for Flags<RUN> {
             };
             // A command's own flag of the same name has another type, and is not the system's.
             if let Ok(Some(given)) = matches.try_get_many::<Value>(option.name) {
+                let given = Vec::from_iter(given.cloned());
+                // After a comma, it would pass for the rest of the value before it.
+                let bare = given
+                    .iter()
+                    .skip(1)
+                    .find(|next| !unquoted(next).contains('='));
+                if let Some(bare) = bare.filter(|_| option.name == "set") {
+                    let message = format!("set: {bare} has no value; write NAME=VALUE\n");
+                    return Err(clap::Error::raw(ErrorKind::InvalidValue, message));
+                }
                 let join = |list, next| format!("{},{}", unquoted(&list), unquoted(&next)).into();
-                values.add(option.name, given.cloned().reduce(join), origin);
+                values.add(option.name, given.into_iter().reduce(join), origin);
             }
         }
         Ok(Self(values))
@@ -97,7 +108,10 @@ fn flag(option: &OptionSpec) -> Arg {
     let number = |text: &str| text.parse::<f64>().map(Value::from);
     match option.value {
         Type::Text(name) => flag.value_name(name).value_parser(text),
-        Type::List => flag.value_name("LIST").value_parser(text),
+        Type::List => flag
+            .value_name("LIST")
+            .value_parser(text)
+            .action(clap::ArgAction::Append),
         Type::Count(name) => flag.value_name(name).value_parser(count),
         Type::Number(name) => flag.value_name(name).value_parser(number),
         Type::Path(name) => flag

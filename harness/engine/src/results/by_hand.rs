@@ -2,7 +2,7 @@
 
 use harness_core::meta::Meta;
 use harness_report::{Model, text::shell_word};
-use harness_workloads::systems;
+use harness_workloads::systems::{self, from_file};
 
 pub(super) fn add(meta: &Meta, model: &mut Model) {
     let Some(system) = systems::stored(&meta.system, &meta.config) else {
@@ -15,15 +15,16 @@ pub(super) fn add(meta: &Meta, model: &mut Model) {
             continue;
         };
         let rows = system.by_hand.iter();
-        let filled = rows
-            .filter(|[kind, ..]| *kind == action.kind)
-            .map(|[_, place, command]| {
-                let command = command.replace("{address}", &shell_word(&first.address));
-                (
-                    place.replace("{node}", &action.nodes.join(", ")),
-                    command.replace("{node}", &shell_word(&first.name)),
-                )
-            });
-        action.by_hand = filled.collect();
+        let rows = rows.filter(|[kind, ..]| *kind == action.kind);
+        let filled = rows.map(|[_, place, command]| {
+            let command = command.replace("{address}", &shell_word(&first.address));
+            (*place, command.replace("{node}", &shell_word(&first.name)))
+        });
+        let of_file = from_file::by_hand(&meta.config, &action.kind, first);
+        let nodes = action.nodes.join(", ");
+        action.by_hand = filled
+            .chain(of_file.unwrap_or_default())
+            .map(|(place, command)| (place.replace("{node}", &nodes), command))
+            .collect();
     }
 }

@@ -21,15 +21,11 @@ use harness_lab::image::Software;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{
-    Definition, FileSystem,
-    format::{At, ClientAt},
-    template::{self, Variables},
-};
+use super::{Definition, FileSystem, assignments, format::ClientAt, template::Variables};
 use crate::{
     membership::digest,
     systems::{
-        ByHand, Configured, SystemDescriptor,
+        Configured, SystemDescriptor,
         storage::{self, Storage},
         supervised::Supervised,
     },
@@ -182,7 +178,6 @@ fn describe(definition: Definition, key: String, is_built_in: bool) -> &'static 
         sample_interval_per_node: SAMPLE_INTERVAL_PER_NODE,
         restore: |config| Some(of_config(config)?.configured(Settings::of_config(config)?)),
         log_errors: Vec::from_iter(log_errors).leak(),
-        by_hand: by_hand(definition).leak(),
         ..SystemDescriptor::new(&file.name, &file.description, |values| {
             let given = values.text("system").unwrap_or_default();
             let loaded = find(|loaded| loaded.key == given).map_or_else(|| load(given), Ok)?;
@@ -202,40 +197,6 @@ fn describe(definition: Definition, key: String, is_built_in: bool) -> &'static 
         is_built_in,
         process,
     }))
-}
-
-/// The commands of each change, with the values that a reader must supply in capitals.
-fn by_hand(definition: &'static Definition) -> Vec<ByHand> {
-    let file = &definition.file;
-    let forced = file.force_remove.as_ref().or(file.remove.as_ref());
-    let mut rows = Vec::new();
-    for (action, steps) in [
-        ("join", file.join.as_ref()),
-        ("remove", file.remove.as_ref()),
-        ("force-remove", forced),
-    ] {
-        for step in steps.into_iter().flatten().filter(|step| !step.harmless) {
-            let Some(command) = step.run.as_ref().or(step.start.then_some(&file.start)) else {
-                continue;
-            };
-            let open = template::names(command).filter(|name| !["node", "address"].contains(name));
-            let mut values: Variables = open
-                .map(|name| (name.to_owned(), name.to_uppercase()))
-                .collect();
-            values.extend(file.options.clone());
-            let place = match step.at {
-                At::Node => "{node}",
-                At::Via => "a member",
-                At::Leader => "the leader",
-            };
-            rows.push([
-                action,
-                place,
-                &*template::fill(command.trim(), &values).leak(),
-            ]);
-        }
-    }
-    rows
 }
 
 /// The options of a run, as it stores them.
@@ -258,16 +219,22 @@ impl Loaded {
     fn settings(&self, values: &mut Values) -> Result<Settings, OptionError> {
         let (definition, file) = (self.definition, &self.definition.file);
         let mut options = file.options.clone();
-        for item in values.text("set").unwrap_or_default().split_terminator(',') {
+        for item in assignments(values.text("set").unwrap_or_default()) {
             let (name, value) = item.trim().split_once('=').ok_or_else(|| {
                 OptionError::new("set", format!("{item:?} has no value; write NAME=VALUE"))
             })?;
-            if options.insert(name.to_owned(), value.to_owned()).is_none() {
+            if options
+                .insert(name.to_owned(), value.replace(",,", ","))
+                .is_none()
+            {
                 let names = Vec::from_iter(file.options.keys().map(String::as_str));
                 let remedy = match nearest(name, names.iter().copied()) {
                     Some(near) => format!("did you mean {near}?"),
                     None if names.is_empty() => "declare it under options in the file".to_owned(),
-                    None => format!("there are {}", names.join(", ")),
+                    None => format!(
+                        "there are {}; if it is part of a value, double the comma before it",
+                        names.join(", ")
+                    ),
                 };
                 return Err(OptionError::new(
                     "set",

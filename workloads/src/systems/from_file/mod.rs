@@ -6,7 +6,7 @@
 //! - a node runs nothing until a step has started it, and nothing after its removal.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::Deref,
     sync::{Arc, Mutex},
     time::Duration,
@@ -14,7 +14,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError};
-use harness_core::meta::ProcessExit;
+use harness_core::{meta::ProcessExit, sync::Lock};
 use harness_lab::{Exec, Node, doctor::SystemNeeds, shell::quote};
 use regex_lite::Regex;
 
@@ -29,6 +29,9 @@ use super::{
 };
 use crate::{client::Clients, workload::Workload};
 
+mod assignments;
+mod by_hand;
+mod captured;
 mod catalog;
 pub mod check;
 mod clients;
@@ -46,6 +49,8 @@ mod steps;
 pub(super) mod template;
 mod validation;
 
+pub use assignments::assignments;
+pub use by_hand::by_hand;
 pub use catalog::{Loaded, STORED, built_in, is_path, load, of, of_config};
 pub(super) use command::answer;
 pub use definition::Definition;
@@ -68,6 +73,8 @@ struct Shared {
     /// The node of each id that a source has shown beside a name or an address.
     ids: Mutex<BTreeMap<String, Node>>,
     patterns: Mutex<BTreeMap<String, Regex>>,
+    /// Name and value.
+    captured: Mutex<BTreeSet<(String, String)>>,
     /// The commands that ran, while `system check` wants them.
     transcript: Mutex<Option<Vec<check::Exchange>>>,
 }
@@ -92,6 +99,7 @@ impl FileSystem {
             stores: file.sources.iter().map(format::Reader::store).collect(),
             ids: Mutex::default(),
             patterns: Mutex::default(),
+            captured: Mutex::default(),
             transcript: Mutex::default(),
         }))
     }
@@ -199,6 +207,11 @@ impl System for FileSystem {
         folders
             .map(|(variable, name)| (variable.to_owned(), self.path(name)))
             .into()
+    }
+
+    async fn captured_values(&self, node: &Node) -> Vec<(String, String)> {
+        self.remember_kept_captures(node).await;
+        self.captured.locked().iter().cloned().collect()
     }
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {

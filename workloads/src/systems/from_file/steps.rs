@@ -163,6 +163,7 @@ impl<'a> Operation<'a> {
                 &format!("# captured as {{{name}}}"),
                 || value.clone(),
             );
+            self.system.remember_capture(name, &value);
             self.values.insert(name.clone(), value);
         }
         Ok(())

@@ -174,6 +174,14 @@ impl<'a> Validation<'a> {
             self.new_name(&[parent.into(), name.as_str().into()], name, &taken)?;
             taken.insert(name);
         }
+        let markable = Vec::from_iter(file.options.keys().chain(file.captures()));
+        for (index, name) in file.secrets.iter().enumerate() {
+            self.require(
+                markable.contains(&name),
+                &["secrets".into(), index.into()],
+                "is neither an option nor a captured value; write the name of one",
+            )?;
+        }
         let of_item = OF_NODE
             .into_iter()
             .chain(file.options.keys().map(String::as_str))
