@@ -224,6 +224,11 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// What its options change on the nodes to provoke failures, one sentence each, for the story of a failure.
+    fn standing_obstacles(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Checks that it is installed, and returns versions by package or program.
     async fn versions(&self, _node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
         Ok(BTreeMap::new())
