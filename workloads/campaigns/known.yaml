@@ -19,8 +19,7 @@ known:
   - { id: a94bff74, log: *unregistered, title: *stuck }
   - { id: 9818c9e1, log: failed to find any PEM data, title: After a power cut a new Incus member does not start }
   - { id: 9818c9e1, log: "Failed to fix JSON columns: database is locked", title: An Incus member exits at the end of a rolling upgrade }
-  - { id: 9818c9e1, log: "Bind network address: .* cannot assign requested address", title: A node that asked for a member's address no longer starts }
-  - { id: 30e7a55e, log: 'Config\)\.MaxVoters', title: A member that waits for an upgrade panics in a handover }
+  - { id: 30e7a55e, log: 'Config\)\.MaxVoters', title: A leader that waits for an upgrade panics in a handover }
   - { id: 7b79bcb6, scenario: incus-renamed-stays-trusted, title: A member that was renamed is still trusted after its removal }
   - id: ee659cbf
     scenario: incus-edit-diverges

@@ -13,6 +13,7 @@ options: {system: incus, nodes: 4, initial: 3, rate: 2}
 
 steps:
   - rename: n3
+  - wait: 3s
   - remove: n3
 skip: [probes]
 
