@@ -8,12 +8,14 @@
 //! that were tried).
 //!
 //! The verdict is `unknown` if attempts on a node stopped before the timeout (it might have recovered a
-//! moment later), if the harness could not reach the node, or if it was rebooted from outside the harness.
+//! moment later), if the harness could not reach the node, if it was rebooted from outside the harness, or if
+//! it still refuses a file that a fault damaged.
 
 use std::collections::BTreeMap;
 
 use harness_core::{
     history::{Operation, Outcome},
+    membership,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde::Deserialize;
@@ -41,8 +43,6 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 pub const F: &str = "availability";
 /// Default of the option `recovery_timeout_ms`.
 pub const RECOVERY_TIMEOUT_MS: u64 = 60_000;
-/// Attempts that a witness shows.
-const ATTEMPTS_SHOWN: usize = 5;
 
 /// Missing options are taken from `meta.workload_options`.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -136,7 +136,7 @@ impl Checker for Availability {
                 (*node, excuse.map_or(state, NodeRecovery::Unreached))
             })
             .collect();
-        self.judge(&attempts, &states, timeout_ms, start_ns)
+        self.judge(input, &attempts, &states, timeout_ms, start_ns)
     }
 }
 
@@ -164,6 +164,42 @@ fn state(attempts: &[&Operation], start_ns: u64, timeout_ns: u64) -> NodeRecover
     }
 }
 
+/// The first of the longest series of operations of one kind that ended the load on a node without a success.
+fn first_refused<'a>(input: &CheckInput<'a>, node: &str, end_ns: u64) -> Option<&'a Operation> {
+    let mut series: BTreeMap<&str, (usize, &Operation)> = BTreeMap::new();
+    let operations = input.history.operations.iter();
+    for operation in operations.filter(|operation| operation.node.as_deref() == Some(node)) {
+        if operation.outcome == Outcome::Ok {
+            series.remove(&*operation.f);
+        } else if operation.invoked_ns < end_ns && !membership::is_change_or_procedure(&operation.f)
+        {
+            series.entry(&operation.f).or_insert((0, operation)).0 += 1;
+        }
+    }
+    let longest = series.into_values().max_by_key(|(count, _)| *count);
+    longest.map(|(_, first)| first)
+}
+
+/// The last attempt with an error. A refusal says more than a later timeout.
+fn last_answered<'a>(attempts: &[&'a Operation]) -> Option<&'a Operation> {
+    let failed = attempts
+        .iter()
+        .copied()
+        .filter(|attempt| attempt.error.is_some());
+    failed.max_by_key(|attempt| attempt.outcome == Outcome::Fail)
+}
+
+fn describe_answer(attempts: &[&Operation]) -> String {
+    let error = last_answered(attempts).and_then(|attempt| attempt.error.as_ref());
+    error.map_or_else(String::new, |error| {
+        let message = words::excerpt(error.message.as_bytes());
+        format!(
+            " The last answer: {}: {message}.",
+            words::cut(&error.kind, 40)
+        )
+    })
+}
+
 #[expect(clippy::cast_precision_loss, reason = "shown with few digits")]
 fn ms(ns: u64) -> f64 {
     ns as f64 / 1e6
@@ -177,6 +213,7 @@ fn seconds(ns: u64) -> f64 {
 impl Availability {
     fn judge(
         &self,
+        input: &CheckInput<'_>,
         attempts: &BTreeMap<&str, Vec<&Operation>>,
         states: &BTreeMap<&str, NodeRecovery>,
         timeout_ms: u64,
@@ -203,11 +240,20 @@ impl Availability {
             _ => None,
         });
         let limit = seconds(timeout_ms.saturating_mul(1_000_000));
+        let faults = input.faults.iter().filter(|fault| fault.asked_ns.is_some());
+        let (after, event) = match faults.clone().next() {
+            Some(_) => ("healing", "the last fault was healed"),
+            None => ("the load", "the load ended"),
+        };
+        let is_everywhere = states.len() > 1
+            && states
+                .values()
+                .all(|state| matches!(state, NodeRecovery::Never));
         let (verdict, summary) = if !failed.is_empty() {
             (
                 Verdict::Invalid,
                 format!(
-                    "{} did not accept a write within {limit} s after healing",
+                    "{} did not accept a write within {limit} s after {after}",
                     failed.join(", ")
                 ),
             )
@@ -229,7 +275,7 @@ impl Availability {
             (
                 Verdict::Valid,
                 format!(
-                    "{} accepted a write within {:.2} s after healing",
+                    "{} accepted a write within {:.2} s after {after}",
                     words::plural(states.len(), "live node", "live nodes"),
                     seconds(slowest)
                 ),
@@ -247,8 +293,9 @@ impl Availability {
                         "cut-off",
                         Severity::Error,
                         format!(
-                            "{node}: {} and none succeeded, but they stopped before the timeout",
-                            words::plural(attempts.len(), "attempt", "attempts")
+                            "{node}: {} and none succeeded, but they stopped before the timeout.{}",
+                            words::plural(attempts.len(), "attempt", "attempts"),
+                            describe_answer(attempts)
                         ),
                     ));
                     continue;
@@ -260,34 +307,48 @@ impl Availability {
                     continue;
                 }
             };
-            let last = attempts
-                .iter()
-                .rev()
-                .find_map(|attempt| attempt.error.as_ref());
-            let last_error = last.map_or_else(String::new, |error| {
+            let refused = first_refused(input, node, start_ns);
+            let since = refused.map_or_else(String::new, |first| {
+                let error = first
+                    .error
+                    .as_ref()
+                    .filter(|error| !error.message.is_empty());
+                let answer =
+                    error.map(|error| format!(": {}", words::excerpt(error.message.as_bytes())));
+                let (f, at) = (&first.f, seconds(first.invoked_ns));
                 format!(
-                    " The last answer: {}: {}.",
-                    words::cut(&error.kind, 40),
-                    words::excerpt(error.message.as_bytes())
+                    " No {f} has succeeded there since {at:.2} s{}.",
+                    answer.unwrap_or_default()
                 )
             });
             let story = format!(
-                "{node} accepted {text} after the last fault was healed at {:.2} s; {} were made.{last_error}",
+                "{node} accepted {text} after {event} at {:.2} s, in {}.{since}{}",
                 seconds(start_ns),
-                words::plural(attempts.len(), "attempt", "attempts")
+                words::plural(attempts.len(), "attempt", "attempts"),
+                describe_answer(attempts)
             );
+            let was_target = faults
+                .clone()
+                .any(|fault| fault.nodes.iter().any(|name| name == node));
+            let title = match state {
+                NodeRecovery::Late(_) => format!("{node} accepts writes too late."),
+                _ if is_everywhere => "No member accepts writes.".to_owned(),
+                _ if was_target => format!("{node} did not come back."),
+                _ => format!("{node} accepts no write."),
+            };
             result
                 .notes
                 .push(words::note("not-recovered", Severity::Error, story.clone()));
-            let from = attempts.len().saturating_sub(ATTEMPTS_SHOWN);
+            let shown = [
+                refused,
+                attempts.first().copied(),
+                last_answered(attempts),
+                attempts.last().copied(),
+            ];
+            let mut shown = Vec::from_iter(shown.into_iter().flatten());
+            shown.dedup_by_key(|operation| operation.index);
             let culprits: Vec<u64> = attempts.last().map(|last| last.index).into_iter().collect();
-            let mut witness = words::witness(
-                "not-recovered",
-                &format!("{node} did not come back."),
-                story,
-                &attempts[from..],
-                &culprits,
-            );
+            let mut witness = words::witness("not-recovered", &title, story, &shown, &culprits);
             witness.nodes = vec![(*node).to_owned()];
             witness.explanation.clone_from(&self.options.explanation);
             result.witnesses.push(witness);

@@ -5,6 +5,7 @@
 //! - An unexpected exit with a non-zero code or by any other signal is **invalid**. For SIGKILL, the note
 //!   names the OOM killer as a possible cause.
 //! - An unexpected exit with code 0 is a **warning**. `availability` and the data checkers judge its effects.
+//! - An exit with an error code after a fault damaged a file of that node is a **warning** (see `damage`).
 //! - A core dump is **invalid** even if the exit was expected, since SIGKILL and SIGTERM leave none.
 //!
 //! The exit statuses decide: if no crash is found, the verdict is `unknown` only where they were not read. A core
@@ -21,6 +22,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
+    damage::{self, NodeDamage},
     descriptor::{CheckerInfo, option_names, parse_options},
     reach, selftest,
     verify::{self, Verifier},
@@ -200,8 +202,18 @@ impl Checker for Crashes {
         let mut exits = 0;
         for node in &meta.nodes {
             exits += node.exits.len();
+            let damage = NodeDamage::of(input, &node.name);
             for exit in &node.exits {
-                if let Some((kind, text)) = crash(&node.name, exit) {
+                let refused = damage.as_ref().and_then(|damage| damage.refused_by(exit));
+                if let (Some(fault), Some(code)) = (refused, exit.code) {
+                    let (name, cause) = (&node.name, damage::describe(fault));
+                    let text = format!(
+                        "{name} exited with code {code} after {cause}; a system may refuse such a file"
+                    );
+                    result
+                        .notes
+                        .push(words::note(damage::REFUSED, Severity::Warning, text));
+                } else if let Some((kind, text)) = crash(&node.name, exit) {
                     found.push(CrashEvidence {
                         node: node.name.clone(),
                         kind,

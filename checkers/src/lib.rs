@@ -15,6 +15,7 @@ pub mod causal_reverse;
 pub mod completeness;
 pub mod counter;
 pub mod crashes;
+mod damage;
 pub mod descriptor;
 pub mod faults;
 pub mod generate;

@@ -11,6 +11,8 @@ use harness_core::{
     verdict::CheckInput,
 };
 
+use crate::damage::NodeDamage;
+
 /// The systems under test keep three voters and tolerate the loss of one.
 const VOTERS: usize = 3;
 /// The phase in which nodes are read.
@@ -95,8 +97,8 @@ fn lived_to_the_end<'a>(input: &CheckInput<'a>) -> BTreeSet<&'a str> {
     nodes
 }
 
-/// Why the node's availability after `from_ns` cannot be judged: it was unreachable or was rebooted without
-/// its system, or so many others were that quorum may have been lost.
+/// Why the node's availability after `from_ns` cannot be judged: it was unreachable, was rebooted without
+/// its system or refuses a damaged file, or so many others were gone that quorum may have been lost.
 pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> Option<String> {
     let nodes = &input.meta.nodes;
     let gone = |node: &NodeMeta| {
@@ -104,7 +106,8 @@ pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> 
             outage.restarted || outage.until_ns.is_none_or(|until_ns| until_ns >= from_ns)
         };
         let outage = node.outages.iter().rfind(matters);
-        outage.map(|outage| describe_outage(&node.name, outage))
+        let outage = outage.map(|outage| describe_outage(&node.name, outage));
+        outage.or_else(|| NodeDamage::of(input, &node.name)?.lasting_refusal())
     };
     let known = nodes.iter().find(|known| known.name == node)?;
     if let Some(why) = gone(known) {

@@ -84,6 +84,20 @@ fn latencies<'a>(operations: impl Iterator<Item = &'a Operation>) -> Value {
     })
 }
 
+/// `; the last read ended with: …`, or nothing if none has a message.
+fn last_error(operations: &[Operation], f: &str) -> String {
+    let own = operations.iter().filter(|operation| *operation.f == *f);
+    let mut errors = own.filter_map(|operation| operation.error.as_ref());
+    errors
+        .rfind(|error| !error.message.is_empty())
+        .map_or_else(String::new, |error| {
+            format!(
+                "; the last {f} ended with: {}",
+                words::excerpt(error.message.as_bytes())
+            )
+        })
+}
+
 impl Checker for Stats {
     fn name(&self) -> &'static str {
         CHECKER.name
@@ -130,7 +144,11 @@ impl Checker for Stats {
                 words::plural(by_f.len(), "kind", "kinds")
             )
         } else {
-            format!("no {} ever succeeded", never.join(", no "))
+            format!(
+                "no {} ever succeeded{}",
+                never.join(", no "),
+                last_error(operations, never[0])
+            )
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = operations.len() as u64;
@@ -143,8 +161,10 @@ impl Checker for Stats {
                 "never-ok",
                 Severity::Error,
                 format!(
-                    "no {f} succeeded: {} failed, {} indeterminate",
-                    counts.fail, counts.info
+                    "no {f} succeeded: {} failed, {} indeterminate{}",
+                    counts.fail,
+                    counts.info,
+                    last_error(operations, f)
                 ),
             ));
         }

@@ -1,11 +1,12 @@
 //! Searches the system's logs for evidence of bugs.
 //!
 //! Every line is matched against a static [table](patterns), and the option `errors`. Lines that only a broken program prints give
-//! `invalid`; lines that also appear without a bug are warnings. Logs are untrusted, so excerpts are escaped
+//! `invalid`; lines that also appear without a bug, or refuse injected damage, give notes. Logs are untrusted, so excerpts are escaped
 //! and truncated. The verdict is unknown if there are no logs or a node's logs were not collected.
 
 pub mod patterns;
 mod planted;
+mod refusal;
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -18,6 +19,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
+    damage::{self, NodeDamage},
     descriptor::{CheckerInfo, MakeResult, option_names, parse_options},
     reach,
     verify::{self, Verifier},
@@ -145,8 +147,24 @@ impl Checker for LogSearch {
         let mut found: BTreeMap<usize, PatternMatches> = BTreeMap::new();
         let mut lines = 0;
         let mut limit = None;
+        let mut refusals = BTreeMap::new();
         for log in input.logs {
-            if let Err(exhausted) = scan(log, &self.set, budget, &mut lines, &mut found) {
+            let damage = NodeDamage::of(input, log.node);
+            let is_refusal = |at: usize, start: usize, line: &[u8]| {
+                let kind = &self.kinds[at].kind;
+                let cause = damage
+                    .as_ref()
+                    .and_then(|damage| refusal::cause(damage, kind, log.bytes, start));
+                let Some(fault) = cause else { return false };
+                refusals.entry((fault.id, log.node)).or_insert_with(|| {
+                    let (cause, line) = (damage::describe(fault), words::excerpt(line));
+                    let text = format!("after {cause}, {} logged: {line}", log.node);
+                    words::note(damage::REFUSED, Severity::Warning, text)
+                });
+                true
+            };
+            if let Err(exhausted) = scan(log, &self.set, budget, &mut lines, &mut found, is_refusal)
+            {
                 limit = Some(exhausted);
                 break;
             }
@@ -192,6 +210,7 @@ impl Checker for LogSearch {
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = lines;
+        result.notes.extend(refusals.into_values());
         let severity = match errors {
             0 => Severity::Error,
             _ => Severity::Warning,
@@ -205,7 +224,13 @@ impl Checker for LogSearch {
         for (at, found) in found {
             let pattern = &self.kinds[at];
             counts.insert(pattern.kind.clone(), json!(found.count));
-            report_matches(&mut result, pattern, found);
+            // A full disk is no news in a run with the fault of that name.
+            let is_injected = input.faults.iter().any(|fault| fault.kind == pattern.kind);
+            let severity = match pattern.severity {
+                Severity::Warning if is_injected => Severity::Info,
+                severity => severity,
+            };
+            report_matches(&mut result, pattern, severity, found);
         }
         result
             .figures
@@ -217,12 +242,14 @@ impl Checker for LogSearch {
     }
 }
 
+/// `is_refusal` gets the number of the pattern, and the offset and bytes of a line that matches.
 fn scan(
     log: &LogText<'_>,
     set: &RegexSet,
     budget: &dyn Budget,
     lines: &mut u64,
     found: &mut BTreeMap<usize, PatternMatches>,
+    mut is_refusal: impl FnMut(usize, usize, &[u8]) -> bool,
 ) -> Result<(), harness_core::verdict::Exhausted> {
     let mut offset = 0;
     for (number, line) in log.bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
@@ -236,6 +263,9 @@ fn scan(
         let Some(at) = set.matches(prefix).iter().next() else {
             continue;
         };
+        if is_refusal(at, start, prefix) {
+            continue;
+        }
         let entry = found.entry(at).or_default();
         entry.count += 1;
         if entry.locations.len() < LOCATIONS_SHOWN {
@@ -262,7 +292,12 @@ fn scan(
     Ok(())
 }
 
-fn report_matches(result: &mut CheckResult, pattern: &LineKind, found: PatternMatches) {
+fn report_matches(
+    result: &mut CheckResult,
+    pattern: &LineKind,
+    severity: Severity,
+    found: PatternMatches,
+) {
     let Some(first) = found.first else { return };
     let times = words::plural(
         usize::try_from(found.count).unwrap_or(usize::MAX),
@@ -272,7 +307,7 @@ fn report_matches(result: &mut CheckResult, pattern: &LineKind, found: PatternMa
     let locations = found.locations.join(", ");
     result.notes.push(words::note(
         &pattern.kind,
-        pattern.severity,
+        severity,
         format!(
             "{} {times} ({locations}): {} ({})",
             pattern.title, first.lines, pattern.why

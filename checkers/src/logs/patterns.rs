@@ -1,8 +1,8 @@
 //! The patterns to search for in the system's logs.
 //!
 //! An **error** is something that a correct program never prints, whatever the network and the machine do to
-//! it. A line that also appears after a real loss of quorum, or when a follower catches up, is a **warning**:
-//! it is reported and changes no verdict. Sources: the C library's, Go's, Rust's and the sanitizers'
+//! it. A line that casts doubt on the lab is a **warning**, and one that healthy clusters print too is **routine**:
+//! neither changes a verdict. Sources: the C library's, Go's, Rust's and the sanitizers'
 //! messages; libraft and libdqlite as packaged in Debian.
 
 use harness_core::verdict::Severity;
@@ -47,6 +47,18 @@ const fn warning(
         title,
         why,
         regex,
+    }
+}
+
+const fn routine(
+    kind: &'static str,
+    title: &'static str,
+    why: &'static str,
+    regex: &'static str,
+) -> Pattern {
+    Pattern {
+        severity: Severity::Info,
+        ..warning(kind, title, why, regex)
     }
 }
 
@@ -118,19 +130,19 @@ pub const PATTERNS: &[Pattern] = &[
         "expected under a disk fault; without one the machine was too small",
         r"(?-u)No space left on device",
     ),
-    warning(
+    routine(
         "truncate",
         "A follower's log was truncated.",
         "raft does that when leaders change; together with a snapshot it has been seen before a crash",
         r"(?-u)log mismatch -> truncate|roll back config",
     ),
-    warning(
+    routine(
         "no-leader",
         "No leader was known.",
         "also printed while quorum is really lost, as under a partition",
         r"(?-u)no known leader|no available dqlite leader server found",
     ),
-    warning(
+    routine(
         "gave-up",
         "The program exited with an error.",
         "the checker `crashes` judges whether the exit was expected",

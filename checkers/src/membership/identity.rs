@@ -93,19 +93,36 @@ pub(super) fn id_unique(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judgement
 }
 
+/// `n3 (raft id 7)`: an entry with what tells it from the other one.
+fn describe_entry((name, member): (&str, &Member), other: &Member) -> String {
+    let own = Attribute::ALL.into_iter().filter_map(|attribute| {
+        let value = attribute.with_port(member)?;
+        let differs = value != name && attribute.with_port(other).as_ref() != Some(&value);
+        differs.then(|| format!("{} {}", attribute.word(), cut(&value, 40)))
+    });
+    match Vec::from_iter(own).as_slice() {
+        [] => name.to_owned(),
+        own => format!("{name} ({})", own.join(", ")),
+    }
+}
+
 fn find_duplicate(
     analysis: &MembershipAnalysis<'_>,
     reading: &MatchedView<'_>,
     attribute: Attribute,
 ) -> Option<InvariantFinding> {
     let members = reading.members.as_deref()?;
-    let mut seen: BTreeMap<String, &str> = BTreeMap::new();
+    let mut seen = BTreeMap::new();
     for (id, member) in members {
         let Some(value) = attribute.with_port(member) else {
             continue;
         };
-        let name = analysis.name(*id);
-        if let Some(other) = seen.insert(value.clone(), name) {
+        let entry = (analysis.name(*id), *member);
+        if let Some(earlier) = seen.insert(value.clone(), entry) {
+            let (other, name) = (
+                describe_entry(earlier, entry.1),
+                describe_entry(entry, earlier.1),
+            );
             let (word, value) = (attribute.word(), cut(&value, 40));
             let clock = TimeFormatter::spanning([reading.view.start_ns, reading.view.end_ns]);
             return Some(

@@ -201,10 +201,11 @@ impl Judgement {
         };
         let mut result = CheckResult::new(name, verdict, summary);
         result.notes = self.notes;
-        let severity = if verdict == Verdict::Unknown {
-            Severity::Error
-        } else {
-            Severity::Warning
+        let severity = match verdict {
+            Verdict::Unknown => Severity::Error,
+            // A gap casts no doubt on a violation, and often follows from it.
+            Verdict::Invalid => Severity::Info,
+            _ => Severity::Warning,
         };
         for (kind, why) in self.gaps {
             result.notes.push(words::note(kind, severity, why));

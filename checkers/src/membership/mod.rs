@@ -65,6 +65,17 @@ pub use rules::SETTLE_MS;
 /// The name of the checker that judges them all in one result.
 pub const NAME: &str = "membership";
 
+/// The kinds of gaps that a failed reading can cause, and that do not name it themselves.
+const UNREAD_GAPS: [&str; 7] = [
+    "no-views",
+    "no-term",
+    "no-raft-view",
+    "no-initial-members",
+    "not-read",
+    "not-seen",
+    "not-measured",
+];
+
 fn judge(id: InvariantId, analysis: &MembershipAnalysis<'_>, budget: &dyn Budget) -> Judgement {
     match id {
         InvariantId::ThreeSourceAgreement => agreement::three_source_agreement(analysis),
@@ -105,6 +116,13 @@ fn result(
     budget: &dyn Budget,
 ) -> CheckResult {
     let mut judgement = judge(invariant.id, analysis, budget);
+    for (kind, why) in &mut judgement.gaps {
+        if UNREAD_GAPS.contains(kind)
+            && let Some(cause) = quiet::failed_read(analysis, analysis.horizon_ns)
+        {
+            *why += &format!("; {cause}");
+        }
+    }
     if let Some(problem) = &analysis.rules.problem {
         judgement.notes.push(words::note(
             "options",

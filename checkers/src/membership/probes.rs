@@ -27,7 +27,7 @@ use super::{
     standing::{Change, MemberStatus},
 };
 use crate::{
-    reach,
+    damage, reach,
     words::{self, TimeFormatter},
 };
 
@@ -208,11 +208,14 @@ pub(super) fn membership_progress(analysis: &MembershipAnalysis<'_>) -> Judgemen
         }
         let from_ns = probes.first().map_or(0, |probe| probe.operation.invoked_ns);
         let why = reach::out_of_reach(&analysis.input, analysis.name(*member), from_ns);
+        // A system may refuse changes while a member is down.
+        let why = why.or_else(|| damage::any_lasting_refusal(&analysis.input));
         if let Some(why) = why
             && !own.findings.is_empty()
         {
             // Failures on an unreachable node prove nothing.
-            let text = format!("{why}, so it is unknown whether it can be joined and removed");
+            let name = analysis.name(*member);
+            let text = format!("{why}, so it is unknown whether {name} can be joined and removed");
             judgement.gaps.push(("no-answer", text));
             continue;
         }

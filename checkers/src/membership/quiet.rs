@@ -24,7 +24,10 @@
 //! **Live** nodes are certain members, plus nodes with an indeterminate operation that every source of the
 //! certain members lists. Nodes found stopped, and nodes missing from `live_nodes`, are not live.
 
-use harness_core::verdict::CheckInput;
+use harness_core::{
+    verdict::CheckInput,
+    view::{Reading, View},
+};
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis, SettledState},
@@ -225,13 +228,8 @@ fn all_read(
             if analysis.node_of(reading) != Some(node) || reading.view.source != *source {
                 continue;
             }
-            if let harness_core::view::Reading::Unread { kind, message } = &reading.view.reading {
-                return Err(format!(
-                    "{} could not be read: {}: {}",
-                    reading.view.describe_source(),
-                    kind.as_str(),
-                    crate::words::excerpt(message.as_bytes())
-                ));
+            if let Some(why) = describe_failure(reading.view) {
+                return Err(why);
             }
             found.push(*number);
         }
@@ -239,6 +237,10 @@ fn all_read(
             let at = readings
                 .first()
                 .map_or(0, |(_, reading)| reading.view.start_ns);
+            // The end of a window cuts its last sample short, which must not hide why earlier ones failed.
+            if let Some(why) = failed_read(analysis, at) {
+                return Err(why);
+            }
             let clock = TimeFormatter::spanning([0, at]);
             return Err(format!(
                 "{source} of {} was not read in the sample at {}",
@@ -248,6 +250,33 @@ fn all_read(
         }
     }
     Ok(found)
+}
+
+fn describe_failure(view: &View) -> Option<String> {
+    let Reading::Unread { kind, message } = &view.reading else {
+        return None;
+    };
+    let (source, message) = (
+        view.describe_source(),
+        crate::words::excerpt(message.as_bytes()),
+    );
+    Some(format!(
+        "{source} could not be read: {}: {message}",
+        kind.as_str()
+    ))
+}
+
+/// The error of a running member's copy whose last reading up to that time failed.
+pub(super) fn failed_read(analysis: &MembershipAnalysis<'_>, at_ns: u64) -> Option<String> {
+    analysis.by_copy.iter().find_map(|copy| {
+        let count =
+            copy.partition_point(|number| analysis.readings[*number].view.start_ns <= at_ns);
+        let last = &analysis.readings[*copy[..count].last()?];
+        let why = describe_failure(last.view).filter(|_| !last.stopped())?;
+        analysis
+            .stayed(analysis.node_of(last)?, last.view.start_ns, at_ns)
+            .then_some(why)
+    })
 }
 
 /// The reading's interval, extended back over equal readings of the same copy in the window.

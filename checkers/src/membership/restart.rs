@@ -14,7 +14,10 @@ use super::{
     judgement::{InvariantFinding, Judgement},
     standing::MemberStatus,
 };
-use crate::words::{self, TimeFormatter, end_ns};
+use crate::{
+    damage,
+    words::{self, TimeFormatter, end_ns},
+};
 
 /// An interval in which one of two stopped members runs again.
 struct RestartCase<'a> {
@@ -120,6 +123,9 @@ fn judge(analysis: &MembershipAnalysis<'_>, case: &RestartCase<'_>, judgement: &
         .any(|attempt| attempt.outcome == Outcome::Ok)
     {
         return;
+    }
+    if let Some(why) = damage::any_lasting_refusal(&analysis.input) {
+        return judgement.gaps.push(("no-answer", why));
     }
     let limit_ns = case
         .from_ns

@@ -107,7 +107,8 @@ fn judge_writes(
     let limit_ns = start_ns.saturating_add(analysis.rules.recovery_timeout_ns);
     if tried_ns.is_none_or(|tried| tried < limit_ns) {
         let why = format!(
-            "writes on {name} failed, but the attempts stopped before the recovery timeout"
+            "writes on {name} failed, but the attempts stopped before the recovery timeout{}",
+            error_suffix(last)
         );
         judgement.gaps.push(("cut-off", why));
         return;
@@ -123,7 +124,7 @@ fn judge_writes(
     let finding = InvariantFinding::new(
         "no-progress",
         format!("{name} accepts no write"),
-        format!("{name} accepts no write after healing."),
+        format!("{name} accepts no write."),
         story,
     );
     judgement.add(finding.about(&[*last]).on([name.to_owned()]));

@@ -202,6 +202,11 @@ impl FaultRecord {
         self.observed_ns.is_some() && !self.self_healed
     }
 
+    /// Whether it changed a file in a way that no crash or power cut can, so that a system may refuse the file.
+    pub fn damaged_a_file(&self) -> bool {
+        self.observed_ns.is_some() && ["bitflip", "truncate", "remove"].contains(&&*self.kind)
+    }
+
     /// Whether the trigger never fired, so the lane injected nothing.
     pub fn never_fired(&self) -> bool {
         let problems = self.problems.iter();

@@ -3,11 +3,14 @@
 //!
 //! Call [`deep_brackets`] before parsing YAML: libyaml takes quadratic time in the number of open brackets.
 
+mod stamp;
+
 use std::{borrow::Cow, fmt::Write as _};
 
 use thiserror::Error;
 
 use crate::format::{detect_non_utf8, strip_bom};
+pub use stamp::stamp_in;
 
 /// Line and column, both from 1. Columns count characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

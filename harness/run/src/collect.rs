@@ -305,6 +305,8 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'
     if in_order && changed {
         return true;
     }
+    // A failure just before a fault is not its effect.
+    let early_ns = if in_order { EXPLAIN_SLACK_NS } else { 0 };
     causes.faults.iter().any(|fault| {
         let requested = started_wall_ns.saturating_add(fault.asked_ns.unwrap_or(fault.intended_ns));
         // At a crash point the kernel sends the signal, which a busy controller records seconds later.
@@ -323,7 +325,7 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'
             during_shutdown: wall_ns <= requested.saturating_add(STOP_SLACK_NS),
         };
         fault.nodes.iter().any(|name| name == node)
-            && wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= due.unwrap_or(requested).min(requested)
+            && wall_ns.saturating_add(early_ns) >= due.unwrap_or(requested).min(requested)
             && faults::named(&fault.kind).is_some_and(|kind| (kind.explains_exit)(&exit))
     })
 }
@@ -519,6 +521,11 @@ mod tests {
             let wall_ns = started + at_s * SECOND;
             let is_explained = explained(&exit, wall_ns, "n1", &by(&stops, &[]));
             assert!(!is_explained, "{exit:?} at {at_s} s");
+        }
+        let cuts = [fault("truncate", 10 * SECOND, 20 * SECOND)];
+        for (at_s, expected) in [(9, false), (10, true)] {
+            let (failed, wall_ns) = (exit(Some(1), None), started + at_s * SECOND);
+            assert_eq!(explained(&failed, wall_ns, "n1", &by(&cuts, &[])), expected);
         }
         let delayed = [fault("stop", 10 * SECOND, 110 * SECOND)];
         for (at_s, expected) in [(110, true), (130, false)] {

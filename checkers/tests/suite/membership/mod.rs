@@ -514,3 +514,35 @@ fn a_member_that_the_sources_have_just_dropped_is_rightly_not_found() {
     run.views.sort_by_key(|view| view.start_ns);
     assert!(!blames_removal(&run));
 }
+
+#[test]
+fn every_unknown_names_the_error_of_a_source_that_is_never_read() {
+    let mut run = run(1, REPLICATED_TRUST, Profile::Rich);
+    run.final_ns = 0;
+    unread(&mut run, "n2", Source::Raft, UnreadKind::Timeout);
+    // The end of the run cuts the last sample short.
+    let last = run.views.last().unwrap().sample;
+    run.views
+        .retain(|view| view.sample != last || &*view.node == "n1");
+    let mut results = run.judge();
+    results.retain(|result| result.verdict == Verdict::Unknown);
+    assert!(results.len() > 5);
+    for result in results {
+        assert!(result.summary.contains("no answer in 5 s"), "{result:?}");
+    }
+}
+
+#[test]
+fn two_entries_of_one_member_are_told_apart_by_their_ids() {
+    let mut run = run(1, RAFT_ONLY, Profile::Rich);
+    for view in &mut run.views {
+        if let Reading::Members(members) = &mut view.reading
+            && let Some(mut twin) = members.first().cloned()
+        {
+            twin.raft_id = Some(4711);
+            members.push(twin);
+        }
+    }
+    let problems = describe_problems(&run.judge());
+    assert!(problems.contains(" (raft id 4711)"), "{problems}");
+}

@@ -145,16 +145,19 @@ fn logs() {
             result.notes[0].text
         );
     }
-    for line in [
-        "no known leader",
-        "no available dqlite leader server found",
-        "LIBRAFT 1 src/replication.c:9 log mismatch -> truncate",
-        "write: No space left on device",
-        "Error: database is locked",
+    for (line, severity) in [
+        ("no known leader", Severity::Info),
+        ("no available dqlite leader server found", Severity::Info),
+        (
+            "LIBRAFT 1 src/replication.c:9 log mismatch -> truncate",
+            Severity::Info,
+        ),
+        ("write: No space left on device", Severity::Warning),
+        ("Error: database is locked", Severity::Info),
     ] {
         let result = logs_of(line.as_bytes());
         assert_eq!(result.verdict, Verdict::Valid, "{line}");
-        assert_eq!(result.notes[0].severity, Severity::Warning, "{line}");
+        assert_eq!(result.notes[0].severity, severity, "{line}");
     }
     for line in [
         "assertion levels: none",
@@ -464,4 +467,226 @@ fn faults() {
         let result = named("faults").check(&input, &Unlimited);
         assert_eq!(result.verdict, verdict, "{nemesis:?} {}", result.summary);
     }
+}
+
+/// An add succeeds on n1, and the next is refused at 1 s. From 2 s on, n1 and n2 accept no write.
+fn outage() -> (History, Meta) {
+    let ends = [
+        (0, "ok", "add"),
+        (0, "fail", "add"),
+        (0, "fail", "availability"),
+        (1, "fail", "availability"),
+    ];
+    let lines =
+        ends.map(|(process, end, f)| ["invoke", end].map(|kind| (process, kind, f, json!(1))));
+    let mut history = history(lines.as_flattened());
+    for operation in &mut history.operations[1..] {
+        let (kind, message) = ("refused".into(), format!("no space for {}", operation.f));
+        operation.error = Some(OpError { kind, message }.into());
+    }
+    let meta = Meta {
+        phases: vec![Phase {
+            name: "recover".into(),
+            start_ns: 2_000_000_000,
+            end_ns: None,
+        }],
+        workload_options: json!({"recovery_timeout_ms": 100}),
+        ..Meta::default()
+    };
+    (history, meta)
+}
+
+#[test]
+fn an_outage_names_what_is_refused_since_when_and_why() {
+    let (history, meta) = outage();
+    let result = judge(&*named("availability"), &history, &meta);
+    let witness = &result.witnesses[0];
+    assert_eq!(witness.title, "No member accepts writes.");
+    assert!(
+        witness
+            .story
+            .contains("No add has succeeded there since 1.00 s: no space for add.")
+    );
+    assert!(!format!("{result:?}").contains("heal"));
+    let stats = judge(&*named("stats"), &history, &meta);
+    assert!(stats.summary.ends_with(": no space for availability"));
+}
+
+/// A fault on n1 from that second on, whose heal begins 10 s later and takes 1 s.
+fn fault_on_n1(kind: &str, from_s: u64) -> FaultRecord {
+    let after = |seconds: u64| Some((from_s + seconds) * 1_000_000_000);
+    FaultRecord {
+        kind: kind.into(),
+        nodes: vec!["n1".into()],
+        asked_ns: after(0),
+        observed_ns: after(1),
+        heal_asked_ns: after(10),
+        healed_ns: after(11),
+        ..FaultRecord::default()
+    }
+}
+
+/// Node, second, and exit code or negated signal.
+type Exits<'a> = &'a [(&'a str, u64, i32)];
+
+/// Judges [`outage`] with these faults, exits, and log of n1.
+fn with_damage(checker: &str, faults: &[FaultRecord], exits: Exits<'_>, log: &str) -> CheckResult {
+    let (history, mut meta) = outage();
+    for name in ["n1", "n2", "n3"] {
+        let own = exits.iter().filter(|(node, ..)| *node == name);
+        let exits = own.map(|(_, second, status)| ProcessExit {
+            pid: 7,
+            code: (*status >= 0).then_some(*status),
+            signal: (*status < 0).then_some(-status),
+            core: false,
+            wall_ns: second * 1_000_000_000,
+            expected: *status == -9,
+        });
+        meta.nodes.push(NodeMeta {
+            name: name.into(),
+            exits: exits.collect(),
+            ..NodeMeta::default()
+        });
+    }
+    meta.phases.push(Phase {
+        name: "collect".into(),
+        start_ns: i64::MAX,
+        end_ns: Some(i64::MAX),
+    });
+    let logs = &[LogText {
+        node: "n1",
+        path: "app.log",
+        bytes: log.as_bytes(),
+    }];
+    let input = CheckInput {
+        faults,
+        logs,
+        ..CheckInput::of_history(&history, &meta)
+    };
+    named(checker).check(&input, &Unlimited)
+}
+
+/// Valid with a warning, or else invalid.
+fn is_excused(result: &CheckResult) -> bool {
+    let is_noted = result
+        .notes
+        .iter()
+        .any(|note| (&*note.kind, note.severity) == ("refused-damage", Severity::Warning));
+    assert!(
+        result.verdict == Verdict::Invalid || (result.verdict == Verdict::Valid && is_noted),
+        "{result:?}"
+    );
+    result.verdict == Verdict::Valid
+}
+
+#[test]
+fn only_an_exit_that_refuses_injected_damage_is_no_crash() {
+    let table: [(&[&str], Exits<'_>, bool); 13] = [
+        (&["truncate"], &[("n1", 11, 1)], true),
+        (&["bitflip"], &[("n1", 11, 2)], true),
+        (&["remove"], &[("n1", 21, 1), ("n1", 50, 1)], true),
+        (&["bitflip", "kill"], &[("n1", 30, -9), ("n1", 41, 1)], true),
+        (
+            &["bitflip", "lose-writes"],
+            &[("n1", 30, -9), ("n1", 41, 1)],
+            false,
+        ),
+        (
+            &["bitflip", "kill"],
+            &[("n1", 20, -9), ("n1", 30, -9), ("n1", 41, 1)],
+            false,
+        ),
+        (&["lose-writes"], &[("n1", 11, 1)], false),
+        (&["power-cut"], &[("n1", 11, 1)], false),
+        (&["truncate"], &[("n2", 11, 1)], false),
+        (&["truncate"], &[("n1", 9, 1)], false),
+        (&["truncate"], &[("n1", 11, -11)], false),
+        (&["truncate"], &[("n1", 11, 1), ("n1", 50, 1)], false),
+        (
+            &["truncate"],
+            &[("n1", 21, 1), ("n1", 30, -9), ("n1", 50, 1)],
+            false,
+        ),
+    ];
+    for (kinds, exits, expected) in table {
+        let faults = kinds
+            .iter()
+            .zip([10, 30])
+            .map(|(kind, from_s)| fault_on_n1(kind, from_s));
+        let result = with_damage("crashes", &Vec::from_iter(faults), exits, "");
+        assert_eq!(is_excused(&result), expected, "{kinds:?} {exits:?}");
+    }
+}
+
+#[test]
+fn only_a_line_that_refuses_injected_damage_is_no_error() {
+    let refusal = "Error: start node: raft_start(): io: load closed segment 01-90: short read";
+    let cut = || fault_on_n1("truncate", 10);
+    let elsewhere = FaultRecord {
+        nodes: vec!["n2".into()],
+        ..cut()
+    };
+    let unobserved = FaultRecord {
+        observed_ns: None,
+        ..cut()
+    };
+    // The seconds of the lines around it, and of the exit.
+    for (fault, line, [before, after, exit], expected) in [
+        (cut(), refusal, [4, 21, 11], true),
+        (cut(), "panic: failed to open database", [11, 21, 11], true),
+        (
+            cut(),
+            "panic: runtime error: index out of range",
+            [11, 21, 11],
+            false,
+        ),
+        (
+            cut(),
+            "a.c:1: load: Assertion `n > 0' failed.",
+            [11, 21, 11],
+            false,
+        ),
+        (cut(), refusal, [4, 8, 11], false),
+        (cut(), refusal, [30, 40, 11], false),
+        (cut(), refusal, [4, 21, 5], false),
+        (elsewhere, refusal, [4, 21, 11], false),
+        (unobserved, refusal, [4, 21, 11], false),
+        (fault_on_n1("lose-writes", 10), refusal, [4, 21, 11], false),
+    ] {
+        let log =
+            format!("1970/01/01 00:00:{before:02} a\n{line}\n1970/01/01 00:00:{after:02} b\n");
+        let result = with_damage("logs", &[fault], &[("n1", exit, 1)], &log);
+        assert_eq!(is_excused(&result), expected, "{log}");
+    }
+}
+
+#[test]
+fn a_lasting_refusal_excuses_only_the_damaged_node_from_serving() {
+    for (exit_s, blamed) in [(21, &["n2"][..]), (11, &["n1", "n2"])] {
+        let faults = [fault_on_n1("truncate", 10)];
+        let result = with_damage("availability", &faults, &[("n1", exit_s, 1)], "");
+        assert_eq!(
+            Vec::from_iter(result.witnesses.iter().map(|witness| &*witness.nodes[0])),
+            blamed
+        );
+    }
+}
+
+#[test]
+fn injected_damage_excuses_no_wrong_data() {
+    let history = history(&[
+        (0, "invoke", "add", json!(1)),
+        (0, "ok", "add", json!(1)),
+        (0, "invoke", "read", json!(null)),
+        (0, "ok", "read", json!([])),
+    ]);
+    let (faults, meta) = (&[fault_on_n1("truncate", 0)], Meta::default());
+    let input = CheckInput {
+        faults,
+        ..CheckInput::of_history(&history, &meta)
+    };
+    assert_eq!(
+        named("set-full").check(&input, &Unlimited).verdict,
+        Verdict::Invalid
+    );
 }

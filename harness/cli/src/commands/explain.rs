@@ -275,7 +275,8 @@ fn anomalies() -> impl Iterator<Item = Topic> {
     let logged = PATTERNS.iter().map(|pattern| {
         let effect = match pattern.severity {
             Severity::Error => "invalid",
-            _ => "a warning only",
+            Severity::Warning => "a warning only",
+            Severity::Info => "a note only",
         };
         Topic::new("anomaly", pattern.kind, pattern.title)
             .with("found_by", "logs")
