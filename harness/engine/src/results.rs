@@ -6,7 +6,11 @@ use std::{
 };
 
 use harness_core::{exit::Exit, meta::Meta, verdict::VerdictFile};
-use harness_report::{Model, ReportInput, RunFile, html, junit, summary, text};
+use harness_report::{
+    Model, ReportInput, RunFile, html, junit,
+    model::warning::{self, Warning},
+    summary, text,
+};
 use harness_run::{
     check::{LimitedBudget, Limits},
     files::FileOwner,
@@ -117,6 +121,13 @@ pub fn stored_verdict(run: &LoadedRun) -> Result<VerdictFile, Failure> {
     })
 }
 
+/// The warnings of a stored run's checkers; none if it has no verdict that can be read.
+pub fn warnings_of(folder: &Path) -> Vec<Warning> {
+    let run = LoadedRun::load_without_history(RunFolder::at(folder)).ok();
+    let verdict = run.and_then(|run| run.verdict);
+    verdict.as_ref().map_or_else(Vec::new, warning::of_verdict)
+}
+
 /// The timeout for each checker and the memory limit for the whole command.
 pub fn limits(timeout: &str, memory_mib: u64) -> Result<Limits, Failure> {
     Ok(Limits {
@@ -212,7 +223,7 @@ pub fn model_as(
         repeat: without_files(run, repeat),
         ..run.meta.clone()
     };
-    let mut model = Model::new(&ReportInput {
+    let input = ReportInput {
         meta: &meta,
         plan: &run.plan,
         faults: &run.faults,
@@ -222,7 +233,8 @@ pub fn model_as(
         logs: &logs,
         folder,
         files: &files,
-    });
+    };
+    let mut model = Model::with_steps(&input, scenario::interventions(run).as_deref());
     model.scenario = scenario::view(run, verdict, &model);
     scenario::name_skipped_phases(run, &mut model);
     novelty::add(run, &mut model);

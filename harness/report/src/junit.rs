@@ -9,6 +9,8 @@
 //!
 //! Where the merged verdict is worse than every case (nothing was judged, the harness failed) a case named
 //! `run` reports it, so that the file never looks better than the run.
+//!
+//! JUnit has no warnings. Each is a property of the suite, and the output of its checker's case.
 
 use std::time::Duration;
 
@@ -17,7 +19,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::{
     RenderError,
-    model::{Model, check::CheckView},
+    model::{Model, check::CheckView, warning::Warning},
 };
 
 pub fn render(model: &Model) -> Result<String, RenderError> {
@@ -26,13 +28,30 @@ pub fn render(model: &Model) -> Result<String, RenderError> {
     for (name, value) in properties(model) {
         suite.add_property((name, value.as_str()));
     }
+    let warnings = model.warnings();
+    for Warning { kind, text, .. } in &warnings {
+        suite.add_property(("warning", format!("{kind}: {text}").as_str()));
+    }
     for check in &model.checks {
-        suite.add_test_case(case(check, model));
+        let mut case = case(check, model);
+        let own = warnings
+            .iter()
+            .filter(|warning| warning.checker.as_ref() == Some(&check.name));
+        let own = Vec::from_iter(own.map(Warning::to_string));
+        if !own.is_empty() {
+            case.set_system_out(own.join("\n"));
+        }
+        suite.add_test_case(case);
     }
     suite.add_test_cases(of_run(model));
     let mut report = Report::new(format!("{mark}harness"));
     report.add_test_suite(suite);
-    Ok(report.to_string()?)
+    Ok(report.to_string()?.replace(is_illegal, "\u{fffd}"))
+}
+
+/// Whether XML 1.0 forbids the character, even as a reference.
+fn is_illegal(character: char) -> bool {
+    !matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
 }
 
 fn properties(model: &Model) -> Vec<(&'static str, String)> {

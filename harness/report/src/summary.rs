@@ -5,7 +5,11 @@
 use harness_core::verdict::Verdict;
 
 use crate::{
-    model::{Model, block, finding::FULL_LIMIT},
+    model::{
+        Model, block,
+        finding::FULL_LIMIT,
+        warning::{self, Warning},
+    },
     number,
     text::{self, markdown},
 };
@@ -16,6 +20,8 @@ pub const LINE_LIMIT: usize = 39;
 const CHECKS: usize = 8;
 /// Faults that are named, at most.
 const FAULTS: usize = 6;
+/// Lines of warnings, at most.
+const WARNINGS: usize = 6;
 
 /// The summary, as GitHub's Markdown.
 pub fn render(model: &Model) -> String {
@@ -25,8 +31,11 @@ pub fn render(model: &Model) -> String {
     } else {
         ""
     };
+    let warnings = model.warnings();
+    let warned =
+        warning::counted(&warnings).map_or_else(String::new, |count| format!(", with {count}"));
     lines.push(format!(
-        "### {mark}{} {}: {}",
+        "### {mark}{} {}{warned}: {}",
         model.headline.glyph,
         model.headline.word,
         markdown(&model.headline.line())
@@ -44,6 +53,11 @@ pub fn render(model: &Model) -> String {
         lines.push(format!("- **Scenario.** {}", markdown(&scenario.line())));
     }
     lines.extend(findings(model));
+    // Warnings and commands always fit; the list of faults gives way first.
+    let (warnings, commands) = (warning_lines(&warnings), commands(model));
+    let room = LINE_LIMIT.saturating_sub(commands.len() + 1);
+    lines.truncate(room.saturating_sub(warnings.len()));
+    lines.extend(warnings);
     for sentence in model.other_sentences() {
         let around = sentence.around.as_deref().unwrap_or_default();
         let entry = format!("{} {around}", sentence.text);
@@ -71,12 +85,25 @@ pub fn render(model: &Model) -> String {
         model.faults.line()
     ));
     lines.extend(faults(model));
-    // The commands always fit; the list of faults gives way.
-    let commands = commands(model);
-    lines.truncate(LINE_LIMIT.saturating_sub(commands.len() + 1));
+    lines.truncate(room);
     lines.push(String::new());
     lines.extend(commands);
     lines.join("\n") + "\n"
+}
+
+/// If there are many, several share a line.
+fn warning_lines(warnings: &[Warning]) -> Vec<String> {
+    let entry = |one: &Warning| {
+        format!(
+            "! **Warning {}:** {}",
+            markdown(&one.kind),
+            markdown(&one.text)
+        )
+    };
+    let lines = warnings.chunks(warnings.len().div_ceil(WARNINGS).max(1));
+    lines
+        .map(|line| format!("- {}", Vec::from_iter(line.iter().map(entry)).join(" ")))
+        .collect()
 }
 
 /// Only the first finding has its steps.
@@ -129,7 +156,7 @@ fn checkers(model: &Model) -> Vec<String> {
                 markdown(&entry.name),
                 verdict.glyph(),
                 verdict.as_str(),
-                markdown(&text::clip(&entry.found, 160))
+                markdown(&text::clip(&entry.found, 300))
             ));
         }
         lines.push(String::new());

@@ -13,7 +13,7 @@
 //!   repeat   harness run --seed 0x5eed42
 //! ```
 //!
-//! Steps are wrapped, and each other fact has one line, cut to the given width. Paths and commands are never cut, so that they can be
+//! Steps, warnings and reasons are wrapped, and each other fact has one line, cut to the given width. Paths and commands are never cut, so that they can be
 //! copied. The caller decides on width and colour (`NO_COLOR`, no terminal). The text is the same without
 //! colour.
 
@@ -24,6 +24,7 @@ use crate::{
         Model,
         block::{self, CheckLine},
         finding::{FULL_LIMIT, Finding},
+        warning,
     },
     number, text,
 };
@@ -110,6 +111,10 @@ pub fn render(model: &Model, style: Style) -> String {
     if listed == Verdict::Unknown {
         unknown_lines(&mut out, &block::lines(&model.checks, listed), style);
     }
+    for warning in model.warnings() {
+        let mark = format!("  {} ", style.paint(Verdict::Unknown, "!"));
+        hanging(&mut out, &mark, 4, &warning.to_string(), style);
+    }
     line(&mut out, &format!("  {}", counts(model, listed, style)));
     line(
         &mut out,
@@ -133,12 +138,24 @@ fn line(out: &mut String, words: &str) {
     out.push('\n');
 }
 
+/// Wraps `words` beside `head`, which is `indent` columns wide.
+fn hanging(out: &mut String, head: &str, indent: usize, words: &str, style: Style) {
+    let mut head = head.to_owned();
+    for part in wrapped(
+        words,
+        style.width().saturating_sub(indent).max(NARROWEST / 4),
+    ) {
+        line(out, &format!("{head}{part}"));
+        head = " ".repeat(indent);
+    }
+}
+
 fn finding_lines(out: &mut String, finding: &Finding, style: Style) {
     let width = style.width();
     let glyph = style.paint(Verdict::Invalid, Verdict::Invalid.glyph());
     let more = finding.more.as_deref().unwrap_or_default();
-    let title = text::clip(&format!("{} {more}", finding.title), width - 4);
-    line(out, &format!("  {glyph} {title}"));
+    let title = text::one_line(&format!("{} {more}", finding.title));
+    hanging(out, &format!("  {glyph} "), 4, title.trim_end(), style);
     let times = finding.steps.iter().map(|step| step.at.len()).max();
     let times = times.unwrap_or_default();
     let room = width.saturating_sub(times + 8);
@@ -191,16 +208,9 @@ fn unknown_lines(out: &mut String, listed: &[CheckLine], style: Style) {
         .max()
         .unwrap_or_default();
     for listed in shown {
-        let room = style.width().saturating_sub(names + 7);
-        line(
-            out,
-            &format!(
-                "  {} {:<names$}   {}",
-                style.paint(verdict, verdict.glyph()),
-                listed.name,
-                text::clip(&listed.found, room)
-            ),
-        );
+        let glyph = style.paint(verdict, verdict.glyph());
+        let head = format!("  {glyph} {:<names$}   ", listed.name);
+        hanging(out, &head, names + 7, &listed.found, style);
     }
     if listed.len() > shown.len() {
         let more: usize = listed[shown.len()..]
@@ -216,7 +226,11 @@ fn counts(model: &Model, listed: Verdict, style: Style) -> String {
     let number_of = |verdict| model.with_verdict(verdict).count() as u64;
     let mut parts = Vec::new();
     if let Some(valid) = block::counted(&model.checks, Verdict::Valid) {
-        parts.push((Verdict::Valid, format!("✓ {valid}")));
+        let warned = warning::counted(&model.warnings()).map(|count| format!(", with {count}"));
+        let warned = warned
+            .filter(|_| model.verdict == Verdict::Valid)
+            .unwrap_or_default();
+        parts.push((Verdict::Valid, format!("✓ {valid}{warned}")));
     }
     let unknown = number_of(Verdict::Unknown);
     if unknown > 0 && listed != Verdict::Unknown {

@@ -5,12 +5,13 @@ use std::{collections::BTreeSet, path::Path};
 use harness_checkers::{registry, verify::Finding};
 use harness_core::{
     exit::Exit,
-    verdict::{Verdict, VerdictFile, Witness},
+    verdict::{Severity, Verdict, VerdictFile, Witness},
 };
 use harness_engine::{
     failure::{Failure, chain},
     results,
 };
+use harness_report::model::warning;
 use harness_run::{
     judge::{JudgedRun, Judging, STDIN},
     store::{RunStore, StoreError},
@@ -317,12 +318,26 @@ fn print_file(target: &str, verdict: &VerdictFile, brief: bool) {
         .iter()
         .find(|result| result.verdict == verdict.verdict)
         .map_or("", |result| result.summary.as_str());
-    terminal::print(&format!("{glyph} {word}  {target}  {summary}"));
+    let warnings = warning::of_verdict(verdict);
+    let warned = warning::counted(&warnings).map_or_else(String::new, |count| format!("; {count}"));
+    terminal::print(&format!("{glyph} {word}  {target}  {summary}{warned}"));
+    for warning in warnings {
+        // Several targets have one line each on stdout.
+        if brief {
+            terminal::eprint(&format!("{target}: {warning}"));
+        } else {
+            terminal::print(&format!("  ! {warning}"));
+        }
+    }
     if brief {
         return;
     }
     for result in &verdict.results {
-        let mut lines: Vec<String> = result.notes.iter().map(|note| note.text.clone()).collect();
+        let notes = result
+            .notes
+            .iter()
+            .filter(|note| note.severity != Severity::Warning);
+        let mut lines: Vec<String> = notes.map(|note| note.text.clone()).collect();
         if result.verdict == Verdict::Invalid {
             let rendered = |witness: &Witness| format!("{} {}", witness.title, witness.story);
             lines.extend(result.witnesses.iter().map(rendered));

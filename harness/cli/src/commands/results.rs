@@ -8,7 +8,10 @@ use harness_core::{
     verdict::VerdictFile,
 };
 use harness_engine::failure::{Failure, chain};
-use harness_report::{HISTORY_FILE, Model, ReportInput, html, json::RunSummary, terminal as lines};
+use harness_report::{
+    HISTORY_FILE, Model, ReportInput, html, json::RunSummary, model::warning::Warning,
+    terminal as lines,
+};
 use harness_run::judge::Judging;
 
 use super::convert;
@@ -47,10 +50,18 @@ pub fn write_page(
     convert::write_file(page, text.as_bytes())
 }
 
+#[derive(serde::Serialize)]
+struct RunOutput {
+    #[serde(flatten)]
+    summary: RunSummary,
+    warnings: Vec<Warning>,
+}
+
 /// Prints what a run found, for people or as JSON.
 pub fn print_results(model: &Model, as_json: bool) {
     if as_json {
-        match serde_json::to_string(&RunSummary::new(model)) {
+        let (summary, warnings) = (RunSummary::new(model), model.warnings());
+        match serde_json::to_string(&RunOutput { summary, warnings }) {
             Ok(text) => terminal::print(&text),
             Err(error) => terminal::eprint(&format!(
                 "harness: cannot encode the results as JSON: {error}"

@@ -10,10 +10,14 @@ use harness_engine::{
     failure::Failure,
     options::scenario::{BUILT_IN, NamedScenario},
     request::RunRequest,
+    results::warnings_of,
     run::PreparedRun,
     tries::{self, EndedTry, ScenarioTries, TryCounts, TryOptions},
 };
-use harness_report::text::{clip, one_line};
+use harness_report::{
+    model::warning,
+    text::{clip, one_line},
+};
 use serde_json::{Value, json};
 
 use super::run::dry;
@@ -161,7 +165,7 @@ fn run_tries(
     print: fn(&str),
 ) -> Result<(Vec<EndedTry>, Option<Exit>), Failure> {
     let mut number = 0;
-    tries::run_all(planned, options, &mut |scenario, one, took| {
+    let (ended, trouble) = tries::run_all(planned, options, &mut |scenario, one, took| {
         number += 1;
         progress::above_status(|| {
             print(&format!(
@@ -181,7 +185,14 @@ fn run_tries(
                 print(&format!("  {}", folder.display()));
             }
         });
-    })
+    })?;
+    let warned = (1..).zip(&ended).filter_map(|(number, one)| {
+        Some((format!("try {number}"), warnings_of(one.folder.as_ref()?)))
+    });
+    for line in warning::tally(warned) {
+        print(&line);
+    }
+    Ok((ended, trouble))
 }
 
 fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> {

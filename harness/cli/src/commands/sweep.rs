@@ -6,7 +6,7 @@ use harness_engine::{
     failure::Failure,
     options::{ChosenSystem, parse_time},
     results::{PAGE, display_path},
-    sweep::{ClusterCount, StoredSweep, SweepChoice, SweepEnd, SweepRequest},
+    sweep::{ClusterCount, StoredSweep, SweepChoice, SweepEnd, SweepRequest, warnings},
 };
 use harness_nemesis::faults::LAYER_OPTION;
 use harness_report::sweep::{minimal, table};
@@ -85,6 +85,14 @@ fn print(args: &SweepArgs, end: &SweepEnd) {
         terminal::print_lines(&minimal(&end.sweep));
     } else {
         terminal::print_lines(&table(&end.sweep));
+    }
+    let print = if args.json || args.minimal {
+        terminal::eprint
+    } else {
+        terminal::print
+    };
+    for warning in warnings(&end.folder, &end.sweep) {
+        print(&warning);
     }
     let folder = display_path(&end.folder);
     if end.has_page {

@@ -25,7 +25,7 @@ use crate::{
 const PAGE_PAUSE_FACTOR: u32 = 10;
 /// After this many errors in a row, the machine is taken to be broken.
 const MAX_ERRORS_IN_A_ROW: usize = 10;
-/// Recorded episodes with one signature, after which further ones are only counted.
+/// Recorded episodes with one signature or kind of warning, after which further ones are only counted.
 const EXAMPLES: usize = 10;
 
 pub struct Recorder<'a> {
@@ -59,7 +59,7 @@ impl<'a> Recorder<'a> {
         Some(budget_ms.saturating_sub(self.spent_ms()))
     }
 
-    /// Stores and shows a run. `heading` follows its outcome. An episode that is `routine`, and fails only as enough
+    /// Stores and shows a run. `heading` follows its outcome. An episode that is `routine`, and fails or warns only as enough
     /// others did, is counted and deleted.
     pub fn add(
         &mut self,
@@ -89,6 +89,7 @@ impl<'a> Recorder<'a> {
                 .map_or("new", |_| "known");
             format!("{status} {} {}", signature.id, signature.words)
         }));
+        lines.extend(run.warnings.iter().map(ToString::to_string));
         match routine && self.is_covered(&run) {
             true => self.campaign.omit(&run)?,
             false => self.campaign.append(run)?,
@@ -112,7 +113,19 @@ impl<'a> Recorder<'a> {
             self.campaign.runs.values().filter(is_example).count() >= EXAMPLES
         };
         let is_unexplained = run.verdict == Some(Verdict::Invalid) && run.signatures.is_empty();
-        run.reason.is_none() && !is_unexplained && run.signatures.iter().all(has_examples)
+        let are_warnings_known = run.warnings.iter().all(|warning| {
+            let is_example = |other: &&CampaignRun| {
+                other
+                    .warnings
+                    .iter()
+                    .any(|known| known.kind == warning.kind)
+            };
+            self.campaign.runs.values().filter(is_example).count() >= EXAMPLES
+        });
+        run.reason.is_none()
+            && are_warnings_known
+            && !is_unexplained
+            && run.signatures.iter().all(has_examples)
     }
 
     /// Fails if the run left faults in a lab that the pool cannot replace.
@@ -190,7 +203,10 @@ fn with_original_files(
 
 #[cfg(test)]
 mod tests {
-    use harness_report::campaign::exploration::{Exploration, FindingSummary};
+    use harness_report::campaign::{
+        exploration::{Exploration, FindingSummary},
+        text,
+    };
 
     use super::*;
     use crate::{explore, request::RunRequest, results::known::KnownSignatures};
@@ -225,6 +241,11 @@ mod tests {
                 run.verdict = Some(Verdict::Invalid);
                 run.signatures.push(signature.clone());
             }
+            if number == 41 {
+                run.seed = "0x29".to_owned();
+                run.warnings =
+                    serde_json::from_str(r#"[{"kind":"stale","text":"2 late"}]"#).unwrap();
+            }
             recorder.add(run, "", number < 60, &end).unwrap();
         }
         let folder = campaign.folder.clone();
@@ -244,7 +265,18 @@ mod tests {
         let summary = campaign.write_reports().unwrap();
         let finding = &summary.exploration.as_ref().unwrap().result.findings[0];
         assert_eq!(finding.status(), "new", "no entry names it any more");
-        assert_eq!(summary.runs.len(), EXAMPLES + 1);
+        assert_eq!(summary.runs.len(), EXAMPLES + 2);
+        for output in [
+            text::terminal(&summary).concat(),
+            text::annotations(&summary).concat(),
+            text::markdown(&summary),
+            std::fs::read_to_string(folder.join(crate::results::PAGE)).unwrap(),
+        ] {
+            assert!(
+                output.contains("warning stale in run 0x29: 2 late"),
+                "{output}"
+            );
+        }
         assert_eq!((summary.counts.valid, summary.counts.invalid), (30, 30));
         assert_eq!(summary.signatures[0].frequency(), "30 of 60 (38–62 %)");
     }

@@ -445,6 +445,7 @@ pub fn copy_verdict(stored: &LoadedRun, run: &mut CampaignRun) {
         run.reason = Some("the run was interrupted".to_owned());
     }
     run.signatures = signatures::of_run(stored);
+    run.warnings = harness_report::model::warning::of_verdict(file);
     run.scenario = scenario_of(stored);
     run.versions = versions_of(stored);
 }

@@ -16,13 +16,30 @@ use harness_run::{
     load::LoadedRun,
     scenario::{
         COPY, Scenario,
-        outcome::{self, Reproduction, StepLog},
+        outcome::{self, Reproduction, StepLog, StepRecord},
     },
 };
 use serde_json::json;
 
 use super::display_path;
 use crate::{failure::chain, options::scenario::BUILT_IN};
+
+fn row(record: StepRecord) -> ScenarioStepRow {
+    ScenarioStepRow {
+        line: record.line,
+        step: record.step,
+        start_ns: record.start_ns,
+        end_ns: record.end_ns,
+        outcome: record.outcome,
+        answer: record.answer,
+    }
+}
+
+/// `None` if the run had no steps.
+pub(super) fn interventions(run: &LoadedRun) -> Option<Vec<ScenarioStepRow>> {
+    let log = StepLog::read(&run.folder).ok()??;
+    Some(log.interventions.into_iter().map(row).collect())
+}
 
 /// `None` unless the run is a try of a scenario. An unreadable scenario does not prevent the report.
 pub(super) fn view(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Option<ScenarioView> {
@@ -31,14 +48,7 @@ pub(super) fn view(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Opt
         .ok()
         .flatten()
         .unwrap_or_default();
-    let steps = log.steps.into_iter().map(|record| ScenarioStepRow {
-        line: record.line,
-        step: record.step,
-        start_ns: record.start_ns,
-        end_ns: record.end_ns,
-        outcome: record.outcome,
-        answer: record.answer,
-    });
+    let steps = log.steps.into_iter().map(row);
     let scenario = match Scenario::of_run(&run.folder, &run.meta) {
         Ok(scenario) => scenario?,
         Err(error) => {

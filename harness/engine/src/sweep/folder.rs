@@ -6,6 +6,7 @@ use std::{
 };
 
 use harness_core::sweep::{Sweep, SweepHead};
+use harness_report::{model::warning, sweep::page_with_warnings};
 use harness_run::{
     files::{self, FileOwner},
     store::{LATEST, SWEEPS},
@@ -100,6 +101,16 @@ fn require_same_versions(
     )))
 }
 
+/// One line for each kind of warning in the runs of the points.
+pub fn warnings(folder: &Path, sweep: &Sweep) -> Vec<String> {
+    warning::tally(sweep.results.iter().map(|result| {
+        (
+            format!("point {}", result.point.number),
+            results::warnings_of(&folder.join(&result.run)),
+        )
+    }))
+}
+
 pub(super) fn write_results(folder: &Path, sweep: &Sweep) -> Result<(), Failure> {
     let owner = FileOwner::from_sudo();
     let message = |name: &str, error: &(dyn std::error::Error + 'static)| {
@@ -112,7 +123,8 @@ pub(super) fn write_results(folder: &Path, sweep: &Sweep) -> Result<(), Failure>
     };
     files::write_json(&folder.join("sweep.json"), sweep, owner)
         .map_err(|error| message("sweep.json", &error))?;
-    let page = harness_report::sweep::page(sweep).map_err(|error| message(PAGE, &error))?;
+    let page = page_with_warnings(sweep, &warnings(folder, sweep))
+        .map_err(|error| message(PAGE, &error))?;
     files::write_atomic(&folder.join(PAGE), page.as_bytes(), owner)
         .map_err(|error| message(PAGE, &error))?;
     if let Some(owner) = owner {
@@ -126,6 +138,20 @@ pub(super) fn write_results(folder: &Path, sweep: &Sweep) -> Result<(), Failure>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_page_has_the_warnings_of_the_points() {
+        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden");
+        let text = std::fs::read(golden.join("sweep/trixie-remove-removed-kill.json")).unwrap();
+        let mut sweep: Sweep = serde_json::from_slice(&text).unwrap();
+        for result in &mut sweep.results[1..3] {
+            result.run = golden.join("released/runs/latest").display().to_string();
+        }
+        let folder = tempfile::tempdir().unwrap();
+        write_results(folder.path(), &sweep).unwrap();
+        let page = std::fs::read_to_string(folder.path().join(PAGE)).unwrap();
+        assert!(page.contains("warning no-leader in 2 runs, first in point 2: "));
+    }
 
     #[test]
     fn resume_requires_the_original_versions() {

@@ -22,7 +22,7 @@ pub use summary::{
 };
 
 use self::exploration::Exploration;
-use crate::signature::Signature;
+use crate::{model::warning::Warning, signature::Signature};
 
 pub const FORMAT_VERSION: u32 = 1;
 /// How many campaigns a history keeps.
@@ -143,6 +143,8 @@ pub struct CampaignRun {
     /// The error, or why the verdict is unknown.
     pub reason: Option<String>,
     pub signatures: Vec<Signature>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
     pub versions: String,
     /// As `--scenario` names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,6 +7,7 @@ use super::{
     exploration::FindingSummary,
 };
 use crate::{
+    model::warning,
     number::{self, counted},
     text::{clip, markdown as escaped, one_line},
 };
@@ -190,7 +191,19 @@ impl CampaignSummary {
 
     pub(super) fn facts(&self) -> impl Iterator<Item = String> {
         let own = [self.totals()].into_iter().chain(self.exploration_facts());
-        own.chain(self.shortfall()).chain(self.comparison())
+        own.chain(self.shortfall())
+            .chain(self.comparison())
+            .chain(self.warnings())
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let warned = self.runs.iter().filter(|run| !run.warnings.is_empty());
+        warning::tally(warned.map(|run| {
+            (
+                format!("run {}", run.id().unwrap_or(&run.seed)),
+                &run.warnings,
+            )
+        }))
     }
 
     fn undecided_lines(&self) -> Vec<String> {
@@ -385,7 +398,7 @@ pub fn markdown(summary: &CampaignSummary) -> String {
     text
 }
 
-/// Workflow commands: an error for each new signature, a notice for each known one, warnings for gaps.
+/// Workflow commands: an error for each new signature, a notice for each known one, warnings for gaps and those of runs.
 pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
     let data = |text: &str| one_line(text).replace('%', "%25");
     let mut lines = Vec::new();
@@ -414,5 +427,7 @@ pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
     for gap in unfinished.into_iter().chain(summary.undecided_lines()) {
         lines.push(format!("::warning title=no result::{}", data(&gap)));
     }
+    let warnings = summary.warnings().into_iter();
+    lines.extend(warnings.map(|warning| format!("::warning::{}", data(&warning))));
     lines
 }

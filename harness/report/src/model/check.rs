@@ -4,7 +4,7 @@ use harness_core::membership::invariants::Invariant;
 use harness_core::verdict::{CheckResult, Note, Severity, Verdict};
 use serde_json::Value;
 
-use super::{ReportInput, fault::FaultTable, witness};
+use super::{ReportInput, fault::FaultTable, warning::is_warning, witness};
 use crate::{
     number,
     text::{self, Anchors},
@@ -59,6 +59,10 @@ impl CheckView {
     pub fn has_body(&self) -> bool {
         self.invariant.is_none()
             || !(self.notes.is_empty() && self.witnesses.is_empty() && self.figures.is_empty())
+    }
+
+    pub fn has_warnings(&self) -> bool {
+        self.notes.iter().any(|note| is_warning(self.verdict, note))
     }
 
     /// Why the verdict is not valid: the first explanatory error note, or else the summary.
@@ -126,7 +130,7 @@ pub(super) fn checks(
         .collect()
 }
 
-fn notes(result: &CheckResult) -> Vec<NoteView> {
+pub(super) fn notes(result: &CheckResult) -> Vec<NoteView> {
     // Skip notes that only repeat a witness.
     let is_new = |note: &&Note| {
         let mut witnesses = result.witnesses.iter();

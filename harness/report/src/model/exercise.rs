@@ -1,17 +1,12 @@
 //! Sentences on what a run exercised: operations, joins and removes, faults that took effect, and checkers.
 
-use harness_core::{
-    format::MISMATCH,
-    history::Outcome,
-    verdict::{Severity, Verdict},
-};
+use harness_core::{format::MISMATCH, history::Outcome, verdict::Verdict};
 
 use super::{
     ReportInput,
     check::CheckView,
     fault::FaultTable,
     membership::{MembershipView, statements},
-    node::NodeRow,
     sentence::Sentence,
     series::Series,
     tally::OperationTally,
@@ -34,7 +29,6 @@ pub(super) struct StoryInput<'a> {
     pub checks: &'a [CheckView],
     pub membership: Option<&'a MembershipView>,
     pub series: &'a Series,
-    pub nodes: &'a [NodeRow],
 }
 
 /// Error kinds of operations that a correct system must refuse, with the reason.
@@ -104,7 +98,6 @@ pub(super) fn valid(scene: &StoryInput<'_>) -> Vec<Sentence> {
         judged(scene),
     ]);
     sentences.extend(gap(scene));
-    sentences.extend(first_warning(scene));
     sentences
 }
 
@@ -216,29 +209,4 @@ fn gap(scene: &StoryInput<'_>) -> Option<Sentence> {
         .map(capital)
         .map(full_stop);
     Some(sentence)
-}
-
-fn first_warning(scene: &StoryInput<'_>) -> Option<Sentence> {
-    let warning = scene.checks.iter().find_map(|check| {
-        let note = check
-            .notes
-            .iter()
-            .find(|note| note.severity >= Severity::Warning)?;
-        Some((check, note))
-    });
-    if let Some((check, note)) = warning {
-        let lead = format!("Worth a look: {}", note.kind);
-        return Some(
-            Sentence::new(Verdict::Valid, lead, note.text.clone())
-                .proof(&check.anchor, format!("checker {}", check.name)),
-        );
-    }
-    let node = scene.nodes.iter().find(|node| node.unexpected > 0)?;
-    let lead = format!("A process on {} exited unexpectedly", node.name);
-    let exit = node.exits.iter().find(|exit| !exit.expected)?;
-    let text = format!("At {}: {}.", exit.at, exit.words);
-    Some(
-        Sentence::new(Verdict::Valid, lead, text)
-            .proof(&node.anchor, format!("node {}", node.name)),
-    )
 }

@@ -23,6 +23,7 @@ pub mod sentence;
 pub mod series;
 pub mod story;
 pub mod tally;
+pub mod warning;
 pub mod witness;
 
 use harness_core::{
@@ -118,6 +119,15 @@ pub struct Model {
 impl Model {
     /// Computes everything that is shown.
     pub fn new(input: &ReportInput<'_>) -> Self {
+        Self::with_steps(input, None)
+    }
+
+    /// For a run that followed a scenario's steps, `interventions` has those that can change a node and are in neither
+    /// history nor ledger.
+    pub fn with_steps(
+        input: &ReportInput<'_>,
+        interventions: Option<&[scenario::ScenarioStepRow]>,
+    ) -> Self {
         let mut anchors = Anchors::default();
         let faults = fault::FaultTable::new(input);
         let tally = tally::OperationTally::new(input.history);
@@ -130,7 +140,8 @@ impl Model {
         let changes = membership
             .as_ref()
             .map_or(&[][..], |membership| &membership.changes);
-        let findings = finding::findings(input, &faults, &checks, membership.as_ref());
+        let findings =
+            finding::findings(input, &faults, &checks, membership.as_ref(), interventions);
         let operations = near::listed(input, &checks, changes, &findings);
         let (nodes, log_remarks) = node::nodes(input, &checks, &faults, &mut anchors);
         let statements = story::top_statements(
@@ -142,7 +153,6 @@ impl Model {
                 checks: &checks,
                 membership: membership.as_ref(),
                 series: &series,
-                nodes: &nodes,
             },
         );
         let headline = headline::Headline::new(input);
@@ -190,6 +200,11 @@ impl Model {
     pub fn other_sentences(&self) -> impl Iterator<Item = &sentence::Sentence> {
         let sentences = self.sentences.iter();
         sentences.filter(|sentence| sentence.verdict != Verdict::Invalid)
+    }
+
+    /// What every output shows beside the verdict.
+    pub fn warnings(&self) -> Vec<warning::Warning> {
+        warning::of_model(self)
     }
 
     /// All witnesses, in the order of their numbers.

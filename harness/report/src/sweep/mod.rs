@@ -11,7 +11,7 @@ use crate::text::shell_word;
 mod page;
 mod table;
 
-pub use page::page;
+pub use page::{page, page_with_warnings};
 pub use table::table;
 
 /// Names the step that repaired the cluster; empty if the fault was not injected.

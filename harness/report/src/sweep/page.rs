@@ -19,6 +19,7 @@ struct Page<'a> {
     sweep: &'a Sweep,
     versions: String,
     caveat: Option<&'static str>,
+    warnings: &'a [String],
     fresh: Option<String>,
     ranges: Vec<RangeRow>,
     points: Vec<PointRow<'a>>,
@@ -60,6 +61,11 @@ struct RepairRow {
 
 /// Writes the page.
 pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
+    page_with_warnings(sweep, &[])
+}
+
+/// Writes the page, with the [tally](crate::model::warning::tally) of its runs' warnings.
+pub fn page_with_warnings(sweep: &Sweep, warnings: &[String]) -> Result<String, RenderError> {
     let versions = sweep.head.system_versions.iter();
     let versions: Vec<String> = versions
         .map(|(package, version)| format!("{package} {version}"))
@@ -89,6 +95,7 @@ pub fn page(sweep: &Sweep) -> Result<String, RenderError> {
             .fault
             .is_simulated_cut()
             .then_some(super::SIMULATED_CUT),
+        warnings,
         fresh: super::restore_times(sweep),
         ranges: ranges.collect(),
         points: sweep

@@ -1,13 +1,17 @@
 //! The top of the report: short errors, causes, signatures, commands and the scenario.
 
-use harness_core::{event::OpError, history::Outcome};
+use harness_core::{
+    event::OpError,
+    history::Outcome,
+    verdict::{Note, Severity},
+};
 use harness_report::{
-    html, junit,
+    Model, html, junit,
     model::scenario::{ScenarioStepRow, ScenarioView},
     summary,
 };
 
-use crate::{model, synthetic, well_formed};
+use crate::{between, model, plain, synthetic, well_formed};
 
 fn error(kind: &str, message: &str) -> OpError {
     OpError {
@@ -122,4 +126,117 @@ fn a_procedure_that_keeps_failing_is_told_by_its_first_and_last_try() {
         Vec::from_iter(tries.map(|step| step.at.as_str())),
         ["10.00 s", "30.00 s"]
     );
+}
+
+#[test]
+fn every_output_has_every_warning_beside_the_verdict() {
+    for mut run in [synthetic::valid(), synthetic::unknown(), synthetic::rich()] {
+        let texts = Vec::from_iter((0..9).map(|number| format!("doubt {number}")));
+        let notes = texts.iter().map(|text| Note {
+            kind: text.replace(' ', "-"),
+            severity: Severity::Warning,
+            text: format!("{text} <img>"),
+        });
+        run.verdict.results.last_mut().unwrap().notes.extend(notes);
+        let model = model(&run);
+        let (page, summary) = (html::render(&model).unwrap(), summary::render(&model));
+        well_formed(&page);
+        assert!(
+            summary.lines().count() < 40 && !summary.contains("<img") && !page.contains("<img")
+        );
+        let top = between(&page, "id=\"warnings\"", "</ol>").to_owned();
+        for output in [
+            top,
+            summary,
+            junit::render(&model).unwrap(),
+            plain(&model, 80),
+        ] {
+            assert!(texts.iter().all(|text| output.contains(text)), "{output}");
+        }
+    }
+}
+
+#[test]
+fn junit_has_only_characters_of_xml() {
+    let illegal = ['\u{fffe}', '\u{ffff}', '\0', '\u{b}'];
+    let mut model = model(&synthetic::invalid());
+    model.checks[0].summary.extend(illegal);
+    model.checks[0].witnesses[0].story.extend(illegal);
+    assert!(!junit::render(&model).unwrap().contains(illegal));
+}
+
+#[test]
+fn the_title_has_the_size_of_the_loss() {
+    for (kind, figures, end) in [
+        (
+            "lost",
+            r#"{"lost_count":544,"acknowledged_count":1059}"#,
+            ": 544 of 1,059 acknowledged elements lost.",
+        ),
+        (
+            "wrong-total",
+            r#"{"expected_total":100,"totals_over_time":[{"total":93},{"total":102}]}"#,
+            ": a total of 93 instead of 100.",
+        ),
+        (
+            "G1a",
+            r#"{"anomalies":{"G0":1,"G1a":3},"transaction_count":80}"#,
+            ": 3 found in 80 transactions.",
+        ),
+        (
+            "lost-write",
+            r#"{"invalid_key_count":2,"key_count":12}"#,
+            ": 2 of 12 keys invalid.",
+        ),
+        ("lost", "{}", "back in time."),
+    ] {
+        let mut run = synthetic::invalid();
+        let mut results = run.verdict.results.iter_mut();
+        let result = results.find(|result| !result.witnesses.is_empty()).unwrap();
+        result.witnesses[0].kind = kind.to_owned();
+        result.figures = serde_json::from_str(figures).unwrap();
+        let title = &model(&run).findings[0].title;
+        assert!(title.ends_with(end), "{title}");
+    }
+}
+
+#[test]
+fn the_story_has_the_shell_steps_and_the_damage_before_the_failure() {
+    let shell = |step: &str, start_ns| ScenarioStepRow {
+        line: 7,
+        step: step.to_owned(),
+        start_ns,
+        end_ns: start_ns,
+        outcome: Some(Outcome::Ok),
+        answer: String::new(),
+    };
+    let mut run = synthetic::invalid();
+    let mut steps = vec![shell("shell on n3: dd", 1); 8];
+    steps.push(shell("afterwards", u64::MAX));
+    let story = run.with(|input| {
+        Model::with_steps(input, Some(&steps))
+            .sentences
+            .remove(0)
+            .text
+    });
+    assert!(
+        story.contains("shell on n3: dd") && story.contains("Not shown: 2 more steps"),
+        "{story}"
+    );
+    assert!(!story.contains("afterwards"));
+
+    let cut = run.faults.last_mut().unwrap();
+    (cut.kind, cut.label) = ("truncate".to_owned(), "truncate n3".to_owned());
+    (cut.observed_ns, cut.healed_ns) = (Some(1), Some(2));
+    assert!(model(&run).sentences[0].text.contains("truncate n3"));
+    // A log line has no time.
+    for witness in run
+        .verdict
+        .results
+        .iter_mut()
+        .flat_map(|result| &mut result.witnesses)
+    {
+        (witness.start_ns, witness.end_ns, witness.operations) = (0, 0, Vec::new());
+    }
+    assert!(model(&run).sentences[0].text.contains("truncate n3"));
 }

@@ -208,7 +208,28 @@ impl<'a> StepDriver<'a> {
             self.log.stopped = Some(record.to_string());
             self.log.assertion_failed = step.is_assertion && outcome.is_some();
         }
+        if let Some(step) = self.intervention(step) {
+            self.log.interventions.push(StepRecord {
+                step,
+                ..record.clone()
+            });
+        }
         self.log.steps.push(record);
+    }
+
+    /// Describes a step for [`StepLog::interventions`].
+    fn intervention(&self, step: &ScriptStep) -> Option<String> {
+        let text = match &step.action {
+            StepAction::Request(StepRequest::Shell(script)) => {
+                let nodes = step.via.as_deref().unwrap_or("every member");
+                format!("shell on {nodes}: {}", script.trim())
+            }
+            StepAction::Request(StepRequest::Assign { .. } | StepRequest::Transfer { .. }) => {
+                step.text.clone()
+            }
+            _ => return None,
+        };
+        Some(substitute(&text, |name| self.picked.get(name).cloned()))
     }
 
     async fn inject(

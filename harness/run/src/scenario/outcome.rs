@@ -34,6 +34,9 @@ const QUOTED_BYTES: usize = 300;
 pub struct StepLog {
     format_version: u32,
     pub steps: Vec<StepRecord>,
+    /// The steps that can change a node and are in neither history nor ledger, with the names of picked nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub interventions: Vec<StepRecord>,
     /// Why the steps ended early.
     pub stopped: Option<String>,
     /// Whether that was an `assert`.

@@ -1,4 +1,4 @@
-//! The summary of `--repeat`: counts by verdict, then the seeds of unknown and invalid runs.
+//! The summary of `--repeat`: counts by verdict, warnings, then the seeds of unknown and invalid runs.
 //!
 //! ```text
 //! 10 runs: 7 valid, 1 unknown (faults 1), 2 invalid (set-full 2, stats 1)
@@ -10,6 +10,10 @@ use std::collections::BTreeMap;
 
 use harness_core::{exit::Exit, seed::Seed, verdict::Verdict};
 use harness_engine::run::RunEnd;
+use harness_report::{
+    Model,
+    model::warning::{self, Warning},
+};
 
 /// Maximum number of checkers listed per verdict.
 const CHECKERS_MAX: usize = 5;
@@ -21,6 +25,7 @@ pub struct CountedRun {
     exit: Exit,
     /// The merged verdict, and the checkers that returned it. `None` if the run was not judged.
     decided: Option<(Verdict, Vec<String>)>,
+    warnings: Vec<Warning>,
 }
 
 impl CountedRun {
@@ -32,6 +37,7 @@ impl CountedRun {
         Self {
             seed: end.seed,
             exit: end.exit,
+            warnings: end.report.iter().flat_map(Model::warnings).collect(),
             decided: end
                 .report
                 .as_ref()
@@ -99,6 +105,10 @@ pub fn lines(ends: &[CountedRun], requested: u32) -> Vec<String> {
         format!("{} of {requested} runs", ends.len())
     };
     let mut lines = vec![format!("{runs}: {}", parts.join(", "))];
+    let warned = ends
+        .iter()
+        .map(|end| (format!("seed {}", end.seed), &end.warnings));
+    lines.extend(warning::tally(warned));
     lines.append(&mut seeds);
     lines
 }
@@ -121,6 +131,7 @@ mod tests {
         CountedRun {
             seed: Seed(seed),
             exit: verdict.into(),
+            warnings: Vec::new(),
             decided: Some((verdict, checkers.iter().map(ToString::to_string).collect())),
         }
     }
@@ -152,6 +163,7 @@ mod tests {
             seed: Seed(9),
             exit: Exit::Interrupted,
             decided: None,
+            warnings: Vec::new(),
         };
         assert_eq!(lines(&[left], 5), ["1 of 5 runs: 1 interrupted"]);
     }

@@ -19,7 +19,20 @@ const KEPT_LIMIT: usize = 5_000;
 /// Many logs have whole seconds.
 const MARGIN_NS: u64 = 1_500 * number::NS_PER_MS;
 /// How the logs of the systems mark these levels.
-const LEVELS: [&str; 4] = ["level=error", "level=warn", " error: ", " warn: "];
+const LEVELS: [&str; 10] = [
+    "level=error",
+    "level=warn",
+    " error: ",
+    " warn: ",
+    r#""level":"error""#,
+    r#""level":"warn"#,
+    "|err|",
+    "|warn|",
+    "[err]",
+    "[wrn]",
+];
+/// How they mark the message with which a program ends.
+const FATAL_LEVELS: [&str; 4] = ["level=fatal", r#""level":"fatal""#, "|emer|", "[ftl]"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
@@ -48,7 +61,7 @@ impl<'a> NotableLines<'a> {
             };
             let lines = log::scan(log.bytes, LogClock::of(input.meta, node));
             let notable = lines.iter().rev().filter_map(|line| {
-                let is_crash = line.is_alarming();
+                let is_crash = line.is_alarming() || line.has_any(&FATAL_LEVELS);
                 (is_crash || line.has_any(&LEVELS)).then_some(Notable {
                     at_ns: line.at_ns?,
                     log,
@@ -62,6 +75,15 @@ impl<'a> NotableLines<'a> {
         }
         all.sort_by_key(|line| line.at_ns);
         Self(all)
+    }
+
+    /// The fatal message that a node logged at about that time.
+    pub(super) fn fatal(&self, node: &str, at_ns: u64) -> Option<String> {
+        let line = self.0.iter().find(|line| {
+            let is_near = u64::try_from(line.at_ns).is_ok_and(|ns| ns.abs_diff(at_ns) <= MARGIN_NS);
+            line.is_crash && line.log.node == node && is_near
+        });
+        line.map(|line| message(line.bytes))
     }
 
     /// The first line of each message between the steps. Crashes come first, then lines that have one of `names`,
@@ -110,8 +132,13 @@ impl<'a> NotableLines<'a> {
     }
 }
 
-/// The line without a leading `time=…`, which has no space.
+/// The line without a leading `time=…`, which has no space. Of a line of JSON, its message and error.
 fn message(bytes: &[u8]) -> String {
+    if let Ok(fields) = serde_json::from_slice::<serde_json::Value>(bytes)
+        && let (Some(message), Some(error)) = (fields["msg"].as_str(), fields["error"].as_str())
+    {
+        return text::clip(&format!("{message}: {error}"), LINE_CHARS);
+    }
     let line = String::from_utf8_lossy(bytes);
     let rest = line.strip_prefix("time=").and_then(|it| it.split_once(' '));
     text::clip(rest.map_or(&*line, |(_, rest)| rest), LINE_CHARS)

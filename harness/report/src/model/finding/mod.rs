@@ -5,13 +5,14 @@
 //! - a step states one recorded fact and links to it. No step is said to cause another;
 //! - every signature of the run belongs to exactly one finding.
 
+mod extent;
 pub mod logs;
 pub mod sources;
 mod steps;
 
 use harness_core::{
     membership::Purpose,
-    verdict::{Verdict, Witness},
+    verdict::{CheckResult, Verdict, Witness},
 };
 
 use super::{
@@ -19,6 +20,7 @@ use super::{
     check::CheckView,
     fault::FaultTable,
     membership::{MembershipView, roster::Id},
+    scenario::ScenarioStepRow,
     sentence::Sentence,
     witness::WitnessView,
 };
@@ -149,6 +151,7 @@ impl Finding {
 #[derive(Clone, Copy)]
 struct Proof<'a> {
     check: &'a CheckView,
+    result: &'a CheckResult,
     stored: &'a Witness,
     shown: &'a WitnessView,
 }
@@ -167,6 +170,8 @@ struct Evidence<'a> {
     input: &'a ReportInput<'a>,
     faults: &'a FaultTable,
     membership: Option<&'a MembershipView>,
+    /// `None` unless the run followed a scenario's steps.
+    interventions: Option<&'a [ScenarioStepRow]>,
 }
 
 pub(super) fn findings(
@@ -174,11 +179,13 @@ pub(super) fn findings(
     faults: &FaultTable,
     checks: &[CheckView],
     membership: Option<&MembershipView>,
+    interventions: Option<&[ScenarioStepRow]>,
 ) -> Vec<Finding> {
     let evidence = Evidence {
         input,
         faults,
         membership,
+        interventions,
     };
     let causes = evidence.causes(checks);
     if causes.is_empty() {
@@ -202,6 +209,7 @@ impl<'a> Evidence<'a> {
             let pairs = result.witnesses.iter().zip(&check.witnesses);
             proofs.extend(pairs.map(|(stored, shown)| Proof {
                 check,
+                result,
                 stored,
                 shown,
             }));
@@ -295,7 +303,10 @@ impl<'a> Evidence<'a> {
             cause.roots.first(),
         ) {
             (Some(title), _) => title,
-            (None, Some(root)) => text::full_stop(root.shown.title.clone()),
+            (None, Some(root)) => match extent::describe(root.result, &root.stored.kind) {
+                Some(extent) => format!("{}: {extent}.", root.shown.title.trim_end_matches('.')),
+                None => text::full_stop(root.shown.title.clone()),
+            },
             (None, None) => {
                 let checker = text::clip(&cause.signatures[0].checker, 60);
                 format!("{checker} found a violation.")
@@ -303,7 +314,7 @@ impl<'a> Evidence<'a> {
         };
         let (steps, log) = match number <= FULL_LIMIT {
             true => {
-                let timed = self.steps(cause, table, checks.iter().find(named));
+                let timed = self.steps(cause, table, checks.iter().find(named), notable);
                 let mut log = notable.select(&timed.times_ns, &self.concerned(cause));
                 // A line without a time of its own would stand there with a second one.
                 log.retain(|line| {

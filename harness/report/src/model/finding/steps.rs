@@ -7,13 +7,14 @@ use harness_core::{
 };
 use serde::Deserialize as _;
 
-use super::{Action, Cause, Evidence, Proof, Step, sources::SourceTable};
+use super::{Action, Cause, Evidence, Proof, Step, logs::NotableLines, sources::SourceTable};
 use crate::{
     model::{
         check::CheckView,
         fault::{FaultRow, TriggerView},
         headline::HISTORY_FILE,
         membership::{MembershipView, roster::Id, standing::ChangeView},
+        scenario::ScenarioStepRow,
         witness::DrawnOperation,
     },
     number,
@@ -27,6 +28,8 @@ const LATE_FAULT_NS: u64 = 10 * number::NS_PER_S;
 const RECENT_NS: u64 = 10 * number::NS_PER_S;
 const OPERATION_LIMIT: usize = 5;
 const PROCEDURE_LIMIT: usize = 3;
+/// Steps of a scenario, besides its faults and those that the witness is about.
+const SCRIPTED_LIMIT: usize = 6;
 const CAUSE_CHARS: usize = 110;
 const MESSAGE_CHARS: usize = 2000;
 
@@ -90,20 +93,32 @@ impl<'a> Evidence<'a> {
         cause: &Cause<'a>,
         table: Option<(Proof<'a>, SourceTable)>,
         check: Option<&CheckView>,
+        notable: &NotableLines<'_>,
     ) -> TimedSteps {
         let member = cause.member.zip(self.membership);
         let mut drafts = match (cause.roots.first(), member) {
             (Some(root), Some((member, membership))) => {
                 self.of_member(cause, *root, (member, membership), table)
             }
-            (Some(root), None) => self.of_data(cause, *root),
+            (Some(root), None) => self.of_data(cause, *root, notable),
             (None, _) => Vec::from_iter(check.map(|check| {
                 let (text, link) = (check.reason().to_owned(), format!("checker {}", check.name));
                 Draft::new(None, text, &check.anchor, link)
             })),
         };
-        self.add_procedures(&mut drafts);
+        // A witness without a time may come after anything.
+        let times_ns = drafts.iter().map(|draft| draft.at_ns.unwrap_or(u64::MAX));
+        let last_ns = times_ns.max().unwrap_or(0);
+        self.add_procedures(&mut drafts, last_ns);
+        let left_out = self.add_scripted(&mut drafts, last_ns);
         drafts.sort_by_key(|draft| draft.at_ns.unwrap_or(u64::MAX));
+        if left_out > 0 {
+            let text = format!(
+                "Not shown: {} of the scenario.",
+                number::counted(left_out as u64, "more step")
+            );
+            drafts.insert(0, Draft::new(None, text, "scenario", "scenario".to_owned()));
+        }
         let times_ns: Vec<u64> = drafts.iter().filter_map(|draft| draft.at_ns).collect();
         let is_faultless = self.faults.observed == 0 && self.input.meta.system != HISTORY_FILE;
         if is_faultless {
@@ -122,11 +137,36 @@ impl<'a> Evidence<'a> {
         }
     }
 
+    /// Adds what else a scenario's steps did to the nodes until then. Returns how many steps did not fit.
+    fn add_scripted(&self, drafts: &mut Vec<Draft>, last_ns: u64) -> usize {
+        let Some(interventions) = self.interventions else {
+            return 0;
+        };
+        let mut steps = Vec::from_iter(interventions.iter().map(|row| vec![intervention(row)]));
+        if let Some(membership) = self.membership {
+            let changes = membership.changes.iter();
+            let own = changes
+                .filter(|change| change.purpose == Purpose::Load && change.procedure.is_none());
+            steps.extend(own.map(|change| self.of_change(change, membership)));
+        }
+        let faults = self.faults.rows.iter();
+        steps.extend(faults.filter_map(|row| Some(vec![fault(row, effect_ns(row, last_ns)?)])));
+        steps.retain(|new| {
+            new[0].at_ns <= Some(last_ns)
+                && drafts
+                    .iter()
+                    .all(|draft| draft.step.anchor != new[0].step.anchor)
+        });
+        steps.sort_by_key(|new| new[0].at_ns);
+        let left_out = steps.len().saturating_sub(SCRIPTED_LIMIT);
+        drafts.extend(steps.into_iter().skip(left_out).flatten());
+        left_out
+    }
+
     /// Adds the last procedures that began before the last step. A retried procedure keeps its first try, which
     /// shows the cause, and its last.
-    fn add_procedures(&self, drafts: &mut Vec<Draft>) {
-        let last_ns = drafts.iter().filter_map(|draft| draft.at_ns).max();
-        let (Some(membership), Some(last_ns)) = (self.membership, last_ns) else {
+    fn add_procedures(&self, drafts: &mut Vec<Draft>, last_ns: u64) {
+        let Some(membership) = self.membership else {
             return;
         };
         let before = membership
@@ -147,7 +187,12 @@ impl<'a> Evidence<'a> {
     }
 
     /// An anomaly of data, a crash, or lost availability.
-    fn of_data(&self, cause: &Cause<'a>, root: Proof<'a>) -> Vec<Draft> {
+    fn of_data(
+        &self,
+        cause: &Cause<'a>,
+        root: Proof<'a>,
+        notable: &NotableLines<'_>,
+    ) -> Vec<Draft> {
         // A log line without a time is dated by the exit that it explains.
         let mut timed = std::iter::once(&root).chain(&cause.all);
         let shown = timed.find(|it| it.shown.end_ns > 0).unwrap_or(&root).shown;
@@ -158,7 +203,8 @@ impl<'a> Evidence<'a> {
         let starts = operations.iter().map(|operation| operation.start_ns);
         let from_ns = starts.clone().fold(shown.start_ns, u64::min);
         let to_ns = starts.fold(shown.end_ns, u64::max);
-        let mut drafts = self.faults_in(from_ns, to_ns, to_ns, &shown.nodes);
+        let until_ns = if to_ns == 0 { u64::MAX } else { to_ns };
+        let mut drafts = self.faults_in(from_ns, until_ns, until_ns, &shown.nodes);
         drafts.extend(operations.into_iter().map(|operation| {
             let client = shown.lanes[operation.lane].replace(" · ", " on ");
             let text = full_stop(format!("{}: {}", capital(&client), operation.label));
@@ -167,7 +213,13 @@ impl<'a> Evidence<'a> {
         if root.shown.operations.is_empty() {
             drafts.extend(self.last_change_of(&shown.nodes, to_ns));
         }
-        drafts.push(Draft::of_witness(to_ns, root.shown.brief.clone(), root));
+        let mut text = root.shown.brief.clone();
+        if let ("crashes", [node]) = (&*root.check.name, &*root.stored.nodes)
+            && let Some(message) = notable.fatal(node, to_ns)
+        {
+            text = full_stop(format!("{text} It logged: {message}"));
+        }
+        drafts.push(Draft::of_witness(to_ns, text, root));
         drafts
     }
 
@@ -344,26 +396,54 @@ impl<'a> Evidence<'a> {
         let is_aimed = !self.input.meta.config["scenario"].is_null();
         let is_active = |row: &FaultRow| is_aimed || row.healed_ns.is_none_or(|ns| ns >= from_ns);
         let mut active: Vec<_> = before.clone().filter(|(row, _)| is_active(row)).collect();
-        active.sort_by_key(|(row, at_ns)| {
-            let is_on_nodes = row.nodes.iter().any(|node| nodes.contains(node));
-            (!is_on_nodes, std::cmp::Reverse(*at_ns))
-        });
+        let is_on_nodes = |row: &FaultRow| row.nodes.iter().any(|node| nodes.contains(node));
+        active.sort_by_key(|(row, at_ns)| (!is_on_nodes(row), std::cmp::Reverse(*at_ns)));
         active.truncate(if is_aimed {
             AIMED_FAULT_LIMIT
         } else {
             FAULT_LIMIT
         });
         if active.is_empty() {
-            active.extend(before.max_by_key(|(row, _)| row.healed_ns));
+            active.extend(before.clone().max_by_key(|(row, _)| row.healed_ns));
         }
-        let draft = |(row, at_ns): (&FaultRow, u64)| {
-            let link = format!("fault {}", row.id);
-            let mut draft = Draft::new(Some(at_ns), fault_words(row), &row.anchor, link);
-            draft.step.action = Action::new(&row.kind, &row.nodes);
-            draft
-        };
-        active.into_iter().map(draft).collect()
+        // Damage can outlast its heal, and reach other nodes.
+        let damaging = self
+            .input
+            .faults
+            .iter()
+            .filter(|fault| fault.damaged_a_file());
+        let damaging = Vec::from_iter(damaging.map(|fault| fault.id));
+        let damage = before.filter(|(row, _)| damaging.contains(&row.id));
+        let damage = damage.max_by_key(|(row, at_ns)| (is_on_nodes(row), *at_ns));
+        active.extend(damage.filter(|damage| !active.contains(damage)));
+        active
+            .into_iter()
+            .map(|(row, at_ns)| fault(row, at_ns))
+            .collect()
     }
+}
+
+fn fault(row: &FaultRow, at_ns: u64) -> Draft {
+    let link = format!("fault {}", row.id);
+    let mut draft = Draft::new(Some(at_ns), fault_words(row), &row.anchor, link);
+    draft.step.action = Action::new(&row.kind, &row.nodes);
+    draft
+}
+
+fn intervention(row: &ScenarioStepRow) -> Draft {
+    let end = match row.outcome {
+        Some(Outcome::Ok) => "",
+        Some(Outcome::Fail) => ", which fails",
+        _ => ", which is not finished",
+    };
+    let step = text::clip(&row.step, text::VALUE_CHARS);
+    let text = format!("Step of the scenario{end}: {step}");
+    Draft::new(
+        Some(row.start_ns),
+        text,
+        "scenario",
+        format!("line {}", row.line),
+    )
 }
 
 /// When a fault took effect, if before `end_ns`. A probe signals at the function's entry, which is observed later.
