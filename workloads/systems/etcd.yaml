@@ -17,7 +17,8 @@ start: >-
   --election-timeout {election-ms} --snapshot-count {snapshot-count}
 write: curl -fsS http://{address}:2379/v3/kv/put -d '{"key":"cHJvYmU=","value":"MQ=="}'
 # A joiner also gives up if it reaches no member, or if the members have changed since it was added.
-expected-exit: has been permanently removed from the cluster|"msg":"discovery failed"
+# "discovery failed" alone is the message for every error at start.
+expected-exit: has been permanently removed from the cluster|"msg":"discovery failed","error":"(cannot fetch cluster info|error validating peerURLs)
 
 form:
   - set: {state: new, cluster: "{founders}"}

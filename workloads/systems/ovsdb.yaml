@@ -5,7 +5,7 @@ packages: [openvswitch-common, python3]
 suites: [forky, trixie]
 program: ovsdb-server
 ports: [6643, 6641]
-files: [client.py, set.ovsschema]
+files: [client.py, servers.awk, set.ovsschema]
 
 start: ovsdb-server --unixctl={run}/control --remote=ptcp:6641:{address} -vconsole:info -vsyslog:off {data}/set.db
 write: >-
@@ -20,7 +20,7 @@ join:
   - start: true
 remove:
   - run: ovs-appctl -t {run}/control cluster/leave Set
-    refused: cannot connect|cannot leave while join in progress
+    refused: cannot connect|can(no|')t leave while join in progress
 force-remove:
   - at: via
     run: ovs-appctl -t {run}/control cluster/kick Set tcp:{address}:6643
@@ -41,7 +41,7 @@ sources:
     pattern: '^ +\w+ \(\w+ at (?<address>\S+)\)'
     roles: {"": voter}
   - label: disk
-    run: "ovsdb-tool show-log {data}/set.db | grep 'servers: ' | tail -n 1"
+    run: ovsdb-tool show-log {data}/set.db | awk -f {files}/servers.awk
     pattern: '(?<address>tcp:[\d.:]+)'
     costly: true
 leader: >-

@@ -49,7 +49,11 @@ class Nats:
 
     def read(self, stream: str) -> list[Json]:
         """Takes the last sequence number from the stream's leader, and has all messages up to it delivered."""
-        last = self.request(f"$JS.API.STREAM.INFO.{stream}", None)["state"]["last_seq"]
+        info = self.request(f"$JS.API.STREAM.INFO.{stream}", None)
+        # Without a leader any replica answers, from its own copy.
+        if not info.get("cluster", {}).get("leader"):
+            raise OSError("the stream has no leader")
+        last = info["state"]["last_seq"]
         config = {"deliver_subject": f"{self.inbox}.data", "ack_policy": "none", "mem_storage": True, "num_replicas": 1}
         found: dict[int, Json] = {}
         if last:

@@ -3,9 +3,14 @@
 import json
 import socket
 import sys
+from contextlib import suppress
 from typing import Any
 
 Json = Any
+
+
+class UnmetPrerequisite(OSError):
+    """The `wait` at the head of a transaction did not hold."""
 
 
 def transact(link: socket.socket, operations: list[Json]) -> Json:
@@ -20,11 +25,22 @@ def transact(link: socket.socket, operations: list[Json]) -> Json:
         text = text[end:]
         if message.get("method") == "echo":
             link.sendall(json.dumps({"result": message["params"], "error": None, "id": message["id"]}).encode())
+        elif operations[0]["op"] == "wait" and (message.get("result") or [{}])[0].get("error") == "timed out":
+            raise UnmetPrerequisite(str(message))
         elif message.get("error") or any("error" in (result or {}) for result in message["result"]):
             raise OSError(str(message))
         else:
             return message["result"]
     raise OSError("the server closed the connection")
+
+
+def add(link: socket.socket, element: int) -> None:
+    """A server may run a transaction again after it was committed, so ovsdb(7) asks for a prerequisite."""
+    where = [["value", "==", element]]
+    absent = {"op": "wait", "timeout": 0, "table": "Element", "where": where, "columns": ["value"], "until": "==", "rows": []}
+    # No other operation adds this element: if it is there, this one has been committed.
+    with suppress(UnmetPrerequisite):
+        transact(link, [absent, {"op": "insert", "table": "Element", "row": {"value": element}}])
 
 
 def outcome(address: str, request: Json) -> Json:
@@ -33,7 +49,7 @@ def outcome(address: str, request: Json) -> Json:
         with socket.create_connection((address, 6641), request["timeout_ms"] / 1000) as link:
             if f == "add":
                 may_have_added = True
-                transact(link, [{"op": "insert", "table": "Element", "row": {"value": request["value"]}}])
+                add(link, request["value"])
             if f != "read":
                 return {"type": "ok"}
             # Any server answers a plain read from its own copy, which may be old. With a write it goes through the log.

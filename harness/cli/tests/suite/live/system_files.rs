@@ -75,7 +75,7 @@ fn all_parts_of_the_built_in_files_work() {
 #[test]
 fn the_check_stops_at_the_first_part_that_fails_and_names_its_line() {
     let project = Project::new(|text| {
-        text.replace("grep 'servers: '", "grep 'srevers: '")
+        text.replace("servers.awk\n", "servers.awk | grep srevers | cat\n")
             .replace("settle: 10s", "settle: 1s")
     });
     let output = project.harness(&["system", "check", "mine.yaml", "--lab=lab.yaml"]);
@@ -85,6 +85,57 @@ fn the_check_stops_at_the_first_part_that_fails_and_names_its_line() {
         last.starts_with("mine.yaml:")
             && last.contains("sources[1]: on n1: the pattern matches nothing"),
         "{last}"
+    );
+}
+
+#[test]
+fn the_check_names_the_node_that_died_and_not_the_one_that_waits_for_it() {
+    let project = Project::new(|_| {
+        "name: mine\nprogram: sleep\nwrite: 'false'\nclient: {run: x, workloads: [set]}\n\
+         start: test {node} = n2 || exec sleep 600; sleep 5; echo last words\n"
+            .to_owned()
+    });
+    let output = project.harness(&["system", "check", "mine.yaml", "--lab=lab.yaml"]);
+    expect_code(&output, 2);
+    let last = stdout(&output).lines().last().unwrap().to_owned();
+    assert!(last.contains("n2") && last.contains("last words"), "{last}");
+}
+
+/// What a built-in client on n1 prints for these requests.
+fn answers(system: &str, requests: &str) -> String {
+    let script = format!(
+        r#"set -- $(hostname -I); {{ echo "{{\"address\":\"$1\"}}"; echo '{requests}'; }} | python3 /srv/harness/{system}/files/client.py"#
+    );
+    stdout(&lab(&["exec", "n1", "--", "sh", "-c", &script]))
+}
+
+#[test]
+fn a_repeated_add_of_ovsdb_counts_once_and_nats_reads_nothing_without_a_leader() {
+    const ADD: &str = r#"{"id":1,"f":"add","value":-7,"timeout_ms":20000}"#;
+    const READ: &str = r#"{"id":2,"f":"read","timeout_ms":20000}"#;
+    let project = Project::new(|text| text);
+    let start = |system| {
+        let options = "run --lab=lab.yaml --workload=set --time-limit=2 --concurrency=2 --rate=10 --leave-running --system";
+        let arguments = Vec::from_iter(options.split(' ').chain([system]));
+        expect_code(&project.harness(&arguments), 0);
+    };
+    start("ovsdb");
+    let printed = answers("ovsdb", &[ADD, ADD, READ].join("\n"));
+    assert_eq!(
+        ["\"ok\"", "-7"].map(|text| printed.matches(text).count()),
+        [3, 1],
+        "{printed}"
+    );
+
+    start("nats");
+    assert!(answers("nats", READ).contains("\"ok\""));
+    // A replica gives this answer only for a moment, so it is planted.
+    let plant = r#"sed -i 's/^    return answer$/    return {"state": {"last_seq": 0}, "cluster": {"name": "harness"}}/' /srv/harness/nats/files/client.py"#;
+    assert!(holds_on("n1", plant));
+    let printed = answers("nats", READ);
+    assert!(
+        printed.contains("\"fail\"") && printed.contains("no leader"),
+        "{printed}"
     );
 }
 
