@@ -29,12 +29,20 @@ pub fn explain(error: &serde_yaml::Error, text: &str) -> Explained {
         return explained;
     }
     let (field, raw) = split(&raw);
+    let is_misread = raw.starts_with("invalid type: map, expected a string")
+        && position.is_some_and(|at| is_beside_braced_name(text, at));
     Explained {
         position,
         field: field.to_owned(),
-        message: mismatch(raw),
+        message: if is_misread {
+            BRACES.to_owned()
+        } else {
+            mismatch(raw)
+        },
     }
 }
+
+const BRACES: &str = "YAML reads the braces in this value as fields; put it in quotes";
 
 /// Prefixes of serde's messages. The field's path precedes them.
 const SERDE_PREFIXES: [&str; 7] = [
@@ -219,6 +227,24 @@ fn syntax(raw: &str, position: Option<Position>, text: &str) -> Option<Explained
             "a colon is missing; write a field as `name: value`",
         );
     }
+    if let Some(place) = position.filter(|_| raw.starts_with("did not find expected ")) {
+        if is_beside_braced_name(text, place) {
+            return at(position, BRACES);
+        }
+        let (before, after) = split_line(text, place);
+        // The first `&` of `&&` is read as the start of an anchor.
+        if !raw.contains("while parsing a flow")
+            && before
+                .trim_end_matches([' ', '&'])
+                .ends_with(['}', ']', '"', '\''])
+            && !after.starts_with(['}', ']', ','])
+        {
+            return at(
+                position,
+                "the value goes on after its closing bracket or quote; if it is one text, put all of it in quotes",
+            );
+        }
+    }
     let begins = [
         "did not find expected ",
         "found ",
@@ -234,9 +260,25 @@ fn syntax(raw: &str, position: Option<Position>, text: &str) -> Option<Explained
     })
 }
 
+/// The line of a position, before it and from it on.
+fn split_line(text: &str, at: Position) -> (&str, &str) {
+    let line = text.lines().nth(at.line - 1).unwrap_or_default();
+    let found = line.char_indices().nth(at.column - 1);
+    line.split_at(found.map_or(line.len(), |(offset, _)| offset))
+}
+
+/// Whether a word in braces, such as `{files}`, ends or begins at the position.
+fn is_beside_braced_name(text: &str, at: Position) -> bool {
+    let (before, after) = split_line(text, at);
+    let ending = || Some(before.trim_end().strip_suffix('}')?.rsplit_once('{')?.1);
+    let beginning = || Some(after.strip_prefix('{')?.split_once('}')?.0);
+    let mut words = ending().into_iter().chain(beginning());
+    words.any(|word| !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || c == '-'))
+}
+
 /// The character at a position.
 fn letter(text: &str, at: Position) -> Option<char> {
-    text.lines().nth(at.line - 1)?.chars().nth(at.column - 1)
+    split_line(text, at).1.chars().next()
 }
 
 /// Where the second document begins.

@@ -287,3 +287,29 @@ fn the_index_of_keys_agrees_with_the_parser() {
     }
     assert_eq!(index.first_line(&["c".into(), 1.into()]), Some(4));
 }
+
+#[test]
+fn a_command_that_yaml_misreads_is_to_be_put_in_quotes() {
+    for (around, value) in [
+        ("workload: %", "{files}/server --data {data}"),
+        ("workload: %", "{program} --flag"),
+        ("workload: %", "{address}:7000"),
+        ("workload: %", "{node}"),
+        ("workload: %", "[ -e x ] && run"),
+        ("workload: %", "\"$HOME\"/server"),
+        ("hop: {host: %}", "{files}/server"),
+        ("hop: {host: %}", "add {node}"),
+        ("stops:\n  - host: %", "{run}/log"),
+    ] {
+        let error = parse(&around.replace('%', value)).unwrap_err();
+        assert!(error.ends_with("it in quotes"), "{value}: {error}");
+        parse(&around.replace('%', &format!("'{value}'"))).unwrap();
+    }
+    for other in [
+        "stops: [{host: a} {host: b}]",
+        "hop: {host: a}}",
+        "workload: {a: b}",
+    ] {
+        assert!(!parse(other).unwrap_err().contains("quotes"), "{other}");
+    }
+}
