@@ -30,6 +30,8 @@ use crate::{
     store::{RunFolder, StoreError, failed},
 };
 
+mod foreign_members;
+
 /// Maximum number of log files; further ones are skipped with a remark.
 pub const LOG_FILE_LIMIT: usize = 10_000;
 /// Maximum directory depth under `logs`.
@@ -117,7 +119,8 @@ impl LoadedRun {
         // The faults of a malformed ledger may need healing, so that is never passed over.
         let faults = load_faults(&folder.path("ledger.jsonl"), &mut remarks)?;
         let views = load_views(&folder.path("views.jsonl"), &mut remarks);
-        let views = or_empty(views, is_changed(RunPart::Views))?;
+        let mut views = or_empty(views, is_changed(RunPart::Views))?;
+        foreign_members::limit(&meta, &mut views);
         let logs = load_logs(&folder.path("logs"), &mut remarks);
         Ok(Self {
             folder,

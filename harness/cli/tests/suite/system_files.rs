@@ -1,6 +1,10 @@
 //! Systems from files, without nodes: what is refused, what is read alike, and what `harness system` writes.
 
-use std::{fs, path::Path, process::Output};
+use std::{
+    fs,
+    path::Path,
+    process::{Command, Output},
+};
 
 use serde_json::Value;
 
@@ -128,6 +132,91 @@ fn an_error_names_file_line_and_field() {
             "{expected}\n{}",
             stderr(&output)
         );
+    }
+}
+
+#[test]
+fn a_file_that_would_take_long_or_much_memory_is_refused() {
+    let numbered = |count, line: fn(usize) -> String| String::from_iter((0..count).map(line));
+    let long = FILE.replace("100", &"x".repeat(40_000));
+    let steps = |steps: &str| format!("{long}force-remove:\n{steps}");
+    let doubling = numbered(60, |n| {
+        format!("  - set: {{v{}: '{{v{n}}}{{v{n}}}'}}\n", n + 1)
+    });
+    let too_long = "with their values inserted, the commands have more than 16 MiB";
+    for (text, field, expected) in [
+        (
+            steps(&format!("  - run: x{}", "{beat}".repeat(40_000))),
+            "force-remove[0]",
+            too_long,
+        ),
+        (
+            steps(&format!("  - set: {{v0: x}}\n{doubling}")),
+            "force-remove[",
+            too_long,
+        ),
+        (
+            format!(
+                "{long}lists: {{all: {{of: nodes, each: '{{beat}}'}}}}\nwipe: x{}",
+                "{all}".repeat(50)
+            ),
+            "wipe",
+            too_long,
+        ),
+        (
+            steps(&"  - run: x\n".repeat(30_000)),
+            "force-remove",
+            "more than 10000 steps",
+        ),
+        (
+            FILE.replace("beat: 100", &numbered(30_000, |n| format!("o{n}: x, "))),
+            "options",
+            "more than 1000 values",
+        ),
+        (
+            format!(
+                "{FILE}crashes:\n{}",
+                numbered(20_000, |n| format!("  a{n}: x\n"))
+            ),
+            "crashes",
+            "more than 1000 patterns",
+        ),
+        (
+            format!("{FILE}files: [pipe]"),
+            "files[0]",
+            "is not a regular file",
+        ),
+    ] {
+        let folder = with_file(&text);
+        fs::create_dir(folder.path().join("mine")).unwrap();
+        let pipe = folder.path().join("mine/pipe");
+        assert!(Command::new("mkfifo").arg(pipe).status().unwrap().success());
+        let output = dry_run(&folder, &[]);
+        expect_code(&output, 254);
+        let error = stderr(&output);
+        assert!(error.contains(field) && error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn the_disk_of_ovsdb_is_read_without_its_truncated_entries() {
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../workloads/systems/ovsdb/servers.awk"
+    );
+    let head = "prev_index: 4,prev_servers: a,index: 6,servers: a b,index: 9,servers: b";
+    for (later, expected) in [
+        ("commit_index: 7,index: 10", "servers: b"),
+        ("index: 9", "servers: a b"),
+        ("index: 8,index: 9,index: 10", "servers: a b"),
+        ("index: 9,servers: a b c", "servers: a b c"),
+        ("index: 5", "prev_servers: a"),
+    ] {
+        let folder = Folder::new();
+        let log = folder.path().join("log");
+        fs::write(&log, format!("{head},{later}").replace(',', "\n ")).unwrap();
+        let output = Command::new("awk").args(["-f", script]).arg(log).output();
+        assert_eq!(stdout(&output.unwrap()).trim(), expected, "{later}");
     }
 }
 

@@ -13,7 +13,7 @@ use regex_lite::Regex;
 use super::{
     FileSystem,
     check::Exchange,
-    definition::regex,
+    definition::{limits, regex},
     template::{self, Variables},
 };
 use crate::client::op_error;
@@ -106,7 +106,7 @@ impl FileSystem {
             .is_some_and(|pattern| pattern.is_match(text))
     }
 
-    /// Adds the values that the node kept from its start, if the text needs one.
+    /// Adds the values that the node kept from its start, if the text needs one. Fails if they make it too long.
     pub(super) async fn complete(
         &self,
         node: &Node,
@@ -115,8 +115,9 @@ impl FileSystem {
     ) -> Result<(), OpError> {
         let lacking =
             |values: &Variables| template::names(text).find(|name| !values.contains_key(*name));
+        let not_begun = |message| op_error(NoAnswer::NotBegun.as_str(), message);
         if lacking(values).is_none() {
-            return Ok(());
+            return limits::check_filled(text, values).map_err(not_begun);
         }
         let script = node
             .transport
@@ -131,9 +132,10 @@ impl FileSystem {
         for (name, value) in kept {
             values.entry(name).or_insert(value);
         }
+        limits::check_filled(text, values).map_err(not_begun)?;
         lacking(values).map_or(Ok(()), |name| {
             let message = format!("{} has not kept the value {{{name}}}", node.name);
-            Err(op_error(NoAnswer::NotBegun.as_str(), message))
+            Err(not_begun(message))
         })
     }
 

@@ -13,6 +13,8 @@ use super::{
 };
 use crate::workload::WorkloadDescriptor;
 
+pub(super) mod limits;
+
 const NAME_CHARS: usize = 32;
 /// Folders of the harness beside those of systems.
 const RESERVED_NAMES: [&str; 3] = ["fresh", "faults", "node"];
@@ -46,8 +48,15 @@ impl Definition {
     pub fn read(path: &Path) -> Result<Self, YamlError> {
         let folder = path.with_extension("");
         Self::new(Document::read(path)?, |name| {
-            let text =
-                read_text(&folder.join(name), LIMIT_BYTES).map_err(|error| error.to_string())?;
+            let path = folder.join(name);
+            // Opening a pipe would wait for a writer.
+            if path.metadata().is_ok_and(|found| !found.is_file()) {
+                return Err(format!(
+                    "{} is not a regular file; name a text file",
+                    path.display()
+                ));
+            }
+            let text = read_text(&path, LIMIT_BYTES).map_err(|error| error.to_string())?;
             Ok(text.replace("\r\n", "\n"))
         })
     }
@@ -57,6 +66,8 @@ impl Definition {
         text_of: impl Fn(&str) -> Result<String, String>,
     ) -> Result<Self, YamlError> {
         let file: SystemFile = document.parse()?;
+        limits::check_counts(&document, &file)?;
+        limits::check_text(&document, &file, &file.options)?;
         let check = Validation {
             document: &document,
             file: &file,
@@ -87,16 +98,8 @@ impl Definition {
     /// Every command with the field that has it.
     pub fn commands(&self) -> Vec<(&'static str, &str)> {
         let file = &self.file;
-        let mut all = vec![("start", &file.start), ("write", &file.write)];
-        for (field, command) in [
-            ("stop", &file.stop),
-            ("wipe", &file.wipe),
-            ("leader", &file.leader),
-            ("local-data", &file.local_data),
-            ("certificate", &file.certificate),
-        ] {
-            all.extend(command.iter().map(|command| (field, command)));
-        }
+        let mut all = vec![("start", &file.start)];
+        all.extend(file.single_commands());
         for (field, steps) in file.operations() {
             all.extend(
                 steps
@@ -114,6 +117,20 @@ impl Definition {
 }
 
 impl SystemFile {
+    /// The fields besides `start` that are one command.
+    fn single_commands(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        [
+            ("write", Some(&self.write)),
+            ("stop", self.stop.as_ref()),
+            ("wipe", self.wipe.as_ref()),
+            ("leader", self.leader.as_ref()),
+            ("local-data", self.local_data.as_ref()),
+            ("certificate", self.certificate.as_ref()),
+        ]
+        .into_iter()
+        .filter_map(|(field, command)| Some((field, command?)))
+    }
+
     /// The texts of the file that commands get as values or as files, by name.
     pub fn inserted_texts(&self) -> impl Iterator<Item = (&String, &String)> {
         let set = self

@@ -10,6 +10,9 @@ use super::format::{JsonPaths, Reader, RoleWord};
 /// What a reader can say about a member.
 pub const FIELDS: [&str; 5] = ["name", "address", "id", "role", "fingerprint"];
 
+/// Far more than a lab has nodes.
+const MAX_MEMBERS: usize = 1_000;
+
 /// A member, with its id as the product prints it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -80,11 +83,17 @@ impl Reader {
             None => json_rows(self.json.as_ref(), output)?,
             Some(pattern) => pattern
                 .captures_iter(output)
+                .take(MAX_MEMBERS + 1)
                 .map(|found| FIELDS.map(|field| Some(found.name(field)?.as_str().to_owned())))
                 .collect(),
         };
         if rows.is_empty() && pattern.is_some() {
             return Err("the pattern matches nothing".to_owned());
+        }
+        if rows.len() > MAX_MEMBERS {
+            return Err(format!(
+                "it shows more than {MAX_MEMBERS} members; narrow the command or its pattern"
+            ));
         }
         rows.into_iter().map(|row| self.entry(row)).collect()
     }
@@ -158,6 +167,11 @@ mod tests {
     fn output_without_members_is_an_error_and_not_an_empty_list() {
         for (fields, output, expected) in [
             ("", "", "not JSON"),
+            (
+                "pattern: '(?<name>n)'",
+                &"n".repeat(100_000),
+                "more than 1000 members",
+            ),
             ("json: {members: m}", r#"{"error":"no leader"}"#, "no array"),
             ("", r#"[{"nam":"n1"}]"#, "no name, address or id"),
             ("", r#"[{"name":"n1","role":"boss"}]"#, "add it to roles"),
