@@ -8,7 +8,7 @@
 //!   `info`, and the abandoned call must not disturb later clients;
 //! - if a client cannot be opened, nothing was sent, so the operation is `fail` with kind `no-client`.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::event::OpError;
@@ -23,7 +23,7 @@ pub struct Invocation<'a> {
     pub value: &'a Value,
     pub process: u64,
     /// Time remaining for the operation.
-    pub deadline: std::time::Duration,
+    pub deadline: Duration,
 }
 
 /// How an operation ended.
@@ -79,6 +79,12 @@ pub trait Clients: Send + Sync {
 
     /// Opens a client for a process on a thread.
     async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError>;
+
+    /// How long a client may take to start, on top of the time of an operation named `f`. With more than zero, the
+    /// client must keep [`Invocation::deadline`] by itself.
+    fn start_limit(&self, _f: &str) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// Clients whose threads are bound to the nodes in turn.

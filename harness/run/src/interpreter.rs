@@ -483,7 +483,7 @@ impl Interpreter {
             let Some(open) = &mut self.threads[thread].open else {
                 continue;
             };
-            let deadline = self.deadlines.of(&open.f);
+            let deadline = self.deadlines.of(&open.f) + self.clients.start_limit(&open.f);
             let before = if open.held {
                 HOLD_LIMIT
             } else {

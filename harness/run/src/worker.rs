@@ -1,6 +1,7 @@
 //! A worker owns one thread's current client and runs that thread's operations.
 //!
-//! - Each operation has one deadline, for opening the client and for the call together.
+//! - Each operation has one deadline, for opening the client and for the call together. A client that is a program
+//!   has [`Clients::start_limit`] on top for its start.
 //! - Past the deadline the call is dropped, and its client with it: `info`, kind `timeout`.
 //! - A client that cannot be opened is `fail`, kind `no-client`, since nothing was sent. The worker backs
 //!   off, so that a cluster outage does not flood the history.
@@ -106,7 +107,7 @@ impl Worker {
         job: &Job,
     ) -> (Completion, Option<String>) {
         let limit = self.deadlines.of(&job.f);
-        let deadline = Instant::now() + limit;
+        let deadline = Instant::now() + limit + self.clients.start_limit(&job.f);
         if slot.is_none() {
             match self.open(job, deadline).await {
                 Ok(opened) => {
@@ -127,7 +128,7 @@ impl Worker {
             f: &job.f,
             value: &job.value,
             process: job.process,
-            deadline: deadline.saturating_duration_since(Instant::now()),
+            deadline: limit.min(deadline.saturating_duration_since(Instant::now())),
         };
         let (completion, failure) =
             match caught(timeout_at(deadline, client.invoke(invocation))).await {
@@ -158,7 +159,7 @@ impl Worker {
             Ok(Ok(Ok(client))) => Ok(client),
             Ok(Ok(Err(error))) => Err((error.to_string(), None)),
             Ok(Err(_)) => {
-                let limit = self.deadlines.of(&job.f);
+                let limit = self.deadlines.of(&job.f) + self.clients.start_limit(&job.f);
                 let message = format!("timeout: not open within {limit:?}");
                 Err((message, None))
             }

@@ -114,6 +114,13 @@ impl Clients for MembershipClients {
         None
     }
 
+    fn start_limit(&self, f: &str) -> Duration {
+        if f == REMOVED_PROBE || Self::deadline(&self.shared.parameters, f).is_some() {
+            return Duration::ZERO;
+        }
+        self.shared.needs.data.start_limit(f)
+    }
+
     async fn open(&self, _thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError> {
         Ok(Box::new(MembershipClient {
             shared: Arc::clone(&self.shared),
@@ -481,13 +488,16 @@ impl MembershipClient {
     }
 
     async fn data(&mut self, invocation: Invocation<'_>) -> Completion {
-        let until = Instant::now() + invocation.deadline;
+        let start_limit = self.shared.needs.data.start_limit(invocation.f);
+        let until = Instant::now() + invocation.deadline + start_limit;
         let (chosen, mut client) = match self.data_client().await {
             Ok(found) => found,
             Err(refused) => return refused,
         };
         let left = Invocation {
-            deadline: until.saturating_duration_since(Instant::now()),
+            deadline: invocation
+                .deadline
+                .min(until.saturating_duration_since(Instant::now())),
             ..invocation
         };
         let completion = client.invoke(left).await;

@@ -1,15 +1,17 @@
 //! Shell scripts that control any process started by the agent's supervisor.
 //!
-//! Each script runs under `/bin/sh -c`, needs only dash and coreutils, and is idempotent. It detects pid
+//! Each script runs under `/bin/sh -c`, needs only dash, grep and coreutils, and is idempotent. It detects pid
 //! reuse by the process's start time (field 22 of `/proc/PID/stat`). All take `base`, the folder on the node
 //! that holds `pid` (`PID STARTTIME`), `exit.json` (the last exit), `exits.jsonl` (earlier exits) and the
 //! log.
+//!
+//! The process leads its group. Ending it also ends that group, and all that a `marked` script started.
 //!
 //! [`super::supervised`] parses their output:
 //! `running PID`, `absent`, `gone PID`, `alive PID`, `state PID S`.
 
 use harness_core::frame::POWER_CUT_FLAG;
-use harness_lab::shell::quote;
+use harness_lab::shell::{PROCESS_MARK, kill_marked, quote};
 
 /// How long a killed process may take to vanish.
 pub const KILL_WAIT_S: u32 = 10;
@@ -89,6 +91,16 @@ alive() {{
     )
 }
 
+/// Wraps the script of the supervised process, so that what it starts can be found after its end.
+pub(super) fn marked(base: &str, script: &str) -> String {
+    // `/proc` shows the environment of the last exec, so the subshells of this shell would have no mark.
+    format!(
+        "read -r {PROCESS_MARK} <{}/pid; export {PROCESS_MARK}\nexec /bin/sh -c {}\n",
+        quote(base),
+        quote(script)
+    )
+}
+
 /// Prints `running PID` or `absent`.
 pub fn probe(base: &str) -> String {
     format!(
@@ -102,7 +114,8 @@ pub fn probe(base: &str) -> String {
 fn end(base: &str, command: &str, before: &str, wait_s: u32) -> String {
     format!(
         r#"{find}
-alive || {{ echo absent; exit 0; }}
+{kill_marked}kill_rest() {{ [ -z "$pid" ] || kill_marked "$pid $start" || {{ echo alive $marked; exit 0; }}; }}
+alive || {{ kill_rest; echo absent; exit 0; }}
 {before}
 {command}
 n=0
@@ -111,12 +124,15 @@ while alive; do
   [ $n -gt {turns} ] && {{ echo "alive $pid"; exit 0; }}
   sleep 0.02
 done
+kill -KILL "-$pid" 2>/dev/null || true
+kill_rest
 echo "gone $pid"
 m=0
 while [ ! -s "$base/exit.json" ] && [ $m -lt 25 ]; do m=$((m+1)); sleep 0.02; done
 cat "$base/exit.json" 2>/dev/null || true
 "#,
         find = find(base),
+        kill_marked = kill_marked(),
         turns = wait_s * 50
     )
 }
@@ -177,8 +193,8 @@ pub fn resume(base: &str) -> String {
     change_state(base, "CONT", "!=")
 }
 
-/// Kills a process that has not stopped `stop_wait_s` after it was asked to, mounts the data folder, and archives
-/// the last exit record.
+/// Kills a process that has not stopped `stop_wait_s` after it was asked to, and what the last process left running.
+/// Mounts the data folder, and archives the last exit record.
 pub fn before_start(base: &str, stop_wait_s: u32) -> String {
     format!(
         r#"{find}
@@ -186,12 +202,13 @@ mkdir -p "$base/data"
 if [ -e "$base/stopping" ]; then
   read -r asked <"$base/stopping" || asked=$(cut -d. -f1 /proc/uptime)
   while alive && read -r now _ </proc/uptime && [ $((${{now%.*}} - asked)) -le {stop_wait_s} ]; do sleep 0.02; done
-  alive && kill -KILL "$pid"
+  alive && kill -KILL "$pid" "-$pid" 2>/dev/null
   n=0
   while alive && [ $n -lt {kill_turns} ]; do n=$((n+1)); sleep 0.02; done
   rm -f "$base/stopping"
 fi
 if alive; then echo "running $pid $state"; exit 0; fi
+{kill_marked}[ -z "$pid" ] || kill_marked "$pid $start" || {{ echo "process $marked does not end" >&2; exit 1; }}
 {altered}
 {mount}mount_data || {{ echo "the file system of $base/data cannot be mounted" >&2; exit 1; }}
 {layer}mount_layer || {{ echo "there is no layer over $base/data" >&2; exit 1; }}
@@ -199,6 +216,7 @@ if [ -s "$base/exit.json" ]; then cat "$base/exit.json" >>"$base/exits.jsonl"; e
 echo absent
 "#,
         find = find(base),
+        kill_marked = kill_marked(),
         altered = super::alterations::apply_script(),
         mount = MOUNT_DATA,
         layer = MOUNT_LAYER,

@@ -462,7 +462,7 @@ pub(super) async fn invoke(
     thread: usize,
     invocation: Invocation<'_>,
 ) -> Completion {
-    let deadline = Instant::now() + invocation.deadline;
+    let deadline = Instant::now() + invocation.deadline + clients.start_limit(invocation.f);
     let error = |kind: &str, message| OpError {
         kind: kind.to_owned(),
         message,

@@ -54,6 +54,7 @@ impl Client for Scripted {
         );
         match invocation.f {
             "ok" => Completion::Ok(json!(7)),
+            "time-left" => Completion::Ok(json!(invocation.deadline.as_millis())),
             "slow" => {
                 tokio::time::sleep(Duration::from_millis(5)).await;
                 Completion::Ok(Value::Null)
@@ -99,6 +100,25 @@ impl Clients for Scripts {
         }
         self.opened.fetch_add(1, SeqCst);
         Ok(Box::new(Scripted { process }))
+    }
+}
+
+/// Its clients need longer to start than an operation may take, and than the interpreter's grace.
+struct SlowStarts;
+
+#[async_trait]
+impl Clients for SlowStarts {
+    fn node_of_thread(&self, _thread: usize) -> Option<Arc<str>> {
+        None
+    }
+
+    async fn open(&self, _thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError> {
+        tokio::time::sleep(TIMEOUT + GRACE * 2).await;
+        Ok(Box::new(Scripted { process }))
+    }
+
+    fn start_limit(&self, _f: &str) -> Duration {
+        Duration::from_secs(600)
     }
 }
 
@@ -479,4 +499,18 @@ proptest! {
 
 fn any_seed() -> impl Strategy<Value = u64> {
     0_u64..1_000_000
+}
+
+#[tokio::test]
+async fn the_start_of_a_client_takes_no_time_from_its_operation() {
+    let bench = Bench::new();
+    let mut spec = bench.spec(repeat(op("time-left")).limit(2).boxed(), 1);
+    spec.clients = Arc::new(SlowStarts);
+    assert_eq!(Interpreter::run(spec).await.unwrap().ok, 2);
+    for operation in &bench.history().operations {
+        assert_eq!(
+            operation.output.as_u64().map(Duration::from_millis),
+            Some(TIMEOUT)
+        );
+    }
 }

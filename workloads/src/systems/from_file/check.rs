@@ -81,7 +81,18 @@ impl<'a> Checker<'a> {
             tried.is_ok(),
             self.system.transcript.locked().take().unwrap_or_default(),
         );
-        let detail = tried.unwrap_or_else(|why| why);
+        let mut detail = tried.unwrap_or_else(|why| why);
+        if !works {
+            for ended in self
+                .system
+                .describe_ended(&self.system.nodes[..MEMBERS])
+                .await
+            {
+                if !detail.contains(&ended) {
+                    detail = format!("{detail}; {ended}");
+                }
+            }
+        }
         (self.on_part)(Part {
             field: field.to_owned(),
             exchanges,
@@ -314,11 +325,9 @@ impl FileSystem {
         values.set_defaults(descriptor.options);
         let workload: Arc<dyn Workload> = (descriptor.configure)(&mut values).map_err(text)?;
         self.set_up(members, &workload).await.map_err(text)?;
-        let mut client = self
-            .clients(members, &workload)
-            .open(0, 0)
-            .await
-            .map_err(text)?;
+        // It owns the folder with the client's files.
+        let clients = self.clients(members, &workload);
+        let mut client = clients.open(0, 0).await.map_err(text)?;
         for (index, (f, value, expected)) in examples(descriptor.name).into_iter().enumerate() {
             let invocation = Invocation {
                 f,

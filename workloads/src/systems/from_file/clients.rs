@@ -1,28 +1,27 @@
 //! Starts the file's client for each worker, on the controller or on the worker's node.
 
-use std::{
-    fs, io,
-    os::unix::fs::PermissionsExt,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{fs, io, os::unix::fs::PermissionsExt, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use harness_core::sync::Lock;
-use harness_lab::{Address, Daemon, Node, TransportError, patience::scaled, remedy::chain};
+use harness_lab::{
+    Address, Daemon, Node, TransportError,
+    patience::scaled,
+    remedy::chain,
+    shell::{PROCESS_MARK, kill_marked, quote},
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{
     sync::OnceCell,
-    task::JoinHandle,
     time::{Instant, sleep},
 };
 
 use super::{
-    FileSystem, format::ClientAt, membership::FORM_TIMEOUT, protocol::ProgramClient, template,
+    FileSystem,
+    format::ClientAt,
+    membership::FORM_TIMEOUT,
+    protocol::{Cleanup, ProgramClient, unique_name},
+    template,
 };
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError, PerNode},
@@ -36,51 +35,12 @@ const SETUP_INTERVAL: Duration = Duration::from_millis(500);
 /// Kinds of errors that show a defect of the client, which trying again does not remedy.
 const BROKEN: [&str; 2] = ["garbage", "client-died"];
 
-type Starting = JoinHandle<Result<ProgramClient, OpenError>>;
-
-/// A start outlives the operation that waits for it. Otherwise a client that needs longer to start than an operation
-/// may take would be killed each time.
 pub(super) struct ProgramClients {
-    launcher: Arc<Launcher>,
-    /// Starts that no operation waits for, each with the index of its node.
-    abandoned: Mutex<Vec<(usize, Starting)>>,
-}
-
-/// Hands a start back to [`ProgramClients::abandoned`] if it is dropped before that has ended.
-struct Waiting<'a> {
-    clients: &'a ProgramClients,
-    start: Option<(usize, Starting)>,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.clients.abandoned.locked().extend(self.start.take());
-    }
-}
-
-struct Launcher {
     system: FileSystem,
     nodes: Vec<Node>,
     workload: Arc<dyn Workload>,
     /// The system's files on the controller.
-    files: OnceCell<TempDir>,
-}
-
-impl ProgramClients {
-    pub fn new(system: &FileSystem, nodes: &[Node], workload: &Arc<dyn Workload>) -> Self {
-        let launcher = Launcher {
-            system: system.clone(),
-            nodes: nodes.to_vec(),
-            workload: workload
-                .membership()
-                .map_or_else(|| workload.clone(), |_| set::workload()),
-            files: OnceCell::new(),
-        };
-        Self {
-            launcher: Arc::new(launcher),
-            abandoned: Mutex::default(),
-        }
-    }
+    files: OnceCell<(TempDir, Cleanup)>,
 }
 
 fn not_started(message: impl ToString) -> OpenError {
@@ -90,8 +50,19 @@ fn not_started(message: impl ToString) -> OpenError {
     }
 }
 
-impl Launcher {
-    async fn launch(self: Arc<Self>, index: usize) -> Result<ProgramClient, OpenError> {
+impl ProgramClients {
+    pub fn new(system: &FileSystem, nodes: &[Node], workload: &Arc<dyn Workload>) -> Self {
+        Self {
+            system: system.clone(),
+            nodes: nodes.to_vec(),
+            workload: workload
+                .membership()
+                .map_or_else(|| workload.clone(), |_| set::workload()),
+            files: OnceCell::new(),
+        }
+    }
+
+    async fn launch(&self, index: usize) -> Result<ProgramClient, OpenError> {
         let (Some(client), Some(node)) = (&self.system.file.client, self.nodes.get(index)) else {
             return Err(not_started("the system's file has no client"));
         };
@@ -123,12 +94,16 @@ impl Launcher {
             .await
     }
 
-    fn write_files(&self) -> io::Result<TempDir> {
+    fn write_files(&self) -> io::Result<(TempDir, Cleanup)> {
         // The client may run as another user than the harness.
         let for_all = || fs::Permissions::from_mode(0o755);
         let folder = tempfile::Builder::new()
             .prefix("harness-client-")
             .tempdir()?;
+        let cleanup = Cleanup::new(&format!(
+            "rm -rf -- {}",
+            quote(&folder.path().to_string_lossy())
+        ))?;
         for (name, text) in &self.system.definition.files {
             let path = folder.path().join(name);
             fs::create_dir_all(path.parent().unwrap_or(folder.path()))?;
@@ -140,11 +115,11 @@ impl Launcher {
                 fs::set_permissions(made, for_all())?;
             }
         }
-        Ok(folder)
+        Ok((folder, cleanup))
     }
 
     async fn on_controller(&self, node: &Node, command: &str) -> io::Result<ProgramClient> {
-        let folder = self
+        let (folder, _) = self
             .files
             .get_or_try_init(async || self.write_files())
             .await?;
@@ -155,12 +130,7 @@ impl Launcher {
 
     /// The agent, which supervises the shell, gives the client a socket for its input and output.
     async fn on_node(&self, node: &Node, command: &str) -> Result<ProgramClient, TransportError> {
-        static STARTED: AtomicU64 = AtomicU64::new(0);
-        let name = format!(
-            "client-{}-{}",
-            std::process::id(),
-            STARTED.fetch_add(1, Ordering::Relaxed)
-        );
+        let name = unique_name();
         let [socket, pid_file, exit_file] =
             ["socket", "pid", "exit"].map(|end| self.system.path(&format!("run/{name}.{end}")));
         let (script, log) = (
@@ -170,7 +140,10 @@ impl Launcher {
         let argv = [
             "/bin/sh",
             "-c",
-            r#"exec "/proc/$PPID/exe" on-socket "$@""#,
+            &format!(
+                r#"{}{PROCESS_MARK}={name} "/proc/$PPID/exe" on-socket "$@"; kill_marked {name}"#,
+                kill_marked()
+            ),
             "sh",
             &socket,
             &script,
@@ -209,30 +182,18 @@ impl Launcher {
 #[async_trait]
 impl Clients for ProgramClients {
     fn node_of_thread(&self, thread: usize) -> Option<Arc<str>> {
-        let nodes = &self.launcher.nodes;
+        let nodes = &self.nodes;
         Some(nodes[thread.checked_rem(nodes.len())?].name.as_str().into())
     }
 
     async fn open(&self, thread: usize, _process: u64) -> Result<Box<dyn Client>, OpenError> {
-        let index = thread % self.launcher.nodes.len().max(1);
-        let start = self
-            .abandoned
-            .locked()
-            .extract_if(.., |(of, _)| *of == index)
-            .next();
-        let mut waiting = Waiting {
-            clients: self,
-            start,
-        };
-        let (_, task) = waiting.start.get_or_insert_with(|| {
-            (
-                index,
-                tokio::spawn(Arc::clone(&self.launcher).launch(index)),
-            )
-        });
-        let started = task.await;
-        waiting.start = None;
-        Ok(Box::new(started.map_err(not_started)??))
+        Ok(Box::new(
+            self.launch(thread % self.nodes.len().max(1)).await?,
+        ))
+    }
+
+    fn start_limit(&self, _f: &str) -> Duration {
+        scaled(START_TIMEOUT)
     }
 }
 
@@ -244,10 +205,7 @@ impl FileSystem {
         workload: &Arc<dyn Workload>,
     ) -> Result<(), SystemError> {
         let clients = ProgramClients::new(self, nodes, workload);
-        if !self
-            .definition
-            .has_client_for(clients.launcher.workload.name())
-        {
+        if !self.definition.has_client_for(clients.workload.name()) {
             return Ok(());
         }
         let until = Instant::now() + scaled(FORM_TIMEOUT);

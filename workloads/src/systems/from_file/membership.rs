@@ -144,6 +144,12 @@ impl FileSystem {
                 self.require_listed(node, members, true).await
             };
             while let Err(mut error) = serves().await {
+                // The cause may be another member, without which there is no quorum.
+                let ended = self.describe_ended(members).await;
+                if !ended.is_empty() {
+                    error.message = format!("{}; {}", ended.join("; "), error.message);
+                    return Err(not_formed(began, error));
+                }
                 let is_running = self.is_running(node).await?;
                 // A source that lists no member although writes are accepted is misread, and waiting cannot help.
                 let is_misread = began.elapsed() >= self.settings.settle.max(scaled(POLL_TIMEOUT))
@@ -155,7 +161,7 @@ impl FileSystem {
                     return Err(not_formed(began, error));
                 }
                 if !is_running || began.elapsed() >= scaled(FORM_TIMEOUT) {
-                    let state = if is_running { "runs" } else { "has ended" };
+                    let state = if is_running { "runs" } else { "does not run" };
                     error.message += &format!(
                         "; the process {state}, and {}",
                         self.process.log_tail(node).await

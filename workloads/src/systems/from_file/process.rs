@@ -17,6 +17,7 @@ use harness_lab::{Node, shell::quote};
 
 use super::{
     FileSystem, SCRIPT_TIMEOUT,
+    definition::limits,
     template::{self, Variables},
 };
 use crate::systems::{
@@ -34,6 +35,29 @@ fn stands_by(why: &str) -> ProcessEvidence {
         pid: None,
         detail: format!("it stands by: {why}, so there is nothing to start"),
     }
+}
+
+/// Prints the starts in a log, and the matches of the pattern. A start may follow a line that a kill cut short.
+fn search_for_exits(pattern: &str, log: &Path) -> String {
+    format!(
+        "grep -a -o -E -e '{STARTED} [0-9]+$' -e {} {} 2>/dev/null | uniq",
+        quote(pattern),
+        log.display()
+    )
+}
+
+fn excused_processes(found: &str) -> BTreeSet<u32> {
+    let (mut excused, mut current) = (BTreeSet::new(), None);
+    for line in found.lines() {
+        match line
+            .strip_prefix(STARTED)
+            .and_then(|pid| pid.trim().parse::<u32>().ok())
+        {
+            Some(pid) => current = Some(pid),
+            None => excused.extend(current),
+        }
+    }
+    excused
 }
 
 impl FileSystem {
@@ -103,7 +127,10 @@ impl FileSystem {
                 quote(&path)
             );
         }
-        text + &template::replacing_shell(command, values) + "\n"
+        text + &scripts::marked(
+            self.process.base,
+            &template::replacing_shell(command, values),
+        )
     }
 
     /// Makes the node one that runs, and starts it, with `first` in place of the file's command if that is given.
@@ -113,6 +140,13 @@ impl FileSystem {
         first: Option<&str>,
         values: &Variables,
     ) -> Result<(), CapabilityError> {
+        for text in self.file.config.values().chain([&self.file.start]) {
+            limits::check_filled(text, values).map_err(|detail| CapabilityError::Failed {
+                what: "start".to_owned(),
+                node: node.name.to_string(),
+                detail,
+            })?;
+        }
         let script = self.start_text(&self.file.start, values);
         node.transport
             .write_file(Path::new(&self.start_file()), 0o600, script.as_bytes())
@@ -167,21 +201,23 @@ impl FileSystem {
         let Some(pattern) = &self.file.expected_exit else {
             return Ok(BTreeSet::new());
         };
-        let script = format!(
-            "grep -a -o -E -e '^{STARTED} [0-9]+$' -e {} {} 2>/dev/null | uniq",
-            quote(pattern),
-            self.process.log_file().display()
-        );
+        let script = search_for_exits(pattern, &self.process.log_file());
         let lines = supervised::script(node, "search its log", script, SCRIPT_TIMEOUT).await?;
-        let pids = Vec::from_iter(
-            lines
-                .lines()
-                .map(|line| line.strip_prefix(STARTED)?.trim().parse().ok()),
-        );
-        Ok(pids
-            .windows(2)
-            .filter_map(|pair| pair[0].filter(|_| pair[1].is_none()))
-            .collect())
+        Ok(excused_processes(&lines))
+    }
+
+    /// Those of the nodes whose process was started and has ended, each with the end of its log.
+    pub(super) async fn describe_ended(&self, nodes: &[Node]) -> Vec<String> {
+        let mut ended = Vec::new();
+        for node in nodes {
+            if matches!(self.is_running(node).await, Ok(false))
+                && matches!(self.process.newest(node).await, Ok(Some(_)))
+            {
+                let log = self.process.log_tail(node).await;
+                ended.push(format!("the process of {} has ended; {log}", node.name));
+            }
+        }
+        ended
     }
 
     async fn has_ended_by_design(&self, node: &Node) -> Result<bool, CapabilityError> {
@@ -390,5 +426,43 @@ impl SaveRestore for FileSystem {
     /// Saving has to wait for the settle time.
     fn saves_time(&self) -> bool {
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+    use crate::systems::from_file::of_config;
+
+    #[test]
+    fn etcd_is_excused_only_for_the_errors_of_a_joiner_and_for_its_removal() {
+        let fatal = |error| format!(r#"{{"msg":"discovery failed","error":"{error}"}}"#) + "\n";
+        let logs = [
+            fatal("cannot fetch cluster info from peer urls: could not retrieve"),
+            fatal("walpb: crc mismatch"),
+            "a line that was cut sh".to_owned(),
+            fatal("error validating peerURLs {}: member count is unequal"),
+            fatal("listen tcp 10.83.0.11:2380: bind: address already in use"),
+            "the member has been permanently removed from the cluster\n".to_owned(),
+        ];
+        let logs = logs
+            .iter()
+            .zip(1..)
+            .map(|(log, pid)| format!("{STARTED} {pid}\n{log}"));
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, String::from_iter(logs)).unwrap();
+        let etcd = of_config(&serde_json::json!({"system_file": {"name": "etcd"}})).unwrap();
+        let pattern = etcd.definition.file.expected_exit.as_ref().unwrap();
+        let script = search_for_exits(pattern, log.path());
+        let found = Command::new("/bin/sh")
+            .args(["-c", &script])
+            .output()
+            .unwrap();
+        assert_eq!(
+            excused_processes(&String::from_utf8_lossy(&found.stdout)),
+            [1, 4, 6].into()
+        );
     }
 }

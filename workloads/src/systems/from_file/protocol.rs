@@ -1,9 +1,10 @@
 //! The protocol of a client program: one JSON object a line. `workloads/systems/client.md` specifies it.
 //!
 //! A client that hangs, dies or prints anything but the answer makes the operation `info`, after which it is dropped,
-//! which kills it.
+//! which kills it with all that it started.
 
 use std::{
+    hash::{BuildHasher, RandomState},
     io,
     process::Stdio,
     sync::{Arc, Mutex},
@@ -12,6 +13,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_core::sync::Lock;
+use harness_lab::shell::{PROCESS_MARK, kill_marked};
 use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -21,8 +23,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+pub(super) use self::cleanup::Cleanup;
 use super::command::excerpt;
 use crate::client::{Client, Completion, Invocation, OpenError};
+
+mod cleanup;
 
 pub const VERSION: u64 = 1;
 const LINE_BYTES: u64 = 64 << 20;
@@ -68,13 +73,21 @@ impl Drop for Group {
     }
 }
 
+/// A name that no other client has, also of a harness with the same process id in another namespace.
+pub(super) fn unique_name() -> String {
+    format!(
+        "client-{:016x}",
+        RandomState::new().hash_one(std::process::id())
+    )
+}
+
 /// A running client.
 pub struct ProgramClient {
     input: Box<dyn AsyncWrite + Send + Unpin>,
     output: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
     /// The end of its standard error, or where to find that.
     stderr: Arc<Mutex<Vec<u8>>>,
-    _process: Option<Group>,
+    _process: Option<(Group, Cleanup)>,
     line: Vec<u8>,
     last_id: u64,
 }
@@ -84,6 +97,8 @@ impl ProgramClient {
     pub fn spawn(script: &str) -> io::Result<Self> {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", script]).process_group(0);
+        let mark = unique_name();
+        command.env(PROCESS_MARK, &mark);
         let id = |variable| std::env::var(variable).ok()?.parse().ok();
         if let (true, Some(user), Some(group)) =
             (geteuid().is_root(), id("SUDO_UID"), id("SUDO_GID"))
@@ -100,8 +115,14 @@ impl ProgramClient {
         else {
             return Err(io::Error::other("it has no pipes"));
         };
+        let pid = child.id().ok_or_else(|| io::Error::other("it has no id"))?;
+        let group = Group(child);
+        let cleanup = Cleanup::new(&format!(
+            "{}kill -KILL -{pid}; kill_marked {mark}",
+            kill_marked()
+        ))?;
         let client = Self {
-            _process: Some(Group(child)),
+            _process: Some((group, cleanup)),
             ..Self::over(input, output, "")
         };
         let kept = Arc::clone(&client.stderr);
@@ -235,9 +256,10 @@ impl Client for ProgramClient {
             Outcome::Info => Completion::info(&kind, message),
             Outcome::Ok if !reply.value.is_null() => Completion::Ok(reply.value),
             // Taking the request's value would record a read of nothing.
-            Outcome::Ok if matches!(invocation.f, "read" | "txn") => {
-                Completion::info("garbage", self.garbage("expected a value"))
-            }
+            Outcome::Ok if matches!(invocation.f, "read" | "txn") => Completion::info(
+                "garbage",
+                self.garbage(r#"expected a value: put what was read into "value""#),
+            ),
             Outcome::Ok => Completion::Ok(invocation.value.clone()),
         }
     }
@@ -319,21 +341,37 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_that_hangs_is_killed_with_its_children() {
-        let mut client =
-            start(r#"sleep 600 & echo "{\"id\":1,\"type\":\"ok\",\"value\":$!}"; wait"#).await;
-        let stat = format!(
-            "/proc/{}/stat",
-            &invoke(&mut client, "add", LIMIT).await[3..]
-        );
-        let outcome = invoke(&mut client, "add", Duration::from_millis(50)).await;
-        assert!(outcome.starts_with("info timeout"), "{outcome}");
-        drop(client);
-        let gone = async {
-            while std::fs::read_to_string(&stat).is_ok_and(|text| !text.contains(") Z")) {
-                sleep(LAST_WORDS).await;
-            }
-        };
-        timeout(LIMIT, gone).await.unwrap();
+        for (prefix, is_harness_killed) in [
+            ("", false),
+            ("setsid", false),
+            ("env -i", true),
+            ("setsid", true),
+        ] {
+            let child = r#"sh -c 'echo "{\"id\":1,\"type\":\"ok\",\"value\":$$}"; exec sleep 600'"#;
+            let mut client = start(&format!("{prefix} {child} & wait")).await;
+            let stat = format!(
+                "/proc/{}/stat",
+                &invoke(&mut client, "add", LIMIT).await[3..]
+            );
+            let outcome = invoke(&mut client, "add", Duration::from_millis(50)).await;
+            assert!(outcome.starts_with("info timeout"), "{outcome}");
+            let is_alive =
+                || std::fs::read_to_string(&stat).is_ok_and(|text| !text.contains(") Z"));
+            assert!(is_alive());
+            // A kill of the harness closes its pipes, and drops nothing.
+            let ProgramClient {
+                _process: process, ..
+            } = client;
+            let _undropped = process
+                .map(|(group, _)| group)
+                .filter(|_| is_harness_killed);
+            let gone = async {
+                while is_alive() {
+                    sleep(LAST_WORDS).await;
+                }
+            };
+            timeout(LIMIT, gone).await.expect(prefix);
+        }
     }
 
     #[tokio::test]

@@ -483,6 +483,45 @@ mod tests {
         }
 
         #[test]
+        fn what_the_process_put_in_the_background_ends_with_it() {
+            let marked = "setsid sleep 300 & echo $!; (sleep 300; :) & echo $!";
+            let all = format!("{marked}; env -i sleep 300 & echo $!");
+            let stop: fn(&str) -> String = |at| scripts::stop(at, scripts::TERM, 10);
+            let restart: fn(&str) -> String = |at| scripts::before_start(at, 10);
+            let bystander = sleeper();
+            for (background, has_crashed, end) in [
+                (&*all, false, stop),
+                (&*all, false, scripts::kill),
+                (marked, true, scripts::kill),
+                (marked, true, restart),
+            ] {
+                let folder = tempfile::tempdir().unwrap();
+                let (base, at) = (folder.path(), folder.path().to_str().unwrap());
+                let server = format!("{background}; : >{at}/ready; exec sleep 300");
+                let argv = ["sh".into(), "-c".into(), scripts::marked(at, &server)];
+                run(&scripts::start(at, "log", &[], &argv, ":", 5), base);
+                let comes_true = |condition: &str| {
+                    let wait = format!(
+                        "for _ in $(seq 500); do {condition} && exec echo yes; sleep 0.02; done"
+                    );
+                    run(&format!("cd {at}; read -r pid _ <pid; {wait}"), base) == "yes\n"
+                };
+                let living = "grep -qs ') [^Z]' $(sed 's|.*|/proc/&/stat|' log)";
+                assert!(comes_true("[ -e ready ]"));
+                if has_crashed {
+                    assert!(comes_true(
+                        "kill -9 $pid; ! grep -qs ') [^Z]' /proc/$pid/stat"
+                    ));
+                }
+                assert!(comes_true(living));
+                run(&end(at), base);
+                assert!(comes_true(&format!("! {living}")), "{}", end(at));
+            }
+            let kill = scripts::kill(bystander.path().to_str().unwrap());
+            assert!(run(&kill, bystander.path()).starts_with("gone"));
+        }
+
+        #[test]
         fn lxd_is_asked_to_stop_until_it_listens() {
             use crate::systems::{lxd::LxdFlavor, lxd_family::Options, rest_daemon::Product};
 
