@@ -1,28 +1,30 @@
 //! A bank: transfers move money, and every read of all accounts shows the same total.
 //!
-//! A read shows `{"0": 10, "1": 90}`: balance by account. Under snapshot isolation or better each read is of
+//! A read shows `{"0": 10, "1": 90}` or `[10, 90]`: balance by account.
+//! Under snapshot isolation or better each read is of
 //! one instant, and transfers keep the total, so:
 //! - **wrong-total**: the balances do not add up to the total;
 //! - **negative**: a balance is below zero, unless that is allowed;
 //! - **missing-account**, **unexpected-account**: the accounts are not those that the bank was opened with;
 //! - **null-balance**: an account without a balance.
 //!
-//! A read of null is skipped. Any other read that is not a map of integer balances makes the verdict unknown.
+//! A read that does not give integer balances makes the verdict unknown.
 //!
 //! Options come from `meta.workload_options`: `{"total":100,"accounts":[0,1],"allow_negative":false}`, or are
 //! given. Without a total, that of the first read is used and a note reports it. Based on Jepsen's bank test.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use harness_core::{
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::{
-    descriptor::{CheckerInfo, option_names, parse_options},
+    descriptor::names,
+    descriptor::{CheckerInfo, parse_options},
     generate::{GeneratedWorkload, Plant},
     selftest::{
         family::{Bug, Family, Judge},
@@ -36,7 +38,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "bank",
     about: "transfers keep the total of all accounts",
     aliases: Vec::new,
-    options: option_names::<Options>,
+    options: names::options::<Options>,
     models: Vec::new,
     make: |_, options| Ok(Box::new(Bank::new(parse_options(options)?))),
     verifier: Verifier::Each(verify::collections::bank),
@@ -98,6 +100,12 @@ impl Checker for Bank {
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
+        names::qualify(self.judge(input), input, &["transfer", "read"])
+    }
+}
+
+impl Bank {
+    fn judge(&self, input: &CheckInput<'_>) -> CheckResult {
         let mut rules = self.rules(&input.meta.workload_options);
         let operations = &input.history.operations;
         let reads: Vec<&Operation> = operations
@@ -117,17 +125,18 @@ impl Checker for Bank {
         let mut violations = Vec::new();
         let mut totals: Vec<(u64, i128)> = Vec::new();
         let mut inferred = None;
-        let (mut null_reads, mut malformed) = (0, None);
+        let mut malformed = None;
+        let (mut vectors, mut has_maps) = (Vec::new(), false);
         let mut judged = 0;
         for read in &reads {
-            let Some(total) = judge_read(read, &rules, &mut violations) else {
-                match read.output.is_null() {
-                    true => null_reads += 1,
-                    false => malformed = malformed.or(Some(read)),
-                }
+            let output = read.output.read();
+            let Some(total) = judge_read(read, &output, &rules, &mut violations) else {
+                malformed = malformed.or(Some(read));
                 continue;
             };
             judged += 1;
+            has_maps |= output.is_object();
+            vectors.extend(output.is_array().then_some(*read));
             if totals.last().is_none_or(|(_, last)| *last != total) {
                 totals.push((end_ns(read), total));
             }
@@ -154,21 +163,17 @@ impl Checker for Bank {
                 Some(_) => {}
             }
         }
-        let mut result = conclude(self.name(), &violations, judged, transfers, rules.total);
-        if null_reads > 0 {
-            result.notes.push(words::note(
-                "odd-read",
-                Severity::Warning,
-                format!(
-                    "{} gave no balances and were not judged",
-                    words::plural(null_reads, "read", "reads")
-                ),
-            ));
+        if has_maps
+            && let Some(unknown) =
+                words::undecidable(self.name(), vectors.into_iter(), "a map, as in other reads")
+        {
+            return unknown;
         }
+        let mut result = conclude(self.name(), &violations, judged, transfers, rules.total);
         if let Some(malformed) = malformed {
             words::unreadable(
                 &mut result,
-                reads.len() - judged - null_reads,
+                reads.len() - judged,
                 malformed,
                 "balances in whole numbers by account",
             );
@@ -223,14 +228,34 @@ impl Bank {
     }
 }
 
-/// Checks accounts and signs. Returns the total, or `None` if the read is not a map of balances.
+/// A map as it is, or a vector by position.
+fn by_account(balances: &Value) -> Option<Cow<'_, Map<String, Value>>> {
+    match balances {
+        Value::Object(map) => Some(Cow::Borrowed(map)),
+        Value::Array(all) if !all.is_empty() => {
+            let accounts = (0..all.len()).map(|number| number.to_string());
+            Some(Cow::Owned(accounts.zip(all.iter().cloned()).collect()))
+        }
+        _ => None,
+    }
+}
+
+/// Checks accounts and signs. Returns the total, or `None` if the read gives no balances.
 fn judge_read<'a>(
     read: &'a Operation,
+    output: &Value,
     rules: &BankRules,
     violations: &mut Vec<BadBalances<'a>>,
 ) -> Option<i128> {
-    let output = read.output.read();
-    let map = output.as_object()?;
+    let map = &*by_account(output)?;
+    // Positions say nothing about accounts that are not numbered from 0.
+    let is_numbered = |accounts: &Vec<String>| {
+        accounts.iter().all(|name| {
+            name.parse()
+                .is_ok_and(|number: usize| number < accounts.len())
+        })
+    };
+    (output.is_object() || rules.accounts.as_ref().is_none_or(is_numbered)).then_some(())?;
     let readable = |balance: &Value| balance.is_null() || words::whole(balance).is_some();
     map.values().all(readable).then_some(())?;
     let mut total = 0_i128;
@@ -288,7 +313,7 @@ fn judge_read<'a>(
 }
 
 fn balances(value: &Value) -> String {
-    let Some(map) = value.as_object() else {
+    let Some(map) = by_account(value) else {
         return words::show(value);
     };
     // Numbers in their order, then names.

@@ -22,7 +22,9 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
+    descriptor::names,
     keyed::{self, ValueRole, ValueShape},
+    reply::Types,
     selftest::{
         family::{Bug, Family, Judge},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
@@ -35,7 +37,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "causal-reverse",
     about: "a read that sees a write sees all writes that ended before that one began",
     aliases: Vec::new,
-    options: Vec::new,
+    options: names::options::<()>,
     models: Vec::new,
     make: |_, _| Ok(Box::new(CausalReverse)),
     verifier: Verifier::PerKey {
@@ -58,12 +60,11 @@ impl Checker for CausalReverse {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let role = |f: &str| match f {
-            "write" => ValueRole::Argument(ValueShape::Anything),
-            "read" => ValueRole::Returns(ValueShape::Collection),
-            _ => ValueRole::Other,
-        };
-        keyed::judge(input, budget, role, |input, budget| {
+        let roles = [
+            ("write", ValueRole::Argument(ValueShape::Anything)),
+            ("read", ValueRole::Returns(ValueShape::Collection)),
+        ];
+        keyed::judge(self.name(), input, budget, &roles, |input, budget| {
             self.check_one(input, budget)
         })
     }
@@ -108,13 +109,14 @@ impl CausalReverse {
         let (mut reads, mut violations) = (0_usize, Vec::new());
         let mut malformed: Vec<&Operation> = Vec::new();
         let mut seen = vec![usize::MAX; ended.len()];
+        let written: Types = writes.keys().copied().map(Types::of).collect();
+        let fits = |found: &&Vec<Value>| written.admit(found.iter().map(Types::of).collect());
         for read in operations {
             if &*read.f != "read" || read.outcome != Outcome::Ok {
                 continue;
             }
-            let Some(found) = read.output.as_array() else {
-                // A null read contains no write, so it cannot be a violation.
-                malformed.extend((!read.output.is_null()).then_some(read));
+            let Some(found) = read.output.as_array().filter(fits) else {
+                malformed.push(read);
                 continue;
             };
             let number = reads;
@@ -186,7 +188,12 @@ impl CausalReverse {
             }
         }
         if let Some(first) = malformed.first() {
-            words::unreadable(&mut result, malformed.len(), first, "a list of values");
+            words::unreadable(
+                &mut result,
+                malformed.len(),
+                first,
+                &format!("a list of {written}"),
+            );
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }

@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
+    descriptor::names,
     keyed::{self, ValueRole, ValueShape},
     selftest::{
         family::{Bug, Family, Judge},
@@ -36,7 +37,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "counter",
     about: "each read lies within the bounds that the adds allow",
     aliases: Vec::new,
-    options: Vec::new,
+    options: names::options::<()>,
     models: Vec::new,
     make: |_, _| Ok(Box::new(Counter)),
     verifier: Verifier::PerKey {
@@ -87,13 +88,13 @@ impl Checker for Counter {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let role = |f: &str| match f {
-            "add" => ValueRole::Argument(ValueShape::Integer),
-            "increment" | "decrement" => ValueRole::Argument(ValueShape::Amount),
-            "read" => ValueRole::Returns(ValueShape::Integer),
-            _ => ValueRole::Other,
-        };
-        keyed::judge(input, budget, role, |input, budget| {
+        let roles = [
+            ("add", ValueRole::Argument(ValueShape::Integer)),
+            ("increment", ValueRole::Argument(ValueShape::Amount)),
+            ("decrement", ValueRole::Argument(ValueShape::Amount)),
+            ("read", ValueRole::Returns(ValueShape::Integer)),
+        ];
+        keyed::judge(self.name(), input, budget, &roles, |input, budget| {
             self.check_one(input, budget)
         })
     }
@@ -103,7 +104,7 @@ impl Counter {
     fn check_one(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let operations = &input.history.operations;
         let mut steps: Vec<(u64, CounterEvent<'_>)> = Vec::new();
-        let (mut reads, mut adds, mut null_reads, mut read_attempted) = (0, 0_u64, 0, false);
+        let (mut reads, mut adds, mut read_attempted) = (0, 0_u64, false);
         let mut malformed: Vec<&Operation> = Vec::new();
         for operation in operations {
             let begin = operation.index;
@@ -118,7 +119,6 @@ impl Counter {
                         steps.push((end, CounterEvent::ReadEnds(reads, operation, seen)));
                         reads += 1;
                     }
-                    _ if operation.output.is_null() => null_reads += 1,
                     _ => malformed.push(operation),
                 }
             } else if let Some(amount) = amount(operation) {
@@ -207,16 +207,6 @@ impl Counter {
                 "no-read",
                 Severity::Warning,
                 "no read was attempted, so a wrong sum could not be detected",
-            ));
-        }
-        if null_reads > 0 {
-            result.notes.push(words::note(
-                "odd-read",
-                Severity::Warning,
-                format!(
-                    "{} gave no whole number and were not judged",
-                    words::plural(null_reads, "read", "reads")
-                ),
             ));
         }
         if let Some(first) = malformed.first() {

@@ -1,6 +1,8 @@
 //! The one value that describes a checker. The registry, `--verify`, the selftest and the help are derived
 //! from it.
 
+pub(crate) mod names;
+
 use harness_core::verdict::Checker;
 use serde::{
     Deserializer,

@@ -5,9 +5,11 @@
 //! ```
 //!
 //! - Keys are detected from the shape of the values, and only if that is unambiguous: every value is
-//!   `[key, value]` with a scalar key, and every read is invoked with `[key, null]` and returns the same key
-//!   with a result of the right shape. Otherwise the history is one object. So a queue of pairs is not split,
+//!   `[key, value]` with a scalar key, and every read is invoked with `[key, null]`.
+//!   Otherwise the history is one object. So a queue of pairs is not split,
 //!   because its dequeues are invoked without a key.
+//! - If all invocations have keys and a reply does not fit, the verdict is unknown. But if every reply is a
+//!   list without a key, the history is one object, as in Jepsen.
 //! - A note of kind `keyed` reports the split.
 //! - Verdicts of keys merge like those of checkers: one unknown key prevents `valid`.
 
@@ -19,7 +21,7 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-use crate::words;
+use crate::{descriptor::names, words};
 
 /// The expected type of the value in `[key, value]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,27 +68,38 @@ fn split(value: &Value) -> Option<(&Value, &Value)> {
     }
 }
 
-/// `None` if the operation's values do not have the keyed shape for its role.
-fn match_keyed_shape(operation: &Operation, role: ValueRole) -> Option<()> {
-    if role == ValueRole::Other {
-        return Some(());
-    }
-    let input = operation.input.read();
-    let (key, given) = split(&input)?;
-    let fits = match role {
-        ValueRole::Argument(shape) => shape.fits(given),
-        ValueRole::Returns(_) if operation.outcome != Outcome::Ok => given.is_null(),
-        ValueRole::Returns(shape) => {
-            let output = operation.output.read();
-            let (answered, answer) = split(&output)?;
-            given.is_null() && answered == key && (shape.fits(answer) || answer.is_null())
-        }
-        ValueRole::Other => true,
+/// Whether an invocation has the keyed shape for its role.
+fn is_keyed(operation: &Operation, role: ValueRole) -> bool {
+    let shape = match role {
+        ValueRole::Argument(shape) => shape,
+        ValueRole::Returns(_) => ValueShape::Null,
+        ValueRole::Other => return true,
     };
-    fits.then_some(())
+    split(&operation.input.read()).is_some_and(|(_, given)| shape.fits(given))
 }
 
-/// Whether all values carry keys. At least one operation must be unambiguous, with input `[key, null]`.
+/// The result for a keyed history in which replies lack their key or have the wrong shape.
+pub(crate) fn stray_replies<'a>(
+    checker: &str,
+    operations: impl IntoIterator<Item = &'a Operation>,
+    role: impl Fn(&str) -> ValueRole,
+) -> Option<CheckResult> {
+    let is_stray = |operation: &&Operation| match role(&operation.f) {
+        ValueRole::Returns(shape) if operation.outcome == Outcome::Ok => !split(&operation.output)
+            .is_some_and(|(key, answer)| {
+                *key == operation.input[0] && (shape.fits(answer) || answer.is_null())
+            }),
+        _ => false,
+    };
+    let stray = operations.into_iter().filter(is_stray);
+    words::undecidable(
+        checker,
+        stray,
+        "[key, result] with the key of its invocation",
+    )
+}
+
+/// Whether all invocations carry keys. At least one operation must be unambiguous, with input `[key, null]`.
 pub(crate) fn has_keys<'a>(
     operations: impl IntoIterator<Item = &'a Operation>,
     role: impl Fn(&str) -> ValueRole,
@@ -94,7 +107,7 @@ pub(crate) fn has_keys<'a>(
     let mut shown = false;
     for operation in operations {
         let role = role(&operation.f);
-        if match_keyed_shape(operation, role).is_none() {
+        if !is_keyed(operation, role) {
             return false;
         }
         let silent = matches!(role, ValueRole::Argument(ValueShape::Null));
@@ -145,15 +158,32 @@ fn by_key(operations: &[Operation], role: impl Fn(&str) -> ValueRole) -> Vec<(&V
 }
 
 /// Runs `one` per key if the values carry keys, otherwise on the whole history.
+/// `roles` lists the operations that the checker knows.
 pub(crate) fn judge(
+    checker: &str,
     input: &CheckInput<'_>,
     budget: &dyn Budget,
-    role: impl Fn(&str) -> ValueRole,
+    roles: &[(&str, ValueRole)],
     one: impl Fn(&CheckInput<'_>, &dyn Budget) -> CheckResult,
 ) -> CheckResult {
     let operations = &input.history.operations;
-    if !has_keys(operations, &role) {
-        return one(input, budget);
+    let known: Vec<&str> = roles.iter().map(|(f, _)| *f).collect();
+    let role = |f: &str| {
+        roles
+            .iter()
+            .find(|(known, _)| *known == f)
+            .map_or(ValueRole::Other, |(_, role)| *role)
+    };
+    let is_reply = |one: &&Operation| {
+        one.outcome == Outcome::Ok && matches!(role(&one.f), ValueRole::Returns(_))
+    };
+    let replies = || operations.iter().filter(is_reply);
+    let is_bare_list = |one: &Operation| one.output.is_array() && split(&one.output).is_none();
+    if !has_keys(operations, role) || (replies().next().is_some() && replies().all(is_bare_list)) {
+        return names::qualify(one(input, budget), input, &known);
+    }
+    if let Some(unknown) = stray_replies(checker, operations, role) {
+        return unknown;
     }
     let results: Vec<(&Value, CheckResult)> = by_key(operations, role)
         .into_iter()
@@ -165,7 +195,7 @@ pub(crate) fn judge(
             (key, one(&input, budget))
         })
         .collect();
-    merge(results)
+    names::qualify(merge(results), input, &known)
 }
 
 fn merge(results: Vec<(&Value, CheckResult)>) -> CheckResult {

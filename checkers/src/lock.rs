@@ -26,6 +26,7 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
+    descriptor::names,
     selftest::{
         family::{ANY_KIND, Bug, Family, Judge},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
@@ -38,7 +39,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "lock",
     about: "a lock has one owner at a time",
     aliases: Vec::new,
-    options: Vec::new,
+    options: names::options::<()>,
     models: Vec::new,
     make: |_, _| Ok(Box::new(Lock)),
     verifier: Verifier::Each(verify::classics::lock),
@@ -193,7 +194,7 @@ impl Checker for Lock {
         result
             .figures
             .insert("two_owners_count".to_owned(), json!(overlaps.len()));
-        words::finish(result)
+        names::qualify(words::finish(result), input, &["acquire", "release"])
     }
 }
 

@@ -25,6 +25,8 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
+    descriptor::names::{self, UnknownNames},
+    reply::{self, Types},
     selftest::{
         family::{Bug, Family, Judge},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
@@ -37,7 +39,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "long-fork",
     about: "no two reads see two writes in opposite orders",
     aliases: Vec::new,
-    options: Vec::new,
+    options: names::options::<()>,
     models: Vec::new,
     make: |_, _| Ok(Box::new(LongFork)),
     verifier: Verifier::Each(verify::classics::fork),
@@ -67,6 +69,7 @@ struct GroupedReads<'a> {
     micros: usize,
     /// Operations whose value is not a list of reads and writes.
     malformed: Vec<&'a Operation>,
+    unknown: UnknownNames,
     /// Why this is not a long-fork history.
     unfit: Option<String>,
 }
@@ -93,19 +96,38 @@ fn group_reads(operations: &[Operation]) -> GroupedReads<'_> {
     let mut grouped = GroupedReads::default();
     let mut written: HashMap<&Value, usize> = HashMap::new();
     let mut values: HashMap<&Value, &Value> = HashMap::new();
+    let requested = operations
+        .iter()
+        .filter_map(|one| one.input.as_array())
+        .flatten()
+        .filter_map(micro);
+    let types: Types = requested
+        .filter(|(read, ..)| !read)
+        .map(|(.., value)| Types::of(value))
+        .collect();
     for operation in operations {
         let ok = operation.outcome == Outcome::Ok;
-        let steps = if ok {
+        let steps = if ok && !operation.output.is_null() {
             &operation.output
         } else {
             &operation.input
         };
         let all = steps.as_array().map_or(&[][..], Vec::as_slice);
-        let readable = steps.is_array() || steps.is_null();
+        let readable = steps.is_array() || (steps.is_null() && !ok);
         let steps: Vec<_> = all.iter().filter_map(micro).collect();
         let is_own = matches!(&*operation.f, "txn" | "read" | "write");
-        if is_own && operation.outcome != Outcome::Fail && !(readable && steps.len() == all.len()) {
+        if !is_own && steps.is_empty() {
+            grouped.unknown.add(&operation.f, operation.outcome);
+            continue;
+        }
+        let is_misanswered = ok
+            && (reply::compare(&operation.input, &operation.output).is_some()
+                || !types.admit(steps.iter().map(|(.., value)| Types::of(value)).collect()));
+        if operation.outcome != Outcome::Fail
+            && (!readable || steps.len() != all.len() || is_misanswered)
+        {
             grouped.malformed.push(operation);
+            continue;
         }
         grouped.micros += steps.len();
         for (_, key, _) in steps.iter().filter(|(read, ..)| !read) {
@@ -295,7 +317,7 @@ impl Checker for LongFork {
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = grouped.reads as u64;
         if let Some(first) = grouped.malformed.first() {
-            let expected = "a list of reads and writes of keys";
+            let expected = "the requested list of reads and writes of keys";
             words::unreadable(&mut result, grouped.malformed.len(), first, expected);
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
@@ -335,7 +357,11 @@ impl Checker for LongFork {
         result
             .figures
             .insert("fork_count".to_owned(), json!(forks.len()));
-        words::finish(result)
+        grouped.unknown.qualify(
+            words::finish(result),
+            names::is_run(input.meta),
+            "lists of micro-operations",
+        )
     }
 }
 

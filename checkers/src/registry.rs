@@ -11,7 +11,9 @@ use thiserror::Error;
 
 use crate::{
     CHECKERS,
+    descriptor::names::{self, RENAME, Renamed, Renaming},
     descriptor::{Alias, CheckerInfo},
+    linear::descriptor::LINEARIZABLE,
     verify::{Finding, Verifier},
 };
 
@@ -66,24 +68,52 @@ pub fn checker(name: &str, options: &Value) -> Result<Box<dyn Checker>, Registry
     let (info, name) = find(name).ok_or_else(|| RegistryError::Unknown {
         name: name.to_owned(),
     })?;
-    let made = match options {
+    let refused = |detail| RegistryError::Options {
+        name: name.to_owned(),
+        detail,
+    };
+    let (options, renaming) = split_options(name, options).map_err(refused)?;
+    let made = match &options {
+        Value::Object(given) if !given.is_empty() && (info.options)() == names::options::<()>() => {
+            Err("it has none but rename and ignore".to_owned())
+        }
         Value::Object(given) if !given.is_empty() && (info.options)().is_empty() => {
             Err("it has none".to_owned())
         }
-        Value::Object(_) | Value::Null => (info.make)(name, options),
+        Value::Object(_) | Value::Null => (info.make)(name, &options),
         // serde would accept a list as the fields in order.
         _ => Err(format!(
             "{options} is not an object; write them as {{\"name\":value}}"
         )),
     };
-    made.map_err(|detail| RegistryError::Options {
-        name: name.to_owned(),
-        detail,
+    let checker = made.map_err(refused)?;
+    Ok(match renaming {
+        Some(renaming) => Box::new(Renamed { renaming, checker }),
+        None => checker,
     })
+}
+
+/// Separates a checker's own options from those that all built-in checkers of histories share.
+fn split_options(name: &str, options: &Value) -> Result<(Value, Option<Renaming>), String> {
+    let mut sharing = CHECKERS
+        .iter()
+        .filter(|info| (info.options)().contains(&RENAME));
+    let mut own = options.clone();
+    let renaming = match &mut own {
+        Value::Object(given) if sharing.any(|info| info.result_names().any(|own| own == name)) => {
+            Renaming::extract(given, name == LINEARIZABLE.name)?
+        }
+        _ => None,
+    };
+    Ok((own, renaming))
 }
 
 /// Verifies each witness of a result independently. `options` are those that the checker had.
 pub fn verify(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
     let verifier = info(&result.checker).map_or(Verifier::None, |info| info.verifier);
+    if let Ok((options, Some(renaming))) = split_options(&result.checker, options) {
+        let history = &renaming.apply(input.history);
+        return verifier.verify(&options, &CheckInput { history, ..*input }, result);
+    }
     verifier.verify(options, input, result)
 }

@@ -6,17 +6,20 @@
 //! | the reply | is judged as |
 //! | --- | --- |
 //! | has the request's steps on each key | it stands |
-//! | omits steps | the request's writes, with the reads that were answered |
+//! | omits steps, or is no list | the request's writes, with the reads that were answered |
 //! | has other writes on a key | it stands, but that key's values are unknown in the whole history |
 //!
 //! Each of these claims no more than is known, so an anomaly in it is real. In the last two cases the
 //! absence of anomalies proves nothing.
+
+mod types;
 
 use std::collections::HashMap;
 
 use serde_json::Value;
 
 use crate::words;
+pub(crate) use types::Types;
 
 /// What is known of a transaction whose reply does not match its request.
 pub(crate) struct Mismatch {
@@ -65,10 +68,21 @@ fn is_answered(request: &[RawStep<'_>], reply: &[RawStep<'_>]) -> bool {
     request.len() == reply.len() && pairs.all(|(asked, done)| asked.is_answered_by(done))
 }
 
+/// Whether a value is a list of micro-operations, which makes its operation a transaction.
+pub(crate) fn is_transaction(value: &Value) -> bool {
+    let is_known = |step: &RawStep<'_>| {
+        matches!(
+            step.whole[0].as_str(),
+            Some("r" | "read" | "w" | "write" | "append")
+        )
+    };
+    steps(value).is_some_and(|steps| steps.iter().any(is_known))
+}
+
 /// `None` if they match, or if the invocation does not list the steps.
 pub(crate) fn compare(request: &Value, reply: &Value) -> Option<Mismatch> {
-    let (asked, done) = (steps(request)?, steps(reply)?);
-    if asked.is_empty() || is_answered(&asked, &done) {
+    let (asked, done) = (steps(request)?, steps(reply).unwrap_or_default());
+    if asked.is_empty() || is_answered(&asked, &done) || is_acknowledgement(request, reply) {
         return None;
     }
     let mut by_key: HashMap<&Value, [Vec<RawStep<'_>>; 2]> = HashMap::new();
@@ -82,11 +96,12 @@ pub(crate) fn compare(request: &Value, reply: &Value) -> Option<Mismatch> {
         return None;
     }
     let (steps, disputed) = complete(&asked, &done).unwrap_or_else(|| {
-        by_key.retain(|_, sides| {
+        let key_types: Types = asked.iter().map(|step| Types::of(step.key)).collect();
+        by_key.retain(|key, sides| {
             for steps in sides.iter_mut() {
                 steps.retain(|step| step.written.is_some());
             }
-            !is_answered(&sides[0], &sides[1])
+            !is_answered(&sides[0], &sides[1]) || !key_types.admit(Types::of(key))
         });
         (reply.clone(), by_key.into_keys().cloned().collect())
     });
@@ -99,6 +114,12 @@ pub(crate) fn compare(request: &Value, reply: &Value) -> Option<Mismatch> {
             words::show(request)
         ),
     })
+}
+
+/// Whether the reply is a bare null for a request that has no blank to fill in.
+fn is_acknowledgement(request: &Value, reply: &Value) -> bool {
+    let is_complete = |step: &RawStep<'_>| step.written.is_some_and(|value| !value.is_null());
+    reply.is_null() && steps(request).is_some_and(|steps| steps.iter().all(is_complete))
 }
 
 /// Assigns each step of the reply the first of the remaining `positions` of the request that it answers.

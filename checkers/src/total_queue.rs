@@ -24,8 +24,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    descriptor::{CheckerInfo, option_names, parse_options},
+    descriptor::names,
+    descriptor::{CheckerInfo, parse_options},
     keyed::{self, ValueRole, ValueShape},
+    reply::Types,
     selftest::{
         family::{ANY_KIND, Bug, Family, Judge},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
@@ -38,7 +40,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "total-queue",
     about: "each enqueued element is dequeued once, in any order",
     aliases: Vec::new,
-    options: option_names::<Options>,
+    options: names::options::<Options>,
     models: Vec::new,
     make: |_, options| Ok(Box::new(TotalQueue::new(parse_options(options)?))),
     verifier: Verifier::PerKey {
@@ -171,19 +173,37 @@ fn analyze(operations: &[Operation]) -> QueueAnalysis<'_> {
     analysis
 }
 
+/// The result if elements came out with a type that none went in with.
+fn mistyped(operations: &[Operation]) -> Option<CheckResult> {
+    let enqueues = operations.iter().filter(|one| &*one.f == "enqueue");
+    let enqueued: Types = enqueues.map(|one| Types::of(&one.input.read())).collect();
+    let taken = |one: &Operation| match (&*one.f, one.outcome) {
+        ("dequeue", Outcome::Ok) => Types::of(&one.output),
+        ("drain", Outcome::Ok) => one
+            .output
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(Types::of)
+            .collect(),
+        _ => Types::NONE,
+    };
+    let mistyped = operations.iter().filter(|one| !enqueued.admit(taken(one)));
+    words::undecidable(CHECKER.name, mistyped, &enqueued.to_string())
+}
+
 impl Checker for TotalQueue {
     fn name(&self) -> &'static str {
         CHECKER.name
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let role = |f: &str| match f {
-            "enqueue" => ValueRole::Argument(ValueShape::Anything),
-            "dequeue" => ValueRole::Returns(ValueShape::Anything),
-            "drain" => ValueRole::Returns(ValueShape::Collection),
-            _ => ValueRole::Other,
-        };
-        keyed::judge(input, budget, role, |input, budget| {
+        let roles = [
+            ("enqueue", ValueRole::Argument(ValueShape::Anything)),
+            ("dequeue", ValueRole::Returns(ValueShape::Anything)),
+            ("drain", ValueRole::Returns(ValueShape::Collection)),
+        ];
+        keyed::judge(self.name(), input, budget, &roles, |input, budget| {
             self.check_one(input, budget)
         })
     }
@@ -191,6 +211,9 @@ impl Checker for TotalQueue {
 
 impl TotalQueue {
     fn check_one(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+        if let Some(unknown) = mistyped(&input.history.operations) {
+            return unknown;
+        }
         let analysis = analyze(&input.history.operations);
         if let Err(limit) = budget.spend((analysis.values.len() * ENTRY_BYTES) as u64) {
             return CheckResult::new(

@@ -1,7 +1,8 @@
 //! Checks that a system never hands out the same identifier twice.
 //!
 //! `generate` returns an identifier of any type. Two equal acknowledged ones are a violation. Indeterminate
-//! operations and null results are ignored. Based on Jepsen's unique-ids.
+//! operations are ignored. A null, or identifiers of several types, make the verdict unknown.
+//! Based on Jepsen's unique-ids.
 
 use std::collections::HashMap;
 
@@ -15,6 +16,8 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
+    descriptor::names,
+    reply::Types,
     selftest::{
         family::{Bug, Family, Judge},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
@@ -27,7 +30,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "unique-ids",
     about: "no identifier is handed out twice",
     aliases: Vec::new,
-    options: Vec::new,
+    options: names::options::<()>,
     models: Vec::new,
     make: |_, _| Ok(Box::new(UniqueIds)),
     verifier: Verifier::Each(verify::classics::ids),
@@ -62,16 +65,25 @@ impl Checker for UniqueIds {
         }
         let mut first: HashMap<&Value, &Operation> = HashMap::new();
         let mut twice: Vec<(&Operation, &Operation)> = Vec::new();
-        let (mut acknowledged, mut null_results) = (0_usize, 0);
-        for operation in &attempts {
-            if operation.outcome != Outcome::Ok {
-                continue;
-            }
-            if operation.output.is_null() {
-                null_results += 1;
-                continue;
-            }
-            acknowledged += 1;
+        let succeeded = attempts
+            .iter()
+            .copied()
+            .filter(|one| one.outcome == Outcome::Ok);
+        let (nulls, given): (Vec<_>, Vec<_>) = succeeded.partition(|one| one.output.is_null());
+        let usual = given
+            .first()
+            .map_or(Types::NONE, |one| Types::of(&one.output));
+        let mistyped = given
+            .iter()
+            .copied()
+            .filter(|one| Types::of(&one.output) != usual);
+        if let Some(unknown) =
+            words::undecidable(self.name(), mistyped, &format!("{usual}, like the first"))
+        {
+            return unknown;
+        }
+        let acknowledged = given.len();
+        for operation in given {
             match first.entry(&operation.output) {
                 std::collections::hash_map::Entry::Occupied(known) => {
                     twice.push((known.get(), operation))
@@ -100,14 +112,8 @@ impl Checker for UniqueIds {
         if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
-        if null_results > 0 {
-            let text = format!(
-                "{} gave no identifier and were not judged",
-                words::plural(null_results, "answer", "answers")
-            );
-            result
-                .notes
-                .push(words::note("odd-read", Severity::Warning, text));
+        if let Some(first) = nulls.first() {
+            words::unreadable(&mut result, nulls.len(), first, "an identifier");
         }
         for (one, other) in &twice {
             let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
@@ -141,7 +147,7 @@ impl Checker for UniqueIds {
         ] {
             result.figures.insert(name.to_owned(), value);
         }
-        words::finish(result)
+        names::qualify(words::finish(result), input, &["generate"])
     }
 }
 

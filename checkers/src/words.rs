@@ -183,18 +183,34 @@ pub(crate) fn unreadable(
     first: &Operation,
     expected: &str,
 ) {
-    let shown = match first.output.is_null() {
-        true => &first.input,
-        false => &first.output,
+    let shown = if first.outcome == Outcome::Ok {
+        &first.output
+    } else {
+        &first.input
     };
     let text = format!(
-        "{} could not be judged: the {} of operation {} shows {}, and not {expected}",
+        "{} could not be judged: the {} of operation {} shows {}, which has the wrong type: expected {expected}",
         plural(number, "operation", "operations"),
         first.f,
         first.index,
         show(shown)
     );
+    if result.verdict == Verdict::Unknown {
+        result.summary.clone_from(&text);
+    }
     left_out(result, "unreadable", text);
+}
+
+/// The result for a history with these malformed replies, if there are any and the rest depends on them.
+pub(crate) fn undecidable<'a>(
+    checker: &str,
+    mut malformed: impl Iterator<Item = &'a Operation>,
+    expected: &str,
+) -> Option<CheckResult> {
+    let first = malformed.next()?;
+    let mut result = CheckResult::new(checker, Verdict::Unknown, "");
+    unreadable(&mut result, 1 + malformed.count(), first, expected);
+    Some(result)
 }
 
 /// Notes a part of the input that was not judged. A valid result becomes unknown.

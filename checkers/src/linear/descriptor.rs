@@ -4,7 +4,8 @@ use serde_json::Value;
 
 use super::{Linearizable, MODELS, Options};
 use crate::{
-    descriptor::{Alias, CheckerInfo, MakeResult, option_names, parse_options, unknown_model},
+    descriptor::names,
+    descriptor::{Alias, CheckerInfo, MakeResult, parse_options, unknown_model},
     generate::{GeneratedWorkload, Plant},
     selftest::{
         family::{Bug, Family, Judge},
@@ -17,7 +18,7 @@ pub(crate) const LINEARIZABLE: CheckerInfo = CheckerInfo {
     name: "linearizable",
     about: "the operations on each key are linearizable",
     aliases,
-    options: option_names::<Options>,
+    options: names::options::<Options>,
     models: || MODELS.to_vec(),
     make,
     verifier: Verifier::Each(verify::linear::witness),
@@ -28,7 +29,7 @@ pub(crate) const FIFO_QUEUE: CheckerInfo = CheckerInfo {
     name: "fifo-queue",
     about: "a queue is linearizable: first in, first out",
     aliases: Vec::new,
-    options: Vec::new,
+    options: names::options::<()>,
     models: Vec::new,
     make: |_, _| Ok(Box::new(Linearizable::fifo_queue())),
     verifier: Verifier::Each(verify::linear::queue),

@@ -8,7 +8,7 @@ use super::{
 /// Operations on either side of the rejected one that a suggested model must also accept.
 const NEIGHBOURS: usize = 50;
 
-/// The remedy to append to the error message; empty if no model accepts the operations.
+/// The remedy to append to the error message.
 pub(super) fn suggest_models(options: &Options, views: &[KeyOp<'_>], unfit: u64) -> String {
     let at = views
         .iter()
@@ -21,7 +21,7 @@ pub(super) fn suggest_models(options: &Options, views: &[KeyOp<'_>], unfit: u64)
         .filter(|model| accepts(options, model, near))
         .collect();
     match others.as_slice() {
-        [] => String::new(),
+        [] => "; the options rename and ignore map or skip operations by name".to_owned(),
         [one] => format!("; try --model {one}"),
         several => format!("; try --model NAME, one of {}", several.join(", ")),
     }

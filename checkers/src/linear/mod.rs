@@ -18,6 +18,7 @@ mod fit;
 mod objects;
 mod problem;
 mod register;
+mod replies;
 mod rows;
 mod run;
 mod search;
@@ -248,22 +249,34 @@ impl Checker for Linearizable {
             );
             return CheckResult::new(self.name(), Verdict::Unknown, summary);
         }
+        let kind = ObjectKind::from_name(&self.options.model);
         let by_key = match self.options.keyed {
             Keyed::Yes => true,
             Keyed::No => false,
-            Keyed::Auto => match ObjectKind::from_name(&self.options.model) {
+            Keyed::Auto => match kind {
                 Some(kind) => kind.looks_keyed(&operations),
                 None => problem::looks_keyed(&operations),
             },
         };
         let by_key = by_key && self.options.partition;
         let guessed = by_key && self.options.keyed == Keyed::Auto;
-        let guessed = guessed && ObjectKind::from_name(&self.options.model).is_some();
+        let guessed = guessed && kind.is_some();
         let mut tally = KeyTally::new(operations.len());
         let keys = problem::split(&operations, by_key);
         let key_count = keys.len();
-        if let Some(unfit) = self.add_keys(keys, input, &mut tally, budget) {
-            return unfit;
+        let role = |f: &str| {
+            kind.and_then(|kind| kind.role(f))
+                .unwrap_or(keyed::ValueRole::Other)
+        };
+        if guessed
+            && let Some(unknown) = keyed::stray_replies(self.name, operations.iter().copied(), role)
+        {
+            return unknown;
+        }
+        let mistyped = self.mistyped(&keys);
+        // An operation that the model rejects comes first: its message suggests another model.
+        if let Some(unknown) = self.add_keys(keys, input, &mut tally, budget).or(mistyped) {
+            return unknown;
         }
         let mut result = tally.result(self.name(), &self.options.model);
         if result.verdict == Verdict::Unknown && result.notes.is_empty() {

@@ -222,6 +222,9 @@ impl Object {
         } else {
             call.argument
         };
+        if ok && !steps.is_array() {
+            return Err(shape(call, "a list of steps"));
+        }
         let mut parsed = Vec::new();
         for step in steps.as_array().into_iter().flatten() {
             let Some([head, register, value]) = step.as_array().map(Vec::as_slice) else {

@@ -177,6 +177,19 @@ impl<'a> RowInterpreter<'a> {
         Some((key, effect))
     }
 
+    /// Whether there are both integers and strings among the values.
+    fn mixes_types(&self) -> bool {
+        let values = || {
+            let rows = self.compact.rows.iter().flat_map(|row| {
+                let count = 1 + usize::from(matches!(self.verbs[row.f as usize], Verb::Cas));
+                row.atoms.iter().skip(usize::from(self.keyed)).take(count)
+            });
+            rows.chain([&self.initial])
+        };
+        values().any(|atom| atom.as_text().is_some())
+            && values().any(|atom| atom.as_integer().is_some())
+    }
+
     /// Whether a row took effect for certain or saw something.
     fn judges(&self, row: &CompactRow) -> bool {
         let nothing = matches!(self.effect(row), None | Some((_, RowEffect::Nothing)));
@@ -284,6 +297,10 @@ impl Linearizable {
             },
         );
         if !chosen.is_empty() {
+            // A reply may have the wrong type, which only the whole history shows.
+            if lens.mixes_types() {
+                return None;
+            }
             let part = compact::select(source.bytes, source.format, &reading, &chosen)?;
             let none = Meta::default();
             let (meta, faults) = source.run.unwrap_or((&none, &[]));

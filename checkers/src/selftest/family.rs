@@ -33,6 +33,11 @@ pub struct Family {
 }
 
 impl Family {
+    /// The history of a seed, with the bug of that index if the seed gives a chance to plant it.
+    pub fn history(&self, seed: u64, bug: Option<usize>) -> Option<(History, Meta)> {
+        (self.make)(seed, bug).map(|run| (run.history, run.meta))
+    }
+
     /// A family of client operations. `stats` judges it too, and it gets two more bugs that every judge must
     /// call unknown: no operation succeeded, and there is none.
     pub(crate) fn of_operations(

@@ -20,7 +20,7 @@
 //!
 //! An indeterminate add may appear at any time or never. The verdict is unknown without a read invoked after
 //! the last acknowledged add, or if all final reads of a member failed, since losses could go undetected.
-//! Based on Jepsen's set-full.
+//! It is also unknown if a read is not a list of the adds' type. Based on Jepsen's set-full.
 //!
 //! An element that the survivor of a `recover` did not have is not lost, but that recovery's cost, and a warning.
 //!
@@ -40,9 +40,11 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
-    descriptor::{Alias, CheckerInfo, option_names, parse_options},
+    descriptor::names,
+    descriptor::{Alias, CheckerInfo, parse_options},
     generate::{GeneratedWorkload, Plant},
     keyed::{self, ValueRole, ValueShape},
+    reply::Types,
     selftest::{
         family::{Bug, Family, Judge},
         generated,
@@ -58,7 +60,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "set-full",
     about: "every acknowledged element stays in the set",
     aliases: || vec![Alias::Synonym("set")],
-    options: option_names::<Options>,
+    options: names::options::<Options>,
     models: Vec::new,
     make: |_, options| Ok(Box::new(SetFull::new(parse_options(options)?))),
     verifier: Verifier::PerKey {
@@ -143,10 +145,9 @@ struct SetAnalysis<'a> {
     indices: QuickMap<u64, u32>,
     atoms: Atoms,
     reads: Vec<&'a Operation>,
-    /// Reads whose result is not a list.
+    /// Reads whose result is not a list of the `added` types.
     malformed: Vec<&'a Operation>,
-    /// Reads of null.
-    null_reads: usize,
+    added: Types,
     recoveries: Vec<Attempt<'a>>,
     last_reads: LastReads,
     /// By member: how many known elements its last read lacks.
@@ -200,12 +201,17 @@ impl Checker for SetFull {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let role = |f: &str| match f {
-            f if f == self.options.add => ValueRole::Argument(ValueShape::Anything),
-            f if f == self.options.read => ValueRole::Returns(ValueShape::Collection),
-            _ => ValueRole::Other,
-        };
-        keyed::judge(input, budget, role, |input, budget| {
+        let roles = [
+            (
+                &*self.options.add,
+                ValueRole::Argument(ValueShape::Anything),
+            ),
+            (
+                &*self.options.read,
+                ValueRole::Returns(ValueShape::Collection),
+            ),
+        ];
+        keyed::judge(self.name(), input, budget, &roles, |input, budget| {
             self.check_one(input, budget)
         })
     }
@@ -229,7 +235,7 @@ impl SetFull {
                 &mut result,
                 analysis.malformed.len(),
                 first,
-                "a list of elements",
+                &format!("a list of {}", analysis.added),
             );
         } else if result.verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
@@ -258,14 +264,23 @@ impl SetFull {
                 analysis.recoveries.extend(recovery);
             }
         }
+        // As in Jepsen, a set of pairs that is read as integers is invalid.
+        if analysis.added == Types::LIST {
+            analysis.added = Types::LIST.with(Types::INTEGER);
+        }
         analysis.last_reads = LastReads::among(&read, analysis.last_add(), input.meta);
         read.retain(|operation| operation.outcome == Outcome::Ok);
         let mut found = Vec::new();
         for operation in read {
-            match analysis.atoms.read_list(&operation.output, &mut found) {
-                Some(()) => analysis.read(operation, &found),
-                None if operation.output.read().is_null() => analysis.null_reads += 1,
-                None => analysis.malformed.push(operation),
+            let is_list = analysis
+                .atoms
+                .read_list(&operation.output, &mut found)
+                .is_some();
+            let types = found.iter().map(|atom| analysis.atoms.type_of(*atom));
+            if is_list && analysis.added.admit(types.collect()) {
+                analysis.read(operation, &found);
+            } else {
+                analysis.malformed.push(operation);
             }
             budget.spend(analysis.memory_bytes())?;
         }
@@ -279,7 +294,7 @@ impl SetFull {
         let (mut stale, mut duplicated) = (Vec::new(), Vec::new());
         let (mut cost, mut is_cost_unread) = (0, false);
         for (at, element) in analysis.elements.iter().enumerate() {
-            let fate = fate(element, &analysis.reads);
+            let fate = fate(element, analysis);
             if fate == ElementOutcome::Lost
                 && let Some(recovery) = analysis.recovery_without(element)
             {
@@ -499,16 +514,6 @@ impl SetFull {
                 result.witnesses.extend(witnesses);
             }
         }
-        if analysis.null_reads > 0 {
-            result.notes.push(words::note(
-                "odd-read",
-                Severity::Warning,
-                format!(
-                    "{} gave no list and were not judged",
-                    words::plural(analysis.null_reads, "read", "reads")
-                ),
-            ));
-        }
     }
 }
 
@@ -554,6 +559,7 @@ impl<'a> SetAnalysis<'a> {
 
     fn add(&mut self, operation: &'a Operation) {
         let value = self.atoms.lazy(&operation.input);
+        self.added = self.added.with(self.atoms.type_of(value));
         let element = self.element(value);
         match operation.outcome {
             Outcome::Fail if element.add.is_some() => {}
@@ -657,7 +663,8 @@ impl<'a> SetAnalysis<'a> {
     }
 }
 
-fn fate(element: &SetElement<'_>, reads: &[&Operation]) -> ElementOutcome {
+fn fate(element: &SetElement<'_>, analysis: &SetAnalysis<'_>) -> ElementOutcome {
+    let reads = &analysis.reads;
     let present = element.last_present != NONE;
     if present {
         // A read may only contain elements whose add was invoked before the read completed.
@@ -683,7 +690,9 @@ fn fate(element: &SetElement<'_>, reads: &[&Operation]) -> ElementOutcome {
         && element
             .known
             .is_some_and(|known| known < reads[element.last_absent as usize].index);
-    if known_before_absent {
+    // A later read that was not judged may have had it.
+    let is_later = |read: &&Operation| read.index > reads[element.last_absent as usize].index;
+    if known_before_absent && !analysis.malformed.last().is_some_and(is_later) {
         return ElementOutcome::Lost;
     }
     if element.acknowledged || present {

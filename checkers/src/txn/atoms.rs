@@ -9,6 +9,7 @@ use harness_core::{format::Cursor, lazy::LazyValue};
 use serde_json::Value;
 
 use super::graph::node;
+use crate::reply::Types;
 
 /// A value that can be compared quickly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -113,6 +114,16 @@ impl Atoms {
             into.extend(list.as_array()?.iter().map(|item| self.intern(item)));
         }
         Some(())
+    }
+
+    pub fn type_of(&self, atom: ValueAtom) -> Types {
+        let Some(index) = atom.0.checked_sub(OTHERS) else {
+            return Types::INTEGER;
+        };
+        let other = usize::try_from(index)
+            .ok()
+            .and_then(|index| self.others.get(index));
+        other.map_or(Types::NONE, Types::of)
     }
 
     /// The interned values, in table order.

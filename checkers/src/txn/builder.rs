@@ -158,6 +158,11 @@ impl TxnBuilder {
         self.count[at] = node(self.txns.step_key.len()) - self.txns.start[at];
     }
 
+    /// Records an operation that is no transaction.
+    pub fn skip(&mut self, f: &str, outcome: Outcome) {
+        self.txns.unknown.add(f, outcome);
+    }
+
     /// Records a malformed transaction. `locate` is called only for the first few.
     pub fn malformed(&mut self, txn: u32, detail: String, locate: Locate<'_>) {
         record(&mut self.txns.malformed, txn, detail, locate);

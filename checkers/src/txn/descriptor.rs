@@ -10,7 +10,8 @@ use super::{
     weak::{self, WeakIsolation},
 };
 use crate::{
-    descriptor::{Alias, CheckerInfo, MakeResult, option_names, parse_options, unknown_model},
+    descriptor::names,
+    descriptor::{Alias, CheckerInfo, MakeResult, parse_options, unknown_model},
     selftest,
     verify::{self, Verifier},
 };
@@ -20,7 +21,7 @@ pub(crate) const LIST_APPEND: CheckerInfo = CheckerInfo {
     about: "transactions on lists satisfy a consistency model",
     aliases: || vec![Alias::Variant("append")],
     options: || {
-        let mut names = option_names::<Options>();
+        let mut names = names::options::<Options>();
         names.retain(|name| *name != "initial");
         names
     },
@@ -34,7 +35,7 @@ pub(crate) const RW_REGISTER: CheckerInfo = CheckerInfo {
     name: "rw-register",
     about: "transactions on registers satisfy a consistency model",
     aliases: Vec::new,
-    options: option_names::<Options>,
+    options: names::options::<Options>,
     models,
     make: make_registers,
     verifier: Verifier::All(verify::txn::registers),
@@ -45,7 +46,7 @@ pub(crate) const WEAK_ISOLATION: CheckerInfo = CheckerInfo {
     name: "weak-isolation",
     about: "sessions of transactions on registers have a commit order",
     aliases: Vec::new,
-    options: option_names::<weak::Options>,
+    options: names::options::<weak::Options>,
     models: weak::models,
     make: make_weak,
     verifier: Verifier::All(verify::txn::weak_isolation),

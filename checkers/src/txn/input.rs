@@ -1,6 +1,6 @@
 //! Columnar storage of transactions: a few words each, however large their reads.
 //!
-//! A transaction is an operation `txn` with the value `[["append",1,2],["r",1,[2]]]` (lists) or
+//! A transaction is an operation of any name with the value `[["append",1,2],["r",1,[2]]]` (lists) or
 //! `[["w",1,2],["r",1,2]]` (registers). Each micro-operation is a *step*. Only `ok` transactions keep their
 //! reads, so the null in an invocation cannot be mistaken for a result. See [`super::take`] and
 //! [`super::builder`].
@@ -18,6 +18,7 @@ use super::{
     atoms::{Atoms, QuickMap, ValueAtom, mixed},
     graph::{Edges, PASS, PROCESS, REALTIME, node},
 };
+use crate::descriptor::names::UnknownNames;
 
 /// An absent index.
 pub(super) const NONE: u32 = u32::MAX;
@@ -122,6 +123,8 @@ pub(super) struct Transactions {
     pub malformed: Vec<(u32, String)>,
     /// Transactions whose reply does not match their request, with the difference.
     pub mismatched: Vec<(u32, String)>,
+    /// Operations that are no transactions.
+    pub unknown: UnknownNames,
     pub shape: DataType,
 }
 
@@ -148,6 +151,7 @@ impl Transactions {
             writers: Writers::default(),
             malformed: Vec::new(),
             mismatched: Vec::new(),
+            unknown: UnknownNames::default(),
             shape,
         }
     }

@@ -62,7 +62,6 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::Outcome,
-    meta::Meta,
     verdict::{
         Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Severity, Verdict,
     },
@@ -70,8 +69,13 @@ use harness_core::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::words;
+use crate::{
+    descriptor::names::{UnknownNames, is_run},
+    reply::Types,
+    words,
+};
 use analysis::{Analysis, analyze};
+use atoms::ValueAtom;
 use builder::{MemoryCost, find_writes};
 use initial::{Initial, InitialOption};
 use input::{DataType, Transactions};
@@ -152,11 +156,6 @@ impl Checker for Transactional {
     }
 }
 
-/// Whether the history comes from a run of the harness, in which registers start as null.
-fn is_run(meta: &Meta) -> bool {
-    meta.started_wall_ns > 0
-}
-
 impl Transactional {
     fn judge(
         &self,
@@ -175,7 +174,7 @@ impl Transactional {
         };
         let mut figures = counts(&txns);
         let looked_at = txns.len() as u64;
-        let mismatches = Mismatches::of(&txns);
+        let left_out = LeftOut::of(&txns);
         let mut result = match unusable(&txns, &initial) {
             Some((kind, notes)) => self.unknown(kind, notes),
             None => match analyze(txns, initial, self.model, threads, budget) {
@@ -190,31 +189,38 @@ impl Transactional {
         figures.insert("model".to_owned(), self.model.name().into());
         result.figures = figures;
         result.looked_at = looked_at;
-        mismatches.qualify(&mut result);
-        words::finish(result)
+        left_out.qualify(result, is_run)
     }
 }
 
-/// The replies that do not match their requests.
-struct Mismatches {
+/// The replies that do not match their requests, and the operations that are no transactions.
+struct LeftOut {
+    unknown: UnknownNames,
     count: usize,
     examples: Vec<String>,
 }
 
-impl Mismatches {
+impl LeftOut {
     fn of(txns: &Transactions) -> Self {
         let describe = |(txn, detail): &(u32, String)| {
             format!("operation {}: {detail}", txns.index[*txn as usize])
         };
         let examples = txns.mismatched.iter().take(EXAMPLES_SHOWN);
         Self {
+            unknown: txns.unknown.clone(),
             count: txns.mismatched.len(),
             examples: examples.map(describe).collect(),
         }
     }
 
-    /// Notes them, and makes a result without a violation unknown.
-    fn qualify(self, result: &mut CheckResult) {
+    fn qualify(self, mut result: CheckResult, is_run: bool) -> CheckResult {
+        self.note_replies(&mut result);
+        self.unknown
+            .qualify(words::finish(result), is_run, "lists of micro-operations")
+    }
+
+    /// Notes the replies, and makes a result without a violation unknown.
+    fn note_replies(&self, result: &mut CheckResult) {
         let Some(first) = self.examples.first() else {
             return;
         };
@@ -228,7 +234,7 @@ impl Mismatches {
             _ => (result.verdict, result.summary) = (Verdict::Unknown, found),
         }
         let note = |text| words::note("reply-differs", Severity::Error, text);
-        result.notes.extend(self.examples.into_iter().map(note));
+        result.notes.extend(self.examples.iter().cloned().map(note));
     }
 }
 
@@ -260,6 +266,39 @@ fn unread_history(name: &str, limit: Exhausted) -> CheckResult {
     CheckResult::new(name, Verdict::Unknown, summary)
 }
 
+/// Describes the first read of a value whose type neither a write nor an initial value has.
+fn mistyped_read(txns: &Transactions, initial: &Initial) -> Option<String> {
+    // Otherwise all values are integers.
+    txns.atoms.others().next()?;
+    let type_of = |atom: &ValueAtom| txns.atoms.type_of(*atom);
+    let writes = txns.steps().filter(|(_, step)| step.write);
+    let written: Types = writes.map(|(_, step)| type_of(&step.atom())).collect();
+    let fits = |atom: &ValueAtom| written.admit(type_of(atom));
+    let fitting: Vec<usize> = txns
+        .chains
+        .iter()
+        .map(|chain| chain.iter().take_while(|atom| fits(atom)).count())
+        .collect();
+    let (position, _) = txns.steps().find(|(_, step)| match txns.shape {
+        _ if step.write => false,
+        DataType::Lists => step
+            .chain()
+            .is_some_and(|chain| fitting[chain] < step.length()),
+        // Registers of any type may start from 0.
+        DataType::Registers => {
+            !fits(&step.atom())
+                && step.atom() != initial.of(step.key)
+                && Some(step.atom()) != ValueAtom::number(0)
+        }
+    })?;
+    let (txn, _) = txns.each().find(|(_, steps)| steps.contains(&position))?;
+    Some(format!(
+        "operation {} read {}, which has the wrong type: expected {written}",
+        txns.index[txn as usize],
+        words::show(&txns.value(position))
+    ))
+}
+
 /// A summary and notes if the history cannot be checked.
 fn unusable(
     txns: &Transactions,
@@ -279,6 +318,9 @@ fn unusable(
                 })
                 .collect(),
         ));
+    }
+    if let Some(text) = mistyped_read(txns, initial) {
+        return Some((text.clone(), vec![("unreadable", text)]));
     }
     let repeated = txns.repeated();
     if let Some((first, _)) = repeated.first() {
@@ -322,7 +364,7 @@ fn unusable(
         false => "no transaction succeeded",
     };
     let explanation = match txns.len() {
-        0 => "no client operation is a transaction (kind txn)".to_owned(),
+        0 => "no client operation is a transaction".to_owned(),
         _ => words::describe_outcomes(txns.outcome.iter().copied(), 0),
     };
     Some((why.to_owned(), vec![(words::NOTHING_JUDGED, explanation)]))

@@ -3,7 +3,7 @@
 //! Both give the same columns: the fast path falls back to the general parser for unusual values. Worker
 //! threads parse chunks ahead, and one thread fills the columns in file order.
 
-use std::ops::Range;
+use std::{ops::Range, sync::Arc};
 
 use harness_core::{
     event::{EventType, Process},
@@ -28,11 +28,18 @@ use crate::reply;
 /// Events between two budget checks.
 const SPEND_EVERY: usize = 1 << 12;
 
-/// Parses the `txn` operations of a history.
+/// Parses the operations that are named `txn` or whose value is a list of micro-operations.
 pub(super) fn history(history: &History, shape: DataType) -> Transactions {
     let mut builder = TxnBuilder::new(shape);
     for operation in &history.operations {
-        if &*operation.f != "txn" {
+        let request = operation.input.read();
+        let output = (operation.outcome == Outcome::Ok).then(|| operation.output.read());
+        let steps = output
+            .as_deref()
+            .filter(|_| request.is_null())
+            .unwrap_or(&request);
+        if &*operation.f != "txn" && !reply::is_transaction(steps) {
+            builder.skip(&operation.f, operation.outcome);
             continue;
         }
         let txn = builder.begin(&TxnInvocation {
@@ -47,11 +54,6 @@ pub(super) fn history(history: &History, shape: DataType) -> Transactions {
             operation.completed_index,
             operation.completed_ns,
         );
-        let output = match operation.outcome {
-            Outcome::Ok => Some(operation.output.read()).filter(|output| output.is_array()),
-            Outcome::Fail | Outcome::Info => None,
-        };
-        let request = operation.input.read();
         add_txn(&mut builder, txn, &request, output.as_deref(), &|| None);
     }
     builder.finish()
@@ -60,7 +62,7 @@ pub(super) fn history(history: &History, shape: DataType) -> Transactions {
 /// The transactions and the parser's remarks, unless the budget ran out.
 pub(super) type ParsedTxns = Result<(Transactions, Vec<String>), Exhausted>;
 
-/// Parses a file, charging `cost` to the budget. `None` on a format error, which the general parser reports.
+/// Parses a file, charging `cost` to the budget. `None` leaves it to the general parser, as for a format error.
 pub(super) fn source(
     source: &HistoryBytes<'_>,
     shape: DataType,
@@ -105,8 +107,9 @@ fn bytes(
     };
     let remarks = each_event_ahead(bytes, format, source.threads, &prepare, &mut each, consumed)?;
     for open in std::mem::take(&mut stream.open).into_iter().flatten() {
-        if open.txn != NONE {
-            stream.add_unanswered(open.txn, &open.input)?;
+        match open.other_name {
+            Some(f) => stream.builder.skip(&f, Outcome::Info),
+            None => stream.add_unanswered(open.txn, &open.input)?,
         }
     }
     Ok((stream.builder.finish(), remarks))
@@ -179,7 +182,9 @@ fn add_txn(
 ) {
     let mismatch = reply.and_then(|reply| reply::compare(request, reply));
     let known = mismatch.as_ref().map(|mismatch| &mismatch.steps);
-    let steps = known.or(reply).unwrap_or(request);
+    let steps = known
+        .or(reply.filter(|reply| reply.is_array()))
+        .unwrap_or(request);
     builder.open_steps(txn);
     match (parse_steps(builder, steps, reply.is_some()), mismatch) {
         (Err(detail), _) => builder.malformed(txn, detail, locate),
@@ -246,6 +251,8 @@ impl DataType {
 struct PendingTxn<'a> {
     /// The transaction, or [`NONE`] for another kind of operation.
     txn: u32,
+    /// The name of another kind of operation.
+    other_name: Option<Arc<str>>,
     input: Payload<'a>,
     /// The request, if the fast path could parse it.
     outline: Option<Vec<StepOutline>>,
@@ -287,11 +294,14 @@ impl<'a> TxnStream<'a> {
             self.open.resize_with(process + 1, || None);
         }
         if head.event_type == EventType::Invoke {
-            let is_txn = &*head.f == "txn";
             let parsed = parse(&mut self.steps, &mut self.builder, &payload, line);
-            let parsed = parsed.filter(|_| is_txn);
             let outline = parsed.map(|(steps, range)| steps.outline(range).collect::<Vec<_>>());
             self.validate(&payload, false, read || outline.is_some())?;
+            let is_txn = &*head.f == "txn"
+                || match &outline {
+                    Some(steps) => !steps.is_empty(),
+                    None => reply::is_transaction(&payload.value()?),
+                };
             let txn = match is_txn {
                 true => self.builder.begin(&TxnInvocation {
                     index: head.index,
@@ -303,6 +313,7 @@ impl<'a> TxnStream<'a> {
             };
             let open = PendingTxn {
                 txn,
+                other_name: (!is_txn).then(|| Arc::clone(&head.f)),
                 input: payload,
                 outline,
             };
@@ -315,21 +326,25 @@ impl<'a> TxnStream<'a> {
         let open = self.open[process]
             .take()
             .ok_or_else(|| wrong("completes an operation that it did not invoke"))?;
-        if open.txn == NONE {
-            return self.validate(&payload, false, read);
-        }
         let outcome = match head.event_type {
             EventType::Ok => Outcome::Ok,
             EventType::Fail => Outcome::Fail,
             EventType::Info | EventType::Invoke => Outcome::Info,
         };
+        if let Some(f) = open.other_name {
+            if outcome == Outcome::Ok
+                && open.input.value()?.is_null()
+                && reply::is_transaction(&payload.value()?)
+            {
+                // Transactions are numbered at their invocation, so only the general parser can take this one.
+                return Err(wrong("lists its steps only in the reply").into());
+            }
+            self.builder.skip(&f, outcome);
+            return self.validate(&payload, false, read);
+        }
         let (index, time_ns) = (Some(head.index), Some(head.time_ns));
         self.builder.end(open.txn, outcome, index, time_ns);
-        let is_list = match &payload {
-            Payload::Text(text) => matches!(text.cursor().peek(), Some(b'[' | b'(')),
-            Payload::Value(value, _) => value.is_array(),
-        };
-        if outcome == Outcome::Ok && is_list {
+        if outcome == Outcome::Ok {
             let parsed = parse(&mut self.steps, &mut self.builder, &payload, line);
             if let Some(((steps, range), outline)) = parsed.zip(open.outline)
                 && steps.outline(range.clone()).eq(outline)
@@ -414,10 +429,7 @@ struct ParsedTxnLine<'s> {
 impl ParsedTxnChunk {
     fn prepare(&mut self, usual: &FastPathLine<'_, '_>, shape: DataType) {
         let text = usual.text();
-        let steps = usual
-            .is_clients("txn")
-            .then(|| self.steps.read(text, shape, &mut self.atoms))
-            .flatten();
+        let steps = self.steps.read(text, shape, &mut self.atoms);
         let valid = steps.is_some() || text.value().is_ok();
         let steps = steps.filter(|range| {
             let kept = matches!(usual.event_type(), EventType::Invoke | EventType::Ok);

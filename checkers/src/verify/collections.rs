@@ -1,6 +1,6 @@
 //! Verifies witnesses of sets, bank accounts and queues.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -72,6 +72,15 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
         })
     };
     let end = bad.completed_index.unwrap_or(u64::MAX);
+    let type_of = |value: &Value| (std::mem::discriminant(value), value.is_f64());
+    let adds = all.iter().filter(|other| *other.f == *add);
+    let scalars = adds.filter(|other| !other.input.is_array());
+    let added: HashSet<_> = scalars.map(|other| type_of(&other.input)).collect();
+    let fits =
+        |value: &Value| value.is_null() || added.is_empty() || added.contains(&type_of(value));
+    if !bad.output.is_array() || !(elements(bad).is_empty() || elements(bad).iter().any(fits)) {
+        return Finding::Refuted("that read is no list of the type that was added".to_owned());
+    }
     match witness.kind.as_str() {
         "duplicated" => Finding::of(
             elements(bad)
@@ -83,7 +92,8 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
         "failed-present" | "unexpected" => {
             let explained = |value: &Value| {
                 all.iter().any(|other| {
-                    *other.f == *add
+                    // An operation of any other name may be an add.
+                    (*other.f == *add || (*other.f != *read && !value.is_null()))
                         && other.outcome != Outcome::Fail
                         && other.input == *value
                         && other.index < end
@@ -148,11 +158,14 @@ pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -
             .filter(|value| !value.is_null())
     };
     let balances = |operation: &Operation| -> BTreeMap<String, Value> {
-        operation
-            .output
-            .as_object()
-            .map(|map| map.clone().into_iter().collect())
-            .unwrap_or_default()
+        match &*operation.output {
+            Value::Object(map) => map.clone().into_iter().collect(),
+            _ => elements(operation)
+                .iter()
+                .enumerate()
+                .map(|(at, balance)| (at.to_string(), balance.clone()))
+                .collect(),
+        }
     };
     // The sum of the balances; `None` if one is not an integer.
     let sum = |operation: &Operation| -> Option<i128> {
@@ -164,7 +177,9 @@ pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -
     match witness.kind.as_str() {
         "wrong-total" => {
             let mut reads = input.history.operations.iter().filter(|other| {
-                other.outcome == Outcome::Ok && other.output.is_object() && &*other.f == "read"
+                other.outcome == Outcome::Ok
+                    && (other.output.is_object() || !elements(other).is_empty())
+                    && &*other.f == "read"
             });
             let total = option("total")
                 .and_then(Value::as_i64)

@@ -6,6 +6,7 @@ mod corpora;
 mod initial;
 mod keyed;
 mod last_reads;
+mod left_out;
 mod membership;
 mod nothing;
 mod objects;

@@ -161,7 +161,7 @@ fn answers_that_cannot_be_read_are_unknown() {
         ("total-queue", vec![put, drain("[]")], invalid),
         ("total-queue", vec![put, take, take, drain("true")], invalid),
         ("bank", vec![money, ["read", "nil", "\"closed\""]], unknown),
-        ("bank", vec![money, ["read", "nil", "nil"]], valid),
+        ("bank", vec![money, ["read", "nil", "nil"]], unknown),
         (
             "bank",
             vec![money, ["read", "nil", "{0 \"5\", 1 \"5\"}"]],
@@ -205,7 +205,7 @@ fn answers_that_cannot_be_read_are_unknown() {
         (
             "counter",
             vec![["read", "nil", "0"], ["read", "nil", "nil"]],
-            valid,
+            unknown,
         ),
         (
             "set-full",
@@ -215,7 +215,7 @@ fn answers_that_cannot_be_read_are_unknown() {
         (
             "set-full",
             vec![set, ["read", "nil", "nil"], ["read", "nil", "[1]"]],
-            valid,
+            unknown,
         ),
         (
             "causal-reverse",

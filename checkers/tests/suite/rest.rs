@@ -182,8 +182,14 @@ fn unique_ids() {
         &[
             (
                 "all different",
-                serial(&[id(json!(1)), id(json!("1")), id(json!([1]))]),
+                serial(&[id(json!([1])), id(json!([1, 1])), id(json!([2]))]),
                 Verdict::Valid,
+                &[],
+            ),
+            (
+                "another type may hide a duplicate",
+                serial(&[id(json!(1)), id(json!("1")), id(json!([1]))]),
+                Verdict::Unknown,
                 &[],
             ),
             (

@@ -173,7 +173,7 @@ impl WeakIsolation {
             &InitialOption::new(self.initial.as_ref(), is_run),
             &mut txns,
         );
-        let mismatches = super::Mismatches::of(&txns);
+        let left_out = super::LeftOut::of(&txns);
         let mut result = match unusable(&txns, &initial) {
             Some((summary, notes)) => {
                 let mut result = CheckResult::new(self.name(), Verdict::Unknown, summary);
@@ -198,8 +198,7 @@ impl WeakIsolation {
         };
         result.figures = figures;
         result.looked_at = looked_at;
-        mismatches.qualify(&mut result);
-        words::finish(result)
+        left_out.qualify(result, is_run)
     }
 
     fn analyze(

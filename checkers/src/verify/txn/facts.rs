@@ -86,15 +86,26 @@ pub(super) struct TxnFacts {
 impl TxnFacts {
     pub fn new(history: &History, shape: FactShape) -> Self {
         let (mut txns, mut disputed) = (Vec::new(), HashSet::new());
-        for operation in history.operations.iter().filter(|known| &*known.f == "txn") {
-            let answered = operation.outcome == Outcome::Ok && operation.output.is_array();
+        let is_step = |step: &Value| elements(step).len() == 3 && step[0].is_string();
+        let is_listed =
+            |value: &Value| !elements(value).is_empty() && elements(value).iter().all(is_step);
+        for operation in &history.operations {
+            let ok = operation.outcome == Outcome::Ok;
             let request = FactStep::all(&operation.input);
-            let is_step = |step: &Value| elements(step).len() == 3 && step[0].is_string();
-            let is_listed = !request.is_empty() && elements(&operation.input).iter().all(is_step);
-            let steps = match answered {
-                true if !is_listed => FactStep::all(&operation.output),
-                true => answers::known(&request, FactStep::all(&operation.output), &mut disputed),
-                false => request.into_iter().filter(|step| step.write).collect(),
+            let reply = if ok && is_listed(&operation.output) {
+                FactStep::all(&operation.output)
+            } else {
+                Vec::new()
+            };
+            if &*operation.f != "txn" && !is_listed(&operation.input) && reply.is_empty() {
+                continue;
+            }
+            let steps = if !ok {
+                request.into_iter().filter(|step| step.write).collect()
+            } else if is_listed(&operation.input) {
+                answers::known(&request, reply, &mut disputed)
+            } else {
+                reply
             };
             txns.push(Txn {
                 index: operation.index,
