@@ -120,6 +120,14 @@ pub enum LabError {
     MachineStuck { machine: String, pid: u32 },
     #[error("the machine of {node} is off; {} may say why (remedy: harness lab up)", .log.display())]
     MachineOff { node: String, log: PathBuf },
+    #[error(
+        "QEMU halted the machine of {node}: {detail}; {} has more (remedy: this command again with HARNESS_ACCELERATOR=emulation)", .log.display()
+    )]
+    MachineHalted {
+        node: String,
+        detail: String,
+        log: PathBuf,
+    },
     /// A machine has no marker and `--adopt` was not given.
     #[error(
         "{node} at {address} was not given to the harness yet; adopting it allows the harness to change it (remedy: harness lab up --lab {inventory} --adopt)"

@@ -19,8 +19,12 @@ use crate::{
     patience,
     provider::{
         DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
-        NodeStatus, ProgressFn, Provider, lxc::LxcProvider, lxd::LxdProvider, qemu::QemuProvider,
-        random_hex, remove_all, ssh::SshProvider,
+        NodeStatus, ProgressFn, Provider,
+        lxc::LxcProvider,
+        lxd::LxdProvider,
+        qemu::{Accelerator, QemuProvider},
+        random_hex, remove_all,
+        ssh::SshProvider,
     },
     state::{self, RunLock, STATE_FORMAT_VERSION, StateError, StateFolder},
 };
@@ -255,6 +259,9 @@ async fn image_of(
     progress: &ProgressFn,
 ) -> Result<Option<String>, LabError> {
     spec.check()?;
+    if matches!(spec, LabSpec::Qemu(_)) {
+        Accelerator::chosen()?;
+    }
     match (spec, spec.recipe()) {
         (_, Some(recipe)) => Ok(Some(image(state, recipe, options, progress).await?)),
         (LabSpec::Lxd(spec), None) => Ok(spec.server_image.clone()),

@@ -127,7 +127,7 @@ pub fn examine(subject: &Subject<'_>) -> Vec<Check> {
     let mut checks = host_checks::all(subject);
     checks.extend(match subject.lab {
         // Virtual machines bring their own kernel.
-        Some(LabSpec::Qemu(spec)) => qemu_checks::all(spec),
+        Some(LabSpec::Qemu(spec)) => qemu_checks::all(spec, subject.state),
         _ => kernel_checks::all(subject),
     });
     checks.extend(lxd_checks::all(subject));

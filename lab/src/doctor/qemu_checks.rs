@@ -5,16 +5,18 @@ use std::path::Path;
 use super::{Check, CheckStatus, host_checks::check_tool, worst};
 use crate::{
     host,
+    image::ImageStore,
     provider::{
         QemuSpec,
         qemu::{Accelerator, TOOLS, check_architecture},
     },
     remedy,
+    state::StateFolder,
 };
 
 const TUN_DEVICE: &str = "/dev/net/tun";
 
-pub(super) fn all(spec: &QemuSpec) -> Vec<Check> {
+pub(super) fn all(spec: &QemuSpec, state: &StateFolder) -> Vec<Check> {
     if let Err(error) = check_architecture() {
         return vec![Check::fail(
             "architecture",
@@ -24,20 +26,37 @@ pub(super) fn all(spec: &QemuSpec) -> Vec<Check> {
     }
     let mut checks = Vec::from(TOOLS.map(|(tool, why)| check_tool(tool, why, true)));
     if worst(&checks) == CheckStatus::Pass {
-        checks.push(accelerator());
+        checks.push(accelerator(
+            ImageStore::new(state).cached_kernel().as_deref(),
+        ));
     }
     checks.extend([tap(), memory(spec)]);
     checks
 }
 
-fn accelerator() -> Check {
+fn accelerator(kernel: Option<&Path>) -> Check {
     const NAME: &str = "virtualization";
-    let found = Accelerator::find();
-    match (found.check(), &found) {
+    let found = match Accelerator::chosen() {
+        Ok(chosen) => chosen.unwrap_or_else(|| Accelerator::find(kernel)),
+        Err(error) => {
+            let (detail, remedy) = remedy::split(&error);
+            return Check::fail(NAME, detail, remedy.unwrap_or_default());
+        }
+    };
+    match (found.check(kernel), &found) {
+        (Err(error), Accelerator::Kvm) => Check::fail(
+            NAME,
+            remedy::chain(&error),
+            "set HARNESS_ACCELERATOR=emulation",
+        ),
         (Err(error), _) => Check::fail(
             NAME,
             remedy::chain(&error),
             "apt-get install --reinstall qemu-system-x86 seabios",
+        ),
+        (Ok(()), Accelerator::Kvm) if kernel.is_none() => Check::pass(
+            NAME,
+            "KVM runs the firmware; the first lab tries whether it boots Linux",
         ),
         (Ok(()), Accelerator::Kvm) => Check::pass(NAME, "KVM works"),
         (Ok(()), Accelerator::Emulation(_)) => Check::warn(

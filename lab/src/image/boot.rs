@@ -26,6 +26,7 @@ const INIT_SCRIPT: &str = include_str!("machine-init.sh");
 const BUSYBOX: &str = "/usr/local/lib/harness/busybox";
 const KERNEL_SUITE: Suite = Suite::Trixie;
 const KERNEL_PACKAGES: [&str; 2] = ["linux-image-cloud-amd64", "busybox-static"];
+const KERNEL_FILE: &str = "vmlinux";
 /// The file is sparse.
 const DISK_SIZE: &str = "16G";
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
@@ -39,7 +40,21 @@ pub(crate) struct BootFiles {
     pub id: String,
 }
 
+fn kernel_recipe() -> Result<Recipe, ImageError> {
+    Ok(Recipe::new(
+        KERNEL_SUITE,
+        [],
+        KERNEL_PACKAGES.map(str::to_owned),
+    )?)
+}
+
 impl ImageStore {
+    /// The machines' kernel, if an earlier command has made it.
+    pub(crate) fn cached_kernel(&self) -> Option<PathBuf> {
+        let name = kernel_recipe().ok()?.resolve(&[]).ok()?.name();
+        Some(self.folder.join(name).join(KERNEL_FILE)).filter(|file| file.exists())
+    }
+
     /// Makes ahead of time what a virtual machine of the image needs.
     pub fn make_bootable(
         &self,
@@ -57,13 +72,12 @@ impl ImageStore {
         options: &BuildOptions,
         progress: &mut dyn FnMut(&BuildProgress),
     ) -> Result<BootFiles, ImageError> {
-        let recipe = Recipe::new(KERNEL_SUITE, [], KERNEL_PACKAGES.map(str::to_owned))?;
-        let kernel = self.build(&recipe, options, progress)?;
+        let kernel = self.build(&kernel_recipe()?, options, progress)?;
         let built = (image.meta.built_unix_ms, kernel.meta.built_unix_ms);
         let hash = Sha256::digest(format!("{built:?}{INIT_SCRIPT}"));
         let id: String = hash[..6].iter().map(|byte| format!("{byte:02x}")).collect();
         let files = BootFiles {
-            kernel: kernel.rootfs.with_file_name("vmlinux"),
+            kernel: kernel.rootfs.with_file_name(KERNEL_FILE),
             disk: image.rootfs.with_file_name(format!("disk-{id}.raw")),
             id,
         };

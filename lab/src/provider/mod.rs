@@ -26,12 +26,12 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-pub use self::lxd::LxdSpec;
 pub(crate) use self::{
     bridge::{check_subnet, down_command, links, routes, stray_blackholes},
     built_in::{node_folders, remove_all},
     identity::{SSH_PORT, random_hex},
 };
+pub use self::{lxd::LxdSpec, qemu::ACCELERATOR_VARIABLE};
 pub use crate::{
     error::LabError,
     record::{

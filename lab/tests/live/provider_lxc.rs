@@ -25,6 +25,8 @@ use tempfile::TempDir;
 const CHILD_STATE: &str = "HARNESS_TEST_CHILD_STATE";
 const CHILD_SUBNET: &str = "10.189.0.0/24";
 const CHILD_BRIDGE: &str = "hltkill";
+const COUNTS_TICKS: &str =
+    "cat /sys/devices/system/clocksource/*/current_clocksource | grep -c jiffies || true";
 
 struct Fixture {
     state: StateFolder,
@@ -171,16 +173,17 @@ async fn assert_conforms(lab: &Lab) {
 #[ignore = "needs --full, an idle machine"]
 async fn a_virtual_machine_comes_up_conforms_and_leaves_nothing() {
     let fixture = Fixture::new("hltqemu", "10.186.0.0/24", 1);
-    let spec = LabSpec::Qemu(QemuSpec::new(fixture.spec.clone()));
+    let spec = LabSpec::Qemu(QemuSpec {
+        cpus: 2,
+        ..QemuSpec::new(fixture.spec.clone())
+    });
     let options = crate::software::up_options();
     let lab = fixture.up_with(&spec, &options).await.unwrap();
     for (script, expected) in [
         ("hostname", "n1"),
+        ("nproc", "2"),
         ("ip -4 route | wc -l", "1"),
-        (
-            "cat /sys/devices/system/clocksource/*/current_clocksource | grep -c jiffies || true",
-            "0",
-        ),
+        (COUNTS_TICKS, "0"),
     ] {
         assert_eq!(shell(&lab, "n1", script).await, expected, "{script}");
     }
@@ -188,6 +191,56 @@ async fn a_virtual_machine_comes_up_conforms_and_leaves_nothing() {
     drop(lab);
     fixture.down().await;
     fixture.assert_nothing_left();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs --full, an idle machine"]
+async fn a_hundred_power_cuts_lose_only_what_was_not_synced() {
+    // A large file of the image, so each 64 KiB of it is new to the overlay. A direct write there needs no flush.
+    const ALLOCATED: &str = "/usr/bin/dqlite-demo";
+    let fixture = Fixture::new("hltcut", "10.183.0.0/24", 1);
+    let spec = LabSpec::Qemu(QemuSpec::new(fixture.spec.clone()));
+    let options = crate::software::up_options();
+    let lab = fixture.up_with(&spec, &options).await.unwrap();
+    let machine = lab.nodes[0].machine.clone().unwrap();
+    assert_eq!(shell(&lab, "n1", COUNTS_TICKS).await, "0");
+    shell(&lab, "n1", "touch /synced /unsynced && sync").await;
+    let (mut appended, mut lost_synced, mut lost_unsynced) = (String::new(), Vec::new(), 0);
+    for cut in 1..=100 {
+        let block = 16 * cut;
+        let write = format!(
+            "printf {cut}, >>/synced && sync /synced && printf {cut}, >>/unsynced && \
+             printf %03d {cut} | dd of={ALLOCATED} bs=4k seek={block} conv=sync,notrunc oflag=direct,dsync"
+        );
+        shell(&lab, "n1", &write).await;
+        appended += &format!("{cut},");
+        tokio::time::sleep(Duration::from_millis(cut % 4 * 100)).await;
+        machine.freeze().unwrap();
+        machine.power_off().await.unwrap();
+        lab.close().await;
+        machine.run().await.unwrap();
+        let read = format!(
+            "cat /synced; dd if={ALLOCATED} bs=1 skip={} count=3",
+            block * 4096
+        );
+        let synced = shell(&lab, "n1", &read).await;
+        if synced != format!("{appended}{cut:03}") {
+            lost_synced.push((cut, synced));
+        }
+        let unsynced = shell(&lab, "n1", "cat /unsynced").await;
+        lost_unsynced += u32::from(!unsynced.ends_with(&format!("{cut},")));
+        eprintln!(
+            "{cut} cuts: {} lost synced data, {lost_unsynced} unsynced",
+            lost_synced.len()
+        );
+        if lost_synced.len() == 3 {
+            break;
+        }
+    }
+    drop(lab);
+    fixture.down().await;
+    assert_eq!(lost_synced, []);
+    assert!(lost_unsynced > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

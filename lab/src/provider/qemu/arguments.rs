@@ -16,13 +16,14 @@ const KERNEL_OPTIONS: &[&str] = &[
     "root=/dev/nvme0n1 rw devtmpfs.mount=1 console=ttyS0 quiet",
     // A machine that was frozen must neither distrust its clock nor report a lockup.
     "tsc=reliable no_timer_check nowatchdog",
-    // Under emulation, ACPI and the self-tests of cryptography are half of the boot.
-    "acpi=off cryptomgr.notests initcall_blacklist=jent_mod_init",
-    // Without ACPI the kernel finds no timer to calibrate its clock with, and would count ticks, which get lost.
-    "pmtmr=0x608",
+    // Under emulation, the self-tests of cryptography take seconds.
+    "cryptomgr.notests initcall_blacklist=jent_mod_init",
     // The emulator reuses translated code only at the same address: programs start four times as fast.
     "norandmaps mitigations=off init_on_alloc=0",
 ];
+/// ACPI takes seconds too, but the kernel finds further processors in no other way. Without it, the kernel must be
+/// told of a timer to calibrate its clock with, or it would count ticks, which get lost.
+const ONE_PROCESSOR: &str = " acpi=off pmtmr=0x608";
 
 pub(super) struct MachineConfig<'a> {
     pub spec: &'a QemuSpec,
@@ -42,8 +43,13 @@ impl MachineConfig<'_> {
         let property = |name: &str| file(name).replace(',', ",,");
         // The kernel passes an option that it does not know to init, as a variable.
         let command_line = format!(
-            "{} init={MACHINE_INIT} harness_address={}/{}",
+            "{}{} init={MACHINE_INIT} harness_address={}/{}",
             KERNEL_OPTIONS.join(" "),
+            if self.spec.cpus == 1 {
+                ONE_PROCESSOR
+            } else {
+                ""
+            },
             self.address,
             self.spec.lab.subnet.prefix_bits()
         );
@@ -62,7 +68,12 @@ impl MachineConfig<'_> {
                     property(DISK)
                 ),
             ),
-            ("-device", "nvme,serial=harness,drive=root".to_owned()),
+            // QEMU's NVMe ignores "force unit access". With a write cache, the overlay's mapping of such a write
+            // would stay in QEMU's memory, and a power cut would lose synced data.
+            (
+                "-device",
+                "nvme,serial=harness,drive=root,write-cache=off".to_owned(),
+            ),
             (
                 "-drive",
                 format!(
@@ -87,6 +98,8 @@ impl MachineConfig<'_> {
                 format!("file,id=console,append=on,path={}", property(CONSOLE_LOG)),
             ),
             ("-serial", "chardev:console".to_owned()),
+            // QEMU 7 discards a daemon's errors unless some item is logged. This item prints nothing.
+            ("-d", "page".to_owned()),
             ("-D", file(LOG_FILE)),
             ("-pidfile", file(PID_FILE)),
         ];
@@ -127,6 +140,7 @@ mod tests {
             "harness_address=10.83.0.11/24",
             "mac=02:68:0a:53:00:0b",
             "file=/a,,b/harness0-n1/disk.qcow2,",
+            "drive=root,write-cache=off",
             "-pidfile /a,b/harness0-n1/qemu.pid",
         ] {
             assert!(with_kvm.contains(part), "{part} in {with_kvm}");

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::QEMU;
+use super::{QEMU, accelerator::is_internal_error};
 use crate::{
     host::{self, QUICK_TIMEOUT},
     machine::{Machine, MachineState},
@@ -58,6 +58,19 @@ impl VirtualMachine {
         self.folder.join(ARGUMENTS_FILE).exists()
     }
 
+    fn arguments(&self) -> Result<Option<Vec<String>>, LabError> {
+        let stored: Option<StoredArguments> = state::read_json(&self.folder.join(ARGUMENTS_FILE))?;
+        Ok(stored.map(|stored| stored.arguments))
+    }
+
+    /// Turns it off if it was started in another way: with another accelerator, or by a release whose disks lose data.
+    pub(super) fn kill_unless_started_with(&self, arguments: &[String]) -> Result<(), LabError> {
+        match self.arguments() {
+            Ok(Some(stored)) if stored == arguments => Ok(()),
+            _ => self.kill(),
+        }
+    }
+
     pub(super) fn configure(&self, arguments: Vec<String>) -> Result<(), LabError> {
         let stored = StoredArguments {
             format_version: state::STATE_FORMAT_VERSION,
@@ -97,10 +110,10 @@ impl VirtualMachine {
         {
             return Ok(());
         }
-        let stored: Option<StoredArguments> = state::read_json(&self.folder.join(ARGUMENTS_FILE))?;
+        state::remove_file(&self.folder.join(LOG_FILE))?;
         let started = host::run(
             QEMU,
-            &stored.ok_or(LabError::NoLab)?.arguments,
+            &self.arguments()?.ok_or(LabError::NoLab)?,
             scaled(QUICK_TIMEOUT),
         );
         started.map(drop).map_err(|error| LabError::Start {
@@ -113,9 +126,25 @@ impl VirtualMachine {
     }
 
     pub(super) fn wait_for_answer(&self, node: &NodeRecord) -> Result<(), LabError> {
-        built_in::wait_for_answer(node, &self.folder, MACHINE_START_TIMEOUT, || {
-            self.pid().is_some()
+        let may_answer = || self.pid().is_some() && self.internal_error().is_none();
+        let answered =
+            built_in::wait_for_answer(node, &self.folder, MACHINE_START_TIMEOUT, may_answer);
+        let Some(detail) = self.internal_error() else {
+            return answered;
+        };
+        self.kill()?;
+        Err(LabError::MachineHalted {
+            node: node.name.to_string(),
+            detail,
+            log: self.folder.join(LOG_FILE),
         })
+    }
+
+    fn internal_error(&self) -> Option<String> {
+        let log = fs::read_to_string(self.folder.join(LOG_FILE)).ok()?;
+        log.lines()
+            .find(|line| is_internal_error(line))
+            .map(str::to_owned)
     }
 
     /// Returns once all of QEMU's threads have ended, and with them its lock on the disk.

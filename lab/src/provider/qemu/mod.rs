@@ -17,6 +17,7 @@ use std::{fs, path::Path, sync::Arc};
 
 use async_trait::async_trait;
 
+pub use self::accelerator::ACCELERATOR_VARIABLE;
 pub(crate) use self::accelerator::Accelerator;
 pub(super) use self::machine::VirtualMachine;
 use self::{arguments::MachineConfig, machine::NodeMachine};
@@ -87,6 +88,16 @@ impl QemuProvider {
         step: Step<'_>,
     ) -> Result<(), LabError> {
         let machine = self.machine_of(node);
+        let config = MachineConfig {
+            spec: &self.spec,
+            accelerator,
+            kernel: &boot.kernel,
+            folder: &machine.folder,
+            tap: &machine.name,
+            address: built_in::ipv4(node)?,
+        };
+        let arguments = config.arguments();
+        machine.kill_unless_started_with(&arguments)?;
         if machine.state() == MachineState::Off {
             // An overlay is valid only on the very disk that it was made for.
             let prepared = machine.folder.join(PREPARED);
@@ -96,15 +107,7 @@ impl QemuProvider {
                 state::write_atomic(&prepared, 0o644, boot.id.as_bytes())?;
                 step("prepared");
             }
-            let config = MachineConfig {
-                spec: &self.spec,
-                accelerator,
-                kernel: &boot.kernel,
-                folder: &machine.folder,
-                tap: &machine.name,
-                address: built_in::ipv4(node)?,
-            };
-            machine.configure(config.arguments())?;
+            machine.configure(arguments)?;
         }
         bridge::attach_tap(&self.spec.lab.bridge, &machine.name)?;
         machine.start()?;
@@ -158,8 +161,13 @@ impl Provider for QemuProvider {
         }
         let (this, report) = (self.clone(), progress.clone());
         let image = lab.image.clone().unwrap_or_default();
-        let (boot, accelerator) =
-            blocking(move || Ok((this.boot_files(&image, &report)?, Accelerator::find()))).await?;
+        let (boot, accelerator) = blocking(move || {
+            let boot = this.boot_files(&image, &report)?;
+            let accelerator =
+                Accelerator::chosen()?.unwrap_or_else(|| Accelerator::find(Some(&boot.kernel)));
+            Ok((boot, accelerator))
+        })
+        .await?;
         if accelerator != Accelerator::Kvm {
             patience::note_slowness(EMULATION_SLOWNESS);
         }
