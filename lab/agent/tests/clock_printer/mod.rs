@@ -11,7 +11,10 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use rustix::time::{ClockId, clock_gettime};
+use rustix::{
+    process::{PTracer, getppid, set_ptracer},
+    time::{ClockId, clock_gettime},
+};
 
 use crate::leftovers::Mark;
 
@@ -187,6 +190,9 @@ pub fn agent(arguments: &[&str]) -> (bool, String) {
 /// Prints the clocks forever. The reader threads exit the process if the monotonic clock goes backwards.
 pub fn print_clocks(threads: u32) -> ! {
     static LATEST_WALL_NS: AtomicI64 = AtomicI64::new(0);
+    // The agent is a sibling, and Yama lets an ordinary user trace only descendants. This admits the test's
+    // other children. It fails on a kernel without Yama.
+    let _ = set_ptracer(PTracer::ProcessID(getppid().unwrap()));
     for _ in 0..threads {
         thread::spawn(|| {
             let mut before = monotonic_ns();
