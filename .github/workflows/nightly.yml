@@ -14,8 +14,12 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
+    env:
+      # As in pull-request.yml.
+      RUSTUP_TOOLCHAIN: 1.95.0
     steps:
       - uses: actions/checkout@v4
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: ./lab/install
       - run: cargo build --release --locked
       - uses: actions/upload-artifact@v4

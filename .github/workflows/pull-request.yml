@@ -8,12 +8,16 @@ permissions:
 concurrency:
   group: pull-request-${{ github.ref }}
   cancel-in-progress: true
+env:
+  # A newer Rust has new lints, and .ci/run denies warnings. Both workflows name the same one.
+  RUSTUP_TOOLCHAIN: 1.95.0
 jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       # As the runner's user, whose sudo needs no password.
       - run: .ci/run
       - if: failure()

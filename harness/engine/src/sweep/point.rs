@@ -117,7 +117,7 @@ fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
     if let Some(by) = request.head.fails_by() {
         run = run.with("fail-by", by.as_str());
     }
-    let mut pairs = request.head.system_arguments.chunks_exact(2);
+    let mut pairs = request.head.system_arguments.as_chunks::<2>().0.iter();
     if let Some(pair) = pairs.find(|pair| pair[0] == UPGRADE_TO) {
         run = run.with("upgrade-to", pair[1].as_str());
     }
@@ -139,7 +139,7 @@ fn prepare(
     let (system, lab) = (&request.system, || lab.clone());
     let mut whole = plain.clone();
     let own = || system.descriptor.options.iter().map(|option| option.name);
-    for pair in request.head.system_arguments.chunks_exact(2) {
+    for pair in request.head.system_arguments.as_chunks::<2>().0 {
         let name = pair[0].trim_start_matches('-');
         if own().chain(["system"]).any(|known| known == name) {
             whole = whole.with(name, pair[1].as_str());
