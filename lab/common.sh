@@ -35,6 +35,31 @@ find_cargo() {
   has_new_cargo || [[ ! -x $bin/cargo ]] || PATH=$bin:$PATH
 }
 
+# Runs cargo, which names each crate and on a terminal draws a bar. One crate can take minutes, so a pipe also
+# gets a line every 30 s.
+cargo_with_progress() {
+  if [[ -t 2 ]]; then
+    "${as_builder[@]}" cargo "$@"
+    return
+  fi
+  local began=$SECONDS line
+  "${as_builder[@]}" cargo "$@" 2>&1 | while :; do
+    if IFS= read -r -t 30 line; then
+      printf '%s\n' "$line"
+    elif (($? > 128)); then
+      printf '%s    still building after %d s\n' "$line" $((SECONDS - began))
+    else
+      break
+    fi
+  done >&2
+  return "${PIPESTATUS[0]}"
+}
+
+build_release() {
+  echo 'building the harness; the first build takes about ten minutes on 2 cores' >&2
+  cargo_with_progress build --release --locked -p harness
+}
+
 needed_rust() { sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml; }
 
 # has_new_cargo [PREFIX...]: whether the cargo that PREFIX would run can build the project.

@@ -28,6 +28,7 @@ fn cargo(version: &str) -> String {
     format!(
         r#"[ "$1" != --version ] || exec echo 'cargo {version} (0 2025-01-01)'
 echo "cargo {version} $1 as $(id -un)" >>"$SITE/log"
+case "$*" in *--quiet*) ;; *) echo Compiling >&2 ;; esac
 mkdir -p target/release
 printf '#!/bin/sh\necho "harness $*" >>"$SITE/log"\n' >target/release/harness
 chmod +x target/release/harness"#
@@ -201,6 +202,7 @@ fn the_demo_refuses_an_old_cargo_and_finds_that_of_rustup() {
         false => site.run("lab/demo", None),
     };
     expect_code(&demo, 0);
+    assert!(stderr(&demo).contains("Compiling"), "{demo:?}");
     let log = site.log();
     assert!(log.starts_with("cargo 1.100.0 build as "), "{log}");
     assert!(!log.contains("as root"), "{log}");
