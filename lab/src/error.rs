@@ -128,6 +128,10 @@ pub enum LabError {
         detail: String,
         log: PathBuf,
     },
+    #[error(
+        "an earlier run's system still runs on {node}: {detail} (remedy: harness lab down, then this command again)"
+    )]
+    SpareInUse { node: String, detail: String },
     /// A machine has no marker and `--adopt` was not given.
     #[error(
         "{node} at {address} was not given to the harness yet; adopting it allows the harness to change it (remedy: harness lab up --lab {inventory} --adopt)"
@@ -139,7 +143,9 @@ pub enum LabError {
         inventory: String,
     },
     /// A machine could not be reached for its checks.
-    #[error("{detail} (remedy: harness doctor --lab {inventory} checks every machine)")]
+    #[error(
+        "{detail} (remedy: harness doctor --lab {inventory} checks every machine; a slow one needs --timeout-scale 4 or more)"
+    )]
     Unreachable {
         /// The machine and the cause.
         detail: String,

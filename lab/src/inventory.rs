@@ -44,7 +44,7 @@ use serde::Deserialize;
 
 use self::endpoint::Lookup;
 use crate::{
-    image::{Catalog, Recipe, Suite},
+    image::{Catalog, Recipe, Software, Suite},
     provider::{BuiltInSpec, DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, QemuSpec},
     subnet::{Subnet, SubnetError},
 };
@@ -52,6 +52,11 @@ use crate::{
 #[derive(Deserialize)]
 struct InventoryHead {
     provider: Option<RawProvider>,
+}
+
+#[derive(Deserialize)]
+struct SuiteField {
+    suite: Option<Suite>,
 }
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
@@ -127,6 +132,15 @@ pub fn parse(file: &Path, text: &str) -> Result<LabSpec, YamlError> {
     InventoryReader::new(&document, &endpoint::look_up).spec()
 }
 
+/// Whether the inventory leaves the suite to the system under test.
+pub fn omits_suite(file: &Path) -> bool {
+    Document::read(file).is_ok_and(|document| has_no_suite(&document))
+}
+
+fn has_no_suite(document: &Document) -> bool {
+    matches!(document.parse(), Ok(SuiteField { suite: None }))
+}
+
 struct InventoryReader<'a> {
     document: &'a Document,
     lookup: &'a Lookup,
@@ -160,6 +174,14 @@ impl<'a> InventoryReader<'a> {
     fn resolved(&self, catalog: Catalog) -> Result<LabSpec, YamlError> {
         let mut spec = self.spec()?;
         if let Some((_, image)) = spec.made_mut() {
+            let lacking = image
+                .systems()
+                .iter()
+                .filter_map(|name| Software::named(name, catalog).ok())
+                .find(|software| !software.runs_in(image.suite(), true));
+            if let Some(software) = lacking.filter(|_| has_no_suite(self.document)) {
+                *image = image.on_suite(software.default_suite());
+            }
             let contents = image
                 .resolve(catalog)
                 .map_err(|error| self.at("with", error))?;

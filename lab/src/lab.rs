@@ -12,19 +12,19 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::{
-    BoxFuture, TransportError, firewall,
+    BoxFuture, Exec, TransportError, firewall, host,
     image::{BuildOptions, Catalog, ImageStore, Recipe},
     marker,
     node::Node,
     patience,
     provider::{
         DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
-        NodeStatus, ProgressFn, Provider,
+        NodeStatus, ProgressFn, Provider, first_login,
         lxc::LxcProvider,
         lxd::LxdProvider,
         qemu::{Accelerator, QemuProvider},
         random_hex, remove_all,
-        ssh::SshProvider,
+        ssh::{SshProvider, kill_systems},
     },
     state::{self, RunLock, STATE_FORMAT_VERSION, StateError, StateFolder},
 };
@@ -140,6 +140,25 @@ impl Lab {
         Ok(())
     }
 
+    /// The lab of the first `count` nodes. Kills any system on the others, which would talk to a new cluster.
+    pub async fn first_nodes(mut self, count: usize) -> Result<Self, LabError> {
+        for spare in self.nodes.split_off(count.min(self.nodes.len())) {
+            let killed = spare.transport.exec(Exec::shell(kill_systems())).await?;
+            spare.transport.close().await;
+            if !killed.status.success() {
+                return Err(LabError::SpareInUse {
+                    node: spare.name.to_string(),
+                    detail: host::last_lines(&killed.stderr_text()),
+                });
+            }
+        }
+        self.record.nodes.truncate(count);
+        if let Some((nodes, _)) = self.record.spec.made_mut() {
+            *nodes = self.nodes.len();
+        }
+        Ok(self)
+    }
+
     pub fn node(&self, name: &str) -> Option<&Node> {
         self.nodes.iter().find(|node| node.name.as_str() == name)
     }
@@ -216,6 +235,8 @@ async fn bring_up(
     record.image = image;
     if spec.traits().makes_nodes {
         patience::measure_controller().await;
+    } else {
+        first_login::measure_all(&record.nodes, options.inventory.as_deref(), progress).await?;
     }
     let write = |record: &LabRecord| Ok(state.write_lab(lock, record)?);
     provider.up(&mut record, &write, progress).await?;
@@ -407,6 +428,7 @@ async fn find_status(state: &StateFolder) -> Result<Option<LabStatus>, LabError>
     let Some(record) = state.read_lab()? else {
         return Ok(None);
     };
+    patience::note_slowness(record.slowness.unwrap_or(1));
     let options = UpOptions::default();
     let mut nodes = provider(state, &record.spec, &options)
         .status(&record)

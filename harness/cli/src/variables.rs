@@ -14,7 +14,8 @@ use crate::args::Cli;
 
 const PREFIX: &str = "HARNESS_";
 /// Variables of the binary, tests and scripts that do not belong to an option.
-const OTHERS: [&str; 14] = [
+const OTHERS: [&str; 15] = [
+    "HARNESS_ACCELERATOR",
     "HARNESS_CONFORMANCE",
     "HARNESS_CORPORA",
     "HARNESS_DATA",

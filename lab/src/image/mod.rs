@@ -251,7 +251,10 @@ impl ImageStore {
     ) -> Result<Image, ImageError> {
         let contents = recipe.resolve(options.catalog)?;
         let name = contents.name();
-        if let Some(image) = self.load(&name)? {
+        if let Some(image) = self
+            .load(&name)?
+            .or_else(|| self.with_files_of(&contents, options.catalog))
+        {
             return Ok(image);
         }
         state::make_folder(&self.folder, 0o755)?;
@@ -260,6 +263,17 @@ impl ImageStore {
             return Ok(image);
         }
         self.build_locked(&contents, options, progress)
+    }
+
+    /// A cached image of another recipe that installs the same.
+    fn with_files_of(&self, contents: &Contents, catalog: Catalog) -> Option<Image> {
+        let wanted = contents.hash_of_files();
+        self.list().ok()?.into_iter().find(|image| {
+            // Its systems may have had other packages when it was built.
+            image.meta.recipe.resolve(catalog).is_ok_and(|cached| {
+                cached.hash() == image.meta.hash && cached.hash_of_files() == wanted
+            })
+        })
     }
 
     fn build_locked(
@@ -487,6 +501,20 @@ mod tests {
             )
             .unwrap();
         assert_eq!(steps, 0);
+        let shared = |suite, package: &str| {
+            let other = Recipe::new(suite, [], [package.to_owned()]).unwrap();
+            let found = store.with_files_of(&other.resolve(CATALOG).unwrap(), CATALOG);
+            found.map(|image| image.name)
+        };
+        assert_eq!(shared(Suite::Bookworm, "go-dqlite"), Some(contents.name()));
+        assert_eq!(shared(Suite::Trixie, "go-dqlite"), None);
+        assert_eq!(shared(Suite::Bookworm, "strace"), None);
+        let outdated = ImageMeta {
+            hash: "0f".to_owned(),
+            ..meta
+        };
+        state::write_json(&image.join(META), &outdated).unwrap();
+        assert_eq!(shared(Suite::Bookworm, "go-dqlite"), None);
         store.remove(&contents.name()).unwrap();
         assert!(!image.exists());
     }

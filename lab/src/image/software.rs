@@ -158,6 +158,15 @@ impl Contents {
             .filter_map(|software| software.program.as_ref())
     }
 
+    /// Like [`Self::hash`], but the same whether a package is named by a system or as an extra.
+    pub(super) fn hash_of_files(&self) -> String {
+        let unnamed = Self {
+            recipe: self.recipe.with_systems([]),
+            software: self.software.clone(),
+        };
+        unnamed.hash()
+    }
+
     /// SHA-256 over a canonical text, in hexadecimal.
     pub fn hash(&self) -> String {
         let mut text = format!(

@@ -12,6 +12,7 @@ mod answer;
 mod bridge;
 mod built_in;
 mod container;
+pub(crate) mod first_login;
 mod identity;
 pub mod lxc;
 mod lxc_config;

@@ -19,10 +19,12 @@ use super::{
     keyfile::{self, KeyFile},
     target::{Auth, HostKeyPolicy, JumpHost, SshTarget, display_address, options},
 };
-use crate::{TransportError, remedy, shell::quote};
+use crate::{TransportError, patience::scaled, remedy, shell::quote};
 
 /// Minimum timeout of a step, because 0 means no timeout.
 const SHORTEST_STEP: Duration = Duration::from_millis(1);
+/// Even a slow machine accepts a connection at once: its kernel does that.
+const ACCEPT_LIMIT: Duration = Duration::from_secs(15);
 /// In order of preference; the first two are hardware-accelerated.
 const CIPHERS: &str = "aes128-gcm@openssh.com,aes256-gcm@openssh.com,chacha20-poly1305@openssh.com,aes128-ctr,aes256-ctr";
 
@@ -97,7 +99,7 @@ pub(super) fn connect(login: &Login<'_>, deadline: Instant) -> Result<TcpStream,
         .map_err(|error| login.unreachable(error))?;
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     for address in addresses {
-        match TcpStream::connect_timeout(&address, left(deadline)) {
+        match TcpStream::connect_timeout(&address, left(deadline).min(scaled(ACCEPT_LIMIT))) {
             Ok(stream) => {
                 stream
                     .set_nodelay(true)

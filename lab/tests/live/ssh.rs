@@ -17,8 +17,10 @@ use std::{
 };
 
 use harness_lab::{
-    Address, Daemon, Exec, Transport, TransportError,
+    Address, Daemon, Exec, Transport, TransportError, UpOptions, inventory, lab,
+    provider::{LabError, LabProgress, ProgressFn},
     ssh::{Auth, HostKeyPolicy, JumpHost, SshTarget, SshTransport},
+    state::StateFolder,
 };
 use rustix::{
     net::{getpeername, sockopt},
@@ -386,19 +388,56 @@ async fn a_node_that_comes_back_is_found_within_the_call() {
         move || {
             thread::sleep(Duration::from_millis(250));
             let listener = TcpListener::bind(("127.0.0.1", late)).unwrap();
-            let client = listener.accept().unwrap().0;
-            let server = TcpStream::connect(("127.0.0.1", port)).unwrap();
-            let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
-            let up = thread::spawn(move || std::io::copy(&mut from, &mut to));
-            let _ = std::io::copy(&mut &server, &mut &client);
-            let _ = client.shutdown(std::net::Shutdown::Both);
-            let _ = up.join();
+            forward(&listener.accept().unwrap().0, port);
         }
     });
     let transport = SshTransport::new(target);
     echo_hello(&transport).await.unwrap();
     transport.close().await;
     relay.join().unwrap();
+}
+
+/// Copies between a client and a local port until the server closes.
+fn forward(mut client: &TcpStream, port: u16) {
+    let server = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+    let up = thread::spawn(move || std::io::copy(&mut from, &mut to));
+    let _ = std::io::copy(&mut &server, &mut client);
+    let _ = client.shutdown(Shutdown::Both);
+    let _ = up.join();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_machine_that_accepts_and_answers_slowly_is_waited_for() {
+    // Longer than one attempt to connect to an ordinary machine may take.
+    const DELAY: Duration = Duration::from_secs(16);
+    let sshd = Sshd::start();
+    let slow = TcpListener::bind("127.0.0.1:0").unwrap();
+    let text = format!(
+        "provider: ssh\nnodes: [{{name: n1, address: 192.0.2.1, host: '{}', key: user, host_key: '{}'}}]",
+        slow.local_addr().unwrap(),
+        sshd.host_key().trim()
+    );
+    let port = sshd.port;
+    thread::spawn(move || {
+        for client in slow.incoming().flatten() {
+            thread::spawn(move || {
+                thread::sleep(DELAY);
+                forward(&client, port);
+            });
+        }
+    });
+    let spec = inventory::parse(&sshd.at("lab.yaml"), &text).unwrap();
+    let state = StateFolder::at(sshd.folder.path()).unwrap();
+    let (lock, options) = (state.lock("test").unwrap(), UpOptions::default());
+    let (sender, steps) = std::sync::mpsc::channel();
+    let progress: ProgressFn = Arc::new(move |step| sender.send(step.clone()).unwrap());
+    let up = lab::up(&state, &lock, &spec, &options, &progress).await;
+    // Only a machine that has passed all checks is refused for that.
+    assert!(matches!(up, Err(LabError::NotAdopted { .. })), "{up:?}");
+    assert!(
+        matches!(steps.try_recv(), Ok(LabProgress::Node { step, .. }) if step.contains("slow"))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -63,6 +63,17 @@ fn another_suite_keeps_what_else_the_lab_file_asks_for() {
 }
 
 #[test]
+fn a_lab_file_without_a_suite_gets_that_of_the_system() {
+    let etcd = ["--system", "etcd"];
+    assert_eq!(
+        image("provider: lxc\npackages: [strace]", &etcd),
+        "forky+dqlite+etcd+strace"
+    );
+    assert_eq!(image("provider: lxc\nwith: [etcd]", &etcd), "forky+etcd");
+    expect_code(&dry("provider: lxc\nsuite: bookworm", &etcd), 254);
+}
+
+#[test]
 fn a_suite_without_lxd_is_refused() {
     for (lab, arguments) in [
         ("provider: lxd\nsuite: forky", &["--system", "lxd"][..]),

@@ -170,13 +170,17 @@ fn satisfies(up: &LabSpec, requested: &LabSpec) -> bool {
 
 /// The chosen lab, with this software added to the image if the harness builds one.
 pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabSpec, Failure> {
+    if let Some(kept) = software.and_then(|software| kept_lab_with(choice, software)) {
+        return spec(kept, choice.nodes, None);
+    }
     let mut spec = chosen_spec(choice)?;
     if let (Some(software), Some(image)) = (software, built_image(&mut spec)) {
         if let Some(suite) = other_suite(choice, image, software) {
-            // That suite may lack the other systems of the lab that is up.
-            *image = image
-                .on_suite(suite)
-                .with_systems([DEFAULT_SYSTEM.to_owned()]);
+            *image = image.on_suite(suite);
+            if choice.lab.is_none() {
+                // That suite may lack the other systems of the lab that is up.
+                *image = image.with_systems([DEFAULT_SYSTEM.to_owned()]);
+            }
         }
         if !is_built_in(software) {
             *image = complete_for(choice, &with_packages_of(software, image, choice)?)?;
@@ -192,6 +196,37 @@ pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabS
         *image = complete_for(choice, &image.with_system(software.name))?;
     }
     Ok(spec)
+}
+
+/// The built-in lab that the user keeps up, if it has the software and all else that the command asks for.
+fn kept_lab_with(choice: &LabChoice, software: &Software) -> Option<LabSpec> {
+    if choice.ignores_running || choice.lab.is_some() || !choice.with_file.is_empty() {
+        return None;
+    }
+    let record = StateFolder::locate_from_environment()
+        .ok()?
+        .read_lab()
+        .ok()??;
+    let provider = choice.provider.as_deref().map(provider).transpose().ok()?;
+    let lab = record.spec.built_in()?;
+    let (suite, contents) = (lab.image.suite(), lab.image.resolve(catalog()).ok()?);
+    let has_software = if is_built_in(software) {
+        lab.image.systems().contains(software.name)
+    } else {
+        let installed = contents.packages();
+        software
+            .packages_in(suite)?
+            .iter()
+            .all(|package| installed.contains(package))
+    };
+    let is_kept = record.phase == LabPhase::Up && !record.on_demand;
+    let fits = is_default_lab(&record, provider)
+        && choice.nodes.is_none_or(|nodes| nodes <= lab.nodes)
+        && choice
+            .suite
+            .as_ref()
+            .is_none_or(|name| name == suite.name());
+    (is_kept && fits && has_software).then_some(record.spec)
 }
 
 /// A user's file may have the name of a built-in system, and other packages.
@@ -261,7 +296,11 @@ pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Fa
 
 /// The software's default suite, if the image's suite lacks it and neither `--suite` nor a file chose that.
 fn other_suite(choice: &LabChoice, image: &Recipe, software: &Software) -> Option<Suite> {
-    let is_chosen = choice.lab.is_some() || choice.suite.is_some();
+    let is_in_file = choice
+        .lab
+        .as_deref()
+        .is_some_and(|file| !inventory::omits_suite(file));
+    let is_chosen = is_in_file || choice.suite.is_some();
     let runs = software.runs_in(image.suite(), !image.own_builds().is_empty());
     (!is_chosen && !runs).then(|| software.default_suite())
 }

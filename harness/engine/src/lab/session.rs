@@ -1,10 +1,10 @@
 //! Setup and teardown shared by `run`, `sweep` and `trace --op`: signals, the lock, and the lab itself.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use harness_core::exit::Exit;
 use harness_lab::{
-    lab::{self, Lab, UpOptions},
+    lab::{self, Lab, UpAction, UpOptions},
     provider::LabSpec,
     state::{RunLock, StateFolder},
 };
@@ -14,8 +14,11 @@ use harness_run::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{block_on, bring_up, failure, lock, open_faults, state, take_down, up_options};
+use super::{bring_up, failure, lock, open_faults, runtime, state, take_down, up_options};
 use crate::{failure::Failure, observer, pool::slots};
+
+/// How long an interrupted command waits for threads whose result it no longer needs, such as a wait for a boot.
+const ABANDON_AFTER: Duration = Duration::from_secs(2);
 
 /// The message for a signal, by its name and the level that it raised.
 type OnSignal = fn(&str, CancelLevel) -> &'static str;
@@ -47,13 +50,17 @@ pub fn interruptible(
     work: impl AsyncFnOnce(&Cancel) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
     slots::end_with_pool();
-    block_on(async {
-        let cancel = Cancel::new();
+    let (runtime, cancel) = (runtime()?, Cancel::new());
+    let exit = runtime.block_on(async {
         let report = move |name, level| observer::note(on_signal(name, level));
         let _signals = signals::listen(cancel.clone(), report)
             .map_err(|error| Failure::because("signals cannot be caught", &error))?;
         work(&cancel).await
-    })
+    });
+    if cancel.is_raised() {
+        runtime.shutdown_timeout(ABANDON_AFTER);
+    }
+    exit
 }
 
 /// Runs work on a locked, running lab without leftover faults. Call [`super::elevate_for`] first.
@@ -79,7 +86,12 @@ pub fn with_lab(
         };
         let coming_up = async {
             let _turn = slots::turn_to_come_up(&spec, &state).await;
-            bring_up(&state, &lock, &spec, &options).await
+            let Some(larger) = larger_lab(&state, &spec, &options) else {
+                return bring_up(&state, &lock, &spec, &options).await;
+            };
+            let whole = bring_up(&state, &lock, &larger, &options).await?;
+            let part = whole.first_nodes(spec.node_names().len()).await;
+            part.map_err(|error| failure(&error))
         };
         let up = tokio::select! {
             up = coming_up => up?,
@@ -95,6 +107,16 @@ pub fn with_lab(
         }
         exit
     })
+}
+
+/// The lab that is up, if it may not be replaced and differs from `spec` only by having more nodes.
+fn larger_lab(state: &StateFolder, spec: &LabSpec, options: &UpOptions) -> Option<LabSpec> {
+    let record = state.read_lab().ok()??;
+    let mut larger = spec.clone();
+    let (count, _) = larger.made_mut()?;
+    *count = record.nodes.len().max(*count);
+    let is_kept = lab::next(&record, spec, options) == UpAction::Refuse;
+    (is_kept && record.spec.is_same_lab(&larger)).then_some(larger)
 }
 
 /// Takes the lab down, unless its machines would stay with an unhealed fault.

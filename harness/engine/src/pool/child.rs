@@ -39,7 +39,12 @@ pub(super) const HEAL_TIMEOUT: Duration = Duration::from_secs(120);
 /// The only argument of a child.
 const ARGUMENT: &str = "--child-of-pool";
 /// The `HARNESS_*` variables that children inherit.
-const INHERITED: [&str; 3] = ["HARNESS_MIRROR", STATE_VARIABLE, IMAGES_VARIABLE];
+const INHERITED: [&str; 4] = [
+    "HARNESS_MIRROR",
+    harness_lab::provider::ACCELERATOR_VARIABLE,
+    STATE_VARIABLE,
+    IMAGES_VARIABLE,
+];
 const IMAGE_MESSAGE_INTERVAL: Duration = Duration::from_secs(5);
 /// How much of the end of its standard error explains a child that gave no answer.
 const STDERR_TAIL_BYTES: u64 = 1024;

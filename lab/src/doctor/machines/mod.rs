@@ -22,6 +22,7 @@ use crate::{
     access::Credential,
     host::in_parallel,
     marker::{MARKER, Marker},
+    patience::{self, scaled},
     provider::{LabRecord, NodeRecord, SshSpec, ssh::IDENTITY},
     remedy,
     ssh::{keyfile, plain::PlainSession, sudo_remedy},
@@ -113,8 +114,9 @@ struct ConnectedMachine {
 /// Checks every machine. Blocks until all have answered or timed out.
 pub(super) fn all(spec: &SshSpec, needs: &SystemNeeds, lab: Option<&LabRecord>) -> Vec<Check> {
     let checks: Arc<[ShellCheck]> = shell_checks::all(needs).into();
+    patience::note_slowness(lab.and_then(|lab| lab.slowness).unwrap_or(1));
     let lab = lab.map(|lab| lab.id.clone());
-    let checked = in_parallel(spec.nodes.clone(), CHECK_TIMEOUT + GRACE, {
+    let checked = in_parallel(spec.nodes.clone(), scaled(CHECK_TIMEOUT) + GRACE, {
         move |node| check_machine(node, &checks, lab.as_deref())
     });
     let mut findings = Vec::new();
@@ -137,15 +139,19 @@ pub(super) fn versions(lab: &LabRecord, needs: &SystemNeeds) -> Vec<Check> {
     let Some(check) = shell_checks::version(needs) else {
         return Vec::new();
     };
-    let found = in_parallel(lab.nodes.clone(), CHECK_TIMEOUT + GRACE, move |node| {
-        let deadline = Instant::now() + CHECK_TIMEOUT;
-        let target = node.access.target(node.name.as_str());
-        let session = PlainSession::open(&target, deadline).ok()?;
-        let asked = [(0, &check)];
-        let ran = session.run(&shell_checks::script(&asked), false, deadline);
-        let finding = shell_checks::read(&asked, &ran.ok()?.text).pop()?;
-        Some((node.name.to_string(), finding))
-    });
+    let found = in_parallel(
+        lab.nodes.clone(),
+        scaled(CHECK_TIMEOUT) + GRACE,
+        move |node| {
+            let deadline = Instant::now() + scaled(CHECK_TIMEOUT);
+            let target = node.access.target(node.name.as_str());
+            let session = PlainSession::open(&target, deadline).ok()?;
+            let asked = [(0, &check)];
+            let ran = session.run(&shell_checks::script(&asked), false, deadline);
+            let finding = shell_checks::read(&asked, &ran.ok()?.text).pop()?;
+            Some((node.name.to_string(), finding))
+        },
+    );
     merge_findings(found.into_iter().flatten().flatten().collect())
 }
 
@@ -172,8 +178,8 @@ fn silent() -> MachineFinding {
     MachineFinding::problem(
         "ssh",
         CheckStatus::Fail,
-        format!("no answer within {} s", CHECK_TIMEOUT.as_secs()),
-        "check its load and that its name resolves, then try again",
+        format!("no answer within {} s", scaled(CHECK_TIMEOUT).as_secs()),
+        "check its load and that its name resolves, then try again with --timeout-scale 4",
     )
 }
 
@@ -182,7 +188,7 @@ fn check_machine(
     checks: &[ShellCheck],
     lab: Option<&str>,
 ) -> (Option<ConnectedMachine>, Vec<MachineFinding>) {
-    let deadline = Instant::now() + CHECK_TIMEOUT;
+    let deadline = Instant::now() + scaled(CHECK_TIMEOUT);
     let target = node.access.target(node.name.as_str());
     let mut findings = Vec::new();
     if let Credential::Key(file) = &node.access.credential
@@ -324,7 +330,7 @@ fn connection_finding(error: &TransportError) -> MachineFinding {
         }
         _ => (
             "ssh",
-            "check that it is on, that sshd answers there, and that `host` or `address`, `port` and `jump` in lab.yaml are right",
+            "check that it is on, that sshd answers there, and that `host` or `address`, `port` and `jump` in lab.yaml are right; a slow machine needs --timeout-scale 4 or more",
         ),
     };
     // Omit the node's name: it is printed before every finding.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{CheckStatus, ConnectedMachine, GRACE, MachineFinding, SystemNeeds};
-use crate::{host::in_parallel, shell::quote};
+use crate::{host::in_parallel, patience::scaled, shell::quote};
 
 /// Time for a machine to start listening.
 const LISTEN_LIMIT: Duration = Duration::from_secs(8);
@@ -66,12 +66,12 @@ pub(super) fn all(
     let opened = open_ports(&ports);
     let machines: Vec<Arc<ConnectedMachine>> = machines.into_iter().map(Arc::new).collect();
     let mut findings = Vec::new();
-    let listening = in_parallel(machines.clone(), LISTEN_LIMIT + GRACE, {
+    let listening = in_parallel(machines.clone(), scaled(LISTEN_LIMIT) + GRACE, {
         let ports = ports.clone();
         move |machine: Arc<ConnectedMachine>| {
             let address = machine.node.address.to_string();
             let command = perl(LISTEN, &[&[address][..], &ports].concat());
-            let deadline = Instant::now() + LISTEN_LIMIT;
+            let deadline = Instant::now() + scaled(LISTEN_LIMIT);
             machine.session.keep_running(&command, deadline).ok()
         }
     });
@@ -96,7 +96,7 @@ pub(super) fn all(
         })
         .collect();
     let attempts = targets.len().saturating_sub(1) * ports.len();
-    let tried = in_parallel(there.clone(), LISTEN_LIMIT + GRACE, {
+    let tried = in_parallel(there.clone(), scaled(LISTEN_LIMIT) + GRACE, {
         let targets = targets.clone();
         move |machine: Arc<ConnectedMachine>| {
             let mut arguments = vec![CONNECT_LIMIT_S.to_string()];
@@ -110,7 +110,7 @@ pub(super) fn all(
                         .flat_map(|port| [address.clone(), port.clone()]),
                 );
             }
-            let deadline = Instant::now() + LISTEN_LIMIT;
+            let deadline = Instant::now() + scaled(LISTEN_LIMIT);
             let ran = machine
                 .session
                 .run(&perl(CONNECT, &arguments), false, deadline);

@@ -217,3 +217,16 @@ fn only_a_lab_that_a_run_created_is_replaced() {
     }
     expect_code(&lab(&["down"]), 0);
 }
+
+#[test]
+fn a_smaller_run_takes_the_first_nodes_of_a_kept_lab() {
+    let folder = Folder::new();
+    let run = |option| run(&folder, &["--workload=bank", "--time-limit=2", option]);
+    expect_code(&lab(&["up", "--nodes=2"]), 0);
+    run("--leave-running");
+    on("n2", "pgrep dqlite-demo");
+    expect_code(&run("--nodes=1"), 0);
+    let meta: Value = folder.json("meta.json");
+    assert_eq!(meta["nodes"].as_array().map(Vec::len), Some(1));
+    on("n2", "! pgrep dqlite-demo");
+}

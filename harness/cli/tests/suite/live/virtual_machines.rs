@@ -1,11 +1,15 @@
 //! Provider `qemu`: faults from outside the node, and what is left when the controller or a machine dies.
 
-use std::process::{Child, Command};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    process::{Child, Command},
+};
 
 use serde_json::Value;
 
 use super::{
-    lab::{holds_on, lab, lines, on, run, run_until_observed},
+    lab::{holds_on, lab, lines, on, run, run_command, run_until_observed, wait_for},
     process::{signal, worker},
 };
 use crate::support::{Folder, checker, expect_code, stderr, stdout};
@@ -68,7 +72,7 @@ steps:
   - heal: cut
   - {check: write, within: 2m, assert: ok}
 ";
-    std::fs::write(&scenario, steps).unwrap();
+    fs::write(&scenario, steps).unwrap();
     let options = ["--scenario", scenario.to_str().unwrap()];
     expect_code(&run(&folder, &[&MACHINES[..], &options].concat()), 0);
     assert_ne!(on("n2", BOOT_ID), before);
@@ -115,4 +119,53 @@ fn a_machine_that_dies_by_itself_makes_the_run_unknown() {
     let verdict: Value = folder.json("verdict.json");
     let summary = checker(&verdict, "crashes")["summary"].to_string();
     assert!(summary.contains("n3"), "{summary}");
+}
+
+/// A run on a machine that QEMU never lets boot. `complaint` is added to QEMU's log.
+fn run_halted(folder: &Folder, complaint: &str) -> Command {
+    let qemu = folder.path().join("qemu-system-x86_64");
+    let script = format!(
+        "#!/bin/sh\n/usr/bin/qemu-system-x86_64 -S \"$@\"\nuntil [ \"$1\" = -D ]; do shift; done\necho '{complaint}' >>\"$2\"\n"
+    );
+    fs::write(&qemu, script).unwrap();
+    fs::set_permissions(&qemu, fs::Permissions::from_mode(0o755)).unwrap();
+    let mut command = run_command(folder, &["--provider=qemu", "--nodes=1", "--workload=set"]);
+    command.env("PATH", format!("{}:/usr/bin:/bin", folder.path().display()));
+    // A wait that does not end early outlasts the test.
+    command.envs([
+        ("HARNESS_ACCELERATOR", "emulation"),
+        ("HARNESS_TIMEOUT_SCALE", "10"),
+    ]);
+    command
+}
+
+#[test]
+#[ignore = "needs --full, root"]
+fn the_wait_for_a_boot_ends_at_an_internal_error_or_a_signal() {
+    let folder = Folder::new();
+    let failed = run_halted(&folder, "KVM internal error. Suberror: 1")
+        .output()
+        .unwrap();
+    expect_code(&failed, 255);
+    assert!(stderr(&failed).contains("Suberror: 1"), "{failed:?}");
+    assert_eq!(qemu_of("n1"), None);
+
+    let mut child = run_halted(&folder, "").spawn().unwrap();
+    wait_for("a machine", &mut child, || qemu_of("n1").is_some());
+    signal(worker(&child), "TERM");
+    assert_eq!(child.wait().unwrap().code(), Some(130));
+}
+
+#[test]
+fn an_unknown_accelerator_is_refused() {
+    let folder = Folder::new();
+    let output = run_command(&folder, &MACHINES)
+        .env("HARNESS_ACCELERATOR", "xen")
+        .output()
+        .unwrap();
+    expect_code(&output, 254);
+    assert!(
+        stderr(&output).contains("auto, kvm or emulation"),
+        "{output:?}"
+    );
 }
