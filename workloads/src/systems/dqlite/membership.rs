@@ -7,6 +7,8 @@
 //!   transfers leadership first, because removing itself can crash it (dqlite #324). The harness then stops
 //!   the removed node permanently, as an application would. With `force` the member keeps running, unless it
 //!   is still joining: it would add itself again, so it is killed first.
+//! - A remove that loses its leader is `ok` if the next leader has committed it. Left indeterminate, it could
+//!   never be repeated, and the node would be out of use for the rest of the load.
 //! - The leader's go-dqlite replaces a removed voter at its next role adjustment.
 //!
 //! In 1.11.5 a removed node that keeps running is not notified. It keeps the old configuration, receives no
@@ -39,7 +41,10 @@ use super::{
     roles::find_member,
     session::{self, NodeConnector},
 };
+use crate::sql;
 
+/// How long a removal that lost its leader waits for the next one.
+const CONFIRM_LIMIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Interval between checks of a joiner's process and log; each check spawns a few processes on the node.
 const LOG_INTERVAL: Duration = Duration::from_millis(750);
@@ -84,6 +89,33 @@ fn left(deadline: Deadline) -> Duration {
     deadline
         .instant()
         .saturating_duration_since(tokio::time::Instant::now())
+}
+
+/// Whether a leader lacks the id, and then commits a write. Its list alone may show an uncommitted change.
+async fn is_removal_committed(via: &Node, id: u64, deadline: Deadline) -> bool {
+    while left(deadline) > RETRY_PAUSE {
+        let answer = async {
+            let mut leader = session::leader_via(via, deadline).await.ok()?;
+            let members = session::members(&mut leader, deadline).await.ok()?;
+            if members.iter().any(|member| member.id == id) {
+                return Some(false);
+            }
+            let connection = &mut leader.connection;
+            connection.open(sql::DATABASE, deadline).await.ok()?;
+            for statement in [
+                "CREATE TABLE IF NOT EXISTS harness_barriers (n INTEGER)",
+                "INSERT INTO harness_barriers VALUES (0)",
+            ] {
+                connection.exec_sql(statement, &[], deadline).await.ok()?;
+            }
+            Some(true)
+        };
+        if let Some(is_committed) = answer.await {
+            return is_committed;
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    false
 }
 
 impl Dqlite {
@@ -200,10 +232,16 @@ impl Dqlite {
         if force {
             self.end_unfinished_join(member, deadline).await;
         }
-        match leader.connection.remove(target.id, deadline).await {
-            Ok(()) => Ok(true),
-            Err(error) => Err(outcome::from_wire_error(&error, Sent::Membership)),
+        let Err(error) = leader.connection.remove(target.id, deadline).await else {
+            return Ok(true);
+        };
+        let error = outcome::from_wire_error(&error, Sent::Membership);
+        if matches!(error, ChangeError::Indeterminate(_))
+            && is_removal_committed(via, target.id, deadline.within(CONFIRM_LIMIT)).await
+        {
+            return Ok(true);
         }
+        Err(error)
     }
 
     /// A node that does not answer is left alone: removing such a node is what force is for.
