@@ -13,9 +13,10 @@ use harness_core::{
         Budget, COMPLETENESS as NAME, CheckInput, CheckResult, Checker, Note, Severity, Verdict,
     },
 };
+use serde::Deserialize;
 use serde_json::json;
 
-use crate::{descriptor::CheckerInfo, reach, selftest, verify::Verifier, words};
+use crate::{descriptor::CheckerInfo, final_reads, reach, selftest, verify::Verifier, words};
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: NAME,
@@ -85,6 +86,7 @@ impl Checker for Completeness {
         result.figures.insert("outage_count".to_owned(), count);
         result.notes = gaps;
         result.notes.extend(answered_again(meta));
+        result.notes.extend(not_running(meta));
         words::finish(result)
     }
 }
@@ -164,6 +166,16 @@ fn unread(input: &CheckInput<'_>) -> Vec<Note> {
         Some(gap("not-read", text))
     };
     nodes.filter_map(|node| note_for(&node.name)).collect()
+}
+
+/// Whether such a member should have run is for `crashes` and `availability` to judge.
+fn not_running(meta: &Meta) -> Option<Note> {
+    let names = Vec::<&str>::deserialize(&meta.workload_options[final_reads::NOT_RUNNING]).ok()?;
+    let text = format!(
+        "no final read went through {}, which did not run",
+        names.join(", ")
+    );
+    Some(words::note("not-running", Severity::Warning, text))
 }
 
 fn answered_again(meta: &Meta) -> Vec<Note> {

@@ -2,7 +2,7 @@
 
 use harness_core::verdict::COMPLETENESS;
 
-use crate::{availability, crashes, faults, logs, membership, registry, replicas};
+use crate::{availability, crashes, faults, final_reads, logs, membership, registry, replicas};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunPart {
@@ -36,9 +36,12 @@ impl RunPart {
             Self::Ledger => is_one_of(&[membership::NAME, faults::CHECKER.name]),
             Self::Views => is_one_of(&[membership::NAME, membership::procedures::NAME]),
             Self::Logs => name == logs::CHECKER.name,
-            Self::Phases => {
-                is_one_of(&[membership::NAME, availability::CHECKER.name, replicas::NAME])
-            }
+            Self::Phases => is_one_of(&[
+                membership::NAME,
+                availability::CHECKER.name,
+                final_reads::NAME,
+                replicas::NAME,
+            ]),
         }
     }
 }

@@ -18,6 +18,7 @@ pub mod crashes;
 mod damage;
 pub mod descriptor;
 pub mod faults;
+pub mod final_reads;
 pub mod generate;
 pub mod inputs;
 mod keyed;
@@ -61,6 +62,7 @@ const ALL: &[descriptor::CheckerInfo] = &[
     txn::descriptor::LIST_APPEND,
     txn::descriptor::RW_REGISTER,
     txn::descriptor::WEAK_ISOLATION,
+    final_reads::CHECKER,
     stats::CHECKER,
     availability::CHECKER,
     completeness::CHECKER,

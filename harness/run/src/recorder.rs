@@ -9,6 +9,7 @@
 //!    removes, which are few, are also kept in memory ([`Recorder::changes`]).
 
 use std::{
+    collections::BTreeSet,
     fs::{File, OpenOptions},
     io::Write,
     path::Path,
@@ -26,6 +27,7 @@ use harness_core::{
 use harness_nemesis::exec::{
     HoldReceiver, NemesisEvent, NemesisLog, OperationHold, PhaseEvent, Phases,
 };
+use harness_workloads::workload::Workload;
 use thiserror::Error;
 use tokio::sync::broadcast;
 
@@ -71,6 +73,8 @@ struct RecorderState {
     last_ns: u64,
     next_process: u64,
     changes: Vec<Event>,
+    workload: Option<Arc<dyn Workload>>,
+    keys: BTreeSet<i64>,
     holds: Vec<(String, HoldReceiver)>,
     closed: bool,
     bytes: u64,
@@ -196,6 +200,10 @@ impl Recorder {
         if membership::is_change_or_procedure(&event.f) {
             state.changes.push(event.clone());
         }
+        let RecorderState { workload, keys, .. } = &mut *state;
+        if let (Some(workload), EventType::Invoke) = (workload, event.event_type) {
+            workload.add_keys(&event.value, keys);
+        }
         let before = state.buffer.len();
         history::encode_event(event, &mut state.buffer);
         if before < CHUNK_BYTES && state.buffer.len() >= CHUNK_BYTES {
@@ -207,6 +215,15 @@ impl Recorder {
         let is_meant = |(f, _): &mut (String, HoldReceiver)| *f == *event.f;
         let meant = state.holds.extract_if(.., is_meant);
         meant.map(|(_, held)| held).collect()
+    }
+
+    /// Collects the keys that this workload's operations use from now on.
+    pub(crate) fn keep_keys_of(&self, workload: Arc<dyn Workload>) {
+        self.shared.state.locked().workload = Some(workload);
+    }
+
+    pub(crate) fn keys(&self) -> Vec<i64> {
+        self.shared.state.locked().keys.iter().copied().collect()
     }
 
     /// Events of joins, removes and procedures so far.

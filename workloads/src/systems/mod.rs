@@ -255,6 +255,12 @@ pub trait System: Send + Sync {
         true
     }
 
+    /// Whether a read returns every write that was acknowledged before it began. A stale read of a set is then
+    /// invalid, and otherwise a warning.
+    fn has_fresh_reads(&self) -> bool {
+        false
+    }
+
     /// Clients that do a workload's operations.
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients>;
 

@@ -6,10 +6,13 @@
 //! | --- | --- | --- |
 //! | txn | `[["append",k,v],["r",k,null]]` | `[["append",k,v],["r",k,[v,…]]]` |
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use async_trait::async_trait;
-use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
+use harness_core::{
+    generator::{BoxGenerator, Combine, OpSpec, from_fn},
+    meta::Meta,
+};
 use rand::Rng;
 use serde_json::{Value, json};
 
@@ -30,7 +33,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     also_on: &[],
     rate: DATA_RATE,
     configure: |_| Ok(Arc::new(Append)),
-    checkers: |_, stale_reads| checkers(stale_reads),
+    checkers,
 };
 
 const ACTIVE_KEYS: u64 = 10;
@@ -38,16 +41,17 @@ const ACTIVE_KEYS: u64 = 10;
 const TRANSACTIONS_PER_KEY: u64 = 16;
 /// Maximum micro-operations per transaction.
 const STEPS_MAX: usize = 4;
+const KEYS_PER_FINAL_READ: usize = 16;
 
 const STALE_READS_REMEDY: &str =
     "A transaction that also writes goes through the log and is not affected.";
 
-fn checkers(stale_reads: Option<&str>) -> Checkers {
+fn checkers(meta: &Meta, stale_reads: Option<&str>) -> Checkers {
     let mut options = json!({});
     if let Some(why) = stale_reads {
         options["explanation_for_realtime"] = json!(format!("{why} {STALE_READS_REMEDY}"));
     }
-    vec![("append", options)]
+    super::with_final_reads(meta, "append", options)
 }
 
 #[derive(Debug)]
@@ -79,6 +83,19 @@ impl Workload for Append {
             },
         );
         super::paced(all.boxed(), load)
+    }
+
+    fn add_keys(&self, value: &Value, keys: &mut BTreeSet<i64>) {
+        let steps = value.as_array().into_iter().flatten();
+        keys.extend(steps.filter_map(|step| step[1].as_i64()));
+    }
+
+    fn reads_of_all(&self, keys: &[i64]) -> Vec<OpSpec> {
+        let steps: Vec<_> = keys.iter().map(|key| ("r", key, ())).collect();
+        let transactions = steps.chunks(KEYS_PER_FINAL_READ);
+        transactions
+            .map(|steps| OpSpec::new("txn", steps))
+            .collect()
     }
 
     fn sql(&self) -> Option<&dyn SqlWorkload> {

@@ -44,7 +44,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
             ..BankParameters::default()
         }))
     },
-    checkers: |_, _| vec![("bank", Value::Null)],
+    checkers: |meta, _| super::with_final_reads(meta, "bank", Value::Null),
 };
 
 /// One in this many operations is a read.
@@ -151,8 +151,8 @@ impl Workload for BankParameters {
         super::paced(all.boxed(), load)
     }
 
-    fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
-        Some(super::read_on_every_thread(OpSpec::new("read", ()), load))
+    fn reads_of_all(&self, _keys: &[i64]) -> Vec<OpSpec> {
+        vec![OpSpec::new("read", ())]
     }
 
     fn sql(&self) -> Option<&dyn SqlWorkload> {

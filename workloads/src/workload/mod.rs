@@ -1,8 +1,9 @@
 //! Workloads. Each is one file with a [`WorkloadDescriptor`] (name, options, checkers) and a [`Workload`] (generator),
 //! and one name in the list below. What an operation does is the business of the system's client.
 
-use std::{any::Any, fmt::Debug, sync::Arc, time::Duration};
+use std::{any::Any, collections::BTreeSet, fmt::Debug, sync::Arc, time::Duration};
 
+use harness_checkers::final_reads;
 use harness_config::options::{OptionError, OptionSpec, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, each_thread, repeat},
@@ -104,9 +105,19 @@ pub trait Workload: Any + Debug + Send + Sync {
     /// The operations while faults are injected.
     fn load(&self, load: &Load) -> BoxGenerator;
 
-    /// The operations once all faults are healed.
-    fn final_reads(&self, _load: &Load) -> Option<BoxGenerator> {
-        None
+    /// Adds the keys that an invocation with this value uses, if [`Self::reads_of_all`] needs them.
+    fn add_keys(&self, _value: &Value, _keys: &mut BTreeSet<i64>) {}
+
+    /// Reads that together return all data. Once the faults are healed, a run does them through every running member,
+    /// until the members agree or the settle time is over.
+    fn reads_of_all(&self, _keys: &[i64]) -> Vec<OpSpec> {
+        Vec::new()
+    }
+
+    /// The operations once all faults are healed. A run uses them if [`Self::reads_of_all`] has none.
+    fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
+        let read = self.reads_of_all(&[]).pop()?;
+        Some(read_on_every_thread(read, load))
     }
 
     /// Its parameters, if it changes the membership.
@@ -118,6 +129,14 @@ pub trait Workload: Any + Debug + Send + Sync {
     fn sql(&self) -> Option<&dyn SqlWorkload> {
         None
     }
+}
+
+/// A workload's own checker, and `final-reads` if the run has read through each member.
+fn with_final_reads(meta: &Meta, checker: &'static str, options: Value) -> Checkers {
+    let mut all = vec![(checker, options)];
+    let readers = meta.workload_options.get(final_reads::READERS);
+    all.extend(readers.map(|_| (final_reads::NAME, Value::Null)));
+    all
 }
 
 /// The parameters of every generator.

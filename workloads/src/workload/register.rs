@@ -10,7 +10,7 @@
 //! | write | `[k, v]` | the same |
 //! | cas | `[k, [old, new]]` | the same; a mismatch is a `fail` |
 
-use std::{str::FromStr, sync::Arc};
+use std::{collections::BTreeSet, str::FromStr, sync::Arc};
 
 use async_trait::async_trait;
 use harness_config::options::{OptionSpec, Type};
@@ -66,7 +66,7 @@ fn checkers(meta: &Meta, stale_reads: Option<&str>) -> Checkers {
     {
         options["stale_read_explanation"] = json!(format!("{why} {STALE_READS_REMEDY}"));
     }
-    vec![("linearizable", options)]
+    super::with_final_reads(meta, "linearizable", options)
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -153,6 +153,16 @@ impl Workload for RegisterParameters {
             .boxed()
         });
         super::paced(keys.boxed(), load)
+    }
+
+    fn add_keys(&self, value: &Value, keys: &mut BTreeSet<i64>) {
+        keys.extend(value[0].as_i64());
+    }
+
+    fn reads_of_all(&self, keys: &[i64]) -> Vec<OpSpec> {
+        keys.iter()
+            .map(|key| OpSpec::new("read", (key, ())))
+            .collect()
     }
 
     fn sql(&self) -> Option<&dyn SqlWorkload> {

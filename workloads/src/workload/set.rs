@@ -32,8 +32,15 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     also_on: &[],
     rate: DATA_RATE,
     configure: |_| Ok(workload()),
-    checkers: |_, _| vec![("set-full", Value::Null)],
+    checkers: |meta, _| {
+        let promise = meta.workload_options.get(FRESH_READS);
+        let options = promise.map(|is_fresh| json!({ "linearizable": is_fresh }));
+        vec![("set-full", options.unwrap_or_default())]
+    },
 };
+
+/// Set in `workload_options` if the system promises fresh reads.
+pub const FRESH_READS: &str = "fresh_reads";
 
 /// One in this many operations is a read. Reads are rare because each returns all elements.
 const READ_ONE_IN: u32 = 40;
@@ -61,8 +68,8 @@ impl Workload for Set {
         super::paced(all.boxed(), load)
     }
 
-    fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
-        Some(super::read_on_every_thread(OpSpec::new("read", ()), load))
+    fn reads_of_all(&self, _keys: &[i64]) -> Vec<OpSpec> {
+        vec![OpSpec::new("read", ())]
     }
 
     fn sql(&self) -> Option<&dyn SqlWorkload> {

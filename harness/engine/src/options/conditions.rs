@@ -83,11 +83,16 @@ pub fn check_names(scenario: &Scenario) -> Result<(), YamlError> {
 /// Checks that the checkers of a run with this configuration can reproduce the scenario.
 pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(), YamlError> {
     let (workload, simulated) = (config.workload.name(), config.system.simulated);
+    let mut workload_options = config.workload.options();
+    if let Some(options) = workload_options.as_object_mut() {
+        // The run will record them.
+        options.insert(harness_checkers::final_reads::READERS.to_owned(), ().into());
+    }
     let meta = Meta {
         system: config.system.name.to_owned(),
         simulated,
         workload: workload.to_owned(),
-        workload_options: config.workload.options(),
+        workload_options,
         ..Meta::default()
     };
     let checkers = judges::checker_options(&meta).into_iter();

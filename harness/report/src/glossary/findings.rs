@@ -31,6 +31,7 @@ findings! {
     "initial-value-too-late", ["weak-isolation"], "A transaction read a key's initial value although it must have seen a write to it.";
     "causality-cycle", ["weak-isolation"], "Session order and reads form a cycle, so a transaction depends on itself.";
     "commit-order-cycle", ["weak-isolation"], "The reads force each of several transactions to commit before another, in a cycle.";
+    "members-differ", ["final-reads"], "Members still returned different data after the last write and the settle time.";
     "not-recovered", ["availability"], "A node accepted no write within the recovery timeout after the last heal.";
     "crash", ["crashes"], "A process died of a signal such as SIGSEGV or SIGABRT, or dumped core while stopping.";
     "killed", ["crashes"], "A process was killed, and not by the harness; the OOM killer is a possible cause.";

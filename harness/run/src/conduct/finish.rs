@@ -1,6 +1,6 @@
-//! The phases after healing: recovery, final reads, shutdown and collection.
+//! The phases after healing: recovery, shutdown and collection.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
 use harness_core::{
     event::Event,
@@ -8,6 +8,7 @@ use harness_core::{
     generator::{
         BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec, ThreadSet, each_thread, repeat,
     },
+    meta::{NodeData, Unread},
 };
 use harness_workloads::{client::Clients, replicas};
 use tokio::task::JoinSet;
@@ -43,7 +44,7 @@ impl WithoutLost {
 
 impl Generator for WithoutLost {
     fn advance(&mut self, context: &Context<'_>) {
-        self.inner.advance(context);
+        context.within(&self.threads(), |context| self.inner.advance(context));
     }
 
     fn peek(&self, context: &Context<'_>) -> Next {
@@ -91,8 +92,8 @@ impl ActiveRun<'_> {
         .await
     }
 
-    /// Stops each thread once its node is lost. Meant for generators built with `each_thread`.
-    fn without_lost(
+    /// Stops each thread once its node is lost.
+    pub(super) fn without_lost(
         &self,
         generator: BoxGenerator,
         clients: &dyn Clients,
@@ -110,26 +111,6 @@ impl ActiveRun<'_> {
             heartbeat,
         }
         .boxed()
-    }
-
-    pub(super) async fn final_reads(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let has_data = self.membership.is_none() || self.setup.system.has_clients();
-        let generator = self.setup.workload.final_reads(&self.load_parameters());
-        let Some(generator) = generator.filter(|_| has_data) else {
-            return Ok(());
-        };
-        self.begin_phase("final-reads", None)?;
-        let (clients, deadlines) = (self.clients(), self.deadlines());
-        let concurrency = self.setup.concurrency;
-        self.interpret(InterpreterCall {
-            generator: self.without_lost(generator, &*clients, concurrency),
-            clients,
-            concurrency,
-            deadlines,
-            recorder: recorder.clone(),
-            cancel: Cancel::new(),
-        })
-        .await
     }
 
     /// Digests each node's copy of the database. A single change is judged by its membership alone.
@@ -170,11 +151,15 @@ impl ActiveRun<'_> {
     }
 
     /// The faults in the ledger so far.
-    pub(super) fn recorded_faults(&self) -> Vec<fault::FaultRecord> {
-        let ledger = std::fs::read(self.setup.folder.path("ledger.jsonl")).unwrap_or_default();
-        fault::decode(&ledger)
-            .map(|lines| fault::fold(&lines))
-            .unwrap_or_default()
+    pub(super) fn recorded_faults(&self) -> Result<Vec<fault::FaultRecord>, String> {
+        if self.executor.is_none() {
+            return Ok(Vec::new());
+        }
+        let unread = |error: &dyn Display| format!("ledger.jsonl cannot be read: {error}");
+        let path = self.setup.folder.path("ledger.jsonl");
+        let ledger = std::fs::read(path).map_err(|error| unread(&error))?;
+        let lines = fault::decode(&ledger).map_err(|error| unread(&error))?;
+        Ok(fault::fold(&lines))
     }
 
     pub(super) async fn collect(&mut self, ended_wall_ns: u64) {
@@ -187,13 +172,23 @@ impl ActiveRun<'_> {
             heartbeat: self.heartbeat.as_ref(),
         };
         let causes = collect::ExitCauses {
-            faults: &faults,
+            faults: faults.as_deref().unwrap_or_default(),
             changes: &collect::change_spans(&self.changes),
             began_wall_ns,
             started_wall_ns: self.meta.started_wall_ns,
             ended_wall_ns,
         };
         let problems = collecting.gather(&mut self.meta.nodes, &causes).await;
+        if let Err(why) = faults {
+            // Without the faults, an exit that one of them caused would count as a crash.
+            for node in &mut self.meta.nodes {
+                node.exits.clear();
+                node.unread.push(Unread {
+                    what: NodeData::Exits,
+                    why: why.clone(),
+                });
+            }
+        }
         for remark in problems.remarks {
             tracing::warn!("{remark}");
         }

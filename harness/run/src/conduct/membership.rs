@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// How long sources may differ after a disturbance, unless the system specifies it. Matches the checkers.
-const SETTLE: Duration = Duration::from_secs(30);
+pub(super) const SETTLE: Duration = Duration::from_secs(30);
 /// Extra sampling intervals to wait after the settle time.
 const SETTLE_MARGIN_INTERVALS: u32 = 2;
 /// Sampling intervals to wait after a retried join, enough to contain one whole round.

@@ -10,7 +10,7 @@
 //!
 //! Checking is separate: [`crate::judge`] works from the run's folder alone, for new and stored runs alike.
 //!
-//! This file orders the phases; `form`, `load`, `finish`, `settle`, `membership` and `procedures` implement them. `point` is the
+//! This file orders the phases; its modules implement them. `point` is the
 //! shorter sequence for a single change, as at a crash point of a sweep.
 
 use std::{
@@ -36,7 +36,7 @@ use harness_workloads::{
     client::Clients,
     judges,
     systems::{System, SystemError, alterations::Release},
-    workload::Workload,
+    workload::{Workload, set},
 };
 use thiserror::Error;
 
@@ -59,6 +59,7 @@ use crate::{
 };
 
 mod bootstrap;
+mod final_reads;
 mod finish;
 mod form;
 mod load;
@@ -303,6 +304,13 @@ impl<'a> ActiveRun<'a> {
         self.setup.folder.write_meta(&self.meta)
     }
 
+    /// Stores a fact for the checkers in `workload_options`.
+    fn record_fact(&mut self, name: &str, value: serde_json::Value) {
+        if let Some(options) = self.meta.workload_options.as_object_mut() {
+            options.insert(name.to_owned(), value);
+        }
+    }
+
     fn start_heartbeat(&mut self, clock: RunClock) {
         let heartbeat = Heartbeat::start(&self.setup.nodes, clock, self.setup.heartbeat);
         let heartbeat = Arc::new(heartbeat);
@@ -354,6 +362,9 @@ impl<'a> ActiveRun<'a> {
         if let Some(membership_run) = &self.membership {
             membership_run.record_facts(&self.setup, &mut self.meta.workload_options);
         }
+        if self.setup.system.has_fresh_reads() {
+            self.record_fact(set::FRESH_READS, true.into());
+        }
         match self.setup.point.clone() {
             Some(point) => self.point(point).await,
             None => self.run_full().await,
@@ -374,6 +385,7 @@ impl<'a> ActiveRun<'a> {
         self.setup.folder.write_plan(&self.setup.plan.to_plan())?;
         let clock = self.set_origin();
         let recorder = self.setup.folder.recorder(clock)?;
+        recorder.keep_keys_of(Arc::clone(&self.setup.workload));
         self.start_heartbeat(clock);
         if !self.load_forms() {
             self.start_sampler(clock)?;

@@ -135,7 +135,8 @@ impl ActiveRun<'_> {
         let until = Instant::now() + Duration::from_millis(delay_ms) + scaled(LATE_LIMIT);
         while Instant::now() < until
             && !self.cancel.is_raised()
-            && self.recorded_faults().len() < self.setup.plan.faults.len()
+            && self.recorded_faults().map_or(0, |faults| faults.len())
+                < self.setup.plan.faults.len()
         {
             sleep(POLL_INTERVAL).await;
         }

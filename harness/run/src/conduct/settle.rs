@@ -74,7 +74,10 @@ impl ActiveRun<'_> {
         };
         let history = history::pair(recorder.changes())
             .map_err(|error| ConductError::Membership(error.to_string()))?;
-        let (faults, meta) = (self.recorded_faults(), self.meta.clone());
+        let Ok(faults) = self.recorded_faults() else {
+            return Ok(false);
+        };
+        let meta = self.meta.clone();
         let needed = Duration::from_millis(rule.hold_ms)
             + (self.setup.sample_interval + READ_TIMEOUT) * KEPT_ROUNDS;
         let rest = || {

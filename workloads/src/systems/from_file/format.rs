@@ -245,6 +245,9 @@ pub struct ClientProgram {
     pub workloads: Vec<String>,
     #[serde(default)]
     pub at: ClientAt,
+    /// Its reads return every write that was acknowledged before. A stale read of set is then invalid, not a warning.
+    #[serde(default, rename = "fresh-reads")]
+    pub fresh_reads: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, serde::Serialize, JsonSchema)]

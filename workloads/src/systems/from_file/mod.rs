@@ -260,6 +260,13 @@ impl System for FileSystem {
             .has_client_for(crate::workload::set::DESCRIPTOR.name)
     }
 
+    fn has_fresh_reads(&self) -> bool {
+        self.file
+            .client
+            .as_ref()
+            .is_some_and(|client| client.fresh_reads)
+    }
+
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
         Arc::new(clients::ProgramClients::new(self, nodes, workload))
     }

@@ -83,7 +83,7 @@ impl SimBug {
     pub const fn workloads(self) -> &'static [&'static str] {
         match self {
             Self::LostWrite => &["register", "set", "append", "membership"],
-            Self::StaleRead => &["register", "append"],
+            Self::StaleRead => &["register", "set", "append"],
             Self::VanishedElement => &["set", "membership"],
             Self::BrokenTotal => &["bank"],
             Self::HalfJoin | Self::LostMember | Self::Resurrection | Self::GhostAfterRemove => {
@@ -221,6 +221,10 @@ impl System for Sim {
             state.accounts = parameters.initial().collect();
         }
         Ok(())
+    }
+
+    fn has_fresh_reads(&self) -> bool {
+        true
     }
 
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {

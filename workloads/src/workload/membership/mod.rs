@@ -484,8 +484,8 @@ impl Workload for MembershipParameters {
             .boxed()
     }
 
-    fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
-        Set.final_reads(load)
+    fn reads_of_all(&self, keys: &[i64]) -> Vec<OpSpec> {
+        Set.reads_of_all(keys)
     }
 
     fn membership(&self) -> Option<&Self> {

@@ -1,0 +1,246 @@
+//! `final-reads`: once nothing is written any more, every running member gives the same answers.
+//!
+//! A run repeats each final read until the members agree or the settle time is over, so only a member's last try
+//! counts. Two answers that differ are **invalid**, even if each is legal by itself, as old balances with the right
+//! total are. A member whose last try failed makes the verdict **unknown**. For sets, `set-full` does both.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use harness_core::{
+    event::Process,
+    history::{History, Operation, Outcome},
+    meta::{Meta, Phase},
+    verdict::{
+        Budget, CheckInput, CheckResult, Checker, Severity, Verdict, WITNESS_LIMIT, Witness,
+    },
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{
+    descriptor::CheckerInfo,
+    selftest::family::{Bug, Family, Judge, SimulatedRun},
+    verify::{Finding, Verifier},
+    words,
+};
+
+pub const NAME: &str = "final-reads";
+pub const PHASE: &str = "final-reads";
+/// The field of `workload_options` with the members through which the run read.
+pub const READERS: &str = "final_readers";
+/// The field of `workload_options` with the members that it left out, because their process had ended.
+pub const NOT_RUNNING: &str = "not_running_at_end";
+const DIFFER: &str = "members-differ";
+const NOT_READ: &str = "not-read";
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    verifier: Verifier::Each(verify),
+    planted: || vec![planted_bugs()],
+    ..CheckerInfo::new(
+        NAME,
+        "at the end of a run, every running member returns the same data",
+        |_, _| Ok(Box::new(MembersAgree)),
+    )
+};
+
+struct MembersAgree;
+
+/// For each request, the last try through each member.
+fn last_tries<'a>(input: &CheckInput<'a>) -> BTreeMap<String, BTreeMap<&'a str, &'a Operation>> {
+    let phase = input.meta.phase(PHASE);
+    let start_ns = phase.map_or(u64::MAX, |phase| phase.start_ns.unsigned_abs());
+    let mut tries: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    let operations = input.history.operations.iter();
+    for read in operations.filter(|read| read.invoked_ns >= start_ns) {
+        let request = format!("{} {}", read.f, read.input.read());
+        let member = read.node.as_deref().unwrap_or_default();
+        tries.entry(request).or_default().insert(member, read);
+    }
+    tries
+}
+
+impl Checker for MembersAgree {
+    fn name(&self) -> &str {
+        NAME
+    }
+
+    fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+        let Ok(members) = Vec::<&str>::deserialize(&input.meta.workload_options[READERS]) else {
+            let summary = "no run has read through each member";
+            return CheckResult::new(NAME, Verdict::NotApplicable, summary);
+        };
+        let requests = last_tries(input);
+        let mut result = CheckResult::new(NAME, Verdict::Unknown, "");
+        let (mut unread, mut differing) = (BTreeSet::new(), 0);
+        for tries in requests.values() {
+            if let Err(limit) = budget.spend(0) {
+                return CheckResult::new(
+                    NAME,
+                    Verdict::Unknown,
+                    format!("{limit} while comparing"),
+                );
+            }
+            let mut answered = Vec::new();
+            for member in &members {
+                let last = tries.get(member).copied();
+                match last.filter(|read| read.outcome == Outcome::Ok) {
+                    Some(read) => answered.push(read),
+                    None => drop(unread.insert(*member)),
+                }
+                if let Some(error) = last.and_then(|read| read.error.as_ref()) {
+                    let why = words::excerpt(error.message.as_bytes());
+                    let text = format!("the last read through {member} failed: {why}");
+                    result
+                        .notes
+                        .push(words::note(NOT_READ, Severity::Error, text));
+                }
+            }
+            result.looked_at += answered.len() as u64;
+            if let Some(witness) = difference(&answered) {
+                differing += 1;
+                result
+                    .witnesses
+                    .extend((differing <= WITNESS_LIMIT).then_some(witness));
+            }
+        }
+        let reads = words::plural(requests.len(), "final read", "final reads");
+        (result.verdict, result.summary) = if differing > 0 {
+            let count = words::count(differing);
+            (
+                Verdict::Invalid,
+                format!("members differ in {count} of {reads}"),
+            )
+        } else if requests.is_empty() {
+            (
+                Verdict::Unknown,
+                "no member could be read at the end".to_owned(),
+            )
+        } else if !unread.is_empty() {
+            let names = Vec::from_iter(unread).join(", ");
+            (
+                Verdict::Unknown,
+                format!("the data of {names} could not be read at the end"),
+            )
+        } else {
+            (
+                Verdict::Valid,
+                format!("{} agree in {reads}", members.join(", ")),
+            )
+        };
+        result
+            .figures
+            .insert("differing_count".to_owned(), json!(differing));
+        words::finish(result)
+    }
+}
+
+/// Sets the rarest answer against the most common one.
+fn difference(reads: &[&Operation]) -> Option<Witness> {
+    let mut by_answer: BTreeMap<String, Vec<&Operation>> = BTreeMap::new();
+    for read in reads {
+        let answer = read.output.read().to_string();
+        by_answer.entry(answer).or_default().push(read);
+    }
+    if by_answer.len() < 2 {
+        return None;
+    }
+    let rare = by_answer.values().min_by_key(|group| group.len())?;
+    let common = by_answer.values().max_by_key(|group| group.len())?;
+    let [few, most] = [rare, common].map(|group| words::nodes_of(group.iter().copied()).join(", "));
+    let (odd, usual) = (rare[0].output.read(), common[0].output.read());
+    // Of a transaction, only the first step that differs is shown.
+    let [odd_steps, usual_steps] =
+        [&odd, &usual].map(|answer| answer.as_array().into_iter().flatten());
+    let step = odd_steps
+        .zip(usual_steps)
+        .find(|(one, other)| one != other && one.is_array());
+    let (odd, usual) = step.unwrap_or((&odd, &usual));
+    let story = format!(
+        "After the last write and the settle time, {few} still returned {}, and {most} returned {}.",
+        words::show(odd),
+        words::show(usual)
+    );
+    let title = format!("The data of {few} differs from that of {most}.");
+    Some(words::witness(
+        DIFFER,
+        &title,
+        story,
+        &[rare[0], common[0]],
+        &[rare[0].index],
+    ))
+}
+
+fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+    let all = input.history.operations.iter();
+    let is_last_answer = |read: &&Operation| {
+        let mut same = all
+            .clone()
+            .filter(|other| other.node == read.node && other.f == read.f);
+        read.outcome == Outcome::Ok
+            && !same.any(|other| other.index > read.index && other.input == read.input)
+    };
+    let named = all
+        .clone()
+        .filter(|read| witness.operations.contains(&read.index));
+    let proved = matches!(
+        Vec::from_iter(named.filter(is_last_answer))[..],
+        [one, other] if one.input == other.input && one.output != other.output
+    );
+    Finding::of(
+        proved,
+        "these are not two different last answers to one read",
+    )
+}
+
+/// Two rounds through three members, one of which lags in the first.
+fn planted_bugs() -> Family {
+    const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
+    let make = |seed: u64, bug: Option<usize>| {
+        let read = |number: u64| {
+            let is_odd = number % 3 == seed % 3 && (number < 3 || bug.is_some());
+            let fails = is_odd && number >= 3 && bug == Some(1);
+            let error = harness_core::event::OpError {
+                kind: "no-leader".to_owned(),
+                message: "it knows no leader".to_owned(),
+            };
+            let moved = u64::from(is_odd);
+            Operation {
+                index: 2 * number,
+                invoked_ns: 2 * number,
+                process: Process::Client(number),
+                node: Some(MEMBERS[number as usize % 3].into()),
+                f: "read".into(),
+                input: Value::Null.into(),
+                outcome: if fails { Outcome::Fail } else { Outcome::Ok },
+                completed_index: Some(2 * number + 1),
+                completed_ns: Some(2 * number + 1),
+                output: json!({"0": 10 - moved, "1": 10 + moved}).into(),
+                error: fails.then(|| error.into()),
+            }
+        };
+        let history = History {
+            operations: (0..6).map(read).collect(),
+            ..History::default()
+        };
+        let meta = Meta {
+            phases: vec![Phase {
+                name: PHASE.to_owned(),
+                start_ns: 0,
+                end_ns: None,
+            }],
+            workload_options: json!({ READERS: MEMBERS }),
+            ..Meta::default()
+        };
+        Some(SimulatedRun::of_history(history, meta))
+    };
+    Family {
+        name: NAME,
+        judge_all: None,
+        judges: vec![Judge::new(NAME)],
+        bugs: vec![
+            Bug::new("member-stays-behind").found_by(NAME, &[DIFFER]),
+            Bug::new("member-not-read").found_by(NAME, &[NOT_READ]),
+        ],
+        make: Box::new(make),
+    }
+}
