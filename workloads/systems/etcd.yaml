@@ -92,3 +92,4 @@ crash-points: 'etcd/server/(v3/)?(etcdserver(/api/(membership|snap))?\.|wal\.(Cr
 client:
   run: python3 -IS {files}/client.py
   workloads: [register, set, append]
+  fresh-reads: true

@@ -2,6 +2,7 @@
 
 mod campaign;
 mod defects;
+mod end_of_run;
 mod explore;
 mod faults;
 mod file_sweep;

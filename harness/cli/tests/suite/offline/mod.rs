@@ -236,6 +236,7 @@ fn planted_bugs_are_found_with_a_witness() {
     for (workload, plant, judge) in [
         ("register", "lost-write", "linearizable"),
         ("register", "stale-read", "linearizable"),
+        ("set", "stale-read", "set-full"),
         ("set", "lost-write", "set-full"),
         ("set", "vanished-element", "set-full"),
         ("bank", "broken-total", "bank"),
