@@ -87,7 +87,7 @@ pub(super) fn linearizable_membership(
             judgement.notes.push(match list_anomaly(analysis) {
                 Some(_) => words::note(
                     "uncommitted-change",
-                    Severity::Warning,
+                    Severity::Info,
                     format!("A change of {name} was listed before it was committed, and then undone, as raft allows. {story}"),
                 ),
                 None => words::note(

@@ -56,6 +56,9 @@ const SERVES_TIMEOUT: Duration = Duration::from_secs(2);
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The minimum wait for a stop, so that it can be observed even close to the deadline.
 const STOP_WAIT_MIN_S: u64 = 1;
+/// How long a removed node may take to stop before it is killed. It has no role to hand over, but looks for a
+/// leader for a minute if it knows none.
+const RETIRE_WAIT_S: u32 = 15;
 /// How much of a joiner's log is read, in bytes.
 const LOG_LIMIT_BYTES: usize = 256 * 1024;
 
@@ -358,9 +361,12 @@ impl Membership for Dqlite {
             return Ok(());
         }
         let wait_s = left(deadline).as_secs().max(STOP_WAIT_MIN_S);
-        let wait_s =
-            u32::try_from(wait_s).map_or(paths::STOP_WAIT_S, |s| s.min(paths::STOP_WAIT_S));
-        match self.retire(member, wait_s).await {
+        let wait_s = u32::try_from(wait_s).map_or(RETIRE_WAIT_S, |s| s.min(RETIRE_WAIT_S));
+        let mut retired = self.retire(member, wait_s).await;
+        if retired.is_err() && self.kill(member).await.is_ok() {
+            retired = self.retire(member, wait_s).await;
+        }
+        match retired {
             Ok(_) => Ok(()),
             Err(error) => {
                 let message = format!(

@@ -12,7 +12,7 @@
 //! - removes never take the certain members below the floor; nodes in doubt or being removed do not count;
 //! - a possible member never joins: a node in doubt is removed first, and skipped after [`TRIES`] refusals
 //!   (the final phase retries it);
-//! - a forced removal that was refused because the member leads is followed by a plain one;
+//! - a forced removal that was refused because the member leads is followed by a plain one, without a backoff;
 //! - changes are sequential unless `concurrent` is allowed; a batch of joins counts as one change;
 //! - the joins of a batch are invoked back to back, once each has a free thread.
 
@@ -305,6 +305,9 @@ impl ChangeGenerator {
         if event_type == EventType::Ok {
             node.tries = 0;
             node.not_before_ns = 0;
+        } else if node.leads && change.force {
+            // The cluster works now. After a backoff the next fault would often have begun.
+            self.next_ns = time_ns;
         } else {
             node.tries += 1;
             let pause_ns = length::ns(PAUSE).saturating_mul(u64::from(node.tries));
@@ -438,7 +441,9 @@ mod tests {
                 value: serde_json::Value::Null,
                 error: Some(op_error(kind, String::new())),
             };
+            let tries = generator.nodes[&nodes[1]].tries;
             generator.ended(&remove, &end);
+            assert_eq!(generator.nodes[&nodes[1]].tries > tries, kind == "busy");
         }
     }
 }
