@@ -5,6 +5,7 @@
 //! fired, even if other lanes cover that kind. A fault that was not observed, or that a node healed by
 //! itself, earns no coverage. Failed heals are reported.
 
+mod met;
 mod planted;
 
 use harness_core::{
@@ -142,6 +143,7 @@ impl Checker for Faults {
                 .notes
                 .push(words::note("problem", Severity::Info, text));
         }
+        result.notes.extend(met::warnings(input));
         result.looked_at = faults.len() as u64;
         let of = |what: fn(&FaultRecord) -> bool| faults.iter().filter(|fault| what(fault)).count();
         result.figures = [

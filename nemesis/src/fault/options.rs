@@ -6,7 +6,7 @@
 //! bandwidth 64kbit  1mbit       1 kbit to 100 gbit a second
 //! bytes     4096  64KiB  2MiB   0 to 1 TiB
 //! count     3                   0 to 1,000,000
-//! pattern   open-*              letters, digits and . _ - * ?
+//! pattern   open-*  wal/*.wal   letters, digits and . _ - * ?, with / between names
 //! shift     +60s  -250ms        1 ms to 366 days, either way
 //! drift     +5%  -200ppm        1 ppm to 50%, either way
 //! ```
@@ -37,7 +37,7 @@ pub enum OptionType {
     Bandwidth,
     Bytes,
     Count,
-    /// A glob for a file name.
+    /// A glob for a file name, or for the end of a path.
     Pattern,
     OneOf(&'static [&'static str]),
     /// Some of these joined by `+`, or `all`.
@@ -58,7 +58,9 @@ impl OptionType {
             Self::Bandwidth => "bits per second such as 64kbit or 1mbit",
             Self::Bytes => "bytes such as 4096, 64KiB or 2MiB",
             Self::Count => "a number",
-            Self::Pattern => "a file's name with * and ?, such as open-*",
+            Self::Pattern => {
+                "a file's name or the end of its path, with * and ?, such as open-* or wal/*.wal"
+            }
             Self::OneOf(words) => return enumerate(words, "or"),
             Self::SomeOf(words) => return enumerate(words, "and") + " joined by +, or all",
             Self::Shift => "a time with its sign such as +60s or -250ms",
@@ -230,6 +232,30 @@ impl FaultOptions {
     }
 }
 
+/// A slash begins the next option, except within a path.
+fn join_paths(declared: &[OptionInfo], pieces: &[&str]) -> Vec<String> {
+    let shape = |piece: &str| {
+        let name = piece.split('=').next();
+        Some(
+            declared
+                .iter()
+                .find(|option| Some(option.name) == name)?
+                .shape,
+        )
+    };
+    let mut joined: Vec<String> = Vec::new();
+    for piece in pieces {
+        let is_option = piece.contains('=') || shape(piece).is_some();
+        match joined.last_mut() {
+            Some(path) if !is_option && shape(path) == Some(OptionType::Pattern) => {
+                *path += &format!("/{piece}")
+            }
+            _ => joined.push((*piece).to_owned()),
+        }
+    }
+    joined
+}
+
 /// Splits `NAME=VALUE` pieces and checks the names.
 fn split(
     kind: &'static str,
@@ -238,8 +264,8 @@ fn split(
 ) -> Result<BTreeMap<String, String>, FaultOptionError> {
     let names: Vec<&str> = declared.iter().map(|option| option.name).collect();
     let mut given = BTreeMap::new();
-    for piece in pieces {
-        let text = (*piece).to_owned();
+    for piece in join_paths(declared, pieces) {
+        let text = piece.clone();
         let Some(first) = declared.first() else {
             return Err(FaultOptionError::HasNone { kind, text });
         };
@@ -297,8 +323,8 @@ fn read(shape: OptionType, text: &str) -> Option<OptionValue> {
         OptionType::Count => number(between(parse_digits(text)?, 0, COUNT_MAX)?),
         OptionType::Pattern => {
             let fits = |c: char| c.is_ascii_alphanumeric() || "._-*?".contains(c);
-            let good =
-                !text.is_empty() && text.len() <= PATTERN_MAX_CHARS && text.chars().all(fits);
+            let is_name = |name: &str| !["", ".", ".."].contains(&name) && name.chars().all(fits);
+            let good = text.len() <= PATTERN_MAX_CHARS && text.split('/').all(is_name);
             good.then(|| OptionValue::Word(text.to_owned()))
         }
         OptionType::OneOf(words) => words

@@ -29,6 +29,7 @@ use crate::{
         report::{HealOutcome, NodeFailure, reason},
     },
     error::{PREPARE_LIMIT, PrepareError},
+    faults::shared::met,
 };
 
 /// How long a script may take: filling a disk of some gigabytes takes a while.
@@ -249,7 +250,14 @@ async fn inject_node(
         active.down.insert(id);
         texts.extend(kill(&fault, &[at]).await.into_iter().map(|seen| seen.text));
     }
-    let output = run_script(&cluster.nodes[at], &scripts.inject).await?;
+    let mut inject = Exec::shell(&scripts.inject).timeout(scaled(SCRIPT_TIMEOUT));
+    if let Some(system) = &cluster.capabilities.log_files {
+        let logs = system.log_files(&cluster.nodes[at]);
+        let logs = Vec::from_iter(logs.iter().map(|log| log.to_string_lossy()));
+        inject.env.push((met::LOGS.to_owned(), logs.join("\n")));
+    }
+    let output = run(&cluster.nodes[at], inject).await;
+    let output = output.map_err(|trouble| trouble.text)?.stdout_text();
     texts.extend(output.lines().map(str::to_owned));
     if !fault.kind.keeps_node_down && active.down.remove(&id) {
         let deadline = Instant::now() + scaled(START_LIMIT);

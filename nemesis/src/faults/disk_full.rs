@@ -1,8 +1,12 @@
 //! Fills the file system of the data folder.
 
+use harness_core::fault::error_messages;
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::mount::{MOUNT, OPTION, TRIAL, check_own};
+use super::shared::{
+    met,
+    mount::{MOUNT, OPTION, TRIAL, check_own},
+};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -72,9 +76,10 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          echo \"{BALLOON} is removed, a write succeeded, $free KiB free\"\n\
          else echo 'the data folder is gone, and the filler file with it'; fi\n"
     );
+    let advice = "it may write into space that it had allocated: raise --rate, or keep the fault on for longer";
     Scripts {
-        inject,
+        inject: met::note_log_ends() + &inject,
         observe,
-        heal,
+        heal: heal + &met::report_from_logs("ENOSPC", error_messages(FAULT.name), advice),
     }
 }

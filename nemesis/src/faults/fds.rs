@@ -1,5 +1,8 @@
 //! Lowers the limit of open files of the running process. A process started later has no such limit.
 
+use harness_core::fault::error_messages;
+
+use super::shared::met;
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -42,15 +45,17 @@ fn check(_env: &ScriptEnv) -> String {
 
 fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let spare = options.number("spare");
+    let advice = "it must open a file or a connection meanwhile: raise --rate, keep the fault on for longer, or restart another node";
     Scripts {
-        inject: format!(
-            "{}{LOWEST_FREE}{LIMITS}old=$(limits $pid)\nset -- $old\n\
+        inject: met::note_log_ends()
+            + &format!(
+                "{}{LOWEST_FREE}{LIMITS}old=$(limits $pid)\nset -- $old\n\
              to=$(( $(free $pid) + {spare} ))\n[ \"$1\" = unlimited ] || [ \"$to\" -le \"$1\" ] || to=$1\n\
              echo \"$pid $start $1 $2 $to\" >\"$notes/process\" || exit 1\n\
              prlimit --pid $pid --nofile=$to:$2 || exit 1\n\
              echo \"process $pid may have files open up to number $to, before up to $1\"\n",
-            process(env)
-        ),
+                process(env)
+            ),
         // If the process has closed files since, the limit is lowered further.
         observe: format!(
             "{}{LOWEST_FREE}{LIMITS}[ -n \"$there\" ] || {{ echo 'unseen its process has ended'; exit 0; }}\n\
@@ -71,6 +76,6 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
              echo \"process $pid may have files open up to number $soft again\"\n\
              else echo \"process ${{pid:-that was to be limited}} is gone, and its limit with it\"; fi\n",
             read_notes("soft hard to")
-        ),
+        ) + &met::report_from_logs("EMFILE", error_messages(FAULT.name), advice),
     }
 }

@@ -2,7 +2,10 @@
 
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::layer::{self, FIND, LAYER, begin};
+use super::shared::{
+    layer::{self, FIND, LAYER, begin},
+    met,
+};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -84,13 +87,18 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
         folder = env.folder(),
         text = text(errno),
     );
+    let met = met::report(
+        "[ $((${1:-0} + ${2:-0} + ${3:-0})) -gt 0 ]",
+        "calls of the system failed",
+        "no call of the system failed; raise share or --rate, add to ops, or keep the fault on for longer",
+    );
     let heal = format!(
         "{FIND}said=$(tell pass) || fail 'the layer does not let everything pass'\n\
          set -- $(echo \"$said\" | sed -n 's/^refused //p')\n\
          dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null && dd if=\"$folder/{TRIAL}\" of=/dev/null 2>/dev/null; ok=$?\n\
          rm -f \"$folder/{TRIAL}\"\n[ $ok = 0 ] || fail 'a write is still refused'\n\
          echo \"everything passes: a write, a sync and a read succeeded; of the system's had failed $1 reads, $2 writes, $3 syncs\"\n\
-         else echo 'the layer is gone, and its errors with it'; fi\n"
+         {met}else echo 'the layer is gone, and its errors with it'; fi\n"
     );
     Scripts {
         inject,

@@ -2,7 +2,10 @@
 
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::layer::{self, FIND, LAYER, begin};
+use super::shared::{
+    layer::{self, FIND, LAYER, begin},
+    met,
+};
 use crate::fault::{
     AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -62,6 +65,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     };
     let inject = format!(
         "{begin}said=$(\"$folder.layer/agent\" layer-tell \"$folder\" lose{names}{tear}) || exit 1\n\
+         echo \"$said\" | grep -E '^(lost|undone) ' >\"$notes/lost\"\n\
          echo \"$said\" | awk '\n\
          $1 == \"lost\" {{ files++; cut = $4 > 0 ? $4 : 0; bytes += $3 + cut\n\
          if (files <= {LISTED_MAX}) {{ line = $2 \":\"; if ($3 > 0) line = line \" \" $3 \" bytes are as they were,\"\n\
@@ -78,8 +82,13 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
         begin = begin(env),
     );
     let observe = "if [ -s \"$notes/done\" ]; then echo \"seen $(head -n 1 \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
+    let met = met::report(
+        "[ -s \"$notes/lost\" ]",
+        "changes that the system had not synced were lost",
+        "the system had synced its writes, so this was only a kill; cut just after a write with the trigger @io=write:**/NAME",
+    );
     let heal = format!(
-        "{FIND}echo 'the layer answers; lost data stays lost'\nelse echo 'the layer is gone'; fi\n"
+        "{FIND}echo 'the layer answers; lost data stays lost'\n{met}else echo 'the layer is gone'; fi\n"
     );
     Scripts {
         inject,

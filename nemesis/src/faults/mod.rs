@@ -29,7 +29,7 @@ pub mod stop;
 pub mod truncate;
 pub mod wipe;
 
-mod shared;
+pub(crate) mod shared;
 
 use harness_core::registered::Registered;
 pub use shared::layer::OPTION as LAYER_OPTION;

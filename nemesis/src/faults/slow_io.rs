@@ -5,7 +5,10 @@
 
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::mount::{MOUNT, OPTION, REMEDY, TRIAL, check_own};
+use super::shared::{
+    met,
+    mount::{MOUNT, OPTION, REMEDY, TRIAL, check_own},
+};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -49,6 +52,15 @@ static SCRIPTS: Scripted = Scripted {
 /// The loop ends by itself after this many seconds.
 const SLOW_MAX_S: u32 = 1_800;
 
+/// Notes a process that waits for the frozen folder `$1`. Our test writes are made by `dd` and `rm`.
+const FIND_WAITING: &str = r#"[ -s "$2/waited" ] || for status in $(grep -ls '^State:.D' /proc/[0-9]*/task/*/status); do
+task=${status%/status}
+case "$(readlink $task/exe)" in ''|*/dd|*/rm) continue ;; esac
+grep -qs percpu_rwsem $task/wchan || [ -n "$(find $task/fd -lname "$1/*")" ] || continue
+echo "${task##*/}" >"$2/waited"; break
+done
+"#;
+
 fn check(env: &ScriptEnv) -> String {
     format!(
         "command -v fsfreeze >/dev/null && command -v setsid >/dev/null || lacks 'the node has no fsfreeze' 'install util-linux'\n{}\
@@ -72,7 +84,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          while [ -e \"$2/on\" ] && [ \"$(cut -d. -f1 /proc/uptime)\" -lt $end ]; do\n\
          fsfreeze -f \"$1\" || break\n\
          sleep {stall} & wait $!\n\
-         fsfreeze -u \"$1\"\n\
+         {FIND_WAITING}fsfreeze -u \"$1\"\n\
          sleep {pause} & wait $!\n\
          done\n\
          fsfreeze -u \"$1\" 2>/dev/null\n\
@@ -103,10 +115,15 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          rm -f \"$folder/{TRIAL}\"\necho 'the file system is thawed, and a write succeeded'\n\
          else echo 'the data folder is gone'; fi\n"
     );
+    let met = met::report(
+        "[ -s \"$notes/waited\" ]",
+        "thread $(cat \"$notes/waited\") waited for the disk",
+        "no write of the system waited; raise --rate or stall, or choose a node that stores data",
+    );
     Scripts {
         inject,
         observe,
-        heal,
+        heal: heal + &met,
     }
 }
 

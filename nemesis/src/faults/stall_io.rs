@@ -2,7 +2,10 @@
 
 use harness_lab::doctor::KernelFeature;
 
-use super::shared::layer::{self, FIND, LAYER, begin};
+use super::shared::{
+    layer::{self, FIND, LAYER, begin},
+    met,
+};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
@@ -43,6 +46,13 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let pattern = options.word("file");
     let write = format!("dd if=/dev/zero of={TRIAL} bs=4k count=1 2>/dev/null");
     let counts = format!("set -- $({CONTROL} stalled)\n");
+    let met = met::report(
+        "[ \"${2:-0}\" -gt 0 ]",
+        "writes of the system waited",
+        &format!(
+            "the system wrote to no file {pattern}; name other files, raise --rate, or keep the fault on for longer"
+        ),
+    );
     Scripts {
         inject: format!(
             "{}{CONTROL} stall '{pattern}' || exit 1\necho 'writes to {pattern} wait'\n",
@@ -58,7 +68,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
             "{FIND}tell pass >/dev/null || fail 'the layer does not let everything pass'\n{counts}\
              timeout -s KILL 5 {write} || fail 'a write still waits'\nrm -f {TRIAL}\n\
              echo \"a test write succeeded; of the system's writes $2 had been held\"\n\
-             else echo 'the layer is gone, and holds nothing'; fi\n"
+             {met}else echo 'the layer is gone, and holds nothing'; fi\n"
         ),
     }
 }

@@ -143,6 +143,7 @@ fn values_have_units_and_bounds() {
         (&faults::clock::FAULT, "how", "back", None),
         (&faults::bitflip::FAULT, "file", "a;rm -rf", None),
         (&faults::bitflip::FAULT, "file", "$(x)", None),
+        (&faults::bitflip::FAULT, "file", "../x", None),
         (&faults::bitflip::FAULT, "kill", "maybe", None),
         (&faults::io_error::FAULT, "errno", "ENOSPC", Some(0)),
         (&faults::io_error::FAULT, "errno", "EPERM", None),

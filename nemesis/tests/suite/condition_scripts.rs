@@ -124,6 +124,11 @@ fn a_file_is_damaged_as_asked_and_put_back() {
             Some(was[..64].to_vec()),
         ),
         (&faults::remove::FAULT, &["file=seg*"], None),
+        (
+            &faults::remove::FAULT,
+            &["file=mem?er", "*", "kill=no"],
+            None,
+        ),
     ];
     for (fault, options, expected) in cases {
         let sandbox = ScriptSandbox::new(fault, options);
@@ -215,6 +220,31 @@ fn without_a_matching_file_nothing_is_damaged() {
 }
 
 /// The notes of a leftover fault with the same number are needed to heal it.
+#[test]
+fn only_errors_that_are_logged_during_a_fault_show_that_it_was_met() {
+    let (fault, error) = (&faults::fds::FAULT, "accept: Too many open files\n");
+    for (later, evidence) in [("fine\n", "\nno sign on the node: "), (error, "\nmet: ")] {
+        let sandbox = ScriptSandbox::new(fault, &[]);
+        let mut process = Command::new("sleep").arg("60").spawn().unwrap();
+        let env = ScriptEnv {
+            process: Some(process.id()),
+            ..ScriptEnv::default()
+        };
+        let options = fault.parse_options(&[]).unwrap();
+        let inject = fault.scripted().unwrap().scripts(&options, 1, &env).inject;
+        let log = sandbox.file();
+        fs::write(&log, error).unwrap();
+        sandbox.run(&format!(
+            "HARNESS_SYSTEM_LOGS='{}'\n{inject}",
+            log.display()
+        ));
+        fs::write(&log, format!("{error}{later}")).unwrap();
+        let text = sandbox.heal();
+        process.kill().and_then(|()| process.wait()).unwrap();
+        assert!(text.contains(evidence), "{text}");
+    }
+}
+
 #[test]
 fn notes_of_an_earlier_fault_are_not_overwritten() {
     let sandbox = ScriptSandbox::new(&faults::remove::FAULT, &[]);

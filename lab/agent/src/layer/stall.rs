@@ -1,4 +1,4 @@
-//! Holds back writes to files whose names match a pattern, until the pattern is cleared.
+//! Holds back writes to files whose paths end in a pattern, until the pattern is cleared.
 //!
 //! The kernel lets no process die while the layer owes it an answer, so the write of a killed process is
 //! dropped. Each held write occupies a worker; beyond [`HELD_MAX`] writes pass, so that other files stay usable.
@@ -72,9 +72,16 @@ impl Stall {
             return false;
         };
         let path = path();
+        let mut names = path.rsplit('/');
+        let mut parts = pattern.rsplit('/');
+        let is_match = parts.all(|part| {
+            names
+                .next()
+                .is_some_and(|name| matches_component(part, name))
+        });
         match path.rsplit('/').next().unwrap_or_default() {
             TRIAL => state.of_trial += 1,
-            name if matches_component(pattern, name) => state.of_system += 1,
+            _ if is_match => state.of_system += 1,
             _ => return false,
         }
         state.held_now += 1;
@@ -124,5 +131,8 @@ mod tests {
             assert_eq!(held.join().unwrap(), Ok(()));
         });
         assert_eq!(stall.status(), "stalled 1 1\n");
+        stall.set(Some("wal/*.wal"));
+        assert_eq!(write(u32::MAX, "member/wal/0.wal"), Err(Errno::INTR));
+        assert_eq!(write(u32::MAX, "member/snap/0.wal"), Ok(()));
     }
 }

@@ -57,6 +57,10 @@ pub(crate) fn render(
 ) -> Scripts {
     let folder = env.folder();
     let pattern = options.word("file");
+    let regex = pattern
+        .replace('.', r"\.")
+        .replace('*', "[^/]*")
+        .replace('?', "[^/]");
     let after = match result {
         DamagedFile::Removed => "[ ! -e \"$file\" ] || fail 'it is still there'\n",
         DamagedFile::Changed => {
@@ -65,7 +69,7 @@ pub(crate) fn render(
     };
     let inject = format!(
         "{IDENTITY}folder={folder}\n[ -d \"$folder\" ] || fail 'there is no data folder'\n\
-         file=$(find \"$folder\" -xdev -type f -size +0 -name '{pattern}' ! -name '.harness-*' -printf '%T@ %p\\n' | sort -rn | head -n 1 | cut -d' ' -f2-)\n\
+         file=$(find \"$folder\" -xdev -type f -size +0 -regex '.*/{regex}' ! -name '.harness-*' -printf '%T@ %p\\n' | sort -rn | head -n 1 | cut -d' ' -f2-)\n\
          [ -n \"$file\" ] || fail 'no file of the data folder is called {pattern}'\n\
          name=${{file#\"$folder\"/}}\nsize=$(stat -c %s \"$file\")\n\
          [ $size -le {SAVED_MAX_BYTES} ] || fail \"$name is too large to be saved: $size bytes\"\n\

@@ -75,6 +75,7 @@ fn lanes_round_trip() {
         "loss",
         "loss/share=30%:leader@join+1ms",
         "bitflip/at=10%/file=open-*/kill=no:n1+n2",
+        "truncate/file=member/wal/*.wal/keep=10%:n1",
         "clock/by=-2s:subject@remove.done",
     ] {
         assert_eq!(parse(text).unwrap()[0].to_string(), text);
