@@ -89,7 +89,7 @@ fn is_overridden(meta: &Meta, scenario: &Scenario) -> bool {
                 && !own
                     .values()
                     .filter_map(Value::as_str)
-                    .any(|file| setting.from.starts_with(&format!("{file}:")))
+                    .any(|file| setting.from.contains(&format!("{file}:")))
         }
     })
 }

@@ -28,6 +28,7 @@ use harness_workloads::systems::sim;
 mod end;
 mod meta;
 pub mod offered;
+mod portable;
 mod procedures;
 mod repeat;
 mod scenario;

@@ -119,7 +119,13 @@ impl SearchState {
             .filter(|it| vocabulary.offers(&it.episode))
         {
             let progress = finding.progress(vocabulary);
-            let text = serde_yaml::to_string(&finding.scenario(vocabulary, &progress));
+            let mut scenario = finding.scenario(vocabulary, &progress);
+            if let Some(scenario) = &mut scenario {
+                scenario
+                    .options
+                    .extend(vocabulary.plain_run.portable_options(&campaign.folder)?);
+            }
+            let text = serde_yaml::to_string(&scenario);
             let text = text.map_err(|error| Failure::because("encode the scenario", &error))?;
             campaign.write(&finding.file(), &text)?;
             findings.push(FindingSummary {

@@ -1,6 +1,6 @@
 //! What episodes may consist of: the changes, faults and settings that `harness run` accepts for this system and lab.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use harness_core::membership::{FailBy, procedure::Procedure};
 use harness_nemesis::{fault::AtFunction, faults, plan::parse_trigger};
@@ -43,7 +43,7 @@ pub struct Setting {
     pub faults: Vec<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Vocabulary {
     /// Without the canary, which the run needs for its final probes.
     pub nodes: Vec<String>,
@@ -52,6 +52,8 @@ pub struct Vocabulary {
     pub procedures: Vec<Procedure>,
     /// Whether restoring a saved cluster is faster than forming one.
     pub restores: bool,
+    /// With the system and the lab that all episodes have.
+    pub plain_run: Arc<PreparedRun>,
 }
 
 pub fn with_options(request: &RunRequest, options: &[(&str, &str)]) -> RunRequest {
@@ -149,6 +151,7 @@ impl Vocabulary {
             join_failures,
             procedures: Procedure::ALL.iter().filter(is_offered).copied().collect(),
             restores: prepared.config.gains_by_restoring(),
+            plain_run: Arc::new(prepared),
             nodes,
         })
     }

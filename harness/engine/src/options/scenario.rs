@@ -14,8 +14,9 @@ use harness_core::{sync::Lock, text::Position};
 use harness_run::scenario::{Scenario, unknown};
 use harness_workloads::systems;
 use serde::Deserialize;
+use serde_json::Value;
 
-use super::{conditions, default_system, file::ConfigEntries};
+use super::{conditions, declared, default_system, file::ConfigEntries};
 use crate::failure::Failure;
 
 /// Name and text of each file in `workloads/scenarios`.
@@ -113,6 +114,18 @@ impl NamedScenario {
         self.scenario.with_variants().map(named).collect()
     }
 
+    /// A file that is not in the current folder is looked for beside the scenario.
+    fn with_found_paths(&self, option: &str, value: &Value) -> Value {
+        let find = |path: &Path| match Path::new(&self.source).with_file_name("").join(path) {
+            beside if !path.exists() && beside.exists() => beside,
+            _ => path.to_owned(),
+        };
+        let found = value
+            .as_str()
+            .and_then(|text| declared::with_paths(option, text, find));
+        found.map_or_else(|| value.clone(), Value::from)
+    }
+
     /// Adds the options of the variant, then those of the suite, then those of the file.
     fn add_options(&self, values: &mut Values, suite: &str) -> Result<(), YamlError> {
         let document = &self.scenario.document;
@@ -140,7 +153,7 @@ impl NamedScenario {
                     .unwrap_or(Position { line: 1, column: 1 });
                 values.add(
                     name,
-                    value.clone(),
+                    self.with_found_paths(name, value),
                     OptionOrigin::File(document.file().to_owned(), at),
                 );
             }

@@ -9,7 +9,7 @@ use harness_run::{
 };
 
 use super::{FailingRun, ShrinkJournal};
-use crate::failure::Failure;
+use crate::{failure::Failure, run::PreparedRun};
 
 pub(super) fn write(
     failing: &FailingRun,
@@ -19,19 +19,11 @@ pub(super) fn write(
     let (recorded, signature) = (&failing.recorded, &failing.signature);
     let (meta, faults) = (&recorded.run.meta, failing.faults(best));
     let mut options = failing.options(best);
+    let mut request = recorded.request(options.clone(), &faults, &journal.folder);
+    request.in_pool = true;
+    options.extend(PreparedRun::new(&request)?.portable_options(&journal.folder)?);
     // A scenario names no lab; its command does.
     options.remove("lab");
-    // Copy the files that options name, so that the scenario outlives the run's folder.
-    for (option, document) in recorded.config.values.documents() {
-        if let Some(value) = options.get_mut(*option) {
-            let copy = journal.write(&format!("{option}.yaml"), document.text())?;
-            *value = std::path::absolute(&copy)
-                .unwrap_or(copy)
-                .display()
-                .to_string()
-                .into();
-        }
-    }
     let versions: Vec<String> = meta
         .system_versions
         .iter()
