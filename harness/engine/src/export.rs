@@ -4,7 +4,9 @@
 //! are then made again from the copy, so they cannot show anything that was removed.
 
 mod encoded;
-mod secrets;
+pub(crate) mod published;
+pub(crate) mod secrets;
+mod syntax;
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
@@ -16,17 +18,20 @@ use harness_report::{
     runs::issue::{IssueInput, IssueText},
     text,
 };
-use harness_run::{files, integrity, load::LoadedRun, map::Mapped, running, store::RunFolder};
+use harness_run::{
+    collect::CAPTURED, files, integrity, load::LoadedRun, map::Mapped, running, store::RunFolder,
+};
 use tempfile::TempDir;
 
 use crate::{
     failure::Failure,
     options::CHECK_MEMORY_MIB,
+    recorded::{RecordedRun, RecordedRunChoice},
     results::{
         self, origin, signatures,
         stored_files::{self, REPORTS},
     },
-    run::relocated_as,
+    run::{PreparedRun, relocated_as},
 };
 use secrets::Secrets;
 
@@ -139,6 +144,25 @@ impl SharedCopy {
         })
     }
 
+    /// Why `harness replay` would refuse the copy, if it would.
+    pub fn replay_problem(&self) -> Option<String> {
+        let parent = self.parent.path();
+        let choice = RecordedRunChoice {
+            run: parent.join(&self.name).display().to_string(),
+            results: parent.to_owned(),
+            lab: None,
+            suite: None,
+            with_file: Vec::new(),
+        };
+        let prepared = RecordedRun::open(&choice).and_then(|copy| {
+            let mut request = copy.request(copy.options.clone(), &copy.run.plan.faults, parent);
+            request.in_pool = true;
+            PreparedRun::new(&request)
+        });
+        let temporary = format!("{}/", parent.display());
+        Some(prepared.err()?.message.replace(&temporary, ""))
+    }
+
     /// The same run gives the same bytes, without the user's name or id.
     /// As tar.gz.
     pub fn archive(&self) -> Result<Vec<u8>, Failure> {
@@ -223,6 +247,7 @@ fn copy_redacted(
         .map(|(name, bytes)| (name.as_path(), &bytes[..]));
     let secrets = Secrets::find(contents, further_secrets)
         .map_err(|error| Failure::because("the secrets cannot be searched for", &error))?;
+    sources.retain(|(name, _)| name != Path::new(CAPTURED));
     for (name, bytes) in &sources {
         let Some(clean) = secrets.redact_file(name, bytes) else {
             changes.left_out.insert(

@@ -23,6 +23,7 @@ use harness_run::{
 };
 
 use crate::{
+    export::{published, secrets::Secrets},
     failure::{Failure, chain, write_remedy},
     observer,
     options::{common_default, parse_time},
@@ -96,8 +97,11 @@ pub fn require_finished(folder: RunFolder) -> Result<RunFolder, Failure> {
     match folder.process() {
         None => Ok(folder),
         Some(process) => Err(Failure::usage(format!(
-            "{} is still running (process {process}); wait until it ends, or name another run: harness list shows them",
-            folder.id()
+            "{} is still running (process {process}); wait until it ends, or name another run: harness list{} shows them",
+            folder.id(),
+            harness_run::store::results_folder(folder.folder())
+                .map(flag)
+                .unwrap_or_default()
         ))),
     }
 }
@@ -116,7 +120,7 @@ pub fn stored_verdict(run: &LoadedRun) -> Result<VerdictFile, Failure> {
         Failure::usage(format!(
             "{} was never judged; harness check {} does it",
             run.folder.id(),
-            display_path(run.folder.folder()).display()
+            path_word(run.folder.folder())
         ))
     })
 }
@@ -159,6 +163,19 @@ pub fn display_path(folder: &Path) -> PathBuf {
             .strip_prefix(&current)
             .map_or_else(|_| folder.to_owned(), Path::to_owned),
         Err(_) => folder.to_owned(),
+    }
+}
+
+/// A path as one word of a printed command.
+pub fn path_word(path: &Path) -> String {
+    text::shell_word(&display_path(path).to_string_lossy())
+}
+
+/// What a printed command needs to find these results: ` --results DIR`, or nothing for the default folder.
+pub fn flag(results: &Path) -> String {
+    match path_word(results) {
+        word if Some(word.as_str()) == common_default("results") => String::new(),
+        word => format!(" --results {word}"),
     }
 }
 
@@ -269,15 +286,21 @@ pub fn write_results(
     if let Some(Err(error)) = verdict.map(|verdict| folder.write_verdict(verdict)) {
         note("verdict.json", &error);
     }
-    if let Err(error) = folder.write("summary.md", summary::render(model).as_bytes()) {
-        note("summary.md", &error);
-    }
+    let secrets = Secrets::of_files(&published::configuration_of(folder.folder()))
+        .map_err(|error| Failure::because("the secrets cannot be searched for", &error))?;
+    let published = [
+        (
+            "summary.md",
+            Ok(secrets.redact_markdown(&summary::render(model))),
+        ),
+        (
+            "junit.xml",
+            junit::render(model).map(|xml| secrets.redact_xml(&xml)),
+        ),
+    ];
     let page = model.history_read.then(|| (PAGE, html::render(model)));
     let has_page = page.is_some();
-    for (name, rendered) in [("junit.xml", junit::render(model))]
-        .into_iter()
-        .chain(page)
-    {
+    for (name, rendered) in published.into_iter().chain(page) {
         match rendered {
             Err(error) => note(name, &error),
             Ok(text) => {

@@ -220,8 +220,9 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
         all["folder"] = json!(folder);
         crate::json::print(all);
     } else {
-        let annotations = output.annotations.then(|| text::annotations(&summary));
+        let annotations = output.annotations.then(|| campaign.annotations(&summary));
         for line in annotations
+            .transpose()?
             .into_iter()
             .flatten()
             .chain(text::terminal(&summary))

@@ -24,12 +24,19 @@ pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
     };
     let archive = copy.archive()?;
     write_for_user(&path, &archive)?;
+    let problem = copy.replay_problem();
+    if let Some(problem) = &problem {
+        terminal::eprint(&format!(
+            "warning: the archive can be checked, but not replayed: {problem}"
+        ));
+    }
     if args.json {
         crate::json::print(json!({
             "run": copy.name,
             "archive": path.to_string_lossy(),
             "size_bytes": archive.len(),
             "redacted": copy.changes.redacted,
+            "replay_problem": problem,
             "left_out": copy.changes.left_out,
         }));
         return Ok(Exit::Valid);

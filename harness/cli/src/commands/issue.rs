@@ -1,16 +1,17 @@
 //! `harness issue`: the text of a bug report, without secrets.
 
 use harness_core::exit::Exit;
-use harness_engine::{export::SharedCopy, failure::Failure};
+use harness_engine::{export::SharedCopy, failure::Failure, results};
 
 use crate::{args::issue::IssueArgs, terminal};
 
 pub fn issue(args: IssueArgs) -> Result<Exit, Failure> {
     let issue = SharedCopy::new(&args.results, &args.run, &args.redact)?.issue;
     if issue.signatures.is_empty() {
-        terminal::eprint(
-            "warning: this run has no finding; harness list --failed shows those that do",
-        );
+        terminal::eprint(&format!(
+            "warning: this run has no finding; harness list --failed{} shows those that do",
+            results::flag(&args.results)
+        ));
     }
     if args.json {
         crate::json::print(serde_json::json!(issue))

@@ -144,7 +144,7 @@ fn overrides(args: &ScenarioRunArgs, named: &NamedScenario) -> Result<RunRequest
     if run.leave_running {
         return Err(Failure::usage(format!(
             "leave-running: the labs of tries are taken down; use harness run --scenario {} --leave-running",
-            named.name()
+            harness_report::text::shell_word(&named.name())
         )));
     }
     let mut request = RunRequest {

@@ -102,7 +102,7 @@ fn print(args: &SweepArgs, end: &SweepEnd) {
         terminal::eprint(&format!(
             "{} points are unfinished; harness sweep --resume {}",
             end.unfinished,
-            folder.display()
+            harness_engine::results::path_word(&folder)
         ));
     }
 }

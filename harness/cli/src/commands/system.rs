@@ -65,7 +65,7 @@ fn check(args: &SystemCheckArgs) -> Result<Exit, Failure> {
     match exit {
         Exit::Valid => terminal::eprint(&format!(
             "All parts work. Next: harness run --system {} --nemesis kill",
-            args.file
+            harness_report::text::shell_word(&args.file)
         )),
         Exit::Unknown => terminal::eprint(&format!(
             "The nodes stay as they are: harness lab exec n1 -- tail {}",

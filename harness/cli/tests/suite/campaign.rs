@@ -80,6 +80,18 @@ exclude: [{nodes: 4, workload: set}]",
 }
 
 #[test]
+fn a_summary_has_no_secret() {
+    let folder = Folder::with_campaign("seeds: 1\nmatrix: {}");
+    folder.call("campaign c.yaml", 0);
+    let mut plan: Value = serde_json::from_str(&folder.stored("plan.json")).unwrap();
+    plan["configurations"][0]["options"]["set"] = json!("db-pass=made_up_1");
+    plan["name"] = json!("with made_up_1");
+    folder.write(&format!("{LATEST}/plan.json"), &plan.to_string());
+    folder.call("campaign report latest", 0);
+    assert!(folder.stored("summary.md").contains("with REDACTED"));
+}
+
+#[test]
 fn mistakes_are_refused_with_their_place_before_anything_runs() {
     for (text, place, remedy) in [
         (

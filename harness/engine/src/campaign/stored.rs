@@ -32,6 +32,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
+    export::{published, secrets::Secrets},
     failure::{Failure, is_unwritable, write_remedy},
     results::{
         PAGE,
@@ -343,11 +344,53 @@ impl StoredCampaign {
             self.folder.join(&address).is_file().then_some(address)
         };
         write_json(&self.folder.join("campaign.json"), &summary)?;
-        self.write("summary.md", &text::markdown(&summary))?;
-        let page = page::render(&summary, &report_of)
+        let comment = self
+            .secrets(&summary)?
+            .redact_markdown(&text::markdown(&summary));
+        self.write("summary.md", &comment)?;
+        let page = page::render_with(&summary, &report_of, &crate::results::flag(self.results()))
             .map_err(|error| Failure::because("the page cannot be made", &error))?;
         self.write(PAGE, &page)?;
         Ok(summary)
+    }
+
+    /// The secrets of the options, and of the runs that a summary quotes.
+    fn secrets(&self, summary: &CampaignSummary) -> Result<Secrets, Failure> {
+        let configurations = &self.plan.configurations;
+        let options = Vec::from_iter(configurations.iter().map(|one| &one.options));
+        let mut files = vec![(PLAN, serde_json::to_vec(&options).unwrap_or_default())];
+        for (index, configuration) in configurations.iter().enumerate() {
+            let system = configuration
+                .files
+                .get("system")
+                .and_then(|path| fs::read(path).ok());
+            files.extend(system.map(|text| ("system.yaml", text)));
+            let runs = self.runs.values().filter(|run| run.configuration == index);
+            for (nth, run) in runs.enumerate() {
+                let mut groups = summary.signatures.iter();
+                let is_example = groups.any(|group| group.example.as_deref() == run.id());
+                if let Some(folder) = &run.folder
+                    && (nth == 0 || is_example || run.reason.is_some())
+                {
+                    files.extend(published::configuration_of(&self.results().join(folder)));
+                }
+            }
+        }
+        Secrets::of_files(&files)
+            .map_err(|error| Failure::because("the secrets cannot be searched for", &error))
+    }
+
+    /// GitHub's workflow commands, without secrets.
+    pub fn annotations(&self, summary: &CampaignSummary) -> Result<Vec<String>, Failure> {
+        let secrets = self.secrets(summary)?;
+        let redact = |line: &String| {
+            let plain = line.replace("%0A", "\n").replace("%25", "%");
+            match secrets.redact_string(&plain, false) {
+                clean if clean == plain => line.clone(),
+                clean => clean.replace('%', "%25").replace('\n', "%0A"),
+            }
+        };
+        Ok(text::annotations(summary).iter().map(redact).collect())
     }
 
     pub fn add_to_history(&self, summary: &CampaignSummary) -> Result<(), Failure> {

@@ -215,8 +215,9 @@ pub fn write_index(results: &Path) -> Result<PathBuf, Failure> {
     }
     if has_other_index(results) {
         return Err(Failure::usage(format!(
-            "{} is not an index of runs; move it away, or use harness serve",
-            path.display()
+            "{} is not an index of runs; move it away, or use harness serve{}",
+            path.display(),
+            super::flag(results)
         )));
     }
     let _lock = lock_store(results);
@@ -236,9 +237,10 @@ pub fn write_index(results: &Path) -> Result<PathBuf, Failure> {
     };
     write().map_err(|error| {
         Failure::harness(format!(
-            "write {}: {error}; {}, then harness list --write-index",
+            "write {}: {error}; {}, then harness list --write-index{}",
             path.display(),
-            write_remedy(&error)
+            write_remedy(&error),
+            super::flag(results)
         ))
     })?;
     Ok(path)

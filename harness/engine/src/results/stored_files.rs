@@ -9,7 +9,7 @@ use harness_workloads::systems;
 use super::PAGE;
 use crate::failure::Failure;
 
-const RUN_FILES: [&str; 12] = [
+const RUN_FILES: [&str; 13] = [
     "meta.json",
     "plan.json",
     "history.jsonl",
@@ -17,6 +17,7 @@ const RUN_FILES: [&str; 12] = [
     "ledger.jsonl",
     "verdict.json",
     "steps.json",
+    harness_run::collect::CAPTURED,
     harness_run::coverage::FILE,
     "lanes.yaml",
     "lab.yaml",

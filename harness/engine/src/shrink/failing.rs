@@ -47,9 +47,12 @@ impl FailingRun {
                 .collect();
             return Err(Failure::usage(if all.is_empty() {
                 format!(
-                    "{} is {}, so there is no failure to shrink; harness list --failed shows runs that have one",
+                    "{} is {}, so there is no failure to shrink; harness list --failed{} shows runs that have one",
                     run.meta.id,
-                    verdict.verdict.as_str()
+                    verdict.verdict.as_str(),
+                    harness_run::store::results_folder(run.folder.folder())
+                        .map(crate::results::flag)
+                        .unwrap_or_default()
                 )
             } else {
                 format!(

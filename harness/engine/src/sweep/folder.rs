@@ -118,7 +118,7 @@ pub(super) fn write_results(folder: &Path, sweep: &Sweep) -> Result<(), Failure>
             "{name} was not written: {}; {}, then harness sweep --resume {}",
             chain(error),
             write_remedy(error),
-            results::display_path(folder).display()
+            results::path_word(folder)
         ))
     };
     files::write_json(&folder.join("sweep.json"), sweep, owner)

@@ -16,6 +16,7 @@ const CSS: &str = include_str!("../../assets/campaign.css");
 #[template(path = "campaign.html")]
 struct CampaignPage<'a> {
     summary: &'a CampaignSummary,
+    results_flag: &'a str,
     policy: String,
     css: &'static str,
     tone: Verdict,
@@ -56,6 +57,15 @@ struct RunLink<'a> {
 pub fn render(
     summary: &CampaignSummary,
     report_of: &dyn Fn(&CampaignRun) -> Option<String>,
+) -> Result<String, RenderError> {
+    render_with(summary, report_of, "")
+}
+
+/// As [`render`]. `results_flag` follows the commands that name a run or the campaign by its id.
+pub fn render_with(
+    summary: &CampaignSummary,
+    report_of: &dyn Fn(&CampaignRun) -> Option<String>,
+    results_flag: &str,
 ) -> Result<String, RenderError> {
     let links = summary.runs.iter().map(|run| RunLink {
         run,
@@ -101,6 +111,7 @@ pub fn render(
     });
     let page = CampaignPage {
         summary,
+        results_flag,
         policy: format!(
             "default-src 'none'; style-src 'sha256-{}'; base-uri 'none'; form-action 'none'",
             STANDARD.encode(Sha256::digest(CSS))

@@ -151,8 +151,12 @@ pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
         false => words.join(" "),
     };
     format!(
-        "harness sweep {system} --op {}{by} --victim {} --fault {} --members {} --match '{pattern}'",
-        head.op, head.victim, head.fault, head.members
+        "harness sweep {system} --op {}{by} --victim {} --fault {} --members {} --match {}",
+        head.op,
+        head.victim,
+        head.fault,
+        head.members,
+        shell_word(&pattern)
     )
 }
 

@@ -3,6 +3,7 @@
 mod damage;
 mod sharing;
 mod signatures;
+mod system_file;
 
 use std::{
     fs,
@@ -101,6 +102,14 @@ impl Folder {
         let data = page.split_once("id=\"data\">").unwrap().1;
         serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap()
     }
+}
+
+#[test]
+fn a_remedy_names_the_results_folder() {
+    let folder = Folder::with_runs();
+    fs::create_dir(folder.at(".index-cache.json")).unwrap();
+    let error = stderr(&folder.command("list --write-index", 255));
+    assert!(error.contains("--write-index --results ."), "{error}");
 }
 
 #[test]

@@ -67,7 +67,7 @@ joining with eyJzZXJ2ZXJfbmFtZSI6Im40IiwiZq7In0= as Zq7-by-hand {"password": "Zq
 }
 
 /// Returns the folder of the unpacked run.
-fn unpack(folder: &Folder, exported: &Value, elsewhere: &Folder) -> PathBuf {
+pub(super) fn unpack(folder: &Folder, exported: &Value, elsewhere: &Folder) -> PathBuf {
     let archive = fs::File::open(folder.at(exported["archive"].as_str().unwrap())).unwrap();
     tar::Archive::new(flate2::read::GzDecoder::new(archive))
         .unpack(elsewhere.path())

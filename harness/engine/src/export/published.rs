@@ -1,0 +1,78 @@
+//! Removes secrets from `summary.md` and `junit.xml`, which CI publishes, and leaves their markup as it is.
+
+use std::{fs, path::Path, sync::LazyLock};
+
+use harness_report::text;
+use harness_run::{collect::CAPTURED, scenario};
+use regex::{Captures, Regex};
+
+use super::secrets::Secrets;
+
+/// An ampersand is escaped first, and restored last.
+const ENTITIES: [(&str, &str); 5] = [
+    ("&", "&amp;"),
+    ("<", "&lt;"),
+    (">", "&gt;"),
+    ("\"", "&quot;"),
+    ("'", "&apos;"),
+];
+/// A line that is a command, or the text between markup.
+static MARKDOWN: LazyLock<Regex> =
+    LazyLock::new(|| fixed(r"(?m)(^ *harness .*)|(?:\\.|&#64;|[^\\*|`#<>\[\]\n])+"));
+static BACKSLASH: LazyLock<Regex> = LazyLock::new(|| fixed(r"\\(.)"));
+/// The value of an attribute, or the text of an element.
+static XML: LazyLock<Regex> = LazyLock::new(|| fixed(r#"(=")([^"]*)(")|(>)([^<]+)(<)"#));
+
+fn fixed(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("a fixed pattern")
+}
+
+fn without_entities(text: &str) -> String {
+    let restore = |text: String, (plain, entity): &(&str, &str)| text.replace(entity, plain);
+    ENTITIES.iter().rfold(text.replace("&#64;", "@"), restore)
+}
+
+/// Name and contents of the small files from which a run's secrets are learnt.
+pub fn configuration_of(run: &Path) -> Vec<(&'static str, Vec<u8>)> {
+    let read = |name| Some((name, fs::read(run.join(name)).ok()?));
+    let names = ["meta.json", "system.yaml", scenario::COPY, CAPTURED];
+    names.into_iter().filter_map(read).collect()
+}
+
+impl Secrets {
+    pub fn of_files(files: &[(&str, Vec<u8>)]) -> Result<Self, regex::Error> {
+        let files = files
+            .iter()
+            .map(|(name, bytes)| (Path::new(name), &bytes[..]));
+        Self::find(files, &[])
+    }
+
+    pub fn redact_markdown(&self, page: &str) -> String {
+        let piece = |found: &Captures<'_>| {
+            if found.get(1).is_some() {
+                return self.redact_string(&found[0], false);
+            }
+            let plain = without_entities(&BACKSLASH.replace_all(&found[0], "$1"));
+            match self.redact_string(&plain, true) {
+                clean if clean == plain => found[0].to_owned(),
+                clean => text::markdown(&clean),
+            }
+        };
+        MARKDOWN.replace_all(page, piece).into_owned()
+    }
+
+    pub fn redact_xml(&self, page: &str) -> String {
+        let escape = |text: String, (plain, entity): &(&str, &str)| text.replace(plain, entity);
+        let piece = |found: &Captures<'_>| {
+            let (whole, [before, escaped, after]) = found.extract();
+            let plain = without_entities(escaped);
+            // A single word is a name, a count or a verdict.
+            let is_prose = plain.contains(' ') && !plain.starts_with("harness ");
+            match self.redact_string(&plain, is_prose) {
+                clean if clean == plain => whole.to_owned(),
+                clean => format!("{before}{}{after}", ENTITIES.iter().fold(clean, escape)),
+            }
+        };
+        XML.replace_all(page, piece).into_owned()
+    }
+}
