@@ -20,11 +20,11 @@ join:
   - start: true
 remove:
   - run: ovs-appctl -t {run}/control cluster/leave Set
-    refused: cannot connect|can(no|')t leave while join in progress
+    refused: cannot connect|can't leave while join in progress
 force-remove:
   - at: via
     run: ovs-appctl -t {run}/control cluster/kick Set tcp:{address}:6643
-    refused: cannot connect|unknown server|leader unknown
+    refused: cannot connect|unknown server
 recover:
   - stop: true
   - run: |

@@ -129,7 +129,7 @@ fn a_repeated_add_of_ovsdb_counts_once_and_nats_reads_nothing_without_a_leader()
 
     start("nats");
     assert!(answers("nats", READ).contains("\"ok\""));
-    // A replica gives this answer only for a moment, so it is planted.
+    // The answer of a replica that has lost its files and finds no leader.
     let plant = r#"sed -i 's/^    return answer$/    return {"state": {"last_seq": 0}, "cluster": {"name": "harness"}}/' /srv/harness/nats/files/client.py"#;
     assert!(holds_on("n1", plant));
     let printed = answers("nats", READ);
