@@ -3,7 +3,7 @@
 //! A run in which no transfer ever succeeded proves nothing about transfers, however valid the rest is. So a
 //! kind without a single `ok` makes this checker `unknown`, and with it the run; figures hold counts, error
 //! kinds and latency quantiles for the report. `retry-unwiped` and `rebuild` are exempt: a system may
-//! refuse them, and the checkers of membership judge what follows.
+//! refuse them, and the checkers of membership judge what follows. So are the kinds under [`MAY_FAIL`].
 
 use std::collections::BTreeMap;
 
@@ -27,6 +27,9 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     // It judges every family of client operations.
     planted: Vec::new,
 };
+
+/// The field of `workload_options` with the kinds of operations that no step of a scenario expects to succeed.
+pub const MAY_FAIL: &str = "may_fail";
 
 /// Error kinds that figures keep; the rest are summed up as `other`.
 const ERROR_KINDS_LIMIT: usize = 40;
@@ -121,11 +124,12 @@ impl Checker for Stats {
                     .or_default() += 1;
             }
         }
+        let may_fail = input.meta.workload_options[MAY_FAIL].as_array();
+        let mut exempt = vec![RETRY_UNWIPED, Procedure::Rebuild.as_str()];
+        exempt.extend(may_fail.into_iter().flatten().filter_map(Value::as_str));
         let never: Vec<&str> = by_f
             .iter()
-            .filter(|(f, counts)| {
-                counts.ok == 0 && ![RETRY_UNWIPED, Procedure::Rebuild.as_str()].contains(f)
-            })
+            .filter(|(f, counts)| counts.ok == 0 && !exempt.contains(f))
             .map(|(f, _)| *f)
             .collect();
         let verdict = if never.is_empty() && !operations.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::{fs, process::Output};
 
-use crate::support::{Folder, expect_code, harness, stderr, stdout};
+use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 use harness_config::yaml::Document;
 use harness_core::verdict::{CheckResult, Verdict, VerdictFile};
 use harness_run::{
@@ -88,6 +88,27 @@ fn the_example_of_the_manual_is_valid_in_any_encoding() {
     let show = |bytes: &[u8]| parsed(&scenario(&with_file(bytes), "show s.yaml --json", 0));
     assert_eq!(show(windows.as_bytes()), show(example.as_bytes()));
     assert_eq!(show(&utf16), show(example.as_bytes()));
+}
+
+#[test]
+fn a_removal_must_succeed_only_if_a_step_expects_that() {
+    for (expect, verdict) in [("any", "valid"), ("ok", "unknown")] {
+        let folder = with_file(format!(
+            "{HEAD}steps: [wait: 1s, {{remove: sim6, expect: {expect}}}]\nreproduced: [checker: membership]"
+        ));
+        let mut run = harness();
+        run.current_dir(folder.path()).args([
+            "run",
+            "--scenario=s.yaml",
+            "--initial=3",
+            "--results=.",
+        ]);
+        run.output().unwrap();
+        let stored = folder.json("verdict.json");
+        let stats = checker(&stored, "stats");
+        assert_eq!(stats["figures"]["by_f"]["remove"]["ok"], 0);
+        assert_eq!(stats["verdict"], verdict, "{stats}");
+    }
 }
 
 #[test]

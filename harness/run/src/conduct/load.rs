@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_checkers::stats;
 use harness_core::sync::Lock;
 use harness_nemesis::{
     exec::{Executor, GuardSetting, Setup},
@@ -123,6 +124,10 @@ impl ActiveRun<'_> {
             recorder: recorder.clone(),
             cancel: self.cancel.clone(),
         };
+        let may_fail = self.setup.script.changes_that_may_fail();
+        if !may_fail.is_empty() {
+            self.meta.workload_options[stats::MAY_FAIL] = may_fail.into();
+        }
         let loaded = match is_timed {
             true => self.interpret(call).await,
             false => self.load_with_steps(call, recorder).await,

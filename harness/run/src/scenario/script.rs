@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use harness_core::{
     membership::{
-        FailBy,
+        FailBy, JOIN, REMOVE,
         procedure::{Procedure, ProcedureValue},
     },
     trigger::WatchCondition,
@@ -126,6 +126,23 @@ impl Script {
             _ => None,
         };
         self.steps.iter().filter_map(of_step).collect()
+    }
+
+    /// Join and remove, each if it has steps and none of them expects `ok`.
+    pub(crate) fn changes_that_may_fail(&self) -> Vec<&'static str> {
+        let (mut tried, mut required) = (BTreeSet::new(), BTreeSet::new());
+        for step in &self.steps {
+            let f = match step.action {
+                StepAction::Request(StepRequest::Join { .. }) => JOIN,
+                StepAction::Request(StepRequest::Remove { .. }) => REMOVE,
+                _ => continue,
+            };
+            tried.insert(f);
+            if matches!(step.expected, Expected::Ok) {
+                required.insert(f);
+            }
+        }
+        tried.difference(&required).copied().collect()
     }
 
     /// Start and end of each `shell` step that ran.
