@@ -115,6 +115,13 @@ fn result(
     analysis: &MembershipAnalysis<'_>,
     budget: &dyn Budget,
 ) -> CheckResult {
+    if let Err(limit) = budget.spend(0) {
+        return CheckResult::new(
+            invariant.name,
+            Verdict::Unknown,
+            format!("{limit} before it was judged"),
+        );
+    }
     let mut judgement = judge(invariant.id, analysis, budget);
     for (kind, why) in &mut judgement.gaps {
         if UNREAD_GAPS.contains(kind)

@@ -10,7 +10,7 @@ mod resting;
 use std::collections::BTreeSet;
 
 use harness_checkers::{
-    membership::{INVARIANTS, MembershipChecker},
+    membership::{INVARIANTS, MembershipChecker, judge_membership},
     selftest::membership::{
         ModelRun, Profile, RAFT_ONLY, REPLICATED_TRUST, SETTLE, TABLE, consistent, gain,
         killed_joiner, run,
@@ -20,7 +20,7 @@ use harness_core::{
     event::EventType,
     membership::ChangeKind,
     membership::known::{KnownBehaviour, KnownCrash, Listing},
-    verdict::{CheckInput, CheckResult, Checker, Unlimited, Verdict},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Unlimited, Verdict},
     view::{LOG, MemberState, Reading, Role, Source, UnreadKind},
 };
 
@@ -54,6 +54,21 @@ fn describe_problems(results: &[CheckResult]) -> String {
             )
         })
         .collect()
+}
+
+#[test]
+fn no_invariant_is_begun_after_the_time_limit() {
+    struct Spent;
+    impl Budget for Spent {
+        fn spend(&self, _memory_bytes: u64) -> Result<(), Exhausted> {
+            Err(Exhausted::Time)
+        }
+    }
+    let (history, meta) = Default::default();
+    for result in judge_membership(&CheckInput::of_history(&history, &meta), &Spent) {
+        assert_eq!(result.verdict, Verdict::Unknown);
+        assert!(result.summary.starts_with("out of time"));
+    }
 }
 
 #[test]

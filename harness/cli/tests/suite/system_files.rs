@@ -196,6 +196,11 @@ fn a_file_that_would_take_long_or_much_memory_is_refused() {
         let error = stderr(&output);
         assert!(error.contains(field) && error.contains(expected), "{error}");
     }
+    let folder = with_file(&FILE.replace("{beat}", &"{beat}".repeat(1_000)));
+    expect_code(&dry_run(&folder, &[]), 0);
+    let output = dry_run(&folder, &[&format!("--set=beat={}", "x".repeat(40_000))]);
+    expect_code(&output, 254);
+    assert!(stderr(&output).contains(too_long));
 }
 
 #[test]

@@ -21,7 +21,9 @@ use harness_lab::image::Software;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Definition, FileSystem, assignments, format::ClientAt, template::Variables};
+use super::{
+    Definition, FileSystem, assignments, definition::limits, format::ClientAt, template::Variables,
+};
 use crate::{
     membership::digest,
     systems::{
@@ -242,6 +244,8 @@ impl Loaded {
                 ));
             }
         }
+        limits::check_text(&definition.document, file, &options)
+            .map_err(|error| OptionError::new("set", error))?;
         let client_at = match values.text("client-at") {
             None => file
                 .client
