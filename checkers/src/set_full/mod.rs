@@ -277,7 +277,8 @@ impl SetFull {
                 .read_list(&operation.output, &mut found)
                 .is_some();
             let types = found.iter().map(|atom| analysis.atoms.type_of(*atom));
-            if is_list && analysis.added.admit(types.collect()) {
+            let only_integers = analysis.atoms.others().next().is_none();
+            if is_list && (only_integers || analysis.added.admit(types.collect())) {
                 analysis.read(operation, &found);
             } else {
                 analysis.malformed.push(operation);

@@ -606,7 +606,7 @@ fn help_lists_every_checker_with_its_aliases_models_and_options() {
     for line in [
         "other names: set",
         "models: read-committed, read-atomic, causal",
-        "options: total, accounts, allow_negative",
+        "options: total, accounts, allow_negative, rename, ignore",
     ] {
         assert!(help.lines().any(|own| own.trim() == line), "{line}: {help}");
     }
