@@ -518,3 +518,25 @@ fn a_fault_label_does_not_repeat_its_target() {
         assert_eq!(model(&run).faults.rows[0].label, shown);
     }
 }
+
+#[test]
+fn an_exit_is_told_with_the_fatal_message_of_its_node() {
+    let mut run = synthetic::invalid();
+    let at_ns = 12_000_000_000;
+    let mut crashes = CheckResult::new("crashes", Verdict::Invalid, "");
+    crashes.witnesses.push(harness_core::verdict::Witness {
+        nodes: vec!["n3".to_owned()],
+        start_ns: at_ns,
+        end_ns: at_ns,
+        ..Default::default()
+    });
+    run.verdict.results = vec![crashes];
+    let time = harness_report::wall::utc(run.meta.started_wall_ns + at_ns);
+    let logs = [("n1", "another"), ("n3", "crc mismatch")].map(|(node, error)| {
+        let line =
+            format!(r#"{{"level":"fatal","ts":"{time}","msg":"no start","error":"{error}"}}"#);
+        (node.to_owned(), "a.log".to_owned(), line.into_bytes())
+    });
+    run.logs = logs.into();
+    assert!(plain(&model(&run), 0).contains("It logged: no start: crc mismatch."));
+}

@@ -40,8 +40,8 @@ class Etcd:
         if "header" in answer:
             return answer
         if any(text in str(answer) for text in REFUSALS):
-            raise NoEffect("refused", str(answer))
-        raise OSError(str(answer))
+            raise NoEffect("refused", answer.get("message", str(answer)))
+        raise OSError(answer.get("message", str(answer)))
 
     def put(self, key: str, value: object) -> None:
         self.call("put", {"key": encode(key), "value": encode(value)}, writes=True)

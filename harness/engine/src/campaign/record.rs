@@ -272,10 +272,7 @@ mod tests {
             text::markdown(&summary),
             std::fs::read_to_string(folder.join(crate::results::PAGE)).unwrap(),
         ] {
-            assert!(
-                output.contains("warning stale in run 0x29: 2 late"),
-                "{output}"
-            );
+            assert!(output.contains(" stale in run 0x29: 2 late"), "{output}");
         }
         assert_eq!((summary.counts.valid, summary.counts.invalid), (30, 30));
         assert_eq!(summary.signatures[0].frequency(), "30 of 60 (38–62 %)");

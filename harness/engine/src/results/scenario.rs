@@ -38,7 +38,19 @@ fn row(record: StepRecord) -> ScenarioStepRow {
 /// `None` if the run had no steps.
 pub(super) fn interventions(run: &LoadedRun) -> Option<Vec<ScenarioStepRow>> {
     let log = StepLog::read(&run.folder).ok()??;
-    Some(log.interventions.into_iter().map(row).collect())
+    // A step begins once the fault before it has taken effect, which the ledger records a moment later.
+    let after_faults = |mut step: StepRecord| {
+        let earlier = run
+            .faults
+            .iter()
+            .filter(|fault| fault.triggered.is_none() && fault.intended_ns <= step.start_ns);
+        let observed = earlier.filter_map(|fault| fault.observed_ns);
+        step.start_ns = observed
+            .filter(|ns| *ns <= step.end_ns)
+            .fold(step.start_ns, u64::max);
+        row(step)
+    };
+    Some(log.interventions.into_iter().map(after_faults).collect())
 }
 
 /// `None` unless the run is a try of a scenario. An unreadable scenario does not prevent the report.
