@@ -167,6 +167,13 @@ fn print_summary(recorded: &RecordedRun, verdict: &VerdictFile, ends: &[Finished
             tries.len()
         ));
     }
+    let warned = (1..).zip(&tries).filter_map(|(number, new)| {
+        let verdict = &new.as_ref().ok()?.verdict;
+        Some((format!("try {number}"), warning::of_verdict(verdict)))
+    });
+    for line in warning::tally(warned) {
+        terminal::print(&format!("  {line}"));
+    }
     if differences.is_empty() && again.tries > 0 {
         terminal::print("  versions  as recorded");
     }
