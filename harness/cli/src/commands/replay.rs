@@ -12,6 +12,7 @@ use harness_engine::{
     results::signatures::Signature,
     tries::outcome_of,
 };
+use harness_report::model::warning;
 use harness_run::{scenario::outcome::Reproduction, shrink::search::Recurrence};
 use serde_json::{Value, json};
 
