@@ -115,6 +115,19 @@ fn every_file_has_signature_replay_and_scenario() {
 }
 
 #[test]
+fn obstacles_are_steps_even_if_the_failure_is_on_another_node() {
+    let mut run = synthetic::membership::hindered_join();
+    run.meta.workload_options["standing_obstacles"] = serde_json::json!(["A hook waits."]);
+    let steps = &model(&run).findings[0].steps;
+    for words in ["A hook waits.", "lets another process listen", "about n4"] {
+        assert!(
+            steps.iter().any(|step| step.text.contains(words)),
+            "{words}"
+        );
+    }
+}
+
+#[test]
 fn a_procedure_that_keeps_failing_is_told_by_its_first_and_last_try() {
     let model = model(&synthetic::membership::failed_rotations());
     let steps = model.findings[0].steps.iter();

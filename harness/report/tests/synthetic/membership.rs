@@ -117,6 +117,16 @@ pub fn failed_rotations() -> SyntheticRun {
     world.done(&["none"])
 }
 
+/// Six nodes: a join of n6 is made to fail, and later n4 is trusted without a join.
+pub fn hindered_join() -> SyntheticRun {
+    let mut world = SyntheticCluster::new(6, 120);
+    let value = json!({"member": "n6", "fail_by": "port-taken"});
+    let error = Some(("refused", "address in use"));
+    world.operation((10 * S, 11 * S), "join", value, EventType::Fail, error);
+    world.lives[3].trusted.push((41 * S, EVER));
+    world.done(&["none"])
+}
+
 /// Twelve nodes: eight join one after the other, then leave in another order; nothing breaks.
 pub fn joins_and_removes() -> SyntheticRun {
     let mut world = SyntheticCluster::new(12, 160);

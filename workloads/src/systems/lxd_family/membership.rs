@@ -146,11 +146,7 @@ impl<F: Flavor> Membership for Cluster<F> {
         let own = self.address(member);
         let (name, address, obstacle) = match fail_by {
             FailBy::NameClash => (&other.name, own, None),
-            FailBy::RefusedAddress => (
-                &member.name,
-                self.address(other),
-                Some(Obstacle::ForeignAddress(other.address)),
-            ),
+            FailBy::RefusedAddress => (&member.name, self.address(other), None),
             FailBy::UnreachableMember => {
                 (&member.name, own, Some(Obstacle::Cut(self.socket(other))))
             }

@@ -271,6 +271,19 @@ impl System for Microcluster {
         Some(Arc::new(self.clone()))
     }
 
+    fn standing_obstacles(&self) -> Vec<String> {
+        let sentence = |action: &options::HookAction| {
+            let effect = action
+                .wait
+                .map_or("fail".to_owned(), |wait| format!("wait for {wait:?}"));
+            format!(
+                "The harness makes the hook {} {effect} on every node.",
+                action.hook
+            )
+        };
+        self.options.hooks.iter().map(sentence).collect()
+    }
+
     fn timing(&self) -> Option<SystemTiming> {
         Some(SystemTiming {
             settle: self.options.settle(),

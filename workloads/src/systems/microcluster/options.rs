@@ -133,9 +133,9 @@ impl DaemonOptions {
 /// One item of `--hooks`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HookAction {
-    hook: String,
+    pub(super) hook: String,
     /// The hook fails if this is absent.
-    wait: Option<Duration>,
+    pub(super) wait: Option<Duration>,
 }
 
 impl HookAction {

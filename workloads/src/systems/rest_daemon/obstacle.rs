@@ -2,15 +2,16 @@
 //!
 //! The script that removes an obstacle is written first, beside those of faults, where `harness lab heal` and
 //! the start of a sweep find it. Wiping or restoring a node runs it too.
+//!
+//! An obstacle is something that can happen to a user. None may turn off a check of the product.
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use super::POLL_INTERVAL;
-use crate::{client::op_error, systems::supervised::Supervised};
+use crate::{
+    client::op_error,
+    systems::{scripts, supervised::Supervised},
+};
 use harness_capabilities::ChangeError;
 use harness_lab::shell::quote;
 use harness_lab::{Exec, Node, patience::scaled};
@@ -31,9 +32,6 @@ if ($pid = fork) { print $pid; exit } POSIX::setsid(); close STDOUT; close STDER
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// Lets the joiner listen at a member's address. Assigning the address to it would hide that member from
-    /// it.
-    ForeignAddress(IpAddr),
     /// Drops the traffic of this port between the joiner and this host. Other ports stay open, because
     /// healing a partition waits until the nodes connect again.
     Cut(SocketAddr),
@@ -51,20 +49,14 @@ const SETUP: &str = "set -e\nPATH=\"$PATH:/usr/sbin:/sbin\"\n";
 fn install_script(obstacle: Obstacle) -> String {
     let heal = |undo: &str| {
         format!(
-            "{TAKE_DOWN}\nmkdir -p {NOTES}\ncat >{NOTES}/heal <<HEAL_ENDS\n{SETUP_QUOTED}{undo}\nrm -rf {NOTES}\necho {GONE}\nHEAL_ENDS\n",
+            "{TAKE_DOWN}\nmkdir -p {NOTES}\ncat >{NOTES}/heal <<HEAL_ENDS\n{SETUP_QUOTED}{undo}\nrm -rf {NOTES}\necho {GONE}\nHEAL_ENDS\n{sync}\n",
+            sync = scripts::sync(),
             SETUP_QUOTED = SETUP.replace('$', "\\$"),
         )
     };
+    // Otherwise a power cut could bring the obstacle back.
+    let durably = format!(r#"sync "\$(dirname "\$(cat {NOTES}/path)")" 2>/dev/null || true"#);
     match obstacle {
-        Obstacle::ForeignAddress(address) => {
-            let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
-            let switch = format!("/proc/sys/net/{family}/ip_nonlocal_bind");
-            format!(
-                "{SETUP}{}echo 1 >{switch}\n",
-                // The original value is captured when the heal script is written.
-                heal(&format!("echo $(cat {switch}) >{switch}")),
-            )
-        }
         Obstacle::PortTaken(address) => format!(
             "{SETUP}{}perl -MIO::Socket::IP -MPOSIX -e '{PORT_HOLDER}' '{address}' harness-port-holder </dev/null >{NOTES}/pid\n",
             // After a reboot the id may be another process's.
@@ -76,7 +68,7 @@ fn install_script(obstacle: Obstacle) -> String {
             let path = quote(&path.display().to_string());
             format!(
                 "{SETUP}{}printf %s {path} >{NOTES}/path\nmkdir -p \"$(dirname {path})\"\necho {} >{path}\n",
-                heal(&format!(r#"rm -f "\$(cat {NOTES}/path)""#)),
+                heal(&format!(r#"rm -f "\$(cat {NOTES}/path)"; {durably}"#)),
                 quote(text)
             )
         }
@@ -85,7 +77,7 @@ fn install_script(obstacle: Obstacle) -> String {
             format!(
                 "{SETUP}{}printf %s {path} >{NOTES}/path\nmkdir {path}\n",
                 heal(&format!(
-                    r#"path=\$(cat {NOTES}/path) && [ -d "\$path" ] && rmdir "\$path" || true"#
+                    r#"path=\$(cat {NOTES}/path) && [ -d "\$path" ] && rmdir "\$path" && {durably}"#
                 )),
             )
         }
@@ -175,14 +167,6 @@ mod tests {
     #[test]
     fn heal_script_is_written_before_any_change() {
         for (obstacle, changes) in [
-            (
-                Obstacle::ForeignAddress("10.0.0.3".parse().unwrap()),
-                "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind",
-            ),
-            (
-                Obstacle::ForeignAddress("fd00::3".parse().unwrap()),
-                "echo 1 >/proc/sys/net/ipv6/ip_nonlocal_bind",
-            ),
             (
                 Obstacle::Cut("10.0.0.1:8443".parse().unwrap()),
                 "ip daddr 10.0.0.1 tcp dport 8443 counter drop",

@@ -28,6 +28,7 @@ const LATE_FAULT_NS: u64 = 10 * number::NS_PER_S;
 const RECENT_NS: u64 = 10 * number::NS_PER_S;
 const OPERATION_LIMIT: usize = 5;
 const PROCEDURE_LIMIT: usize = 3;
+const OBSTACLE_LIMIT: usize = 3;
 /// Steps of a scenario, besides its faults and those that the witness is about.
 const SCRIPTED_LIMIT: usize = 6;
 const CAUSE_CHARS: usize = 110;
@@ -110,6 +111,7 @@ impl<'a> Evidence<'a> {
         let times_ns = drafts.iter().map(|draft| draft.at_ns.unwrap_or(u64::MAX));
         let last_ns = times_ns.max().unwrap_or(0);
         self.add_procedures(&mut drafts, last_ns);
+        self.add_obstacles(&mut drafts, last_ns);
         let left_out = self.add_scripted(&mut drafts, last_ns);
         drafts.sort_by_key(|draft| draft.at_ns.unwrap_or(u64::MAX));
         if left_out > 0 {
@@ -119,6 +121,14 @@ impl<'a> Evidence<'a> {
             );
             drafts.insert(0, Draft::new(None, text, "scenario", "scenario".to_owned()));
         }
+        let standing = &self.input.meta.workload_options["standing_obstacles"];
+        let standing = Vec::<String>::deserialize(standing)
+            .unwrap_or_default()
+            .into_iter();
+        drafts.splice(
+            ..0,
+            standing.map(|text| Draft::new(None, text, "faults", "faults".to_owned())),
+        );
         let times_ns: Vec<u64> = drafts.iter().filter_map(|draft| draft.at_ns).collect();
         let is_faultless = self.faults.observed == 0 && self.input.meta.system != HISTORY_FILE;
         if is_faultless {
@@ -161,6 +171,26 @@ impl<'a> Evidence<'a> {
         let left_out = steps.len().saturating_sub(SCRIPTED_LIMIT);
         drafts.extend(steps.into_iter().skip(left_out).flatten());
         left_out
+    }
+
+    /// Adds the last joins that were made to fail, since what the harness did for that can have later effects.
+    fn add_obstacles(&self, drafts: &mut Vec<Draft>, last_ns: u64) {
+        let Some(membership) = self.membership else {
+            return;
+        };
+        let changes = membership.changes.iter().rev();
+        let hindered =
+            changes.filter(|change| change.start_ns <= last_ns && self.obstacle(change).is_some());
+        for join in hindered.take(OBSTACLE_LIMIT) {
+            drafts.retain(|draft| draft.step.operation != Some(join.index));
+            drafts.extend(self.of_change(join, membership));
+        }
+    }
+
+    fn obstacle(&self, change: &ChangeView) -> Option<String> {
+        let input = &self.input.history.operations[change.position].input;
+        let join = JoinValue::deserialize(&**input).ok()?;
+        join.obstacle().map(|(by, node)| obstacle_words(by, node))
     }
 
     /// Adds the last procedures that began before the last step. A retried procedure keeps its first try, which
@@ -339,10 +369,8 @@ impl<'a> Evidence<'a> {
             _ => String::new(),
         };
         let mut text = format!("{} begins{leader}.", capital(&request(change, name)));
-        let input = &self.input.history.operations[change.position].input;
-        let join = JoinValue::deserialize(&**input).unwrap_or_default();
-        if let Some((obstacle, _)) = join.obstacle() {
-            text += &format!(" It is made to fail: {}.", obstacle_words(obstacle));
+        if let Some(obstacle) = self.obstacle(change) {
+            text += &format!(" It is made to fail: {obstacle}.");
         }
         let end = match (change.outcome, change.end_ns.or(change.given_up_ns)) {
             (Outcome::Ok, Some(end_ns)) => {
@@ -458,16 +486,20 @@ fn effect_ns(row: &FaultRow, end_ns: u64) -> Option<u64> {
     }
 }
 
-fn obstacle_words(obstacle: FailBy) -> String {
-    match obstacle {
-        FailBy::NameClash => "it asks for a member's name".to_owned(),
-        FailBy::RefusedAddress => "it asks for a member's address".to_owned(),
-        FailBy::UnreachableMember => "it is cut off from the leader".to_owned(),
-        FailBy::UnwritableCertificate => "it cannot store the cluster's certificate".to_owned(),
-        FailBy::PortTaken => "its port is taken".to_owned(),
-        FailBy::SchemaError => "its patch of the schema has an error".to_owned(),
-        hook => format!("its {hook} returns an error"),
-    }
+/// `node` is the other member that is involved, or else the joiner.
+fn obstacle_words(obstacle: FailBy, node: &str) -> String {
+    let change = match obstacle {
+        FailBy::NameClash => return format!("it asks for the name of {node}"),
+        FailBy::RefusedAddress => return format!("it asks for the address of {node}"),
+        FailBy::UnreachableMember => format!("drops its packets to and from {node}"),
+        FailBy::UnwritableCertificate => {
+            "puts a folder in place of its cluster certificate".to_owned()
+        }
+        FailBy::PortTaken => "lets another process listen on its port".to_owned(),
+        FailBy::SchemaError => "gives it a patch of the schema with an error".to_owned(),
+        hook => format!("makes its {hook} return an error"),
+    };
+    format!("the harness {change}")
 }
 
 fn noun(change: &ChangeView) -> &'static str {
