@@ -1,7 +1,7 @@
 //! What procedures change on a node outside the system's folder: its release, and a second address.
 //!
 //! Each alteration leaves two scripts on the node. Every start of a system runs `apply-*`, since a boot undoes
-//! mounts and addresses, and the next run begins with `undo-*`.
+//! mounts and addresses, and `harness lab heal` or the next run runs `undo-*`.
 
 use std::{
     path::{Path, PathBuf},
@@ -18,6 +18,8 @@ use super::{scripts, supervised};
 pub(super) const FOLDER: &str = "/srv/harness/node";
 /// Images that were uploaded to a node.
 const UPLOADED: &str = "/var/lib/harness-uploaded";
+/// A file in [`FOLDER`] that is written before the user's command of an upgrade runs.
+const BY_COMMAND: &str = "upgraded-by-command";
 /// The parts of an image that hold its programs. `usr` is last, because `mount` is in it.
 const PARTS: [&str; 4] = ["etc/ld.so.cache", "opt", "var/lib/dpkg", "usr"];
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -68,6 +70,32 @@ pub async fn undo(node: &Node) -> Result<(), CapabilityError> {
     supervised::script(node, what, undo_script(), SCRIPT_TIMEOUT)
         .await
         .map(drop)
+}
+
+/// What a run that did not end left on a node.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Leftovers {
+    /// `address`, `release` or both.
+    pub undone: Vec<String>,
+    /// The user's command of an upgrade ran, which cannot be undone.
+    pub is_upgraded_by_command: bool,
+}
+
+/// Undoes the node's alterations, if it has any. It first kills the system there, which depends on them.
+pub async fn heal(node: &Node) -> Result<Leftovers, CapabilityError> {
+    let what = "look for an upgrade or a change of address";
+    let list = format!("[ ! -d {FOLDER} ] || ls {FOLDER}");
+    let files = supervised::script(node, what, list, SCRIPT_TIMEOUT).await?;
+    let names = files.lines().filter_map(|file| file.strip_prefix("undo-"));
+    let undone = Vec::from_iter(names.map(str::to_owned));
+    if !undone.is_empty() {
+        supervised::kill_other_systems(node).await?;
+    }
+    Ok(Leftovers {
+        undone,
+        is_upgraded_by_command: files.lines().any(|file| file == BY_COMMAND),
+    })
 }
 
 async fn alter(node: &Node, name: &str, apply: &str, undo: &str) -> Result<(), CapabilityError> {
@@ -163,7 +191,10 @@ impl Release {
                 alter(node, "release", &apply, &undo).await
             }
             ReleaseSource::Command(command) => {
-                let script = format!("export HARNESS_RELEASE={}\n{command}", quote(&self.name));
+                let script = format!(
+                    "mkdir -p {FOLDER} && : >{FOLDER}/{BY_COMMAND}\nexport HARNESS_RELEASE={}\n{command}",
+                    quote(&self.name)
+                );
                 supervised::script(node, "upgrade-command", script, INSTALL_TIMEOUT)
                     .await
                     .map(drop)

@@ -1,7 +1,7 @@
 //! Heals the faults in the ledger of a killed run.
 //!
 //! Healing needs only the ledger and the nodes, and is idempotent. It removes the harness's partition rules
-//! from every node, even if no ledger mentions them.
+//! from every node, even if no ledger mentions them, and undoes upgrades and changes of address.
 
 use std::{
     collections::BTreeSet,
@@ -22,7 +22,7 @@ use harness_nemesis::exec::{
     HealReport, JournalClock, Ledger, SystemClock, heal_everything, heal_ledger, purge,
 };
 use harness_run::ledger::LedgerWriter;
-use harness_workloads::systems::{self, System};
+use harness_workloads::systems::{self, System, alterations};
 use serde_json::Value;
 
 use crate::{
@@ -65,6 +65,10 @@ pub async fn heal(
     exit = exit.worst(heal_cells(state, &lab, &mut printer).await?);
     let report = heal_everything(&lab.nodes, &connections).await;
     exit = exit.worst(printer.print_report(&report));
+    // The scripts of an unhealed fault may still start the system, which needs its release and address.
+    if exit == Exit::Valid || printer.only_data_left() {
+        exit = exit.worst(heal_procedures(&lab.nodes, &mut printer).await);
+    }
     // Keep the guards while any fault is unhealed.
     if with_agent && exit == Exit::Valid {
         exit = exit.worst(printer.print_report(&purge(&lab.nodes).await));
@@ -74,7 +78,11 @@ pub async fn heal(
         state
             .set_active_ledger(None)
             .map_err(|error| Failure::harness(chain(&error)))?;
-        observer::note("healed: nothing of any fault is left");
+        observer::note(if printer.upgrade_left {
+            "healed: only what upgrade-command installed is left"
+        } else {
+            "healed: nothing of any fault is left"
+        });
     } else if exit == Exit::LabDirty && printer.only_data_left() {
         observer::note(
             "left: damage to the system's data, as listed above, and nothing else; harness run forms a new cluster without it",
@@ -85,6 +93,33 @@ pub async fn heal(
         );
     }
     Ok(exit)
+}
+
+async fn heal_procedures(nodes: &[Node], printer: &mut HealPrinter) -> Exit {
+    let mut exit = Exit::Valid;
+    for node in nodes {
+        let name = &node.name;
+        match alterations::heal(node).await {
+            Ok(left) => {
+                if !left.undone.is_empty() {
+                    let undone = left.undone.join(" and ");
+                    printer.print_once(format!(
+                        "{name}: has its first {undone} again; the system there is stopped"
+                    ));
+                }
+                if left.is_upgraded_by_command {
+                    printer.upgrade_left = true;
+                    printer.print_once(format!("{name}: keeps what upgrade-command installed; install the first release again, or take a built-in lab down"));
+                }
+            }
+            Err(error) => {
+                printer.print_once(chain(&error));
+                printer.more_left = true;
+                exit = Exit::LabDirty;
+            }
+        }
+    }
+    exit
 }
 
 /// Whether two paths resolve to the same file.
@@ -237,6 +272,8 @@ struct HealPrinter {
     data_left: bool,
     /// Something other than data damage is left.
     more_left: bool,
+    /// The user's command has upgraded a node.
+    upgrade_left: bool,
 }
 
 impl HealPrinter {
