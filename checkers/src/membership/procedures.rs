@@ -9,6 +9,11 @@
 //! | `old-identity` | at quiescence a source has the name or address that a member had before |
 //! | `old-certificate` | a member has another certificate than that of the last rotation |
 //! | `two-clusters` | a member that a recovery dropped still reads or writes |
+//!
+//! A procedure whose effect the product does not show is unknown.
+
+mod evidence;
+pub mod settings;
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -19,7 +24,7 @@ use harness_core::{
         roster::host,
     },
     verdict::{Budget, CheckInput, CheckResult, Checker},
-    view::Member,
+    view::Source,
 };
 use serde::Deserialize as _;
 
@@ -41,6 +46,10 @@ use crate::{
 pub const NAME: &str = "procedures";
 /// How often a step must have failed after the heal.
 pub const TRIES: usize = 3;
+/// In the value of an `inspect`: for each release of the member, the files of its running code that it changed.
+pub const CHANGED_CODE: &str = "changed_code";
+/// In the value of a `recover`: true if the survivor accepted writes without the product's recovery.
+pub const NEVER_DOWN: &str = "never_down";
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     verifier: Verifier::Each(verify::procedures::witness),
@@ -52,7 +61,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     )
 };
 
-struct Procedures;
+pub(crate) struct Procedures;
 
 impl Checker for Procedures {
     fn name(&self) -> &str {
@@ -72,6 +81,7 @@ impl Checker for Procedures {
         };
         unfinished(&analysis, &mut judgement);
         inspections(&analysis, &mut judgement);
+        evidence::require(&analysis, &mut judgement);
         judgement.findings.extend(two_clusters(&analysis));
         for procedure in planned {
             if analysis
@@ -229,13 +239,19 @@ fn old_identities(
             && attempt.end_ns() <= settled.since_ns
             && settled.statuses[id].status == MemberStatus::In
             && !has_joined_since;
-        // An entry without an address is a certificate, whose name is only a label.
-        let is_old = |entry: &Member| match entry.address.as_deref() {
-            Some(_) if is_rename => entry.name.as_ref() == Some(name),
-            address => address.map(host) == Some(host(&node.address)),
+        let has_old = |number: &usize| {
+            let reading = &analysis.readings[*number];
+            reading
+                .entries(id)
+                .any(|entry| match entry.address.as_deref() {
+                    // The name of a certificate is only a label.
+                    None if reading.view.source == Source::Truststore => false,
+                    _ if is_rename => entry.name.as_ref() == Some(name),
+                    address => address.map(host) == Some(host(&node.address)),
+                })
         };
         let wrong: Vec<usize> = (settled.readings.iter().copied())
-            .filter(|number| is_in_effect && analysis.readings[*number].entries(id).any(is_old))
+            .filter(|number| is_in_effect && has_old(number))
             .collect();
         wrong.first()?;
         let what = if is_rename { "name" } else { "address" };

@@ -25,6 +25,7 @@ use super::{
     analysis::{MembershipAnalysis, SettledState},
     disturbance::{self, QuietWindow},
     identity, leader,
+    procedures::settings,
     quiet::complete,
     roster::Id,
     rules::MS_NS,
@@ -88,7 +89,7 @@ fn at_end_of(analysis: &MembershipAnalysis<'_>, gap: QuietWindow) -> Rest {
         let Ok(state) = complete(analysis, gap, gap.calm_ns, &numbers) else {
             continue;
         };
-        let Some(roles) = expected_roles(analysis, &state, rule, start_ns) else {
+        let Some(roles) = expected_roles(analysis, &state, start_ns) else {
             break;
         };
         let (last_ns, last_roles) = last.get_or_insert_with(|| (start_ns, roles.clone()));
@@ -129,7 +130,6 @@ fn has_all_copies(
 fn expected_roles(
     analysis: &MembershipAnalysis<'_>,
     state: &SettledState<'_>,
-    rule: RestRule,
     at_ns: u64,
 ) -> Option<BTreeMap<Id, Role>> {
     let readings = || {
@@ -153,10 +153,18 @@ fn expected_roles(
     }
     let count = |wanted: Role| roles.values().filter(|role| **role == wanted).count();
     let (voters, stand_bys) = (count(Role::Voter), count(Role::StandBy));
-    let is_adjusted = analysis.rules.max_voters.is_none_or(|max_voters| {
-        let wanted = roles::wanted(members.len(), max_voters, rule.max_standby);
+    let is_adjusted = analysis.rules.max_voters.is_none() || {
+        let settings = settings::at(analysis.input.meta, at_ns)?;
+        let entries = readings().flat_map(|reading| reading.members.iter().flatten());
+        let spares = entries.filter(|(_, entry)| settings.is_spare(entry));
+        let spares = BTreeSet::from_iter(spares.map(|(id, _)| *id));
+        let others = members.len() - spares.len();
+        let max_voters = settings.max_voters.min(others);
+        let max_standby = settings.max_standby.min(others - max_voters);
+        let wanted = roles::wanted(members.len(), max_voters, max_standby);
         wanted.map_or(voters == 1, |wanted| wanted == (voters, stand_bys))
-    });
+            && spares.iter().all(|id| roles.get(id) == Some(&Role::Spare))
+    };
     let is_led = !analysis.rules.has(Source::Raft)
         || readings().any(|reading| leader::names_a_voter(analysis, reading));
     (is_adjusted && is_led && identity::mismatches(analysis, state).is_empty()).then_some(roles)

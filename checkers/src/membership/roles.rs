@@ -2,7 +2,8 @@
 //!
 //! Roles are judged in every source that has them. The number of voters is managed by go-dqlite, not raft: it
 //! promotes members until there are `max_voters`. It cannot promote a node that is down, so the target is
-//! judged only while all members are live, on every live node's view of raft.
+//! judged only while all members are live, on every live node's view of raft. The target is what the product
+//! is set to at that time: see [`settings`].
 //!
 //! go-dqlite adjusts roles periodically, up to a whole period after the last disturbance, and each node
 //! copies them at its next refresh. A cache may therefore keep the old role for one settle time after raft
@@ -19,6 +20,7 @@ use super::{
     analysis::{MembershipAnalysis, SettledState},
     judgement::{InvariantFinding, Judgement, join_names, nodes_of},
     presence::describe_interval,
+    procedures::settings::{self, RoleSettings},
     roster::Id,
     standing::MemberStatus,
 };
@@ -146,16 +148,16 @@ fn role_changed_ns(
 }
 
 pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    let Some(target) = analysis.rules.max_voters else {
+    if analysis.rules.max_voters.is_none() {
         return Judgement::not_applicable(
             "the target number of voters is not configured (workload_options.max_voters)",
         );
-    };
+    }
     if !analysis.rules.has(Source::Raft) {
         return Judgement::not_applicable("this system has no raft");
     }
     let mut down: Vec<String> = Vec::new();
-    let mut judged = 0;
+    let (mut judged, mut is_unread) = (0, false);
     let mut judgement = Judgement::at_quiescence(
         analysis,
         "the number of voters matches the target",
@@ -172,10 +174,18 @@ pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> Judgement {
                 down.extend(missing.into_iter().map(str::to_owned));
                 return Vec::new();
             }
+            let Some(settings) = settings::at(analysis.input.meta, settled.until_ns) else {
+                is_unread = true;
+                return Vec::new();
+            };
             judged += 1;
-            wrong_count(analysis, settled, target)
+            wrong_count(analysis, settled, &settings)
         },
     );
+    if is_unread {
+        let why = "the product's settings could not be read after a shell step, which may have changed them";
+        judgement.gaps.push(("not-read", why.to_owned()));
+    }
     if judged == 0 && judgement.gaps.is_empty() {
         down.sort_unstable();
         down.dedup();
@@ -191,7 +201,7 @@ pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> Judgement {
 fn wrong_count(
     analysis: &MembershipAnalysis<'_>,
     settled: &SettledState<'_>,
-    target: usize,
+    settings: &RoleSettings,
 ) -> Vec<InvariantFinding> {
     let mut findings = Vec::new();
     for number in &settled.readings {
@@ -207,7 +217,36 @@ fn wrong_count(
             .filter(|(_, member)| member.role == Some(Role::Voter))
             .map(|(id, _)| analysis.name(*id).to_owned())
             .collect();
+        let spares = Vec::from_iter(
+            members
+                .iter()
+                .filter(|(_, member)| settings.is_spare(member)),
+        );
+        if let Some((id, _)) = spares
+            .iter()
+            .find(|(_, member)| member.role == Some(Role::Voter))
+        {
+            let name = analysis.name(*id);
+            let finding = InvariantFinding::new(
+                "voter-count",
+                format!("{name} votes against its settings"),
+                format!("{name} is still a voter."),
+                format!(
+                    "{name} is set to be a spare, but is a voter in {}, {}.",
+                    reading.view.describe_source(),
+                    describe_interval(settled.since_ns, settled.until_ns)
+                ),
+            );
+            findings.push(
+                finding
+                    .between(settled.since_ns, settled.until_ns)
+                    .on([name.to_owned()]),
+            );
+            continue;
+        }
+        let mut target = settings.max_voters;
         let (fewest, wanted) = if members.len() >= target {
+            target = target.min(members.len() - spares.len());
             (target, target.to_string())
         } else {
             (1, format!("1 to {target}"))

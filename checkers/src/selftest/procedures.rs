@@ -12,7 +12,7 @@ use rand::{Rng, seq::SliceRandom};
 use serde_json::{Value, json};
 
 use super::family::{Bug, Family, Judge, SimulatedRun};
-use crate::membership::procedures::{NAME, TRIES};
+use crate::membership::procedures::{CHANGED_CODE, NAME, NEVER_DOWN, TRIES};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const STEP_NS: u64 = 1_000_000;
@@ -159,6 +159,7 @@ impl Cluster {
                 let value = json!({ "member": "n1", "others": ["n2", "n3"] });
                 let mut done = value.clone();
                 done["held"] = json!(self.elements);
+                done[NEVER_DOWN] = json!(bug == "never-down");
                 self.emit(f, value, EventType::Ok, done);
                 self.members.retain(|(node, _)| *node == "n1");
                 if bug == "survivor-loses-a-write" {
@@ -232,6 +233,7 @@ fn simulate(seed: u64, bug: &str) -> Option<SimulatedRun> {
         let unless = |this: &str, new| (bug != this || node != odd).then_some(new);
         let found = json!({
             "member": node,
+            CHANGED_CODE: { "new": Vec::from_iter(unless("same-code", "server")) },
             "release": unless("member-not-upgraded", "new"),
             "certificate": unless("old-certificate-stays", "ab12").unwrap_or("0f00"),
         });
@@ -257,4 +259,49 @@ fn simulate(seed: u64, bug: &str) -> Option<SimulatedRun> {
         views: cluster.views,
         ..SimulatedRun::of_history(pair(cluster.events).ok()?, meta)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::verdict::{Checker, Unlimited, Verdict};
+
+    use super::*;
+    use crate::membership::procedures::Procedures;
+
+    fn edit_entries(run: &mut SimulatedRun, edit: fn(&mut Member)) {
+        for view in &mut run.views {
+            if let Reading::Members(members) = &mut view.reading {
+                members.iter_mut().for_each(edit);
+            }
+        }
+    }
+
+    #[test]
+    fn a_procedure_needs_evidence_from_the_product() {
+        use Verdict::{Invalid, Unknown, Valid};
+        type Edit = fn(&mut SimulatedRun);
+        let whole: Edit = |_| {};
+        let names: Edit = |run| edit_entries(run, |entry| entry.address = None);
+        let addresses: Edit = |run| edit_entries(run, |entry| entry.name = None);
+        let uninspected: Edit = |run| {
+            run.history
+                .operations
+                .retain(|operation| &*operation.f != "inspect")
+        };
+        for (bug, edit, verdict, words) in [
+            ("", whole, Valid, "3 × upgrade"),
+            ("same-code", whole, Unknown, "changed no program"),
+            ("never-down", whole, Unknown, "recovery was not run"),
+            ("old-address-stays", names, Unknown, "new address of n1"),
+            ("old-name-stays", addresses, Unknown, "new name of n1"),
+            ("old-name-stays", names, Invalid, "an old name"),
+            ("old-certificate-stays", uninspected, Unknown, "inspected"),
+        ] {
+            let mut run = simulate(1, bug).unwrap();
+            edit(&mut run);
+            let result = run.with_input(|input| Procedures.check(input, &Unlimited));
+            assert_eq!(result.verdict, verdict, "{bug}: {}", result.summary);
+            assert!(result.summary.contains(words), "{bug}: {}", result.summary);
+        }
+    }
 }

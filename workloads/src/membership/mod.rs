@@ -16,6 +16,7 @@ use sha2::{Digest, Sha256};
 
 pub mod barrier;
 pub mod client;
+mod code;
 pub mod group;
 mod operator;
 

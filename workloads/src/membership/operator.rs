@@ -7,12 +7,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use futures_util::future::try_join_all;
 use harness_capabilities::{Capabilities, CapabilityError, ChangeError};
+use harness_checkers::membership::procedures::{CHANGED_CODE, NEVER_DOWN};
 use harness_core::{
     event::OpError,
     membership::{
@@ -28,6 +32,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     client::{OperationResult, SharedClientState, failed, parsed, refused},
+    code::{self, Code, Replaced},
     group::TrackedStatus,
 };
 use crate::{
@@ -59,6 +64,9 @@ pub struct Operator {
     releases: Vec<Release>,
     /// The release that each node was restarted on.
     upgraded: Mutex<BTreeMap<String, String>>,
+    replaced: Mutex<Vec<Replaced>>,
+    /// Whether the recovery under way has come to the product's own steps.
+    is_recovering: AtomicBool,
     /// What the survivor of the recovery under way had, once that was read.
     held: Mutex<Option<BTreeSet<i64>>>,
     /// The last leader before a change of address.
@@ -95,6 +103,8 @@ impl Operator {
             system: Arc::clone(system),
             releases: releases.to_vec(),
             upgraded: Mutex::default(),
+            replaced: Mutex::default(),
+            is_recovering: AtomicBool::default(),
             held: Mutex::default(),
             source: Mutex::default(),
         })
@@ -119,7 +129,7 @@ impl Operator {
             Some(Procedure::Upgrade) => work.upgrade().await?,
             Some(Procedure::Lose) => work.lose().await?,
             Some(Procedure::Rebuild) => work.rebuild().await?,
-            Some(Procedure::Recover) => work.recover().await?,
+            Some(Procedure::Recover) => return work.recover().await,
             Some(Procedure::Readdress) => work.readdress().await?,
             Some(Procedure::Rename) => work.rename().await?,
             Some(Procedure::RotateCertificate) => work.rotate_certificate().await?,
@@ -247,12 +257,29 @@ impl Work<'_> {
         Ok(installed.map(|it| (it.release, it.replaced_pid != pid)))
     }
 
+    async fn code(&self, node: &Node) -> Result<Code, Completion> {
+        let program = needed(
+            self.operator.capabilities.program.as_ref(),
+            "find its process",
+        )?;
+        let is_running = self.is_running(node).await?;
+        let pid = program.newest_process(node).await.map_err(cut_short)?;
+        let (pid, path) = (pid.filter(|_| is_running), program.program());
+        Code::read(node, pid, &path).await.map_err(cut_short)
+    }
+
     /// Installs before it stops, so that whatever starts the node from then on starts the new release.
     async fn upgrade_node(&self, node: &Node, release: &Release) -> Result<(), Completion> {
         let capabilities = &self.operator.capabilities;
         let installed = self.installed(node).await?;
         let installed = installed.filter(|(name, _)| *name == release.name);
         if installed.is_none() {
+            let replaced = Replaced {
+                node: node.name.to_string(),
+                release: release.name.clone(),
+                code: self.code(node).await?,
+            };
+            self.operator.replaced.locked().push(replaced);
             release.install(node).await.map_err(cut_short)?;
             let program = needed(capabilities.program.as_ref(), "find its process")?;
             let record = Installed {
@@ -380,7 +407,7 @@ impl Work<'_> {
         Ok(done)
     }
 
-    async fn recover(&self) -> Done {
+    async fn recover(&self) -> OperationResult {
         let (survivor, dropped) = (self.require_member()?, &self.nodes[1..]);
         let (procedures, held) = (&self.operator.procedures, &self.operator.held);
         if self.value.guarded {
@@ -411,10 +438,14 @@ impl Work<'_> {
         self.set(&self.nodes[..1], TrackedStatus::In);
         recovered?;
         self.set(dropped, TrackedStatus::Out);
-        Ok(ProcedureValue {
+        let mut done = json!(ProcedureValue {
             held: held.locked().take(),
             ..self.value.clone()
-        })
+        });
+        if !self.operator.is_recovering.swap(false, Ordering::Relaxed) {
+            done[NEVER_DOWN] = json!(true);
+        }
+        Ok(Completion::Ok(done))
     }
 
     async fn recover_and_drop(&self, survivor: &Node, dropped: &[Node]) -> Result<(), Completion> {
@@ -422,6 +453,7 @@ impl Work<'_> {
         let left = || until.saturating_duration_since(Instant::now());
         // It serves if an earlier attempt got that far.
         if self.write(survivor).await.is_err() {
+            self.operator.is_recovering.store(true, Ordering::Relaxed);
             self.operator
                 .procedures
                 .recover(survivor, left())
@@ -548,13 +580,20 @@ impl Work<'_> {
                 ),
                 false => None,
             };
-            Ok(Completion::Ok(json!(Inspection {
+            let is_upgraded = installed.is_some();
+            let mut found = json!(Inspection {
                 member: node.name.to_string(),
                 release: installed
                     .filter(|(_, is_restarted)| *is_restarted)
                     .map(|(name, _)| name),
                 certificate,
-            })))
+            });
+            if is_upgraded {
+                let now = self.code(node).await?;
+                let replaced = self.operator.replaced.locked();
+                found[CHANGED_CODE] = json!(code::changes(&replaced, node.name.as_str(), &now));
+            }
+            Ok(Completion::Ok(found))
         };
         // Reading changes nothing.
         read.await.map_err(|error| match error {

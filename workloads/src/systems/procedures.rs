@@ -5,13 +5,14 @@ use std::{collections::BTreeSet, time::Duration};
 use async_trait::async_trait;
 use dqlite_wire::client::{Connection, Deadline};
 use harness_capabilities::{CapabilityError, ChangeError, NOT_OFFERED};
+use harness_checkers::membership::procedures::settings::RoleSettings;
 use harness_core::{
     event::ANSWERED_ERROR,
     membership::{procedure::Procedure, refusal::NoAnswer},
 };
-use harness_lab::{Exec, Node, remedy::chain};
+use harness_lab::{Exec, Node, remedy::chain, shell::quote};
 
-use super::{certificate::KeyPair, from_file};
+use super::{SystemTiming, certificate::KeyPair, from_file};
 use crate::{
     client::op_error,
     replicas::Dump,
@@ -37,6 +38,15 @@ pub trait Procedures: Send + Sync {
     /// Whether an upgraded member may serve nothing until all are upgraded.
     fn upgrade_waits_for_all(&self) -> bool {
         false
+    }
+
+    /// What the cluster is set to now, read through a member. `None` if an operator cannot change that.
+    async fn settings(
+        &self,
+        _via: &Node,
+        _limit: Duration,
+    ) -> Result<Option<(RoleSettings, SystemTiming)>, ChangeError> {
+        Ok(None)
     }
 
     /// The elements of the workload `set` in this node's own copy of the data, read without a quorum.
@@ -135,6 +145,30 @@ pub(super) async fn fetch(
             output.stderr_text()
         ))),
     }
+}
+
+/// Copies a file of `source` to the same path on the other members. After a crash a copy is whole or absent, and
+/// no power cut undoes a finished one.
+pub(super) async fn distribute(
+    members: &[Node],
+    source: &Node,
+    path: &str,
+    limit: Duration,
+) -> Result<(), ChangeError> {
+    let path = quote(path);
+    let content = fetch(source, format!("cat {path}"), limit).await?;
+    for node in members.iter().filter(|node| node.name != source.name) {
+        let copy = Exec::shell(write_durably(&path)).stdin(content.as_slice());
+        run("copy", node, copy.timeout(limit)).await?;
+    }
+    Ok(())
+}
+
+/// A command that replaces the file at a quoted path with its standard input.
+pub(super) fn write_durably(path: &str) -> String {
+    format!(
+        r#"cat >{path}.part && sync {path}.part && mv {path}.part {path} && sync "$(dirname {path})""#
+    )
 }
 
 /// The members, `source` last: stopped in that order, none has a newer log than it.

@@ -201,7 +201,8 @@ fn roles(
 }
 
 fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Finding {
-    let Some(target) = world.voters() else {
+    let Some(settings) = crate::membership::procedures::settings::at(world.input.meta, at_ns)
+    else {
         return Finding::Refuted("the run has no voter target".to_owned());
     };
     let running: BTreeSet<&str> = listings.iter().map(|((.., on), _)| *on).collect();
@@ -217,14 +218,16 @@ fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Fi
         let voters = members
             .iter()
             .filter(|member| member.role == Some(Role::Voter));
-        let voters = voters.count() as u64;
+        let spare_votes = voters.clone().any(|member| settings.is_spare(member));
+        let (voters, target) = (voters.count(), settings.max_voters);
         let gives = members.iter().any(|member| member.role.is_some());
-        let few = if members.len() as u64 >= target {
-            target
+        let may_vote = members.iter().filter(|member| !settings.is_spare(member));
+        let few = if members.len() >= target {
+            target.min(may_vote.count())
         } else {
             1
         };
-        gives && (voters < few || voters > target)
+        spare_votes || (gives && (voters < few || voters > target))
     };
     let mut raft = listings.iter().filter(|(of, _)| of.0 == Source::Raft);
     let proved = raft.any(|(_, members)| wrong(members));

@@ -250,10 +250,6 @@ impl<'a> RunFacts<'a> {
         self.option("recovery_timeout_ms").unwrap_or(RECOVERY_MS) * NS_PER_MS
     }
 
-    pub fn voters(&self) -> Option<u64> {
-        self.option("max_voters")
-    }
-
     /// Whether a node is meant to run at the end.
     pub fn should_run(&self, node: &str) -> bool {
         let live = self.input.meta.workload_options["live_nodes"].as_array();

@@ -1,5 +1,6 @@
 //! Healthy or documented behaviour that looks like a violation, beside the violation that it looks like.
 
+use harness_checkers::membership::procedures::settings::{self, RoleSettings};
 use harness_checkers::selftest::membership::{
     ModelRun, Profile, RAFT_ONLY, REPLICATED_TRUST, SETTLE, TABLE, killed_joiner, run,
 };
@@ -401,4 +402,46 @@ fn a_shell_step_does_not_excuse_another_member() {
         },
     );
     assert_eq!(with(&stepped.judge(), Verdict::Invalid), ["members-online"]);
+}
+
+#[test]
+fn voters_are_judged_by_what_the_product_is_set_to() {
+    use Verdict::{Invalid, Unknown, Valid};
+    let set = |max_voters, spares: &[u8]| {
+        let addresses = spares.iter().map(|node| format!("10.0.0.{node}:8443"));
+        Some(RoleSettings::new(max_voters, 2, addresses.collect()))
+    };
+    // The members are n1 to n6, and n8. The first two vote, or the first four.
+    let (two, four) = ("there are too few voters", "there are too many voters");
+    for (name, read, verdict) in [
+        (two, set(3, &[3, 4, 5, 6, 8]), Valid),
+        (two, set(3, &[3, 4, 5, 6]), Invalid),
+        (two, set(3, &[2, 4, 5, 6, 8]), Invalid),
+        (two, None, Unknown),
+        (four, set(5, &[5, 6, 8]), Valid),
+        (four, set(4, &[]), Valid),
+        (four, set(3, &[]), Invalid),
+    ] {
+        let mutation = TABLE.iter().find(|row| row.name == name).unwrap();
+        let mut runs = (1..).map(|seed| run(seed, mutation.layout, mutation.profile));
+        let changed = runs.find_map(|mut run| (mutation.breaks)(&mut run).then_some(run));
+        let mut run = changed.unwrap();
+        let by_options = result(&run, "voter-target");
+        let step_ns = run.final_ns - SETTLE;
+        run.meta.workload_options[shell::OPTION] = json!([[step_ns, step_ns]]);
+        settings::record(&mut run.meta, 0, set(3, &[]));
+        settings::record(&mut run.meta, step_ns, read.clone());
+        let judged = result(&run, "voter-target");
+        assert_eq!(
+            judged.verdict, verdict,
+            "{name}, {read:?}: {}",
+            judged.summary
+        );
+        assert!(!confirms(&run, &judged).contains(&false), "{read:?}");
+        assert_eq!(
+            confirms(&run, &by_options),
+            [verdict == Invalid],
+            "{read:?}"
+        );
+    }
 }

@@ -117,6 +117,10 @@ impl MembershipRun {
             (true, Some(options)) => drop(options.remove(procedure::OPTION)),
             _ => options[procedure::OPTION] = json!(procedures),
         }
+        let obstacles = setup.system.standing_obstacles();
+        if !obstacles.is_empty() {
+            options["standing_obstacles"] = json!(obstacles);
+        }
         options["canary"] = json!(self.cast.canary);
         options["floor"] = json!(self.cast.floor);
         if setup.system.capabilities().sources.is_some() {
@@ -127,6 +131,15 @@ impl MembershipRun {
         }
         if let Some(max_voters) = self.timing.max_voters {
             options["max_voters"] = json!(max_voters);
+        }
+    }
+
+    /// Takes over timers that an operator made longer. The longest hold for the whole run.
+    pub(super) fn slow_down(&mut self, timing: SystemTiming, options: &mut Value) {
+        if timing.settle > self.timing.settle {
+            self.timing = timing;
+            options["settle_ms"] = json!(length::ms(timing.settle));
+            options["rest"] = json!(timing.rest);
         }
     }
 

@@ -25,6 +25,7 @@ const KEPT_ROUNDS: u32 = 2;
 
 impl ActiveRun<'_> {
     pub(super) async fn settle(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
+        self.read_settings(recorder).await;
         let Some(membership_run) = &self.membership else {
             return Ok(());
         };

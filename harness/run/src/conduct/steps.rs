@@ -1,5 +1,7 @@
 //! The load of a scenario with steps: the workload's data operations, for as long as the steps take.
 
+mod settings;
+
 use std::sync::Arc;
 
 use harness_core::{generator::Combine, length, membership::shell};
@@ -49,6 +51,8 @@ impl ActiveRun<'_> {
         };
         let driver = StepDriver::new(cluster, self.executor.clone(), switch, self.setup.seed);
         let (began, limit) = (Instant::now(), self.setup.time_limit);
+        let mut reader = self.settings_reader();
+        let steps = settings::read_during(reader.as_mut(), recorder, driver.run(&script));
         let load = async {
             let loaded = self.interpret(call).await;
             stop.raise(CancelLevel::Stop);
@@ -61,7 +65,8 @@ impl ActiveRun<'_> {
             stop.raise(CancelLevel::Stop);
             is_late
         };
-        let (mut log, loaded, is_late) = tokio::join!(driver.run(&script), load, deadline);
+        let (mut log, loaded, is_late) = tokio::join!(steps, load, deadline);
+        self.record_settings(reader);
         if let (Some(why), true) = (&mut log.stopped, is_late) {
             *why += &format!("; raise time-limit, which is {}", length::write(limit));
         }

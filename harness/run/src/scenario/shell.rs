@@ -6,10 +6,20 @@ use harness_core::history::Outcome;
 use harness_lab::{Exec, ExitStatus, Node, remedy::chain};
 use harness_workloads::systems::System;
 
-use super::actions::StepResult;
+use super::{
+    actions::StepResult,
+    script::{Script, StepAction, StepRequest},
+};
 
 /// Around a node's name, which stands before its output if several nodes are asked.
 const MARKS: (&str, &str) = ("⟨", "⟩ ");
+
+impl Script {
+    pub(crate) fn has_shell_step(&self) -> bool {
+        let mut actions = self.steps.iter().map(|step| &step.action);
+        actions.any(|action| matches!(action, StepAction::Request(StepRequest::Shell(_))))
+    }
+}
 
 /// Runs a script on each node in turn, until it fails.
 pub(super) async fn run(

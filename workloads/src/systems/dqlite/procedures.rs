@@ -14,7 +14,10 @@ use harness_lab::{Exec, Node, remedy::chain, shell::quote};
 
 use super::{Dqlite, paths, session::NodeConnector};
 use crate::systems::{
-    procedures::{Procedures, dumped_elements, fetch, interrupted, run, source_last, unreadable},
+    procedures::{
+        Procedures, dumped_elements, fetch, interrupted, run, source_last, unreadable,
+        write_durably,
+    },
     raft_disk, scripts,
 };
 
@@ -55,9 +58,10 @@ async fn reconfigure(node: &Node, members: &[Member], limit: Duration) -> Result
     };
     // The shell reports some errors with exit code 0.
     let script = format!(
-        "cd {} && cat >cluster.yaml || exit 1\n\
+        "cd {} && {} || exit 1\n\
          said=$(dqlite -s {} {} \".reconfigure $PWD $PWD/cluster.yaml\" 2>&1)\necho \"$said\"\n[ \"$said\" = OK ]",
         folder(node),
+        write_durably("cluster.yaml"),
         paths::db_address(node),
         paths::DATABASE
     );

@@ -12,6 +12,7 @@
 //! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
 //! | `procedures` | recovery, and changes of names, addresses and the certificate |
 //! | `sources`, `rows` | the sources of membership, and their format in each version |
+//! | `settings` | the roles and timers that the cluster is set to |
 //! | `facts` | the crashes that are known to leave traces of a member |
 //! | `versions` | the installed version and its generation |
 
@@ -19,7 +20,6 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use harness_capabilities::Capabilities;
-use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
 use harness_lab::{Node, doctor::SystemNeeds};
 
@@ -44,6 +44,7 @@ mod procedures;
 pub mod refusals;
 pub mod rest;
 mod rows;
+mod settings;
 mod sources;
 pub mod token;
 mod versions;
@@ -89,17 +90,7 @@ impl<F: Flavor> System for Cluster<F> {
     }
 
     fn timing(&self) -> Option<SystemTiming> {
-        Some(SystemTiming {
-            settle: self.options.settle(),
-            max_voters: Some(self.options.max_voters),
-            heartbeat: self.options.heartbeat(),
-            // A round of heartbeats carries the list from its start, and takes up to one interval.
-            rest: Some(RestRule {
-                detection_ms: self.options.offline_threshold_s * 1000,
-                hold_ms: self.options.offline_threshold_s * 1000 / 2,
-                max_standby: self.options.max_standby,
-            }),
-        })
+        Some(settings::timing(&self.options))
     }
 
     fn variables(&self) -> Vec<(String, String)> {

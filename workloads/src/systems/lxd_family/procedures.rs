@@ -4,16 +4,20 @@ use std::{collections::BTreeSet, net::SocketAddr, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::{ChangeError, Kill, Start};
+use harness_checkers::membership::procedures::settings::RoleSettings;
 use harness_core::membership::procedure::{Procedure, other_address, other_name};
-use harness_lab::{Exec, Node};
+use harness_lab::{Exec, Node, shell::quote};
 
 use super::{Cluster, Flavor, flavor::Program};
 use crate::systems::{
-    alterations,
+    SystemTiming, alterations,
     certificate::KeyPair,
-    procedures::{Procedures, interrupted, run, source_last},
+    procedures::{Procedures, distribute, interrupted, run, source_last},
     rest_daemon::rest::RestError,
 };
+
+/// What `cluster edit` leaves in the state folder for the other members, in the releases of LXD that edit only one.
+const ARCHIVE: &str = "database/lxd_recovery_db.tar.gz";
 
 #[async_trait]
 impl<F: Flavor> Procedures for Cluster<F> {
@@ -23,6 +27,15 @@ impl<F: Flavor> Procedures for Cluster<F> {
 
     fn upgrade_waits_for_all(&self) -> bool {
         true
+    }
+
+    async fn settings(
+        &self,
+        via: &Node,
+        limit: Duration,
+    ) -> Result<Option<(RoleSettings, SystemTiming)>, ChangeError> {
+        let read = self.present_settings(via, limit).await;
+        read.map(Some).map_err(RestError::into_read_error)
     }
 
     async fn local_elements(
@@ -41,7 +54,7 @@ impl<F: Flavor> Procedures for Cluster<F> {
         self.start(survivor).await.map(drop).map_err(interrupted)
     }
 
-    /// Each member's configuration is edited by itself.
+    /// Edits `source`. If that leaves an [`ARCHIVE`], the others get a copy; otherwise each is edited too.
     async fn readdress(
         &self,
         members: &[Node],
@@ -63,15 +76,38 @@ impl<F: Flavor> Procedures for Cluster<F> {
             run("cluster show", node, exec.timeout(limit))
         };
         let shown = show(source).await?;
-        for node in members {
+        let edit = async |node: &Node, own: &str| {
             let mut edited = shown.replace(&self.address(member), &new.to_string());
             // An edit may not change a name, and a node learns of a rename only with a heartbeat.
-            let own = show(node).await?;
-            for renamed in members.iter().filter(|it| !own.contains(&it.member_name())) {
-                edited = edited.replace(&renamed.member_name(), renamed.name.as_str());
+            for other in members {
+                if !own.contains(&other.member_name()) {
+                    edited = edited.replace(&other.member_name(), other.name.as_str());
+                }
             }
             let exec = Exec::shell(format!("{command} edit")).stdin(edited.as_str());
-            run("cluster edit", node, exec.timeout(limit)).await?;
+            run("cluster edit", node, exec.timeout(limit)).await
+        };
+        let archive = self
+            .options
+            .state_folder
+            .join(ARCHIVE)
+            .display()
+            .to_string();
+        let has_archive = async || {
+            let test = Exec::shell(format!("! gzip -t {} || echo whole", quote(&archive)));
+            let printed = run("gzip", source, test.timeout(limit)).await;
+            printed.map(|printed| !printed.is_empty())
+        };
+        // An earlier attempt may have got that far, and such a release refuses a second edit.
+        if !(shown.contains(&new.to_string()) && has_archive().await?) {
+            edit(source, &shown).await?;
+        }
+        if has_archive().await? {
+            distribute(members, source, &archive, limit).await?;
+        } else {
+            for node in members.iter().filter(|node| node.name != source.name) {
+                edit(node, &show(node).await?).await?;
+            }
         }
         member.identity.set_moved();
         Ok(())

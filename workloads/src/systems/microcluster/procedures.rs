@@ -11,7 +11,7 @@ use harness_core::{
         refusal::NoAnswer,
     },
 };
-use harness_lab::{Exec, Node, shell::quote};
+use harness_lab::{Exec, Node};
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::{Microcluster, MicroclusterOptions, options::PROGRAM};
 use crate::systems::{
     certificate::KeyPair,
-    procedures::{Procedures, fetch, interrupted, run, source_last, unreadable},
+    procedures::{Procedures, distribute, interrupted, run, source_last, unreadable},
     rest_daemon::Product,
 };
 
@@ -106,12 +106,8 @@ impl Procedures for Microcluster {
                 entry.address = new.to_string();
             }
         };
-        let path = quote(&self.edit(source, moved, limit).await?);
-        let archive = fetch(source, format!("cat {path}"), limit).await?;
-        for node in members.iter().filter(|node| node.name != source.name) {
-            let copy = Exec::shell(format!("cat >{path} && sync {path}")).stdin(archive.as_slice());
-            run("copy", node, copy.timeout(limit)).await?;
-        }
+        let archive = self.edit(source, moved, limit).await?;
+        distribute(members, source, &archive, limit).await?;
         member.identity.set_moved();
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! An operator's procedures on real clusters.
 
-use std::fs;
+use std::{fs, os::unix::fs::PermissionsExt};
 
 use serde_json::Value;
 
-use super::lab::{holds_on, run};
-use crate::support::{Folder, checker, expect_code};
+use super::lab::{holds_on, lab, on, run};
+use crate::support::{Folder, checker, expect_code, stderr};
 
 /// On a busy machine the load may acknowledge no write within a second, and a run without one is unknown.
 const WRITE: &str = "{send: add, via: n1, within: 60s}";
@@ -33,6 +33,12 @@ fn an_upgrade_that_was_begun_is_finished_and_undone_after_the_run() {
     let build = folder.path().join("build");
     fs::create_dir_all(build.join("usr/share")).unwrap();
     fs::write(build.join("usr/share/new-release"), "").unwrap();
+    // Another build of the server: the same with one more byte.
+    let server = build.join("usr/local/bin/dqlite-demo");
+    fs::create_dir_all(server.parent().unwrap()).unwrap();
+    let script = "#!/bin/sh\nnew=$(mktemp -d)/dqlite-demo\ncp /usr/bin/dqlite-demo $new && echo >>$new && exec $new \"$@\"\n";
+    fs::write(&server, script).unwrap();
+    fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).unwrap();
     let steps = [
         "upgrade: n2",
         "{shell: test -e /usr/share/new-release, via: n2}",
@@ -42,6 +48,33 @@ fn an_upgrade_that_was_begun_is_finished_and_undone_after_the_run() {
     let verdict = verdict_of(&folder, &steps, &[&release, "--settle=5s"], 0);
     assert_eq!(summary(&verdict), "5 × upgrade");
     assert!(holds_on("all", "test ! -e /usr/share/new-release"));
+}
+
+#[test]
+fn an_upgrade_that_changes_nothing_is_unknown_and_heal_undoes_or_names_what_is_left() {
+    let options = ["--upgrade-command=true", "--settle=5s", "--leave-running"];
+    let verdict = verdict_of(
+        &Folder::new(),
+        &["readdress: n1", "upgrade: n2"],
+        &options,
+        2,
+    );
+    assert!(
+        summary(&verdict).contains("changed no program"),
+        "{verdict}"
+    );
+    let addresses = || {
+        on("n1", "ip -o -4 address show scope global")
+            .lines()
+            .count()
+    };
+    assert_eq!(addresses(), 2);
+    let healed = stderr(&lab(&["heal"]));
+    assert_eq!(addresses(), 1, "{healed}");
+    assert!(
+        healed.contains("n2: keeps what upgrade-command") && !healed.contains("nothing of any"),
+        "{healed}"
+    );
 }
 
 #[test]
@@ -93,4 +126,40 @@ fn incus_gets_another_name_and_certificate_and_replaces_a_member() {
         summary(&verdict),
         "1 × rebuild, 1 × rename, 1 × rotate-certificate"
     );
+}
+
+#[test]
+#[ignore = "needs --full"]
+fn incus_refuses_a_foreign_address_itself_and_follows_an_operators_roles() {
+    let steps = [
+        "{join: n4, fail-by: refused-address, expect: error, matches: cannot assign requested address}",
+        "join: n4",
+        "{shell: incus cluster role add n4 database-client, via: n1}",
+        "{shell: incus cluster role add n3 database-client, via: n1}",
+    ];
+    verdict_of(
+        &Folder::new(),
+        &steps,
+        &["--system=incus", "--suite=forky"],
+        0,
+    );
+}
+
+/// Stands in for a release of LXD that edits one member: its archive holds the edit, which the others apply as they start.
+const EDITS_ONE: &str = r#"cat >/usr/local/bin/lxd <<'END' && chmod +x /usr/local/bin/lxd
+#!/bin/sh
+archive=$LXD_DIR/database/lxd_recovery_db.tar.gz
+if [ "$*" = "cluster edit" ]; then touch /tmp/edited; gzip >$archive; exit; fi
+if [ "$1" = --group ] && [ -e $archive ]; then zcat $archive | /usr/bin/lxd cluster edit && rm $archive; fi
+exec /usr/bin/lxd "$@"
+END"#;
+
+#[test]
+#[ignore = "needs --full"]
+fn an_edit_that_leaves_an_archive_is_made_on_one_member() {
+    let install = serde_json::json!({ "shell": EDITS_ONE }).to_string();
+    let steps = [&install, "load: off", "readdress: n2"];
+    verdict_of(&Folder::new(), &steps, &["--system=lxd"], 0);
+    let edited = ["n1", "n2", "n3"].map(|node| holds_on(node, "test -e /tmp/edited"));
+    assert_eq!(edited, [true, false, false]);
 }
