@@ -32,6 +32,7 @@ recover:
       ovsdb-tool cluster-to-standalone alone.db set.db
       ovsdb-tool create-cluster new.db alone.db tcp:{address}:6643
       mv new.db set.db
+      sync .
   - start: true
 local-data: rows=$(ovsdb-client --no-leader-only -f csv --no-headings dump tcp:{address}:6641 Set Element value) && echo "$rows" | sed -n '/^[0-9]*$/p'
 

@@ -7,7 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use harness_core::{history::Outcome, membership::roster::host, view::Member};
+use harness_core::{
+    history::Outcome,
+    membership::{
+        procedure::{Attempt, Procedure, other_address, other_name},
+        roster::host,
+    },
+    view::Member,
+};
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis},
@@ -161,8 +168,24 @@ fn new_identity(
     let named = entries.iter().filter(|entry| entry.address.is_some());
     let names = named.filter_map(|entry| entry.name.as_deref());
     let addresses = entries.iter().filter_map(|entry| entry.address.as_deref());
-    let name = new(names.collect(), &node.name).map(ShellEffect::Name);
-    let address = new(addresses.map(host).collect(), host(&node.address));
+    // What a procedure gave the member is not the work of a step.
+    let had = |procedure| {
+        let mut attempts = analysis
+            .input
+            .history
+            .operations
+            .iter()
+            .filter_map(Attempt::of);
+        attempts.any(|attempt| attempt.procedure == procedure && attempt.value.member == node.name)
+    };
+    let second = host(&node.address)
+        .parse()
+        .map(|first| other_address(first).to_string());
+    let name = new(names.collect(), &node.name)
+        .filter(|name| !(*name == other_name(&node.name) && had(Procedure::Rename)))
+        .map(ShellEffect::Name);
+    let address = new(addresses.map(host).collect(), host(&node.address))
+        .filter(|address| !(second.as_ref() == Ok(address) && had(Procedure::Readdress)));
     name.into_iter()
         .chain(address.map(ShellEffect::Address))
         .collect()

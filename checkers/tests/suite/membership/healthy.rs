@@ -437,7 +437,9 @@ fn voters_are_judged_by_what_the_product_is_set_to() {
             "{name}, {read:?}: {}",
             judged.summary
         );
-        assert!(!confirms(&run, &judged).contains(&false), "{read:?}");
+        if verdict == Invalid {
+            assert_eq!(confirms(&run, &judged), [true], "{read:?}");
+        }
         assert_eq!(
             confirms(&run, &by_options),
             [verdict == Invalid],

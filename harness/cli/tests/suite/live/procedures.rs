@@ -157,7 +157,7 @@ END"#;
 #[test]
 #[ignore = "needs --full"]
 fn an_edit_that_leaves_an_archive_is_made_on_one_member() {
-    let install = serde_json::json!({ "shell": EDITS_ONE }).to_string();
+    let install = serde_json::json!({ "shell": EDITS_ONE, "via": "n1+n2+n3" }).to_string();
     let steps = [&install, "load: off", "readdress: n2"];
     verdict_of(&Folder::new(), &steps, &["--system=lxd"], 0);
     let edited = ["n1", "n2", "n3"].map(|node| holds_on(node, "test -e /tmp/edited"));
