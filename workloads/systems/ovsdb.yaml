@@ -54,3 +54,4 @@ crashes: {emergency: '\|EMER\|'}
 client:
   run: python3 -IS {files}/client.py
   workloads: [set]
+  fresh-reads: true
