@@ -39,7 +39,7 @@ impl Seed {
             hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
         let mut key = [0_u8; 32];
-        for chunk in key.chunks_exact_mut(8) {
+        for chunk in key.as_chunks_mut::<8>().0 {
             hash = hash.wrapping_add(0x9e37_79b9_7f4a_7c15);
             let mut mixed = hash;
             mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -89,12 +89,11 @@ fn whole_file_error(reason: &str) -> TextError {
 }
 
 fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
-    let pairs = bytes.chunks_exact(2);
-    let whole = pairs.remainder().is_empty();
-    let units = pairs.map(|pair| unit([pair[0], pair[1]]));
+    let (pairs, rest) = bytes.as_chunks();
+    let units = pairs.iter().copied().map(unit);
     let text: Result<String, _> = char::decode_utf16(units).collect();
     match text {
-        Ok(text) if whole => Ok(text),
+        Ok(text) if rest.is_empty() => Ok(text),
         _ => Err(whole_file_error(
             "this is malformed UTF-16; save it as UTF-8",
         )),
