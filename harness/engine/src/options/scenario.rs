@@ -17,7 +17,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{conditions, declared, default_system, file::ConfigEntries};
-use crate::failure::Failure;
+use crate::{
+    failure::Failure,
+    lab::{LabChoice, spec_with},
+};
 
 /// Name and text of each file in `workloads/scenarios`.
 pub const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
@@ -184,19 +187,25 @@ pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedSce
     let mut suite = general.text("suite").or(configured.text("suite"));
     let mut default_suite = None;
     if suite.is_none() {
+        let system = general
+            .text("system")
+            .or(configured.text("system"))
+            .unwrap_or(default_system());
+        let software = systems::given(system)
+            .ok()
+            .and_then(|system| system.software_for(&general));
         suite = match configured.text("lab") {
-            // The run reports a file that cannot be read.
-            Some(lab) => harness_lab::inventory::read(Path::new(lab), systems::catalog())
-                .ok()
-                .and_then(|spec| Some(spec.recipe()?.suite().name())),
+            Some(file) => {
+                let choice = LabChoice {
+                    lab: Some(file.into()),
+                    ..LabChoice::default()
+                };
+                // The run reports a file that cannot be read.
+                let spec = spec_with(&choice, software).or_else(|_| spec_with(&choice, None));
+                spec.ok()
+                    .and_then(|spec| Some(spec.recipe()?.suite().name()))
+            }
             None => {
-                let system = general
-                    .text("system")
-                    .or(configured.text("system"))
-                    .unwrap_or(default_system());
-                let software = systems::given(system)
-                    .ok()
-                    .and_then(|system| system.software_for(&general));
                 default_suite = software.map(|software| software.default_suite().name());
                 default_suite
             }
