@@ -14,7 +14,7 @@ use crate::args::Cli;
 
 const PREFIX: &str = "HARNESS_";
 /// Variables of the binary, tests and scripts that do not belong to an option.
-const OTHERS: [&str; 15] = [
+const OTHERS: [&str; 16] = [
     "HARNESS_ACCELERATOR",
     "HARNESS_CONFORMANCE",
     "HARNESS_CORPORA",
@@ -25,6 +25,7 @@ const OTHERS: [&str; 15] = [
     "HARNESS_IMAGES",
     "HARNESS_LOG",
     "HARNESS_PACKAGES",
+    "HARNESS_PROCESS",
     "HARNESS_RELEASE",
     "HARNESS_RUN",
     "HARNESS_SLOT",
@@ -149,6 +150,7 @@ mod tests {
             "HARNESS_NODE",
             "HARNESS_ADDRESS",
             "HARNESS_DATA",
+            "HARNESS_SYSTEM_LOGS",
             "HARNESS_ONE",
             "HARNESS_TWO",
             "HARNESS_DAEMON",

@@ -1,7 +1,7 @@
 //! Writes the report of a synthetic run, to look at:
 //! `cargo run -p harness-report --example demo_report -- FILE [RUN]`, where RUN is `rich` (default), `valid`,
 //! `invalid`, `unknown` or `large`, or of membership `killed-joiner`, `repaired`, `joins-and-removes`,
-//! `unread`, `failed-rotations` or `long`. Sizes and times go to stderr, the terminal's lines to stdout.
+//! `unread`, `failed-rotations`, `hindered-join` or `long`. Sizes and times go to stderr, the terminal's lines to stdout.
 
 use std::{error::Error, fs, time::Instant};
 
@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = std::env::args().skip(1);
     let path = arguments
         .next()
-        .ok_or("usage: demo_report FILE [rich|valid|invalid|unknown|large|killed-joiner|repaired|joins-and-removes|unread|failed-rotations|long]")?;
+        .ok_or("usage: demo_report FILE [rich|valid|invalid|unknown|large|killed-joiner|repaired|joins-and-removes|unread|failed-rotations|hindered-join|long]")?;
     let mut run = match arguments.next().as_deref() {
         None | Some("rich") => synthetic::rich(),
         Some("valid") => synthetic::valid(),
@@ -26,6 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         Some("joins-and-removes") => synthetic::membership::joins_and_removes(),
         Some("unread") => synthetic::membership::unread(),
         Some("failed-rotations") => synthetic::membership::failed_rotations(),
+        Some("hindered-join") => synthetic::membership::hindered_join(),
         Some("long") => synthetic::membership::long(),
         Some(other) => return Err(format!("unknown run: {other}").into()),
     };

@@ -293,7 +293,11 @@ impl Client for SimClient {
             None
         } else {
             let mut state = self.sim.state.locked();
-            let plant = self.sim.plant.filter(|_| buggy);
+            let plant = self.sim.plant.filter(|bug| match (bug, &self.workload) {
+                // Reads of a set are rare, so all are stale but a client's first, which a final read is.
+                (SimBug::StaleRead, Some(SimDataType::Set)) => self.done > 1,
+                _ => buggy,
+            });
             Some(apply(
                 &mut state,
                 self.workload.as_ref(),
@@ -342,7 +346,7 @@ fn apply(
         }
         (Some(SimDataType::Set), _) => {
             let stale = usize::from(plant == Some(SimBug::StaleRead));
-            let seen = state.elements.len().saturating_sub(stale);
+            let seen = state.elements.len() / (1 + stale);
             Completion::Ok(json!(state.elements[..seen]))
         }
         (Some(SimDataType::Bank(parameters)), f) => {

@@ -204,8 +204,9 @@ fn the_main_job_runs_on_locked_down_machines_and_leaves_nothing() {
         &site.harness(&["lab", "up", "--lab", "lab.yaml", "--adopt"]),
         0,
     );
-    // The clock of a process that was just killed or removed cannot be shifted.
-    let nemesis = "clock:one@at=1s,partition:one@at=2s,kill:one@at=8s,clock:one@at=15s";
+    // A process that was just removed, or is about to join, can be neither shifted nor killed. So each is tried twice.
+    let nemesis =
+        "clock:one@at=1s,partition:one@at=2s,kill:one@at=8s,kill:one@at=13s,clock:one@at=15s";
     let run = format!(
         "run --lab lab.yaml --nemesis {nemesis} --time-limit 20 --interval 4s/3s --seed 1 --leave-running"
     );
