@@ -54,7 +54,7 @@ impl<F: Flavor> Procedures for Cluster<F> {
         self.start(survivor).await.map(drop).map_err(interrupted)
     }
 
-    /// Edits `source`. If that leaves an [`ARCHIVE`], the others get a copy; otherwise each is edited too.
+    /// Edits `source`. If that leaves an archive, the others get a copy; otherwise each is edited too.
     async fn readdress(
         &self,
         members: &[Node],
