@@ -58,10 +58,12 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
             let mut operations: Vec<&Operation> = add.into_iter().collect();
             operations.extend(read(element.last_present).filter(|_| kind == "lost"));
             operations.push(missing);
-            let title = if kind == "lost" {
-                "An element vanished."
-            } else {
-                "A read missed an element that was there."
+            let title = match (kind, &missing.node) {
+                ("lost", Some(node)) if element.is_in_a_last_read => {
+                    &format!("{node} lacks data that another member has.")
+                }
+                ("lost", _) => "An element vanished.",
+                _ => "A read missed an element that was there.",
             };
             Some(words::witness(
                 kind,

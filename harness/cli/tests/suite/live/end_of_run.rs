@@ -54,7 +54,10 @@ fn a_member_that_lacks_data_for_good_is_named() {
     let lab = folder.path().join("lab.yaml");
     let text = "provider: lxc\nnodes: 3\nsuite: trixie\nwith: [etcd, nats, ovsdb]\n";
     fs::write(&lab, text).unwrap();
-    for (workload, words) in [("set", "n2 lacks"), ("register", "The data of n2 differs")] {
+    for (workload, words) in [
+        ("set", "n2 lacks data"),
+        ("register", "The data of n2 differs"),
+    ] {
         let flags = ["--lab", lab.to_str().unwrap(), "--workload", workload];
         let output = run_scenario(&folder, OLDER_COPY, &flags);
         expect_code(&output, 1);
