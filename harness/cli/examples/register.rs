@@ -5,18 +5,9 @@
 use std::{process::ExitCode, sync::Arc};
 
 use harness::{
-    Registry, async_trait,
-    capabilities::Capabilities,
-    config::options::{OptionSpec, Type},
-    lab::{Address, Node},
-    model::{format::MISMATCH, meta::ProcessExit},
+    prelude::*,
     serde_json::{Value, json},
     tokio::io::{AsyncReadExt as _, AsyncWriteExt as _},
-    workloads::{
-        client::{Client, Clients, Completion, Invocation, PerNode},
-        systems::{Configured, System, SystemDescriptor, SystemError, supervised::*},
-        workload::{Workload, register},
-    },
 };
 
 fn main() -> ExitCode {

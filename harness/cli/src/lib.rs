@@ -3,6 +3,7 @@
 mod args;
 mod commands;
 mod json;
+pub mod prelude;
 mod progress;
 mod terminal;
 mod variables;
@@ -17,11 +18,13 @@ use crate::args::{Cli, Command};
 pub use async_trait::async_trait;
 pub use harness_core::{exit::Exit, verdict::Verdict};
 pub use harness_engine::{failure::Failure, registry::Registry, request::RunRequest, run::RunEnd};
+pub use {dqlite_wire, serde_json, tokio};
+// Released, and so kept, but more than a user needs.
+#[doc(hidden)]
 pub use {
     harness_capabilities as capabilities, harness_checkers as checkers, harness_config as config,
     harness_core as model, harness_engine as engine, harness_lab as lab,
     harness_nemesis as nemesis, harness_report as report, harness_workloads as workloads,
-    serde_json, tokio,
 };
 
 /// The whole command line, with what the registry adds. Call it first in `main`: commands that make many runs start
