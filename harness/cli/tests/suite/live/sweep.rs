@@ -213,13 +213,23 @@ fn failed_join_sweep(by: &str, point: &str, folder: &Path) -> Command {
 fn is_obstacle_gone() -> bool {
     holds_on(
         JOINER,
-        "[ ! -e /var/lib/harness/faults/join ] && ! nft list table inet harness_join",
+        "[ ! -e /var/lib/harness/faults/join ] && \
+         [ \"$(cat /proc/sys/net/ipv4/ip_nonlocal_bind)\" = 0 ] && ! nft list table inet harness_join",
     )
 }
 
 #[test]
 fn a_revert_that_is_killed_after_a_name_clash_leaves_the_certificate_under_a_members_name() {
-    let by = "name-clash";
+    assert_killed_in_the_revert("name-clash", true);
+}
+
+#[test]
+#[ignore = "needs --full"]
+fn a_revert_that_is_killed_after_an_unreachable_member_leaves_the_certificate_under_its_own_name() {
+    assert_killed_in_the_revert("unreachable-member", false);
+}
+
+fn assert_killed_in_the_revert(by: &str, under_anothers: bool) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = failed_join_sweep(by, REVERT, folder.path()).output();
     let output = output.expect("the binary starts");
@@ -234,12 +244,18 @@ fn a_revert_that_is_killed_after_a_name_clash_leaves_the_certificate_under_a_mem
         "{by}: {result}"
     );
     let left = &result["left"];
-    let twice = json!([
-        "truststore/global: n2 2 times",
-        "truststore/local: n2 2 times"
-    ]);
+    let (trusted, twice) = match under_anothers {
+        true => (
+            "nobody",
+            json!([
+                "truststore/global: n2 2 times",
+                "truststore/local: n2 2 times"
+            ]),
+        ),
+        false => ("all", json!([])),
+    };
     assert_eq!(
-        left["places"]["truststore/global"]["holds"], "nobody",
+        left["places"]["truststore/global"]["holds"], trusted,
         "{by}"
     );
     assert_eq!(left["odd"], twice, "{by}");
