@@ -1,4 +1,4 @@
-//! Tells a node's refusal of a file that a fault damaged from a failure of its own.
+//! Distinguishes a node's refusal of a file that a fault damaged from a failure of its own.
 //!
 //! A refusal is an exit with an error code, on the damaged node, while the damage lasts. It lasts until the heal. A
 //! heal may have to leave the file as it is, so the damage also covers

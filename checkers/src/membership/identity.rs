@@ -93,7 +93,7 @@ pub(super) fn id_unique(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judgement
 }
 
-/// `n3 (raft id 7)`: an entry with what tells it from the other one.
+/// `n3 (raft id 7)`: an entry with what distinguishes it from the other one.
 fn describe_entry((name, member): (&str, &Member), other: &Member) -> String {
     let own = Attribute::ALL.into_iter().filter_map(|attribute| {
         let value = attribute.with_port(member)?;

@@ -33,7 +33,7 @@ pub(super) fn member(read: &Operation) -> String {
 impl LastReads {
     /// `reads` have any outcome. `last_add` is the index of the last acknowledgement.
     pub fn among(reads: &[&Operation], last_add: Option<u64>, meta: &Meta) -> Self {
-        let phase = meta.phase("final-reads");
+        let phase = meta.phase(crate::final_reads::PHASE);
         let mut finals = reads.to_vec();
         finals.retain(|read| match phase {
             Some(phase) => i128::from(read.invoked_ns) >= i128::from(phase.start_ns),

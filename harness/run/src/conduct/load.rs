@@ -126,7 +126,7 @@ impl ActiveRun<'_> {
         };
         let may_fail = self.setup.script.changes_that_may_fail();
         if !may_fail.is_empty() {
-            self.meta.workload_options[stats::MAY_FAIL] = may_fail.into();
+            self.record_fact(stats::MAY_FAIL, may_fail.into());
         }
         let loaded = match is_timed {
             true => self.interpret(call).await,

@@ -76,7 +76,7 @@ impl ActiveRun<'_> {
         }
         let shell_steps = script.shell_steps_ns(&log);
         if self.membership.is_some() && !shell_steps.is_empty() {
-            self.meta.workload_options[shell::OPTION] = serde_json::json!(shell_steps);
+            self.record_fact(shell::OPTION, serde_json::json!(shell_steps));
         }
         log.write(&self.setup.folder)?;
         loaded

@@ -81,7 +81,7 @@ fn short_history(run: &LoadedRun) -> Option<String> {
         return None;
     }
     // Only the loss of its nodes leaves this phase without operations.
-    let reads = run.meta.phase("final-reads")?;
+    let reads = run.meta.phase(harness_checkers::final_reads::PHASE)?;
     let last_ns = operations.last().map_or(0, |last| last.invoked_ns);
     let all_answered = run.meta.nodes.iter().all(|node| node.outages.is_empty());
     (all_answered && last_ns < u64::try_from(reads.start_ns).ok()?)

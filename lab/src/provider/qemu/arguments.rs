@@ -22,7 +22,7 @@ const KERNEL_OPTIONS: &[&str] = &[
     "norandmaps mitigations=off init_on_alloc=0",
 ];
 /// ACPI takes seconds too, but the kernel finds further processors in no other way. Without it, the kernel must be
-/// told of a timer to calibrate its clock with, or it would count ticks, which get lost.
+/// given a timer to calibrate its clock with, or it would count ticks, which get lost.
 const ONE_PROCESSOR: &str = " acpi=off pmtmr=0x608";
 
 pub(super) struct MachineConfig<'a> {
