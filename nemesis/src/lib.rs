@@ -1,5 +1,5 @@
 //! The nemesis: plans faults, injects them, observes them and heals them. It knows no product, and
-//! acts through the capabilities of `harness_lab`. `nemesis/README.md` has the layout.
+//! acts through the traits of `harness_capabilities` and the nodes of `harness_lab`. `nemesis/README.md` has the layout.
 
 pub mod catalog;
 mod cluster;

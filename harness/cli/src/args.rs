@@ -39,6 +39,7 @@ mod results;
 mod run_help;
 pub mod scenario;
 pub mod serve;
+mod shared;
 pub mod shrink;
 mod sweep;
 pub mod system;
@@ -49,6 +50,7 @@ const CLIENTS_MAX: i64 = CONCURRENCY_LIMIT as i64;
 pub use lab::{ImageCommand, LabArgs, LabCommand, LabFlags};
 pub use list::ListArgs;
 use results::ResultsFolder;
+use shared::{ChangeFlags, SharedFlag};
 pub use sweep::SweepArgs;
 pub use trace::TraceArgs;
 
@@ -180,9 +182,9 @@ pub enum Command {
     Faults(FaultsArgs),
     /// List crash points: the functions of the system's binary
     Points(PointsArgs),
-    /// Trace the functions called on one node, or on all nodes during a join or remove
+    /// Trace the functions called on one node, or on all nodes during one change
     Trace(Box<TraceArgs>),
-    /// Inject a fault at every crash point of a join or remove, each on a fresh cluster
+    /// Inject a fault at every crash point of a join, remove or procedure, each on a fresh cluster
     Sweep(Box<SweepArgs>),
     /// Check the requirements of this machine and the lab, and suggest fixes
     Doctor(DoctorArgs),
@@ -323,13 +325,8 @@ pub struct FaultsArgs {
     /// Faults to describe in full
     #[arg(value_name = "FAULT")]
     pub only: Vec<String>,
-    /// The system under test
-    #[arg(
-        long,
-        env = "HARNESS_SYSTEM",
-        default_value = default_system(),
-        value_name = "NAME"
-    )]
+    /// It decides which faults are offered
+    #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
     /// Print JSON
     #[arg(long)]
@@ -339,7 +336,7 @@ pub struct FaultsArgs {
 /// Selects functions of a binary.
 #[derive(Args, Debug)]
 pub struct PointChoice {
-    /// The system whose binary is inspected [default: dqlite; lxd with --op]
+    /// The system whose binary is inspected [default: dqlite; lxd with --only]
     #[arg(long, env = "HARNESS_SYSTEM", value_name = "NAME")]
     pub system: Option<String>,
     /// Another program or library, by its path on the node
@@ -377,13 +374,7 @@ pub struct DoctorArgs {
     /// Check the built-in lab of this provider: lxc or qemu
     #[arg(long, env = "HARNESS_PROVIDER", value_name = "NAME")]
     pub provider: Option<String>,
-    /// The system that the nodes will run
-    #[arg(
-        long,
-        env = "HARNESS_SYSTEM",
-        default_value = default_system(),
-        value_name = "NAME"
-    )]
+    #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
     #[command(flatten)]
     pub system_options: SystemOptions,

@@ -71,7 +71,7 @@ pub fn plan(given: &RunRequest, exploration: Exploration) -> Result<CampaignPlan
             "system: an exploration injects faults, which a simulation does not take; choose another --system",
         ));
     };
-    if !lab.traits().has_machines {
+    if !lab.traits().has_machines && !given.options.contains_key("change-timeout") {
         request = request.with("change-timeout", CHANGE_TIMEOUT);
     }
     for (name, value) in system.short_timers {

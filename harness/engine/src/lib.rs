@@ -10,7 +10,8 @@
 //! - A [`Pool`](pool::Pool) makes the runs of a [`Series`](pool::Series) side by side: a [`campaign`], the [`tries`] of
 //!   a scenario or of a [`recorded`] run, a search for a smaller run ([`shrink`]), or one for defects ([`explore`]).
 //! - A [`sweep`] makes a run for each crash point, on saved clusters in one lab.
-//! - The engine knows no flags and prints nothing. Results are values, and progress goes to the [`observer`].
+//! - [`options`] declares and validates what a run takes, [`lab`] provides its nodes, and [`results`] finds and groups stored runs.
+//! - The engine parses no command line and prints nothing. Results are values, and progress goes to the [`observer`].
 
 pub mod campaign;
 pub mod effects;

@@ -1,9 +1,9 @@
 //! Running: the interpreter with its workers, the recorder, the run store, signals.
 //!
-//! This crate has the I/O that the pure crates avoid: tokio, the file system, the clock. The CLI calls
+//! This crate has the I/O that the pure crates avoid: tokio, the file system, the clock. The engine calls
 //! [`conduct`], which combines the parts of a run: [`store`] creates its folder, [`recorder`] writes its
 //! history, [`ledger`] its faults, and [`interpreter`] drives it. [`load`] reads it back and [`judge`] checks
-//! it, within the limits of [`check`].
+//! it, within the limits of [`check`]. [`scenario`] compiles and drives steps, and [`shrink`] chooses smaller runs to try.
 
 pub mod bench;
 pub mod cancel;

@@ -61,7 +61,7 @@ pub static SYSTEMS: Registered<SystemDescriptor> = Registered::new(|| built_in()
 pub static SOFTWARE: Registered<Software> =
     Registered::new(|| built_in().flat_map(|system| system.software).collect());
 
-/// The default of `sweep` and `trace --op`.
+/// The default of `sweep` and `trace --only`.
 pub static DEFAULT_OF_SWEEPS: &SystemDescriptor = &lxd::DESCRIPTOR;
 
 /// The first is the default of the other commands.

@@ -16,8 +16,8 @@ pub const SIZE_OPTION: OptionSpec = OptionSpec::new(
 pub const LAYER_OPTION: OptionSpec = OptionSpec::new(
     "data-layer",
     Type::Switch,
-    "Put a FUSE layer over each node's data folder, which can fail reads and writes and drop unsynced data, for the \
-     faults io-error and lose-writes; not with --data-size",
+    "Put a FUSE layer over each node's data folder, which sees, fails, stalls or drops file operations, for the \
+     faults io-error, stall-io and lose-writes and the trigger @io; not with --data-size",
 )
 .default("false");
 

@@ -95,14 +95,8 @@ pub struct CampaignOutput {
     /// Signatures of earlier campaigns; this one is added [default: campaigns/history.json in the results]
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// Folder that contains campaigns/ and runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: PathBuf,
+    #[command(flatten)]
+    pub results: super::ResultsFolder,
     /// Also print annotations for GitHub Actions
     #[arg(long, conflicts_with = "json")]
     pub annotations: bool,

@@ -8,7 +8,7 @@ use super::ResultsFolder;
 pub struct CompareArgs {
     /// The run to compare with: its folder, a unique part of its id, or latest
     pub a: String,
-    /// The run whose findings count as new
+    /// The run whose anomalies count as new
     #[arg(default_value = "latest")]
     pub b: String,
     /// Also write the comparison as an HTML page

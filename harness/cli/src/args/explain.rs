@@ -9,14 +9,8 @@
 pub struct ExplainArgs {
     /// An invariant, exit code, fault, anomaly, checker, term of the report or id of a signature [default: list them all]
     pub name: Vec<String>,
-    /// Folder that contains runs/, in which a signature is looked up
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
-    pub results: std::path::PathBuf,
+    #[command(flatten)]
+    pub results: super::ResultsFolder,
     /// Print JSON
     #[arg(long)]
     pub json: bool,

@@ -7,7 +7,9 @@ use harness_core::seed::Seed;
 use harness_engine::{explore::MAX_EPISODES, options::default_system, pool::MAX_JOBS};
 use harness_report::campaign::Shard;
 
-use super::{LabFlags, campaign::CampaignOutput, consent::ConsentArgs, flags::SystemOptions};
+use super::{
+    LabFlags, SharedFlag, campaign::CampaignOutput, consent::ConsentArgs, flags::SystemOptions,
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -22,29 +24,34 @@ Examples:
     mut_arg("known", |flag| flag.help("File of known signatures, which are not shrunk [default: those that come with the harness]"))
 )]
 pub struct ExploreArgs {
-    /// The system under test, or the path of its YAML file
-    #[arg(long, env = "HARNESS_SYSTEM", default_value = default_system(), value_name = "NAME")]
+    #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
     /// Time budget of each shard; it includes the time before --resume [default: 30m]
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue an exploration: its folder, its id or "latest"
-    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "faults", "kept", "no_shrink", "seed", "max_episodes", "shard", "dry_run"])]
+    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "kept", "no_shrink", "seed", "max_episodes", "shard", "dry_run"])]
     pub resume: Option<PathBuf>,
     /// How episodes are chosen
     #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
     pub strategy: StrategyChoice,
-    /// Kinds of faults, the most wanted first [default: kill,partition,pause,stop,stall-io,lose-writes,power-cut, where offered]
-    #[arg(long, value_delimiter = ',', value_name = "LIST")]
+    /// Only their kinds, the most wanted first [default: kill,partition,pause,stop,stall-io,lose-writes,power-cut, where offered]
+    #[arg(of_run(), value_delimiter = ',', conflicts_with = "faults")]
+    pub nemesis: Vec<String>,
+    /// Now --nemesis
+    #[arg(long, older(), value_delimiter = ',', value_name = "LIST")]
     pub faults: Vec<String>,
+    /// [default: 75s; 60s on virtual machines]
+    #[arg(of_run())]
+    pub change_timeout: Option<String>,
     /// Start from the episodes that earlier explorations kept in this file, and write it at the end
     #[arg(long, value_name = "FILE")]
     pub kept: Option<PathBuf>,
     /// Do not replay and shrink new findings
     #[arg(long)]
     pub no_shrink: bool,
-    /// Seed of the draws [default: random]
-    #[arg(long, value_name = "SEED")]
+    /// It determines the draws [default: random]
+    #[arg(of_run())]
     pub seed: Option<Seed>,
     /// Number of episodes of all shards together, if the budget lasts
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_EPISODES as u64))]

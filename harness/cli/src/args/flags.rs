@@ -101,37 +101,42 @@ fn flag(option: &OptionSpec) -> Arg {
         .long(option.name)
         .env(variable)
         .help(help(option))
+        .value_name(placeholder(option))
         .allow_negative_numbers(true);
     let text = StringValueParser::new().map(Value::from);
     let path = NonEmptyStringValueParser::new().map(Value::from);
     let count = |text: &str| text.parse::<usize>().map(Value::from);
     let number = |text: &str| text.parse::<f64>().map(Value::from);
     match option.value {
-        Type::Text(name) => flag.value_name(name).value_parser(text),
-        Type::List => flag
-            .value_name("LIST")
-            .value_parser(text)
-            .action(clap::ArgAction::Append),
-        Type::Count(name) => flag.value_name(name).value_parser(count),
-        Type::Number(name) => flag.value_name(name).value_parser(number),
-        Type::Path(name) => flag
-            .value_name(name)
-            .value_parser(path)
-            .value_hint(clap::ValueHint::AnyPath),
-        Type::Paths(name) => flag
-            .value_name(name)
+        Type::Text(_) => flag.value_parser(text),
+        Type::List => flag.value_parser(text).action(clap::ArgAction::Append),
+        Type::Count(_) => flag.value_parser(count),
+        Type::Number(_) => flag.value_parser(number),
+        Type::Path(_) => flag.value_parser(path).value_hint(clap::ValueHint::AnyPath),
+        Type::Paths(_) => flag
             .value_parser(path)
             .action(clap::ArgAction::Append)
             .value_hint(clap::ValueHint::AnyPath),
         Type::File => flag
-            .value_name("FILE")
             .value_parser(path)
             .value_hint(clap::ValueHint::FilePath),
         Type::Switch => flag
-            .value_name("BOOL")
             .num_args(0..=1)
             .default_missing_value("true")
             .value_parser(BoolishValueParser::new().map(Value::from)),
+    }
+}
+
+pub(super) fn placeholder(option: &OptionSpec) -> &'static str {
+    match option.value {
+        Type::Text(name)
+        | Type::Count(name)
+        | Type::Number(name)
+        | Type::Path(name)
+        | Type::Paths(name) => name,
+        Type::List => "LIST",
+        Type::File => "FILE",
+        Type::Switch => "BOOL",
     }
 }
 

@@ -7,6 +7,8 @@ use harness_engine::{lab::LabChoice, options::default_system};
 use harness_lab::image::{Software, Suite};
 use harness_workloads::systems;
 
+use super::SharedFlag;
+
 #[derive(Args, Debug)]
 pub struct LabArgs {
     #[command(subcommand)]
@@ -15,25 +17,15 @@ pub struct LabArgs {
 
 #[derive(Args, Debug, Clone, Default)]
 pub struct LabFlags {
-    /// The lab: a lab.yaml; without it, the built-in lab of containers
-    #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
+    #[arg(of_run_with_env())]
     pub lab: Option<PathBuf>,
-    /// Nodes of the built-in lab: lxc for containers, or qemu for virtual machines [default: lxc]
-    #[arg(long, env = "HARNESS_PROVIDER", value_name = "NAME")]
+    #[arg(of_run_with_env())]
     pub provider: Option<String>,
-    /// Number of nodes in the built-in lab
-    #[arg(long, env = "HARNESS_NODES", value_name = "N")]
+    #[arg(of_run_with_env())]
     pub nodes: Option<usize>,
-    /// Debian suite of the built-in lab's nodes
-    #[arg(long, env = "HARNESS_SUITE", value_name = "SUITE")]
+    #[arg(of_run_with_env())]
     pub suite: Option<String>,
-    /// Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable
-    #[arg(
-        long,
-        env = "HARNESS_WITH_FILE",
-        value_delimiter = ',',
-        value_name = "DEB-OR-FOLDER"
-    )]
+    #[arg(of_run_with_env(), value_delimiter = ',')]
     pub with_file: Vec<PathBuf>,
 }
 

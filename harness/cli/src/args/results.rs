@@ -7,15 +7,11 @@ use std::{
 
 use clap::Args;
 
+use super::SharedFlag;
+
 #[derive(Args, Clone, Debug)]
 pub struct ResultsFolder {
-    /// Folder that contains runs/
-    #[arg(
-        long,
-        env = "HARNESS_RESULTS",
-        value_name = "DIR",
-        default_value = "results"
-    )]
+    #[arg(of_run_with_env(), default_value = "results")]
     results: PathBuf,
 }
 

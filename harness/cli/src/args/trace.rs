@@ -1,38 +1,28 @@
 //! Arguments of `harness trace`.
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
-use super::{LabFlags, PointChoice};
+use super::{ChangeFlags, LabFlags, PointChoice};
 
 #[derive(Args, Debug)]
+#[command(
+    mut_group("change", |group| group.conflicts_with_all(["window", "node", "binary"])),
+    group = ArgGroup::new("of_change").args(["change_timeout", "op_timeout", "keep_idle"]).multiple(true).requires("change")
+)]
 pub struct TraceArgs {
     #[command(flatten)]
     pub choice: PointChoice,
     /// Duration of the trace; Ctrl-C ends it early [default: 10s]
-    #[arg(long = "for", value_name = "TIME", conflicts_with = "op")]
+    #[arg(long = "for", value_name = "TIME")]
     pub window: Option<String>,
-    /// Trace one operation on all nodes of a fresh cluster: join, remove, failed-join, or a procedure such as recover
-    #[arg(long, value_name = "OP", conflicts_with_all = ["node", "binary"])]
-    pub op: Option<String>,
-    /// Cause of a failed-join, if the system supports it: name-clash, unreachable-member, refused-address,
-    /// unwritable-certificate, port-taken, schema-error, pre-init-hook, pre-join-hook or post-join-hook [default: the system's first]
-    #[arg(long, value_name = "HOW", requires = "op")]
-    pub fail_by: Option<String>,
-    /// The release of an upgrade: a suite, a version or your own build
-    #[arg(long, value_name = "RELEASE", requires = "op")]
-    pub upgrade_to: Option<String>,
-    /// With --op: initial cluster size [default: 3; 4 for remove]
-    #[arg(long, value_name = "N", requires = "op")]
-    pub members: Option<usize>,
-    /// With --op: include functions that an idle cluster also calls
-    #[arg(long, requires = "op")]
+    #[command(flatten)]
+    pub change: ChangeFlags,
+    /// With --only: include functions that an idle cluster also calls
+    #[arg(long)]
     pub keep_idle: bool,
-    /// With --op: timeout for the operation [default: 45s]
-    #[arg(long, value_name = "TIME", requires = "op")]
-    pub op_timeout: Option<String>,
     #[command(flatten)]
     pub lab: LabFlags,
-    /// Print JSON; with --op, one line for the operation and one for each function
+    /// Print JSON; with --only, one line for the change and one for each function
     #[arg(long)]
     pub json: bool,
 }

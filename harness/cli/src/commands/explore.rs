@@ -26,6 +26,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         return campaign::resume(which, &allotment, args.consent, &args.output);
     }
     allotment.budget.get_or_insert(DEFAULT_BUDGET);
+    let kinds = args.nemesis.iter().chain(&args.faults);
     let exploration = Exploration {
         strategy: match args.strategy {
             StrategyChoice::Guided => Strategy::Guided,
@@ -33,7 +34,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         },
         seed: args.seed.unwrap_or_else(fresh_seed).0,
         shrinks: !args.no_shrink,
-        faults: args.faults.iter().map(|it| it.trim().to_owned()).collect(),
+        faults: kinds.map(|kind| kind.trim().to_owned()).collect(),
         max_episodes: args.max_episodes,
         kept_file: args.kept.as_deref().map(absolute),
         ..Exploration::default()
@@ -80,6 +81,7 @@ fn request(args: &ExploreArgs) -> Result<RunRequest, Failure> {
         ("provider", lab.provider.clone()),
         ("nodes", lab.nodes.map(|it| it.to_string())),
         ("suite", lab.suite.clone()),
+        ("change-timeout", args.change_timeout.clone()),
         (
             "with-file",
             Some(builds.join(",")).filter(|it| !it.is_empty()),

@@ -58,7 +58,7 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Lab(args) => lab::lab(args),
         Command::Faults(args) => faults::faults(&args),
         Command::Points(args) => points::points(args),
-        Command::Trace(args) if args.op.is_some() => trace_op::trace_operation(*args),
+        Command::Trace(args) if args.change.name().is_some() => trace_op::trace_operation(*args),
         Command::Trace(args) => points::trace(*args),
         Command::Sweep(args) => sweep::sweep(*args),
         Command::Doctor(args) => doctor::doctor(args),

@@ -1,6 +1,7 @@
 //! `harness sweep`: injects a fault at every crash point of one operation, each on a fresh cluster.
 
-use harness_core::exit::Exit;
+use harness_config::options::unquoted;
+use harness_core::{exit::Exit, length};
 use harness_engine::{
     effects::StoredEffects,
     failure::Failure,
@@ -11,6 +12,7 @@ use harness_engine::{
 use harness_nemesis::faults::LAYER_OPTION;
 use harness_report::sweep::{minimal, table};
 use harness_workloads::systems::from_file;
+use serde_json::json;
 
 use super::consent;
 use crate::{args::SweepArgs, terminal};
@@ -22,15 +24,21 @@ pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
         .transpose()?;
     let request = SweepRequest {
         settle_limit: parse_time("settle-limit", &args.settle_limit)?,
-        op_timeout: parse_time("op-timeout", &args.op_timeout)?,
-        fault_on: parse_time("fault-on", &args.fault_on)?,
+        op_timeout: args.change.timeout()?,
+        fault_on: match &args.interval {
+            Some(text) => parse_time("interval", text)?,
+            None => parse_time("fault-on", &args.fault_on)?,
+        },
         sample_interval: parse_time("sample-interval", &args.sample_interval)?,
         first: args.first,
-        try_repairs: !args.no_mends,
+        try_repairs: !args.no_repairs,
         ..request(&args, resumed.as_ref())?
     };
     let clusters = args.jobs.map(ClusterCount::Jobs);
     let clusters = clusters.or(args.parallel.map(ClusterCount::Parallel));
+    if args.dry_run {
+        return print_plan(request, clusters, args.json);
+    }
     let on_end = &mut |end: &SweepEnd| print(&args, end);
     harness_engine::sweep::sweep(request, clusters, &args.results, resumed, on_end)
 }
@@ -46,16 +54,25 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
     };
     let lab = args.choice.clone().into();
     let Some(stored) = resumed else {
+        let (fault, victim) = match args.nemesis.as_deref() {
+            Some(text) => match text.split_once(':') {
+                Some((fault, target)) => (Some(fault), Some(target)),
+                None => (Some(text), None),
+            },
+            None if args.change.op.is_some() && args.victim.is_none() && args.at.is_none() => {
+                return Err(Failure::usage(
+                    "op: needs --victim; or write --only, whose target has a default",
+                ));
+            }
+            None => (args.fault.as_deref(), args.victim.as_deref()),
+        };
         let choice = SweepChoice {
-            op: args.op.as_deref().unwrap_or_default(),
-            fail_by: args.fail_by.as_deref(),
-            upgrade_to: args.upgrade_to.as_deref(),
-            victim: args.victim.as_deref(),
+            fault,
+            victim,
             at: args.at.as_deref(),
-            fault: args.fault.as_deref(),
-            members: args.members,
             pattern: args.pattern.as_deref(),
             points: args.points.as_deref(),
+            ..args.change.choice()
         };
         return SweepRequest::new(system(&args.system, choice.needs_layer()?)?, &choice, lab);
     };
@@ -71,6 +88,50 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
         system.configured = configured;
     }
     SweepRequest::of_head(system, head.clone(), lab)
+}
+
+/// `--dry-run`. The points themselves are known only after a trace, which needs the lab.
+fn print_plan(
+    mut request: SweepRequest,
+    clusters: Option<ClusterCount>,
+    as_json: bool,
+) -> Result<Exit, Failure> {
+    let (lab, jobs) = request.lab_for(clusters)?;
+    let head = &request.head;
+    let at = if head.is_at_files() {
+        "files"
+    } else {
+        "functions"
+    };
+    let options = json!({
+        "system": head.system, "only": head.op, "fail-by": head.fail_by, "initial": head.members,
+        "nemesis": format!("{}:{}", head.fault, head.victim), "interval": length::write(request.fault_on),
+        "change-timeout": length::write(request.op_timeout), "settle-limit": length::write(request.settle_limit),
+        "sample-interval": length::write(request.sample_interval), "no-repairs": !request.try_repairs,
+        "at": at, "match": head.pattern, "first": request.first, "jobs": jobs,
+    });
+    let mut options = options.as_object().cloned().unwrap_or_default();
+    options.retain(|_, value| !value.is_null());
+    options.extend(
+        request
+            .options()
+            .map(|(name, value)| (name.to_owned(), value.into())),
+    );
+    let named = &head.named[..head.named.len().min(request.first.unwrap_or(usize::MAX))];
+    if as_json {
+        crate::json::print(json!({ "options": options, "lab": lab.summary(), "points": named }));
+        return Ok(Exit::Valid);
+    }
+    terminal::print("options:");
+    for (name, value) in &options {
+        terminal::print(&format!("  {name}: {}", unquoted(value)));
+    }
+    terminal::print(&format!("lab: {}", lab.summary()));
+    terminal::print(&match named {
+        [] => format!("points: from a trace of the {} on the lab", head.op),
+        _ => format!("points: {}", named.join(", ")),
+    });
+    Ok(Exit::Valid)
 }
 
 fn print(args: &SweepArgs, end: &SweepEnd) {

@@ -1,4 +1,4 @@
-//! `harness trace --op`: the functions that one join or remove calls on each node, in time order.
+//! `harness trace --only`: the functions that one change calls on each node, in time order.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use harness_core::{
 };
 use harness_engine::{
     failure::Failure,
-    options::{default_restorable_system, parse_time},
+    options::default_restorable_system,
     sweep::{self, OperationTrace, SweepChoice, SweepRequest},
 };
 use serde_json::json;
@@ -23,19 +23,13 @@ pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
         .choice
         .system_options
         .configure(name)?
-        .restorable("--op")?;
+        .restorable("--only")?;
     let choice = SweepChoice {
-        op: args.op.as_deref().unwrap_or_default(),
-        fail_by: args.fail_by.as_deref(),
-        upgrade_to: args.upgrade_to.as_deref(),
-        members: args.members,
         pattern: Some(args.choice.pattern.as_str()).filter(|pattern| !pattern.is_empty()),
-        ..SweepChoice::default()
+        ..args.change.choice()
     };
     let mut request = SweepRequest::new(system, &choice, args.lab.clone().into())?;
-    if let Some(text) = &args.op_timeout {
-        request.op_timeout = parse_time("op-timeout", text)?;
-    }
+    request.op_timeout = args.change.timeout()?;
     sweep::trace(request, args.keep_idle, &mut |head, traced| {
         if args.json {
             print_json(head, traced);

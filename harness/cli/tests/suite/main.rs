@@ -17,6 +17,7 @@ mod scenario;
 mod speed;
 mod stored_runs;
 mod support;
+mod sweep;
 mod system_files;
 mod systems;
 mod terminal;

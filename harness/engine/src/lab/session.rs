@@ -1,4 +1,4 @@
-//! Setup and teardown shared by `run`, `sweep` and `trace --op`: signals, the lock, and the lab itself.
+//! Setup and teardown shared by `run`, `sweep` and `trace --only`: signals, the lock, and the lab itself.
 
 use std::{path::Path, time::Duration};
 

@@ -22,7 +22,7 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "nemesis",
         Type::List,
-        "Faults, such as partition,kill:leader; @FILE reads lanes from a YAML file",
+        "Faults to inject; for example partition,kill:leader. @FILE reads lanes from a YAML file",
     )
     .default("none"),
     OptionSpec::new(
@@ -76,7 +76,7 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "op-timeout",
         Type::Text("TIME"),
-        "Timeout for each operation",
+        "Timeout for each read or write of data; --change-timeout is for joins and removes",
     )
     .default("5s"),
     OptionSpec::new(
@@ -88,7 +88,7 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "interval",
         Type::Text("TIME"),
-        "Time each fault is on, then off; one duration for both, or ON/OFF such as 10s/5s",
+        "Time each fault is on; it is then off for as long, or write ON/OFF such as 10s/5s",
     )
     .default("10s"),
     OptionSpec::new(
@@ -117,7 +117,12 @@ pub const COMMON: &[OptionSpec] = &[
         Type::Paths("DEB-OR-FOLDER"),
         "Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable",
     ),
-    OptionSpec::new("results", Type::Path("DIR"), "Folder that contains runs/").default("results"),
+    OptionSpec::new(
+        "results",
+        Type::Path("DIR"),
+        "Folder that contains runs/, sweeps/ and campaigns/",
+    )
+    .default("results"),
     OptionSpec::new(
         "trace",
         Type::Switch,

@@ -52,7 +52,7 @@ impl ChosenSystem {
         from_file::of(self.descriptor).map_or(self.descriptor.name, |loaded| &loaded.key)
     }
 
-    /// Whether its clusters can be saved and restored, as `sweep` and `trace --op` need.
+    /// Whether its clusters can be saved and restored, as `sweep` and `trace --only` need.
     fn can_restore(&self) -> bool {
         self.configured.on(&[]).save_restore().is_some()
     }
@@ -108,7 +108,7 @@ pub fn default_system() -> &'static str {
     systems::SYSTEMS.all()[0].name
 }
 
-/// The default of `sweep` and `trace --op`.
+/// The default of `sweep` and `trace --only`.
 pub fn default_restorable_system() -> &'static str {
     systems::DEFAULT_OF_SWEEPS.name
 }

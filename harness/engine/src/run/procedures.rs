@@ -25,6 +25,11 @@ impl PreparedRun {
             self.script.procedures_with(parameters),
             self.config.system.name,
         );
+        let option = if parameters.only.is_some() {
+            "only"
+        } else {
+            "changes"
+        };
         let offered = self.config.configured.on(&[]).procedures();
         for procedure in &planned {
             let lacking = offered
@@ -34,7 +39,7 @@ impl PreparedRun {
                 });
             if let Some(why) = lacking {
                 return Err(Failure::usage(format!(
-                    "changes: {system} offers no {procedure}: {why}; leave it out, or choose another --system"
+                    "{option}: {system} offers no {procedure}: {why}; leave it out, or choose another --system"
                 )));
             }
         }
@@ -43,7 +48,7 @@ impl PreparedRun {
             && built_in.is_none_or(|lab| lab.subnet.prefix_bits() > PREFIX_BITS_MAX)
         {
             return Err(Failure::usage(format!(
-                "changes: readdress needs free addresses, which only a built-in lab with a subnet of /{PREFIX_BITS_MAX} or more has; use one, or leave it out"
+                "{option}: readdress needs free addresses, which only a built-in lab with a subnet of /{PREFIX_BITS_MAX} or more has; use one, or leave it out"
             )));
         }
         if planned.contains(&Procedure::Upgrade) && parameters.upgrade_to.is_empty() {

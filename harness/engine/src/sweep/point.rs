@@ -34,7 +34,7 @@ use harness_workloads::{
     workload::membership::{MembershipParameters, RETRY_FORM, SingleChange, SingleKind},
 };
 
-use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair, request::UPGRADE_TO};
+use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair};
 use crate::{
     failure::Failure, lab::Afterwards, options::SAMPLE_INTERVAL_MIN, recorded::lanes_text,
     request::RunRequest, results, run::PreparedRun,
@@ -117,9 +117,8 @@ fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
     if let Some(by) = request.head.fails_by() {
         run = run.with("fail-by", by.as_str());
     }
-    let mut pairs = request.head.system_arguments.as_chunks::<2>().0.iter();
-    if let Some(pair) = pairs.find(|pair| pair[0] == UPGRADE_TO) {
-        run = run.with("upgrade-to", pair[1].as_str());
+    if let Some((name, release)) = request.options().find(|(name, _)| *name == "upgrade-to") {
+        run = run.with(name, release);
     }
     if let Some(file) = &request.lab.lab {
         run = run.with("lab", file.to_string_lossy());
@@ -139,10 +138,9 @@ fn prepare(
     let (system, lab) = (&request.system, || lab.clone());
     let mut whole = plain.clone();
     let own = || system.descriptor.options.iter().map(|option| option.name);
-    for pair in request.head.system_arguments.as_chunks::<2>().0 {
-        let name = pair[0].trim_start_matches('-');
+    for (name, value) in request.options() {
         if own().chain(["system"]).any(|known| known == name) {
-            whole = whole.with(name, pair[1].as_str());
+            whole = whole.with(name, value);
         }
     }
     let lane = RecordedLane {
@@ -170,9 +168,7 @@ pub(super) fn check(request: &SweepRequest, lab: &LabSpec) -> Result<(), Failure
         &run_request(request, None),
         &Schedule::default(),
     );
-    prepared
-        .map(drop)
-        .map_err(|failure| Failure::usage(failure.message.replacen("changes: ", "op: ", 1)))
+    prepared.map(drop)
 }
 
 /// Runs the operation on the restored cluster, with a fault at the point if there is one.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 use harness_config::yaml::read_text;
 use harness_core::{
     length,
-    sweep::{AT_FILES, FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
+    sweep::{FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
 };
 use harness_lab::{Node, lab::Lab, provider::LabSpec};
 use harness_nemesis::{fault::Fault, faults};
@@ -19,8 +19,6 @@ use crate::{
     options::ChosenSystem,
 };
 
-/// Among the [`SweepHead::system_arguments`] of an upgrade.
-pub(super) const UPGRADE_TO: &str = "--upgrade-to";
 /// Default initial cluster size for a join or a procedure.
 const MEMBERS_JOIN: usize = 3;
 /// Default initial cluster size for a remove: three voters and the member to remove.
@@ -53,12 +51,15 @@ pub struct SweepChoice<'a> {
 impl SweepChoice<'_> {
     fn is_at_files(&self) -> Result<bool, Failure> {
         let at = self.at.unwrap_or("functions");
-        Ok(one_of("at", at, &["functions", AT_FILES[1]], |word| word)? == AT_FILES[1])
+        Ok(one_of("at", at, &["functions", "files"], |word| word)? == "files")
     }
 
     fn fault(&self) -> Result<SweepFault, Failure> {
         match self.fault {
-            Some(given) => one_of("fault", given, SweepFault::ALL, SweepFault::as_str),
+            // As `run` spells them.
+            Some("lose-writes/names=lost") => Ok(SweepFault::LoseNames),
+            Some("lose-writes/tear=yes") => Ok(SweepFault::TearWrites),
+            Some(given) => one_of("nemesis", given, SweepFault::ALL, SweepFault::as_str),
             None if self.is_at_files()? => Ok(SweepFault::LoseWrites),
             None => Ok(SweepFault::Kill),
         }
@@ -112,37 +113,30 @@ impl SweepRequest {
         choice: &SweepChoice<'_>,
         lab: LabChoice,
     ) -> Result<Self, Failure> {
-        let op = one_of("op", choice.op, SweepOp::ALL, SweepOp::as_str)?;
+        let op = one_of("only", choice.op, SweepOp::ALL, SweepOp::as_str)?;
         let fail_by = match (op, choice.fail_by) {
             (SweepOp::FailedJoin, given) => Some(system.descriptor.join_failure(given)?),
             (_, None) => None,
             (op, Some(_)) => {
                 return Err(Failure::usage(format!(
-                    "fail-by: a {op} is expected to succeed; leave it out, or use --op failed-join"
+                    "fail-by: a {op} is expected to succeed; leave it out, or use --only failed-join"
                 )));
             }
         };
         let victim = victim(op, choice.victim)?;
         let fault = choice.fault()?;
-        let mut arguments = [system.arguments.clone(), image_arguments(&lab)].concat();
-        if choice.is_at_files()? {
-            arguments.extend(AT_FILES.map(str::to_owned));
-        }
         match (op, choice.upgrade_to) {
-            (SweepOp::Upgrade, Some(release)) => {
-                arguments.extend([UPGRADE_TO, release].map(str::to_owned))
-            }
             (SweepOp::Upgrade, None) => {
                 return Err(Failure::usage(
-                    "op: upgrade needs a release; add --upgrade-to",
+                    "only: upgrade needs a release; add --upgrade-to",
                 ));
             }
+            (SweepOp::Upgrade, Some(_)) | (_, None) => {}
             (_, Some(_)) => {
                 return Err(Failure::usage(
-                    "upgrade-to: only an upgrade has a release; leave it out, or use --op upgrade",
+                    "upgrade-to: only an upgrade has a release; leave it out, or use --only upgrade",
                 ));
             }
-            (_, None) => {}
         }
         let members = choice.members.unwrap_or(match op {
             SweepOp::Form => 1,
@@ -154,7 +148,7 @@ impl SweepRequest {
         let head = SweepHead {
             format_version: FORMAT_VERSION,
             system: system.descriptor.name.to_owned(),
-            system_arguments: arguments,
+            system_arguments: stored_arguments(&system, choice, &lab)?,
             system_config: system.configured.stored.clone(),
             system_versions: BTreeMap::new(),
             suite: String::new(),
@@ -178,12 +172,12 @@ impl SweepRequest {
     pub fn of_head(system: ChosenSystem, head: SweepHead, lab: LabChoice) -> Result<Self, Failure> {
         if head.op == SweepOp::Form && head.members != 1 {
             return Err(Failure::usage(
-                "members: form makes a cluster of one; leave it out",
+                "initial: form makes a cluster of one; leave it out",
             ));
         }
         if head.op != SweepOp::Form && head.members < SINGLE_CHANGE_MEMBERS_MIN {
             return Err(Failure::usage(format!(
-                "members: {} is too few; use at least {SINGLE_CHANGE_MEMBERS_MIN}",
+                "initial: {} is too few; use at least {SINGLE_CHANGE_MEMBERS_MIN}",
                 head.members
             )));
         }
@@ -206,6 +200,12 @@ impl SweepRequest {
             first: None,
             try_repairs: true,
         })
+    }
+
+    /// The options that have no field in the head, by name: those of the system, its build, and `upgrade-to`.
+    pub fn options(&self) -> impl Iterator<Item = (&str, &str)> {
+        let pairs = self.head.system_arguments.as_chunks().0.iter();
+        pairs.map(|[flag, value]| (flag.trim_start_matches('-'), value.as_str()))
     }
 
     /// Completes the head of a new sweep, and returns it.
@@ -257,10 +257,7 @@ impl SweepRequest {
     }
 
     /// The lab of a sweep, and the number of its clusters.
-    pub(super) fn lab_for(
-        &mut self,
-        clusters: Option<ClusterCount>,
-    ) -> Result<(LabSpec, usize), Failure> {
+    pub fn lab_for(&mut self, clusters: Option<ClusterCount>) -> Result<(LabSpec, usize), Failure> {
         let needed = self.nodes_per_cluster();
         let (flag, given) = match clusters {
             Some(ClusterCount::Jobs(jobs)) => {
@@ -270,12 +267,12 @@ impl SweepRequest {
                 ("jobs", Some(jobs))
             }
             Some(ClusterCount::Parallel(count)) => ("parallel", Some(count)),
-            None => ("parallel", None),
+            None => ("jobs", None),
         };
         let spec = lab::spec_with(&self.lab, self.system.configured.software)?;
         let (kind, _) = self.fault();
         kind.check_machines(spec.traits().has_machines)
-            .map_err(|error| Failure::usage(format!("fault: {error}")))?;
+            .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
         let nodes = spec.node_names().len();
         match given.unwrap_or((nodes / needed).max(1)) {
             0 => Err(Failure::usage(format!(
@@ -283,7 +280,7 @@ impl SweepRequest {
             ))),
             count if count > nodes / needed => Err(Failure::usage(format!(
                 "nodes: a sweep of {} with {} members, {count} at once, needs {} nodes ({needed} for each cluster), and the lab has {nodes}; \
-                 use a larger lab, a smaller --{flag}, or fewer --members",
+                 use a larger lab, a smaller --{flag}, or a smaller --initial",
                 self.head.op,
                 self.head.members,
                 needed.saturating_mul(count)
@@ -328,12 +325,10 @@ fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
         SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
         _ => Victim::Subject,
     };
-    let victim = one_of(
-        "victim",
-        given.unwrap_or(own.as_str()),
-        Victim::ALL,
-        Victim::as_str,
-    )?;
+    let victim = match given {
+        None | Some("subject") => own,
+        Some(given) => one_of("nemesis", given, Victim::ALL, Victim::as_str)?,
+    };
     let offered: &[Victim] = match op {
         SweepOp::Form | SweepOp::Recover => &[own],
         SweepOp::Join | SweepOp::FailedJoin => {
@@ -344,26 +339,33 @@ fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
     if !offered.contains(&victim) {
         let names: Vec<&str> = offered.iter().map(|victim| victim.as_str()).collect();
         return Err(Failure::usage(format!(
-            "victim: a {op} has no {victim}; there are {}",
+            "nemesis: a {op} has no {victim}; there are {}",
             names.join(", ")
         )));
     }
     Ok(victim)
 }
 
-/// The options that chose the system's build. Crash points are specific to it, so their commands repeat them.
-fn image_arguments(choice: &LabChoice) -> Vec<String> {
-    let suite = choice.suite.iter().map(|suite| ("--suite", suite.clone()));
-    let builds = choice.with_file.iter();
-    let builds = builds.map(|path| ("--with-file", path.display().to_string()));
-    let provider = choice
-        .provider
-        .iter()
-        .map(|name| ("--provider", name.clone()));
-    let flags = provider.chain(suite).chain(builds);
-    flags
-        .flat_map(|(flag, value)| [flag.to_owned(), value])
-        .collect()
+/// The released form of [`SweepRequest::options`]. Crash points are specific to a build, so their commands repeat what chose it.
+fn stored_arguments(
+    system: &ChosenSystem,
+    choice: &SweepChoice<'_>,
+    lab: &LabChoice,
+) -> Result<Vec<String>, Failure> {
+    let mut arguments = system.arguments.clone();
+    let mut add = |name: &str, value: Option<&str>| {
+        if let Some(value) = value {
+            arguments.extend([format!("--{name}"), value.to_owned()]);
+        }
+    };
+    add("provider", lab.provider.as_deref());
+    add("suite", lab.suite.as_deref());
+    for path in &lab.with_file {
+        add("with-file", Some(&path.to_string_lossy()));
+    }
+    add("at", choice.is_at_files()?.then_some("files"));
+    add("upgrade-to", choice.upgrade_to);
+    Ok(arguments)
 }
 
 fn names_in(file: &Path) -> Result<Vec<String>, Failure> {

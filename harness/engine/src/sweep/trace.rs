@@ -138,7 +138,7 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
         if traced.outcome.kind.as_deref() == Some(NoAnswer::NotAllowed.as_str()) {
             let (op, why) = (request.head.op, traced.outcome.message.unwrap_or_default());
             return Err(SweepError::Refused(format!(
-                "op: the {op} could not begin, so it has no points: {why}"
+                "only: the {op} could not begin, so it has no points: {why}"
             )));
         }
         traces.push(crash_points(traced));

@@ -111,7 +111,7 @@ pub fn minimal(sweep: &Sweep) -> String {
 
 /// Said wherever the outcomes of a simulated cut are shown.
 const SIMULATED_CUT: &str = "The power cut is simulated. POSIX allows what it lost, but this sweep has not seen that on ext4: \
-an outcome is a defect only once --provider qemu --fault power-cut has shown it.";
+an outcome is a defect only once --provider qemu --nemesis power-cut has shown it.";
 
 /// The command that tries a point of a simulated cut with a real one.
 fn confirmation(head: &SweepHead, point: &CrashPoint) -> Option<String> {
@@ -151,10 +151,10 @@ pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
         false => words.join(" "),
     };
     format!(
-        "harness sweep {system} --op {}{by} --victim {} --fault {} --members {} --match {}",
+        "harness sweep {system} --only {}{by} --nemesis {}:{} --initial {} --match {}",
         head.op,
-        head.victim,
         head.fault,
+        head.victim,
         head.members,
         shell_word(&pattern)
     )
@@ -301,9 +301,9 @@ violated at 1–2, 3, 4: no-pending
         assert_eq!(
             commands,
             [
-                r"harness sweep --system lxd --op join --victim joiner --fault kill --members 3 --match '^main\.clusterPutJoin$'",
-                r"harness sweep --system lxd --op join --victim joiner --fault kill --members 3 --match '^github\.com/lxc/lxd/lxd/cluster\.\(\*Gateway\)\.init$'",
-                r"harness sweep --system lxd --op join --victim joiner --fault kill --members 3 --match '^main\.clusterPutJoin\.func3\.5$'",
+                r"harness sweep --system lxd --only join --nemesis kill:joiner --initial 3 --match '^main\.clusterPutJoin$'",
+                r"harness sweep --system lxd --only join --nemesis kill:joiner --initial 3 --match '^github\.com/lxc/lxd/lxd/cluster\.\(\*Gateway\)\.init$'",
+                r"harness sweep --system lxd --only join --nemesis kill:joiner --initial 3 --match '^main\.clusterPutJoin\.func3\.5$'",
             ]
         );
         assert!(text.contains("repaired by a forced removal"), "{text}");
@@ -322,7 +322,12 @@ violated at 1–2, 3, 4: no-pending
         for text in [&page, &table(&sweep), &minimal(&sweep)] {
             assert!(text.contains(SIMULATED_CUT), "{text}");
         }
-        assert!(page.contains("--system lxd --at files --provider qemu --op join --victim joiner --fault power-cut"), "{page}");
+        assert!(
+            page.contains(
+                "--system lxd --at files --provider qemu --only join --nemesis power-cut:joiner"
+            ),
+            "{page}"
+        );
         assert!(minimal(&sweep).contains("# rename:state/a.yaml: "));
     }
 
@@ -347,7 +352,7 @@ violated at 1–2, 3, 4: no-pending
                 "{heading}"
             );
             let command = command(&sweep.head, &sweep.results[0].point);
-            let flags = format!("--op failed-join --fail-by {by} --victim");
+            let flags = format!("--only failed-join --fail-by {by} --nemesis");
             assert!(command.contains(&flags), "{command}");
             assert!(minimal(&sweep).contains(&flags));
         }

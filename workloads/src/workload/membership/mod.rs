@@ -94,17 +94,17 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "fail-by",
         Type::Text("HOW"),
-        "Make the first join fail, so that the system reverts it; the values are those of `sweep --fail-by`",
+        "Make the first join fail, so that the system reverts it; a system offers some of name-clash, unreachable-member, refused-address, unwritable-certificate, port-taken, schema-error, pre-init-hook, pre-join-hook and post-join-hook",
     ),
     OptionSpec::new(
         "only",
         Type::Text("CHANGE"),
-        "One change in place of the load, as at a point of a sweep: join, remove, form, a procedure, or join:NODE for a token from that member",
+        "Make one change in place of the load; it is join, remove, form, a procedure, or join:NODE for a token from that member",
     ),
     OptionSpec::new(
         "change-timeout",
         Type::Text("TIME"),
-        "Deadline of each join and remove [default: 60s]",
+        "Deadline of each join, remove and procedure [default: 60s]",
     ),
     OptionSpec::new(
         "change-interval",
