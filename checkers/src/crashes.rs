@@ -15,7 +15,9 @@
 use std::collections::BTreeMap;
 
 use harness_core::{
+    facts::{UnknownCause, WitnessFacts},
     meta::{NodeData, ProcessExit},
+    text::signal_in,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
@@ -36,7 +38,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     options: option_names::<Options>,
     models: Vec::new,
     make: |_, options| Ok(Box::new(Crashes::new(parse_options(options)?))),
-    verifier: Verifier::Each(verify::nodes::crash),
+    verifier: Verifier::WithFacts(verify::nodes::crash),
     planted: || vec![selftest::runs::crashes()],
 };
 
@@ -63,7 +65,7 @@ struct CrashEvidence {
     kind: &'static str,
     text: String,
     at_ns: u64,
-    signal: Option<i32>,
+    facts: WitnessFacts,
 }
 
 const SIGSEGV: i32 = 11;
@@ -214,12 +216,20 @@ impl Checker for Crashes {
                         .notes
                         .push(words::note(damage::REFUSED, Severity::Warning, text));
                 } else if let Some((kind, text)) = crash(&node.name, exit) {
+                    let mut facts = WitnessFacts::default();
+                    facts.pid = Some(exit.pid);
+                    let is_own = |signal: &i32| CRASH_SIGNALS.iter().any(|own| own.0 == *signal);
+                    let signal = exit
+                        .signal
+                        .filter(|signal| !exit.expected || is_own(signal));
+                    facts.signal = signal.and_then(|signal| signal_in(&signal_name(signal)));
+                    facts.exit_code = exit.code.filter(|_| !exit.expected && signal.is_none());
                     found.push(CrashEvidence {
                         node: node.name.clone(),
                         kind,
                         text,
                         at_ns: exit.wall_ns.saturating_sub(meta.started_wall_ns),
-                        signal: exit.signal,
+                        facts,
                     });
                 } else if !exit.expected {
                     result.notes.push(words::note(
@@ -233,6 +243,8 @@ impl Checker for Crashes {
                 }
             }
             for path in &node.core_dumps {
+                let mut facts = WitnessFacts::default();
+                facts.file = Some(path.clone());
                 let text = format!(
                     "A core dump was found on {}: {}.",
                     node.name,
@@ -243,7 +255,7 @@ impl Checker for Crashes {
                     kind: CORE_DUMP,
                     text,
                     at_ns: 0,
-                    signal: None,
+                    facts,
                 });
             }
         }
@@ -322,21 +334,18 @@ impl Checker for Crashes {
             } else {
                 format!("A process on {node} died by itself.")
             };
-            result.witnesses.push(Witness {
-                kind: kind.to_owned(),
-                title,
-                story: text,
-                operations: Vec::new(),
-                culprits: Vec::new(),
-                edges: Vec::new(),
+            let explanation = self.options.explanation_for_sigsegv.clone();
+            let witness = Witness {
                 nodes: vec![node],
                 start_ns: found.at_ns,
                 end_ns: found.at_ns,
-                explanation: (found.signal == Some(SIGSEGV))
-                    .then(|| self.options.explanation_for_sigsegv.clone())
-                    .flatten(),
-            });
+                explanation: explanation
+                    .filter(|_| found.facts.signal.as_deref() == Some("SIGSEGV")),
+                ..words::witness(kind, &title, text, &[], &[])
+            };
+            result.add_witness(witness, found.facts);
         }
+        result.set_cause(UnknownCause::NodeUnread);
         result.looked_at = exits as u64;
         for (name, value) in [
             ("exit_count", json!(exits)),

@@ -115,8 +115,13 @@ impl<'a> NodeDamage<'a> {
     /// Says that the node never ran again, if so.
     pub(crate) fn lasting_refusal(&self) -> Option<String> {
         let span = self.spans.iter().find(|span| span.is_still_refused)?;
+        let file = match span.fault.facts_on(Some(&self.node.name)).restored {
+            Some(true) => ", which the heal restored",
+            Some(false) => ", which the heal had to leave",
+            None => "",
+        };
         Some(format!(
-            "{} has refused to start since {}",
+            "{} has refused to start since {}{file}",
             self.node.name,
             describe(span.fault)
         ))

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
     event::Process,
+    facts::UnknownCause,
     history::{History, Operation, Outcome},
     meta::{Meta, Phase},
     verdict::{
@@ -130,6 +131,7 @@ impl Checker for MembersAgree {
         result
             .figures
             .insert("differing_count".to_owned(), json!(differing));
+        result.set_cause(UnknownCause::NodeUnread);
         words::finish(result)
     }
 }

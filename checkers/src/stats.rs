@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use harness_core::{
+    facts::UnknownCause,
     history::{Operation, Outcome},
     membership::{RETRY_UNWIPED, procedure::Procedure},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
@@ -159,6 +160,15 @@ impl Checker for Stats {
         if operations.is_empty() {
             words::nothing_judged(&mut result, input.history);
         }
+        let is_garbled = |operation: &Operation| {
+            never.contains(&&*operation.f)
+                && operation.error.iter().any(|error| error.kind == "garbage")
+        };
+        let cause = if operations.iter().any(is_garbled) {
+            UnknownCause::ClientReply
+        } else {
+            UnknownCause::NeverOk
+        };
         for f in never {
             let counts = &by_f[f];
             result.notes.push(words::note(
@@ -212,6 +222,7 @@ impl Checker for Stats {
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value))
         .collect();
+        result.set_cause(cause);
         words::finish(result)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use harness_core::{
-    fault::{FaultRecord, MET, NOT_MET, error_messages},
+    fault::{FaultRecord, error_messages},
     verdict::{CheckInput, Note, Severity},
 };
 
@@ -46,13 +46,8 @@ fn has_symptom(fault: &FaultRecord, input: &CheckInput<'_>) -> bool {
 pub(super) fn warnings(input: &CheckInput<'_>) -> Vec<Note> {
     let mut unmet = BTreeMap::new();
     for fault in input.faults.iter().filter(|fault| earns_coverage(fault)) {
-        let tagged = |tag| {
-            fault
-                .evidence
-                .iter()
-                .find_map(|one| one.text.strip_prefix(tag))
-        };
-        if let (None, Some(why)) = (tagged(MET), tagged(NOT_MET))
+        let facts = fault.facts();
+        if let (false, Some(why)) = (facts.met, facts.advice)
             && !has_symptom(fault, input)
         {
             unmet.entry(&fault.kind).or_insert((0, why)).0 += 1;
@@ -81,6 +76,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    const MET: &str = r#"{"facts":{"met":true}}"#;
+    const NOT_MET: &str = r#"{"facts":{"advice":"write more"}}"#;
 
     /// For a disk that is full from 10 to 20 ns, a client's ENOSPC at `answer_ns`, and a crash at `exit_ns`.
     fn warns(evidence: &[&str], answer_ns: u64, exit_ns: u64) -> bool {

@@ -9,6 +9,7 @@ mod met;
 mod planted;
 
 use harness_core::{
+    facts::UnknownCause,
     fault::FaultRecord,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -160,6 +161,11 @@ impl Checker for Faults {
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value))
         .collect();
+        if of(FaultRecord::never_fired) > 0 {
+            result.set_cause(UnknownCause::TriggerNeverFired);
+        } else if of(|fault| fault.asked_ns.is_some() && fault.observed_ns.is_none()) > 0 {
+            result.set_cause(UnknownCause::FaultNotObserved);
+        }
         words::finish(result)
     }
 }

@@ -11,8 +11,10 @@ mod refusal;
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use harness_core::{
+    facts::{UnknownCause, WitnessFacts},
     meta::NodeData,
-    verdict::{Budget, CheckInput, CheckResult, Checker, LogText, Severity, Verdict, Witness},
+    text::signal_in,
+    verdict::{Budget, CheckInput, CheckResult, Checker, LogText, Severity, Verdict},
 };
 use regex::bytes::RegexSet;
 use serde::Deserialize;
@@ -34,7 +36,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     options: option_names::<Options>,
     models: Vec::new,
     make,
-    verifier: Verifier::Each(verify::nodes::log),
+    verifier: Verifier::WithFacts(verify::nodes::log),
     planted: || vec![planted::family()],
 };
 
@@ -129,6 +131,7 @@ struct PatternMatches {
 struct FirstMatch {
     node: String,
     lines: String,
+    facts: WitnessFacts,
 }
 
 impl Checker for LogSearch {
@@ -210,6 +213,7 @@ impl Checker for LogSearch {
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = lines;
+        result.set_cause(limit.map_or(UnknownCause::NodeUnread, |_| UnknownCause::Limit));
         result.notes.extend(refusals.into_values());
         let severity = match errors {
             0 => Severity::Error,
@@ -283,9 +287,14 @@ fn scan(
                 .map(words::excerpt)
                 .filter(|line| !line.is_empty())
                 .collect();
+            let mut facts = WitnessFacts::default();
+            facts.file = Some(log.path.to_owned());
+            (facts.line_number, facts.line) = (Some(number + 1), shown.first().cloned());
+            facts.signal = shown.iter().find_map(|line| signal_in(line));
             entry.first = Some(FirstMatch {
                 node: log.node.to_owned(),
                 lines: shown.join(" ⏎ "),
+                facts,
             });
         }
     }
@@ -314,20 +323,12 @@ fn report_matches(
         ),
     ));
     if pattern.severity == Severity::Error {
-        result.witnesses.push(Witness {
-            kind: pattern.kind.clone(),
-            title: pattern.title.to_owned(),
-            story: format!(
-                "{} says: {}. It is an error because {}.",
-                found.locations[0], first.lines, pattern.why
-            ),
-            operations: Vec::new(),
-            culprits: Vec::new(),
-            edges: Vec::new(),
-            nodes: vec![first.node],
-            start_ns: 0,
-            end_ns: 0,
-            explanation: None,
-        });
+        let story = format!(
+            "{} says: {}. It is an error because {}.",
+            found.locations[0], first.lines, pattern.why
+        );
+        let mut witness = words::witness(&pattern.kind, pattern.title, story, &[], &[]);
+        witness.nodes = vec![first.node];
+        result.add_witness(witness, first.facts);
     }
 }

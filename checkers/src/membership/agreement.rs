@@ -104,6 +104,9 @@ fn disagreement(
         Some(ChangeKind::Remove) => "stuck half removed",
         None => "in only some sources",
     };
+    let compared = rows
+        .iter()
+        .flat_map(|row| row.inside.iter().chain(&row.outside));
     let mut finding = InvariantFinding::new(
         "half-a-member",
         format!("{name} in {}", region(analysis, &rows)),
@@ -115,7 +118,7 @@ fn disagreement(
         .live
         .iter()
         .map(|node| analysis.name(*node).to_owned()))
-    .on([name.to_owned()])
+    .listing(analysis, id, &Vec::from_iter(compared.copied()))
     .caused_by(analysis, cause.as_ref());
     // Without a fault, a list of crashes would send the reader looking for one.
     let known = analysis.input.meta.known_behaviour.as_ref();

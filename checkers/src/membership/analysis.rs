@@ -10,6 +10,7 @@ use std::{
 };
 
 use harness_core::{
+    facts::UnknownCause,
     fault::FaultRecord,
     history::Operation,
     membership::{
@@ -120,6 +121,7 @@ pub(super) struct MembershipAnalysis<'a> {
     pub settled: Vec<SettledState<'a>>,
     /// Why the end of the run could not be judged at quiescence, if so.
     pub unsettled: Option<String>,
+    pub unsettled_cause: UnknownCause,
     /// End of the last recorded view or operation.
     pub horizon_ns: u64,
     stripes: OnceCell<BTreeMap<Id, Stripes>>,
@@ -179,6 +181,7 @@ impl<'a> MembershipAnalysis<'a> {
             windows: Vec::new(),
             settled: Vec::new(),
             unsettled: None,
+            unsettled_cause: UnknownCause::Other,
             horizon_ns,
             stripes: OnceCell::new(),
         };

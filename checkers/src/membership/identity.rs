@@ -137,6 +137,7 @@ fn find_duplicate(
                         clock.at(reading.view.end_ns)
                     ),
                 )
+                .subject(word)
                 .between(reading.view.start_ns, reading.view.end_ns)
                 .on([reading.view.node.to_string()]),
             );
@@ -235,8 +236,9 @@ fn mismatch(
                     format!("{} in {}", cut(value, 40), join_names(&copies))
                 })
                 .collect();
+            let member = (key == Attribute::Name).then(|| value.clone());
             let (key, other, value) = (key.word(), other.word(), cut(&value, 40));
-            InvariantFinding::new(
+            let mut finding = InvariantFinding::new(
                 "mixed-identity",
                 format!(
                     "{key} {value} has {} for its {other}",
@@ -250,7 +252,9 @@ fn mismatch(
                 ),
             )
             .between(settled.since_ns, settled.until_ns)
-            .on(nodes_of(analysis, &numbers))
+            .on(nodes_of(analysis, &numbers));
+            finding.facts.member = member;
+            finding.subject(&format!("{other}/{key} {value}"))
         })
         .collect()
 }

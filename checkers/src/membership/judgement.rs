@@ -9,24 +9,29 @@
 use std::collections::BTreeMap;
 
 use harness_core::{
+    facts::WitnessFacts,
     history::Operation,
+    membership::change,
+    text::mentions,
     verdict::{CheckResult, Note, Severity, Verdict, Witness},
+    view::{Source, View},
 };
 use serde_json::Value;
 
 use super::{
     analysis::{MembershipAnalysis, SettledState},
+    roster::Id,
     standing::Change,
 };
 use crate::words::{self, TimeFormatter, end_ns};
 
 /// A violation of an invariant; becomes a witness.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct InvariantFinding {
     pub kind: &'static str,
     /// Summary for tables: `n4 in database+truststore, not in raft`.
     pub short: String,
-    /// A headline: `n4 is stuck half joined.` Verifier and report take the member's name from it.
+    /// A headline: `n4 is stuck half joined.`
     pub title: String,
     pub story: String,
     pub operations: Vec<u64>,
@@ -36,6 +41,7 @@ pub(super) struct InvariantFinding {
     /// When the violation started, if later than `start_ns`.
     pub since_ns: Option<u64>,
     pub explanation: Option<String>,
+    pub facts: WitnessFacts,
 }
 
 impl InvariantFinding {
@@ -45,13 +51,51 @@ impl InvariantFinding {
             short,
             title,
             story,
-            operations: Vec::new(),
-            nodes: Vec::new(),
-            start_ns: 0,
-            end_ns: 0,
-            since_ns: None,
-            explanation: None,
+            ..Self::default()
         }
+    }
+
+    pub fn of(mut self, member: &str) -> Self {
+        self.facts.member = Some(member.to_owned());
+        self
+    }
+
+    pub fn subject(mut self, subject: &str) -> Self {
+        self.facts.subject = Some(subject.to_owned());
+        self
+    }
+
+    /// Records the sources of these readings as listing the member or lacking it.
+    pub fn listing(
+        mut self,
+        analysis: &MembershipAnalysis<'_>,
+        member: Id,
+        readings: &[usize],
+    ) -> Self {
+        for source in Source::ALL {
+            // Signatures count a label that names a source as that source.
+            let is_of = |view: &View| {
+                view.source == source
+                    || view
+                        .label
+                        .iter()
+                        .any(|label| mentions(label, source.as_str()))
+            };
+            let all = readings.iter().map(|number| &analysis.readings[*number]);
+            let lists = Vec::from_iter(
+                all.filter(|one| is_of(one.view))
+                    .map(|one| one.lists(member)),
+            );
+            let facts = &mut self.facts;
+            facts
+                .listed_in
+                .extend(lists.contains(&true).then_some(source));
+            facts
+                .missing_from
+                .extend(lists.contains(&false).then_some(source));
+        }
+        let name = analysis.name(member);
+        self.of(name).on([name.to_owned()])
     }
 
     pub fn between(mut self, start_ns: u64, end_ns: u64) -> Self {
@@ -83,6 +127,7 @@ impl InvariantFinding {
             self.story.push(' ');
             self.story.push_str(&analysis.describe_change(cause));
             self.operations.push(cause.operation.index);
+            self.facts.change = change(&cause.operation.f).map(|(kind, _)| kind);
         }
         self
     }
@@ -201,6 +246,7 @@ impl Judgement {
         };
         let mut result = CheckResult::new(name, verdict, summary);
         result.notes = self.notes;
+        result.figures = self.figures;
         let severity = match verdict {
             Verdict::Unknown => Severity::Error,
             // A gap casts no doubt on a violation, and often follows from it.
@@ -214,9 +260,10 @@ impl Judgement {
             let text = format!("{} {}", finding.title, finding.story);
             let note = words::note(finding.kind, Severity::Error, text);
             result.notes.push(note);
-            result.witnesses.push(finding.witness());
+            let facts = finding.facts.clone();
+            result.add_witness(finding.witness(), facts);
         }
-        result.figures = self.figures;
+
         result.looked_at = self.looked_at as u64;
         words::finish(result)
     }

@@ -203,7 +203,7 @@ fn no_vote(
         ),
     )
     .between(since_ns, until_ns)
-    .on(voters)
+    .of(&name).on(voters)
     .on([name]);
     finding.explanation = Some(KNOWN.to_owned());
     finding

@@ -306,6 +306,7 @@ pub(super) fn judge<'a>(
     judgement.add(
         InvariantFinding::new("way-out-refused", refusal, title, story)
             .about(&operations)
+            .of(name)
             .on([name.to_owned()])
             .caused_by(analysis, doubt),
     );

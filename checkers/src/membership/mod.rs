@@ -49,7 +49,9 @@ mod since;
 mod writes;
 
 use harness_core::{
+    facts::UnknownCause,
     membership::{invariants::InvariantId, roster, standing},
+    meta::Meta,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::json;
@@ -137,7 +139,15 @@ fn result(
             format!("workload_options are invalid, using the defaults: {problem}"),
         ));
     }
-    judgement.result(invariant.name)
+    let cause = match judgement.gaps.first().map_or("", |(kind, _)| kind) {
+        "not-quiescent" => analysis.unsettled_cause,
+        "not-measured" => UnknownCause::FewSamples,
+        kind if UNREAD_GAPS.contains(&kind) => UnknownCause::SourceUnread,
+        _ => UnknownCause::Other,
+    };
+    let mut result = judgement.result(invariant.name);
+    result.set_cause(cause);
+    result
 }
 
 /// Judges all invariants, in the order of [`INVARIANTS`].
@@ -181,11 +191,11 @@ impl Checker for MembershipChecker {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        merged(judge_membership(input, budget))
+        merged(judge_membership(input, budget), input.meta)
     }
 }
 
-fn merged(results: Vec<CheckResult>) -> CheckResult {
+fn merged(results: Vec<CheckResult>, meta: &Meta) -> CheckResult {
     let verdict = Verdict::merge(results.iter().map(|result| result.verdict));
     let names = |wanted: Verdict| -> Vec<String> {
         results
@@ -215,12 +225,14 @@ fn merged(results: Vec<CheckResult>) -> CheckResult {
         .insert("invariants".to_owned(), by_name.into());
     for result in results {
         whole.looked_at = whole.looked_at.max(result.looked_at);
+        if let Some((worst, facts)) = result.witnesses_with_facts(meta).into_iter().next() {
+            whole.add_witness(worst.clone(), facts);
+        } else if result.verdict == Verdict::Unknown {
+            whole.set_cause(result.cause());
+        }
         for mut note in result.notes {
             note.text = format!("{}: {}", result.checker, note.text);
             whole.notes.push(note);
-        }
-        if let Some(worst) = result.witnesses.into_iter().next() {
-            whole.witnesses.push(worst);
         }
     }
     words::finish(whole)

@@ -106,6 +106,7 @@ fn offline<'a>(
         )
         .between(since_ns, until_ns)
         .on(nodes_of(analysis, &wrong))
+        .of(name)
         .on([name.to_owned()]),
     )
 }

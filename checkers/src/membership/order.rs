@@ -129,22 +129,21 @@ pub(super) fn no_hang(analysis: &MembershipAnalysis<'_>) -> Judgement {
             continue;
         }
         let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns]);
-        judgement.add(
-            InvariantFinding::new(
-                "hung",
-                format!("{what} (operation {}) hung", operation.index),
-                format!("Operation {} hung.", operation.index),
-                format!(
-                    "{what}{} started at {} and timed out at {}{}; no fault was active.",
-                    words::on_node(operation),
-                    clock.at(operation.invoked_ns),
-                    clock.at(end_ns),
-                    error_suffix(operation)
-                ),
-            )
-            .about(&[operation])
-            .on((!member.is_empty()).then(|| member.to_owned())),
+        let mut finding = InvariantFinding::new(
+            "hung",
+            format!("{what} (operation {}) hung", operation.index),
+            format!("Operation {} hung.", operation.index),
+            format!(
+                "{what}{} started at {} and timed out at {}{}; no fault was active.",
+                words::on_node(operation),
+                clock.at(operation.invoked_ns),
+                clock.at(end_ns),
+                error_suffix(operation)
+            ),
         );
+        let member = member_of(operation).map(str::to_owned);
+        finding.facts.member.clone_from(&member);
+        judgement.add(finding.about(&[operation]).on(member));
     }
     judgement
 }

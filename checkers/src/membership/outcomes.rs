@@ -130,7 +130,7 @@ fn contradiction(
         )
         .between(since_ns, settled.until_ns)
         .on(nodes_of(analysis, &wrong))
-        .on([name.to_owned()])
+        .listing(analysis, change.member, &wrong)
         .caused_by(analysis, Some(change)),
     )
 }

@@ -157,7 +157,7 @@ fn ghost_or_lost(
         finding
             .between(since_ns, settled.until_ns)
             .on(nodes_of(analysis, &wrong))
-            .on([name.to_owned()])
+            .listing(analysis, id, &wrong)
             .caused_by(analysis, cause.as_ref()),
     )
 }
@@ -212,7 +212,7 @@ fn pending(
         )
         .between(since_ns, settled.until_ns)
         .on(nodes_of(analysis, &wrong))
-        .on([name.to_owned()])
+        .listing(analysis, id, &wrong)
         .caused_by(analysis, cause.as_ref()),
     )
 }

@@ -82,6 +82,7 @@ pub(super) fn removed_is_out(analysis: &MembershipAnalysis<'_>) -> Judgement {
                 story,
             )
             .about(&[probe])
+            .of(name)
             .on([name.to_owned()]);
             let cause = analysis.status_at(*id, probe.invoked_ns).cause;
             judgement.add(finding.caused_by(analysis, cause.as_ref()));
@@ -287,17 +288,17 @@ fn judge_probe(
                 Outcome::Fail => "refused",
                 _ => "unsuccessful (outcome unknown)",
             };
-            judgement.add(
-                InvariantFinding::new(
-                    "change-refused",
-                    format!("{what} is {word}"),
-                    title,
-                    analysis.describe_change(last),
-                )
-                .about(&[last.operation])
-                .on([name.to_owned()])
-                .caused_by(analysis, doubt),
-            );
+            let mut finding = InvariantFinding::new(
+                "change-refused",
+                format!("{what} is {word}"),
+                title,
+                analysis.describe_change(last),
+            )
+            .about(&[last.operation])
+            .on([name.to_owned()])
+            .caused_by(analysis, doubt);
+            finding.facts.member = (!canary).then(|| name.to_owned());
+            judgement.add(finding);
         }
     }
 }

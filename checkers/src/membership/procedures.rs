@@ -163,7 +163,8 @@ fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
         last.outcome.as_str(),
         error_suffix(last)
     );
-    let finding = InvariantFinding::new("unfinished", short, title, story);
+    let mut finding = InvariantFinding::new("unfinished", short, title, story).of(member);
+    finding.facts.subject = (!is_lost).then(|| f.to_string());
     judgement.add(finding.about(&[last]).on([member.to_owned()]));
 }
 
@@ -211,6 +212,7 @@ fn inspections(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
                 ),
             );
             let operations = [attempt.operation, inspect];
+            let finding = finding.of(member).subject(what);
             judgement.add(finding.about(&operations).on([member.to_owned()]));
         }
     }
@@ -268,7 +270,7 @@ fn old_identities(
                 describe_copies(analysis, &wrong)
             ),
         );
-        let finding = finding.about(&[attempt.operation]);
+        let finding = finding.of(name).subject(what).about(&[attempt.operation]);
         let finding = finding.between(attempt.end_ns(), settled.until_ns);
         Some(finding.on(nodes_of(analysis, &wrong)))
     });

@@ -25,6 +25,7 @@
 //! certain members lists. Nodes found stopped, and nodes missing from `live_nodes`, are not live.
 
 use harness_core::{
+    facts::UnknownCause,
     verdict::CheckInput,
     view::{Reading, View},
 };
@@ -38,11 +39,18 @@ use super::{
 };
 use crate::words::TimeFormatter;
 
+/// Why a state cannot be judged.
+type Unsettled = (UnknownCause, String);
+
 /// Analyses a run, with what the sources held in each quiet window.
 pub(super) fn analyse<'a>(input: &CheckInput<'a>) -> MembershipAnalysis<'a> {
     let mut analysis = MembershipAnalysis::new(input);
     analysis.windows = windows(&analysis);
-    (analysis.settled, analysis.unsettled) = settle(&analysis);
+    let (settled, reason) = settle(&analysis);
+    analysis.settled = settled;
+    if let Some((cause, why)) = reason {
+        (analysis.unsettled_cause, analysis.unsettled) = (cause, Some(why));
+    }
     analysis
 }
 
@@ -68,7 +76,7 @@ fn windows(analysis: &MembershipAnalysis<'_>) -> Vec<QuietWindow> {
 }
 
 /// Returns the state in each window that can be judged, and the reason if the end of the run cannot be.
-fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Option<String>) {
+fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Option<Unsettled>) {
     let last = last_disturbance(analysis);
     let last_end_ns = last.map_or(0, |last| last.end_ns);
     let mut settled: Vec<SettledState<'a>> = Vec::new();
@@ -85,11 +93,12 @@ fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Opti
     let reason = reason.or_else(|| {
         unsampled.map(|window| {
             let clock = TimeFormatter::spanning([window.start_ns, window.end_ns]);
-            format!(
+            let why = format!(
                 "no sample of the views was taken in the quiet window from {} to {}",
                 clock.at(window.start_ns),
                 clock.at(window.end_ns)
-            )
+            );
+            (UnknownCause::FewSamples, why)
         })
     });
     if settled
@@ -98,10 +107,12 @@ fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Opti
     {
         return (settled, None);
     }
-    let reason = reason.unwrap_or_else(|| match last {
+    let why = match last {
         Some(last) if last.end_ns == u64::MAX => match last.cause {
             DisturbanceCause::Fault(id) => format!("the heal of fault {id} was never observed"),
-            DisturbanceCause::Change(index) | DisturbanceCause::Procedure(index) => format!("operation {index} was still under way at the end"),
+            DisturbanceCause::Change(index) | DisturbanceCause::Procedure(index) => {
+                format!("operation {index} was still under way at the end")
+            }
             DisturbanceCause::Shell => "a shell step never ended".to_owned(),
             DisturbanceCause::Forming => "the cluster was never formed".to_owned(),
         },
@@ -109,15 +120,15 @@ fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Opti
             "the cluster was never quiet for the settle time ({} ms) after the last join, remove or fault",
             analysis.rules.settle_ns / super::rules::MS_NS
         ),
-    });
-    (settled, Some(reason))
+    };
+    (settled, reason.or(Some((UnknownCause::NotQuiet, why))))
 }
 
 /// The state in a window, or why it cannot be judged: `Err(None)` if the window has no sample.
 fn settle_window<'a>(
     analysis: &MembershipAnalysis<'a>,
     window: QuietWindow,
-) -> Result<SettledState<'a>, Option<String>> {
+) -> Result<SettledState<'a>, Option<Unsettled>> {
     let mut reason = None;
     for sample in analysis.by_sample.iter().rev() {
         let numbers = analysis.inside(sample, window);
@@ -140,14 +151,17 @@ pub(super) fn complete<'a>(
     window: QuietWindow,
     at_ns: u64,
     sample: &[usize],
-) -> Result<SettledState<'a>, String> {
+) -> Result<SettledState<'a>, Unsettled> {
     let standings: Vec<StatusWithCause<'a>> = analysis
         .roster
         .ids()
         .map(|id| analysis.status_at(id, at_ns))
         .collect();
     if analysis.changes.initial.is_none() {
-        return Err("the initial members are unknown".to_owned());
+        return Err((
+            UnknownCause::Other,
+            "the initial members are unknown".to_owned(),
+        ));
     }
     let readings: Vec<(usize, &MatchedView<'a>)> = sample
         .iter()
@@ -170,7 +184,7 @@ pub(super) fn complete<'a>(
         .filter(|id| standings[*id].status == MemberStatus::In && runs(*id))
         .collect();
     if live.is_empty() {
-        return Err("no member was live".to_owned());
+        return Err((UnknownCause::Other, "no member was live".to_owned()));
     }
     let certain: Vec<&MatchedView<'a>> = readings
         .iter()
@@ -190,7 +204,8 @@ pub(super) fn complete<'a>(
     live.extend(joined);
     let mut needed = Vec::new();
     for node in &live {
-        needed.extend(all_read(analysis, &readings, *node)?);
+        let read = all_read(analysis, &readings, *node);
+        needed.extend(read.map_err(|why| (UnknownCause::SourceUnread, why))?);
     }
     analysis.drop_raft_of_spares(&mut needed);
     let spans: Vec<(u64, u64)> = needed
@@ -200,10 +215,8 @@ pub(super) fn complete<'a>(
     let since_ns = spans.iter().map(|(start, _)| *start).max().unwrap_or(0);
     let until_ns = spans.iter().map(|(_, end)| *end).min().unwrap_or(0);
     if since_ns > until_ns {
-        return Err(
-            "the readings have no moment in common: the sources were still changing, or sampled too rarely"
-                .to_owned(),
-        );
+        let why = "the readings have no moment in common: the sources were still changing, or sampled too rarely";
+        return Err((UnknownCause::FewSamples, why.to_owned()));
     }
     Ok(SettledState {
         window,

@@ -103,6 +103,7 @@ fn different_roles(
             ),
         )
         .between(since_ns, settled.until_ns)
+        .of(name)
         .on(by_role
             .values()
             .flat_map(|numbers| nodes_of(analysis, numbers)))
@@ -239,6 +240,7 @@ fn wrong_count(
             );
             findings.push(
                 finding
+                    .of(name)
                     .between(settled.since_ns, settled.until_ns)
                     .on([name.to_owned()]),
             );

@@ -157,6 +157,7 @@ fn came_back(
             clock.at(back.view.end_ns)
         ),
     )
+    .of(name)
     .between(gone.view.start_ns, back.view.end_ns)
     .since(back.view.end_ns)
     .on([name.to_owned(), back.view.node.to_string()])

@@ -127,7 +127,7 @@ fn judge_writes(
         format!("{name} accepts no write."),
         story,
     );
-    judgement.add(finding.about(&[*last]).on([name.to_owned()]));
+    judgement.add(finding.of(name).about(&[*last]).on([name.to_owned()]));
 }
 
 /// A finding if the node was a cluster of its own after this write, although there are other members.
@@ -167,5 +167,10 @@ fn wrote_alone(
             clock.at(until_ns)
         ),
     );
-    Some(finding.about(&[write]).between(write.invoked_ns, until_ns))
+    Some(
+        finding
+            .of(name)
+            .about(&[write])
+            .between(write.invoked_ns, until_ns),
+    )
 }

@@ -14,6 +14,7 @@ mod planted;
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
+    facts::WitnessFacts,
     meta::Meta,
     replica::{Replica, TableDigest},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
@@ -38,7 +39,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     options: option_names::<ReplicaDivergence>,
     models: Vec::new,
     make: |_, options| Ok(Box::new(parse_options::<ReplicaDivergence>(options)?)),
-    verifier: Verifier::Each(verify),
+    verifier: Verifier::WithFacts(verify),
     planted: || vec![planted::family()],
 };
 
@@ -75,7 +76,11 @@ impl Checker for ReplicaDivergence {
             let rows = tables.clone().map(|(_, table)| table.row_count);
             result.looked_at = rows.fold(result.looked_at, u64::saturating_add);
             for name in tables.map(|(name, _)| name).collect::<BTreeSet<_>>() {
-                result.witnesses.extend(divergence(meta, name, copies));
+                if let Some(witness) = divergence(meta, name, copies) {
+                    let mut facts = WitnessFacts::default();
+                    facts.subject = Some(quote(name));
+                    result.add_witness(witness, facts);
+                }
             }
         }
         let diverged = result.witnesses.len() - corrupt;
@@ -140,10 +145,6 @@ fn corruption(meta: &Meta, replica: &Replica) -> Witness {
     witness(meta, CORRUPT, &title, story, vec![node.clone()])
 }
 
-fn divergence_title(table: &str) -> String {
-    format!("Table {} differs between nodes.", quote(table))
-}
-
 /// Describes each version of a table, the rarest first; `None` if there is only one.
 fn divergence(meta: &Meta, name: &str, copies: &[&Replica]) -> Option<Witness> {
     let mut versions: BTreeMap<_, (Option<&TableDigest>, Vec<String>)> = BTreeMap::new();
@@ -168,13 +169,8 @@ fn divergence(meta: &Meta, name: &str, copies: &[&Replica]) -> Option<Witness> {
         described.join("; ")
     );
     let nodes = versions.into_iter().flat_map(|(_, nodes)| nodes).collect();
-    Some(witness(
-        meta,
-        DIVERGED,
-        &divergence_title(name),
-        story,
-        nodes,
-    ))
+    let title = format!("Table {} differs between nodes.", quote(name));
+    Some(witness(meta, DIVERGED, &title, story, nodes))
 }
 
 fn describe(table: Option<&TableDigest>) -> String {
@@ -191,7 +187,12 @@ fn describe(table: Option<&TableDigest>) -> String {
 }
 
 /// Compares the witness's nodes pair by pair.
-fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+fn verify(
+    _options: &Value,
+    input: &CheckInput<'_>,
+    witness: &Witness,
+    facts: &WitnessFacts,
+) -> Finding {
     let all = input.meta.replicas.iter();
     let named = all.filter(|copy| witness.nodes.contains(&copy.node));
     if witness.kind == CORRUPT {
@@ -202,7 +203,7 @@ fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Findin
         one.marker.is_some()
             && one.marker == other.marker
             && one.tables.iter().any(|(name, table)| {
-                witness.title == divergence_title(name)
+                facts.subject == Some(quote(name))
                     && other.tables.get(name).map(|table| &table.sha256) != Some(&table.sha256)
             })
     };

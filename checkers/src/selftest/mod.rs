@@ -17,7 +17,7 @@ pub(crate) mod procedures;
 pub(crate) mod runs;
 pub(crate) mod txn;
 
-use harness_core::verdict::{CheckResult, Severity, Unlimited, Verdict};
+use harness_core::verdict::{CheckInput, CheckResult, Severity, Unlimited, Verdict};
 use serde::Serialize;
 
 use crate::{CHECKERS, parallel, registry, verify::Finding, words};
@@ -90,17 +90,23 @@ pub fn untried() -> Vec<&'static str> {
     untried.map(|info| info.name).collect()
 }
 
-/// The kinds of witnesses that one history of each planted bug yields.
-pub fn witness_kinds() -> std::collections::BTreeSet<String> {
-    let mut witnesses = Vec::new();
+/// Calls `visit` with one run of each planted bug and its results.
+pub fn each_planted(visit: &mut dyn FnMut(&CheckInput<'_>, Vec<CheckResult>)) {
     for family in families() {
         let first = |bug| (0..SEEDS_PER_HISTORY).find_map(|seed| (family.make)(seed, Some(bug)));
         for run in (0..family.bugs.len()).filter_map(first) {
             let results = results(&family, &run).into_iter().flatten();
-            witnesses.extend(results.flat_map(|result| result.witnesses));
+            run.with_input(|input| visit(input, results.collect()));
         }
     }
-    witnesses.into_iter().map(|witness| witness.kind).collect()
+}
+
+/// The kinds of witnesses that one history of each planted bug yields.
+pub fn witness_kinds() -> std::collections::BTreeSet<String> {
+    let mut all = Vec::new();
+    each_planted(&mut |_, results| all.extend(results));
+    let witnesses = all.into_iter().flat_map(|result| result.witnesses);
+    witnesses.map(|witness| witness.kind).collect()
 }
 
 /// Judges `clean` histories per family and `with_bug` per bug. Calls `after` with each line, in order.

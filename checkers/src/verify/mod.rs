@@ -14,6 +14,7 @@ mod order;
 pub(crate) mod procedures;
 pub(crate) mod txn;
 
+use harness_core::facts::WitnessFacts;
 use harness_core::verdict::{CheckInput, CheckResult, Witness};
 use serde_json::Value;
 
@@ -46,6 +47,7 @@ pub(crate) enum Verifier {
     /// For a checker that reports no witnesses.
     None,
     Each(VerifyWitness),
+    WithFacts(fn(&Value, &CheckInput<'_>, &Witness, &WitnessFacts) -> Finding),
     /// For a checker of one object that also accepts `[key, value]` histories: `each` then sees only the
     /// witness's key.
     PerKey {
@@ -79,6 +81,10 @@ impl Verifier {
             Self::Each(each) | Self::PerKey { each, .. } => witnesses
                 .map(|witness| each(options, input, witness))
                 .collect(),
+            Self::WithFacts(each) => {
+                let claims = result.witnesses_with_facts(input.meta).into_iter();
+                Vec::from_iter(claims.map(|(witness, facts)| each(options, input, witness, &facts)))
+            }
             Self::All(all) => all(options, input, result),
         }
     }

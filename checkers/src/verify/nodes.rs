@@ -1,6 +1,7 @@
 //! Verifies witnesses of unavailable nodes, crashes and log lines.
 
 use harness_core::{
+    facts::WitnessFacts,
     history::Outcome,
     meta::{NodeMeta, ProcessExit},
     verdict::{CheckInput, Witness},
@@ -55,21 +56,23 @@ pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Wi
 }
 
 /// The node's record contains the claimed process exit or core dump.
-pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn crash(
+    _options: &Value,
+    input: &CheckInput<'_>,
+    witness: &Witness,
+    facts: &WitnessFacts,
+) -> Finding {
     let named = |node: &&NodeMeta| [node.name.as_str()] == witness.nodes.as_slice();
     let Some(node) = input.meta.nodes.iter().find(named) else {
         return Finding::Refuted("it names no node of the run".to_owned());
     };
     if witness.kind == "core-dump" {
-        let there = node
-            .core_dumps
-            .iter()
-            .any(|path| witness.story.contains(path.as_str()));
+        let there = facts.file.iter().any(|path| node.core_dumps.contains(path));
         return Finding::of(there, "no such core dump was found there");
     }
     let is_meant = |exit: &&ProcessExit| {
         let at_ns = exit.wall_ns.saturating_sub(input.meta.started_wall_ns);
-        at_ns == witness.start_ns && witness.story.contains(&format!("Process {} on", exit.pid))
+        at_ns == witness.start_ns && facts.pid == Some(exit.pid)
     };
     let proves = |exit: &ProcessExit| {
         let own = exit
@@ -92,7 +95,12 @@ pub(crate) fn crash(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
 }
 
 /// The cited log line exists and matches the pattern.
-pub(crate) fn log(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn log(
+    options: &Value,
+    input: &CheckInput<'_>,
+    witness: &Witness,
+    facts: &WitnessFacts,
+) -> Finding {
     let built_in = || Some(PATTERNS.iter().find(|one| one.kind == witness.kind)?.regex);
     let pattern = options["errors"][&witness.kind].as_str().or_else(built_in);
     let Some(pattern) = pattern.and_then(|pattern| Regex::new(pattern).ok()) else {
@@ -102,10 +110,11 @@ pub(crate) fn log(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
     let mut logs = logs.filter(|log| [log.node] == witness.nodes.as_slice());
     let proved = logs.any(|log| {
         let lines = log.bytes.split(|byte| *byte == b'\n');
-        (1..).zip(lines).any(|(number, line)| {
-            let prefix = format!("{}:{} line {number} says: ", log.node, log.path);
-            witness.story.starts_with(&prefix) && pattern.is_match(line)
-        })
+        let line = (1..)
+            .zip(lines)
+            .find(|(at, _)| Some(*at) == facts.line_number);
+        facts.file.as_deref() == Some(log.path)
+            && line.is_some_and(|(_, line)| pattern.is_match(line))
     });
     Finding::of(proved, "the log has no such line")
 }

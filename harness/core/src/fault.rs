@@ -29,11 +29,6 @@ const KEPT_NODES_DOWN: [&str; 6] = ["kill", "stop", "pause", "reboot", "wipe", "
 /// fired.
 pub const NEVER_FIRED: &str = "its trigger never fired";
 
-/// Tags at the start of an [`Evidence`]: whether the system ran into a fault that was in force, such as a full
-/// disk. The text after a tag is for people only. Older ledgers have neither.
-pub const MET: &str = "met: ";
-pub const NOT_MET: &str = "no sign on the node: ";
-
 /// How products word the error that this kind of fault causes, in lower case. Empty if the harness counts the
 /// affected calls itself.
 pub fn error_messages(kind: &str) -> &'static [&'static str] {

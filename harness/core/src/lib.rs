@@ -17,6 +17,8 @@ pub mod event;
 #[cfg(feature = "model")]
 pub mod exit;
 #[cfg(feature = "model")]
+pub mod facts;
+#[cfg(feature = "model")]
 pub mod fast;
 #[cfg(feature = "model")]
 pub mod fault;
@@ -49,6 +51,8 @@ pub mod registered;
 pub mod replica;
 #[cfg(feature = "model")]
 pub mod seed;
+#[cfg(feature = "model")]
+pub mod signature;
 #[cfg(feature = "model")]
 pub mod suggest;
 #[cfg(feature = "model")]

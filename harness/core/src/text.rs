@@ -243,6 +243,50 @@ impl Brackets {
     }
 }
 
+/// Replaces line ends and tabs with spaces, and other control characters with `�`.
+pub fn one_line(text: &str) -> String {
+    text.chars()
+        .map(|character| match character {
+            '\n' | '\r' | '\t' => ' ',
+            other if needs_escape(other) => '\u{fffd}',
+            other => other,
+        })
+        .collect()
+}
+
+/// One line of at most `limit_chars` characters.
+pub fn clip(text: &str, limit_chars: usize) -> String {
+    let line = one_line(text.trim());
+    match line.char_indices().nth(limit_chars) {
+        None => line,
+        Some(_) => {
+            let kept: String = line.chars().take(limit_chars.saturating_sub(1)).collect();
+            format!("{}…", kept.trim_end())
+        }
+    }
+}
+
+/// The words of a text, without the punctuation around them.
+pub(crate) fn tokens(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split_whitespace();
+    words.map(|word| word.trim_matches(|letter: char| !letter.is_alphanumeric()))
+}
+
+pub(crate) fn before<'a>(text: &'a str, end: &str) -> &'a str {
+    text.split_once(end).map_or(text, |(head, _)| head)
+}
+
+pub fn mentions(text: &str, name: &str) -> bool {
+    tokens(text).any(|word| word == name)
+}
+
+/// The first name of a signal, such as `SIGSEGV`.
+pub fn signal_in(text: &str) -> Option<String> {
+    tokens(text)
+        .find(|word| word.starts_with("SIG"))
+        .map(str::to_owned)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

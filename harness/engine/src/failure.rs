@@ -22,6 +22,28 @@ impl Failure {
         }
     }
 
+    /// The option that a usage error is about, and its problem. This type cannot grow, so it keeps the two
+    /// fields of an [`OptionError`] as `OPTION: problem`. Only this function takes them apart.
+    pub fn option(&self) -> Option<(&str, &str)> {
+        let parts = self.message.split_once(": ");
+        parts.filter(|(option, _)| !option.contains(' '))
+    }
+
+    /// The problem without the option's name, if it is about this option; otherwise the whole message.
+    pub fn problem_of(&self, option: &str) -> &str {
+        let own = self.option().filter(|(own, _)| *own == option);
+        own.map_or(&self.message, |(_, problem)| problem)
+    }
+
+    /// For a command in which the option `from` is called `to`.
+    #[must_use]
+    pub fn for_option(self, from: &str, to: &str) -> Self {
+        match self.option() {
+            Some((option, problem)) if option == from => Self::usage(format!("{to}: {problem}")),
+            _ => self,
+        }
+    }
+
     /// The harness itself failed: exit 255.
     pub fn harness(message: impl Into<String>) -> Self {
         Self {

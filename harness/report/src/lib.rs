@@ -24,13 +24,13 @@ pub mod model;
 pub mod number;
 pub mod plot;
 pub mod runs;
-pub mod signature;
 pub mod summary;
 pub mod sweep;
 pub mod terminal;
 pub mod text;
 pub mod wall;
 
+pub use harness_core::signature;
 pub use model::{Model, ReportInput, RunFile, headline::HISTORY_FILE};
 
 use thiserror::Error;

@@ -8,36 +8,13 @@
 
 use std::collections::HashSet;
 
-use harness_core::text::needs_escape;
+pub use harness_core::text::{clip, one_line};
 use serde_json::Value;
 
 /// Longest text of one value in a table or a timeline, in characters.
 pub const VALUE_CHARS: usize = 160;
 /// Longest error message in a sentence at the top of a report.
 pub const ERROR_CHARS: usize = 60;
-
-/// Replaces line ends and tabs with spaces, and other control characters with `�`.
-pub fn one_line(text: &str) -> String {
-    text.chars()
-        .map(|character| match character {
-            '\n' | '\r' | '\t' => ' ',
-            other if needs_escape(other) => '\u{fffd}',
-            other => other,
-        })
-        .collect()
-}
-
-/// One line of at most `limit_chars` characters.
-pub fn clip(text: &str, limit_chars: usize) -> String {
-    let line = one_line(text.trim());
-    match line.char_indices().nth(limit_chars) {
-        None => line,
-        Some(_) => {
-            let kept: String = line.chars().take(limit_chars.saturating_sub(1)).collect();
-            format!("{}…", kept.trim_end())
-        }
-    }
-}
 
 /// Shortens a chain of errors (`a: b: c`) to its last links, which name the cause.
 pub fn root_cause(message: &str, limit_chars: usize) -> String {

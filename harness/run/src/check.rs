@@ -12,6 +12,7 @@ use std::{
 };
 
 use harness_core::{
+    facts::UnknownCause,
     sync::Lock,
     verdict::{
         Budget, CheckInput, CheckResult, Checker, Exhausted, FORMAT_VERSION, HistoryBytes,
@@ -80,6 +81,15 @@ impl LimitedBudget {
     /// Why memory was refused, if it was.
     pub fn refusal(&self) -> Option<MemoryRefusal> {
         self.measured().refusal
+    }
+
+    /// The limit that was reached, if any.
+    pub(crate) fn cause(&self) -> UnknownCause {
+        match self.refusal() {
+            Some(refusal) => refusal.cause(),
+            None if self.end.is_some_and(|end| Instant::now() >= end) => UnknownCause::Limit,
+            None => UnknownCause::Other,
+        }
     }
 
     fn measured(&self) -> MutexGuard<'_, MemoryMeasurement> {
@@ -166,6 +176,7 @@ fn crashed(name: &str, panic: &(dyn Any + Send)) -> CheckResult {
 /// Adds the duration and any memory refusal, and truncates notes and witnesses.
 fn finish(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
     result.duration_ms = budget.start.elapsed().as_secs_f64() * 1000.0;
+    result.set_cause(budget.cause());
     if let Some(refusal) = budget.refusal()
         && result.verdict == Verdict::Unknown
     {

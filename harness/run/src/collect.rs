@@ -332,11 +332,10 @@ fn explained(exit: &ProcessExit, wall_ns: u64, node: &str, causes: &ExitCauses<'
 
 /// Whether a fault set the node's own clock, so that the times of its exits mean nothing.
 fn has_moved_clock(node: &str, causes: &ExitCauses<'_>) -> bool {
-    causes.faults.iter().any(|fault| {
-        let mut evidence = fault.evidence.iter();
-        fault.kind == faults::clock::FAULT.name
-            && evidence.any(|said| said.node == node && faults::clock::is_of_node(&said.text))
-    })
+    causes
+        .faults
+        .iter()
+        .any(|fault| fault.facts_on(Some(node)).node_clock)
 }
 
 /// Whether a change or a fault explains the exit, at whatever time it was.

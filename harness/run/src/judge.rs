@@ -18,6 +18,7 @@ use harness_checkers::{
     verify::Finding,
 };
 use harness_core::{
+    facts::UnknownCause,
     format::{self, Format, FormatError},
     history::History,
     lazy::{Bytes, HistoryText},
@@ -368,6 +369,7 @@ fn despite(damage: &[Damage], checker: &str, judge: impl FnOnce() -> CheckResult
         severity: Severity::Error,
         text: one.text.clone(),
     };
+    result.set_cause(UnknownCause::Other);
     result.notes = relevant.iter().take(NOTE_LIMIT).map(note).collect();
     result
 }
@@ -392,5 +394,7 @@ fn too_large(checker: &str, limit: Exhausted, loading: &LimitedBudget) -> CheckR
         "{limit} while reading the history{}",
         refusal.unwrap_or_default()
     );
-    CheckResult::new(checker, Verdict::Unknown, summary)
+    let mut result = CheckResult::new(checker, Verdict::Unknown, summary);
+    result.set_cause(loading.cause());
+    result
 }

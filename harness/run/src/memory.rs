@@ -4,6 +4,7 @@
 
 use std::{fmt, fs, sync::OnceLock};
 
+use harness_core::facts::UnknownCause;
 use rustix::{
     param::page_size,
     process::{Resource, getrlimit},
@@ -68,13 +69,28 @@ pub struct MemoryRefusal {
     pub needed_bytes: u64,
     limit_bytes: u64,
     source: &'static str,
+    is_by_option: bool,
+}
+
+impl MemoryRefusal {
+    /// The steps after the refused one take a little more.
+    fn needed_mib(&self) -> u64 {
+        (self.needed_bytes + self.needed_bytes / 8).div_ceil(MIB)
+    }
+
+    pub(crate) fn cause(&self) -> UnknownCause {
+        let needed_mib = self.needed_mib();
+        if self.is_by_option {
+            UnknownCause::Memory { needed_mib }
+        } else {
+            UnknownCause::SystemMemory
+        }
+    }
 }
 
 impl fmt::Display for MemoryRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The steps after the refused one take a little more.
-        let needed = self.needed_bytes + self.needed_bytes / 8;
-        let (needed, limit) = (needed.div_ceil(MIB), self.limit_bytes / MIB);
+        let (needed, limit) = (self.needed_mib(), self.limit_bytes / MIB);
         let source = self.source;
         write!(
             f,
@@ -136,6 +152,7 @@ impl MemoryLimits {
                     needed_bytes,
                     limit_bytes,
                     source,
+                    is_by_option: source == self.allowed_by,
                 })
             })
     }

@@ -149,7 +149,7 @@ impl HealReport {
     }
 
     pub(crate) fn add(&mut self, outcome: &HealOutcome) {
-        for seen in &outcome.evidence {
+        for seen in outcome.evidence.iter().filter(|seen| seen.is_sentence()) {
             self.node(&seen.node).done.push(seen.text.clone());
         }
         for failure in &outcome.failures {

@@ -14,6 +14,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use harness_capabilities::{Capabilities, Program};
 use harness_core::{
+    facts::FaultFacts,
     fault::{Evidence, LedgerStep, Triggered},
     meta::FunctionEntry,
 };
@@ -201,6 +202,13 @@ pub(super) async fn inject(
     context.record_injection(fault, Some(triggered)).await;
     if let Ok(evidence) = &mut observation {
         evidence.extend(gaps.into_iter().map(|text| site.evidence(text)));
+        evidence.push(site.evidence(FaultFacts::text(|facts| {
+            let is_function = entry.file_operation().is_none();
+            facts.function = is_function.then(|| entry.short_name().to_owned());
+            facts.operation = progress.fired.as_ref().and_then(|fired| fired.operation);
+            facts.nodes.extend(progress.subject().map(str::to_owned));
+            facts.nodes.push(site.node.name.to_string());
+        })));
     }
     (observation, ProbeOutcome::Hit)
 }

@@ -107,6 +107,8 @@ impl PhaseSubscription {
 pub(super) struct FiredTrigger {
     pub(super) triggered: Triggered,
     pub(super) subject: Option<String>,
+    /// The event of the awaited operation.
+    pub(super) operation: Option<u64>,
 }
 
 /// Waits for a phase and then for its delay; `None` if the run was cancelled first.
@@ -143,6 +145,7 @@ async fn fired(
             bound_ns: None,
         },
         subject: event.subject,
+        operation: Some(event.index),
     };
     pause(delay, cancel).await.then_some(fired)
 }
@@ -173,6 +176,7 @@ pub(super) async fn wait_for_step(
             bound_ns: None,
         },
         subject: event.nodes.into_iter().next(),
+        operation: None,
     };
     pause(delay, cancel).await.then_some(fired)
 }

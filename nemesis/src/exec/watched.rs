@@ -220,6 +220,7 @@ pub(super) async fn wait_for(
             bound_ns: sighting.bound_ns,
         },
         subject: progress.subject().map(str::to_owned).or(sighting.subject),
+        operation: None,
     })
 }
 

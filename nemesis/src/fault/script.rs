@@ -173,6 +173,12 @@ pub fn read_notes(more: &str) -> String {
     )
 }
 
+/// A command that adds facts to the evidence. `lab heal` shows a script's last line, so a sentence must follow.
+pub(crate) fn print_facts(fill: impl FnOnce(&mut harness_core::facts::FaultFacts)) -> String {
+    let text = harness_core::facts::FaultFacts::text(fill);
+    format!("printf '%s\\n' {}", quote(text.as_ref()))
+}
+
 /// Seconds for `sleep`.
 pub(crate) fn seconds(ms: i64) -> String {
     format!("{}.{:03}", ms / 1000, ms % 1000)

@@ -10,7 +10,7 @@ use harness_lab::doctor::{CLOCK_SERVICES, KernelFeature};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
-    script::{STARTER, ScriptEnv, Scripted, Scripts, process, seconds},
+    script::{STARTER, ScriptEnv, Scripted, Scripts, print_facts, process, seconds},
 };
 
 pub static FAULT: Fault = Fault {
@@ -74,7 +74,7 @@ const WATCH_MS: i64 = 3_000;
 const STROBE_MAX_S: u32 = 1_800;
 const NS_PER_MS: i64 = 1_000_000;
 
-/// Whether this evidence is of a node's own clock, rather than of one process.
+/// For ledgers without facts: whether this evidence is of a node's own clock, rather than of one process.
 pub fn is_of_node(evidence: &str) -> bool {
     evidence.starts_with("the wall clock ")
 }
@@ -206,7 +206,8 @@ fn set(by: i64, near: i64) -> String {
         "{OFF}was=$wall since=$mono n=0\n\
          until near {by} {near} || [ $n -ge {SETS_MAX} ]; do\n\
          n=$((n+1)); set_wall $((wall - off + ({by}))) || fail 'the clock cannot be set'\ndone\n\
-         echo 'the wall clock was moved by {by} ms'\n"
+         {}; echo 'the wall clock was moved by {by} ms'\n",
+        print_facts(|facts| facts.node_clock = true)
     )
 }
 
@@ -228,7 +229,8 @@ fn alternate(by: i64, period: i64) -> String {
          rm -f \"$1/pid\"\nEND\n\
          setsid sh \"$notes/strobe\" \"$notes\" </dev/null >/dev/null 2>&1 &\n\
          n=0\nuntil [ -s \"$notes/pid\" ]; do n=$((n+1)); [ $n -le 100 ] || fail 'the process that sets the clock did not start'; sleep 0.05; done\n\
-         echo 'the wall clock is moved by {by} ms for {sleep} s, and back for {sleep} s, again and again'\n"
+         {}; echo 'the wall clock is moved by {by} ms for {sleep} s, and back for {sleep} s, again and again'\n",
+        print_facts(|facts| facts.node_clock = true)
     )
 }
 

@@ -223,7 +223,10 @@ fn without_a_matching_file_nothing_is_damaged() {
 #[test]
 fn only_errors_that_are_logged_during_a_fault_show_that_it_was_met() {
     let (fault, error) = (&faults::fds::FAULT, "accept: Too many open files\n");
-    for (later, evidence) in [("fine\n", "\nno sign on the node: "), (error, "\nmet: ")] {
+    for (later, evidence) in [
+        ("fine\n", r#"{"facts":{"advice":"the system"#),
+        (error, r#"{"facts":{"met":true}}"#),
+    ] {
         let sandbox = ScriptSandbox::new(fault, &[]);
         let mut process = Command::new("sleep").arg("60").spawn().unwrap();
         let env = ScriptEnv {

@@ -225,6 +225,11 @@ async fn it_is_watched_on_the_subject_while_the_operation_lasts_and_then_on_the_
         (record.id, record.planned, record.nodes.as_slice()),
         (2, Some(1), &["n5".to_owned()][..])
     );
+    let (mut old, mut reworded) = (record.clone(), record.clone());
+    old.evidence.retain(|seen| seen.is_sentence());
+    reworded.triggered = None;
+    assert_eq!(reworded.facts().operation, Some(812));
+    assert_eq!(old.facts(), reworded.facts());
     let what = record.triggered.unwrap().what;
     assert_eq!(
         what,

@@ -12,6 +12,7 @@ mod tried;
 mod world;
 
 use harness_core::{
+    facts::WitnessFacts,
     history::{Operation, Outcome},
     verdict::{CheckInput, CheckResult, Witness},
 };
@@ -22,9 +23,15 @@ use world::{RunFacts, VerifiedChange};
 /// Dispatches on the witness's kind, so it works for one invariant or for all together.
 pub(crate) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
     let world = &RunFacts::new(input);
-    let claims = result.witnesses.iter();
+    let claims = result.witnesses_with_facts(input.meta).into_iter();
     claims
-        .map(|witness| verify_claim(&WitnessClaim { world, witness }))
+        .map(|(witness, facts)| {
+            verify_claim(&WitnessClaim {
+                world,
+                witness,
+                facts,
+            })
+        })
         .collect()
 }
 
@@ -67,6 +74,7 @@ fn verify_claim(claim: &WitnessClaim<'_, '_>) -> Finding {
 struct WitnessClaim<'w, 'a> {
     world: &'w RunFacts<'a>,
     witness: &'w Witness,
+    facts: WitnessFacts,
 }
 
 impl<'a> WitnessClaim<'_, 'a> {
@@ -95,6 +103,12 @@ impl<'a> WitnessClaim<'_, 'a> {
 fn error(operation: &Operation) -> &str {
     let error = operation.error.as_ref();
     error.map_or("", |error| &error.kind)
+}
+
+/// Whether a fact, whose end may be cut off, stands for this name.
+fn is_meant(name: &str, fact: Option<&str>) -> bool {
+    let start = fact.and_then(|fact| fact.strip_suffix('…'));
+    fact == Some(name) || start.is_some_and(|start| name.starts_with(start))
 }
 
 fn is_ok(operation: &Operation) -> bool {

@@ -24,13 +24,13 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
     let listings = world.listings_at(at_ns);
     match claim.witness.kind.as_str() {
         "voter-count" => return voters(world, &listings, at_ns),
-        "mixed-identity" => return mixed(world, &listings, &claim.witness.title, at_ns),
+        "mixed-identity" => return mixed(world, &listings, claim.facts.subject.as_deref(), at_ns),
         "shown-offline" => return offline(claim),
         "half-a-member" | "ghost" | "lost" | "pending" | "roles-differ" => {}
         _ => return outcome(claim, &listings),
     }
-    let Some(name) = world.subject(&claim.witness.title) else {
-        return Finding::Refuted("its title names no member".to_owned());
+    let Some(name) = world.subject(claim.facts.member.as_deref()) else {
+        return Finding::Refuted("it names no member".to_owned());
     };
     if !claim.witness.nodes.contains(&name) && !name.starts_with("foreign ") {
         return Finding::Refuted(format!("{name} is not among the witness's nodes"));
@@ -73,8 +73,8 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
 /// The last views of a source on a member, at least four in half the settle time, show a running member as offline.
 fn offline(claim: &WitnessClaim<'_, '_>) -> Finding {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
-    let Some(name) = world.subject(&claim.witness.title) else {
-        return Finding::Refuted("its title names no member".to_owned());
+    let Some(name) = world.subject(claim.facts.member.as_deref()) else {
+        return Finding::Refuted("it names no member".to_owned());
     };
     let is_offline = |one: &Member| one.online == Some(false) && world.identify(one) == name;
     let shows = |view: &&&View| {
@@ -245,7 +245,12 @@ pub(super) fn attributes(member: &Member) -> [(&'static str, Option<String>); 4]
     ]
 }
 
-fn mixed(world: &RunFacts<'_>, listings: &SourceListings<'_>, title: &str, at_ns: u64) -> Finding {
+fn mixed(
+    world: &RunFacts<'_>,
+    listings: &SourceListings<'_>,
+    subject: Option<&str>,
+    at_ns: u64,
+) -> Finding {
     // After a shell step, a name and an address on which all sources agree replace the lab's.
     let is_replaced = |node: &str| {
         let entries = listings.iter().flat_map(|(_, members)| members.iter());
@@ -277,19 +282,15 @@ fn mixed(world: &RunFacts<'_>, listings: &SourceListings<'_>, title: &str, at_ns
                 if let (Some(value), Some(with)) = (value, goes_with)
                     && key != other
                 {
-                    let headline =
-                        format!("The sources disagree about the {other} of {key} {value}.");
-                    goes.entry(headline).or_default().insert(with.clone());
+                    goes.entry(format!("{other}/{key} {value}"))
+                        .or_default()
+                        .insert(with.clone());
                 }
             }
         }
     }
-    let matches_title = |headline: &str| match title.split_once('…') {
-        Some((cut, _)) => headline.starts_with(cut),
-        None => headline == title,
-    };
     let proved = goes
         .iter()
-        .any(|(headline, with)| matches_title(headline) && with.len() > 1);
+        .any(|(pair, with)| super::is_meant(pair, subject) && with.len() > 1);
     Finding::of(proved, "the identities are consistent at its end")
 }

@@ -148,8 +148,8 @@ fn is_down(world: &RunFacts<'_>, node: &str, from_ns: u64, until_ns: u64) -> boo
 /// Voters followed a non-voting leader for half the settle time, during quiescence.
 pub(super) fn leader(claim: &WitnessClaim<'_, '_>) -> Finding {
     let (world, until_ns) = (claim.world, claim.witness.end_ns);
-    let Some(leader) = world.subject(&claim.witness.title) else {
-        return Finding::Refuted("its title names no member".to_owned());
+    let Some(leader) = world.subject(claim.facts.member.as_deref()) else {
+        return Finding::Refuted("it names no member".to_owned());
     };
     if !world.is_quiescent(until_ns) {
         return Finding::Refuted("the cluster was not quiescent at its end".to_owned());
@@ -271,9 +271,8 @@ pub(super) fn not_unique(claim: &WitnessClaim<'_, '_>) -> Finding {
             let mut given = members.iter().map(word);
             !loose
                 && given.any(|(word, value)| {
-                    let matches_title =
-                        claim.witness.title == format!("Two members have the same {word}.");
-                    value.is_some_and(|value| !seen.insert(value)) && matches_title
+                    let is_meant = claim.facts.subject.as_deref() == Some(word);
+                    value.is_some_and(|value| !seen.insert(value)) && is_meant
                 })
         })
     };

@@ -335,17 +335,12 @@ impl<'a> RunFacts<'a> {
         members.iter().any(|member| self.identify(member) == name)
     }
 
-    /// The member whose name, possibly truncated, starts a witness's title.
-    pub fn subject(&self, title: &str) -> Option<String> {
+    /// The whole name of a witness's member.
+    pub fn subject(&self, member: Option<&str>) -> Option<String> {
         let strangers = self.input.views.iter().filter_map(View::members).flatten();
         let strangers = strangers.map(|member| self.identify(member));
         let all: BTreeSet<String> = self.known.iter().map(|name| (*name).to_owned()).collect();
-        let begins = |name: &String| match title.split_once('…') {
-            Some((cut, _)) if name.starts_with(cut) => true,
-            _ => title
-                .strip_prefix(name.as_str())
-                .is_some_and(|rest| rest.starts_with(' ')),
-        };
+        let begins = |name: &String| super::is_meant(name, member);
         all.into_iter().chain(strangers).find(begins)
     }
 

@@ -55,6 +55,11 @@ pub struct CheckView {
 }
 
 impl CheckView {
+    pub(super) fn result<'a>(&self, input: &ReportInput<'a>) -> Option<&'a CheckResult> {
+        let mut results = input.verdict.results.iter();
+        results.find(|result| result.checker == self.name && result.verdict == self.verdict)
+    }
+
     /// Whether it has a details section besides its table row.
     pub fn has_body(&self) -> bool {
         self.invariant.is_none()
@@ -117,7 +122,7 @@ pub(super) fn checks(
                     .map_or_else(|| "–".to_owned(), number::bytes),
                 notes: notes(result),
                 witnesses: result
-                    .witnesses
+                    .witnesses_with_facts(input.meta)
                     .iter()
                     .map(|proof| {
                         number += 1;
@@ -154,7 +159,7 @@ fn figures(result: &CheckResult) -> Vec<(String, String)> {
     result
         .figures
         .iter()
-        .filter(|(_, value)| !value.is_null())
+        .filter(|(name, value)| !value.is_null() && *name != harness_core::facts::FIGURE)
         // The tables of operations show these.
         .filter(|_| result.checker != "stats")
         .take(FIGURE_LIMIT)

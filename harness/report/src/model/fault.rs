@@ -319,12 +319,11 @@ fn row(record: &FaultRecord, planned: Option<&PlannedFault>, planned_ns: Option<
         healed_ns: record.healed_ns,
         open: record.needs_heal(),
         evidence: record
-            .evidence
-            .iter()
+            .sentences()
             .take(EVIDENCE_LIMIT)
             .map(|seen| (text::clip(&seen.node, 40), text::clip(&seen.text, 300)))
             .collect(),
-        evidence_left_out: record.evidence.len().saturating_sub(EVIDENCE_LIMIT),
+        evidence_left_out: record.sentences().count().saturating_sub(EVIDENCE_LIMIT),
         problems: record
             .problems
             .iter()

@@ -5,7 +5,10 @@
 //! - Invalid repeats the findings, unknown gives the reason and a remedy, valid lists what the run exercised.
 //! - Every statement is backed by a table further down.
 
-use harness_core::verdict::{COMPLETENESS, Severity, Verdict};
+use harness_core::{
+    facts::UnknownCause,
+    verdict::{COMPLETENESS, CheckResult, Severity, Verdict},
+};
 
 use super::{
     check::CheckView,
@@ -59,7 +62,7 @@ fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
         );
     }
     for (reason, checks) in statements::unjudged(scene.checks) {
-        sentences.extend(unjudged(&reason, &checks, scene.input.folder));
+        sentences.extend(unjudged(&reason, &checks, scene));
     }
     // A violation often keeps a kind of operation from succeeding, and a longer run would not help.
     let is_invalid = scene.input.verdict.verdict == Verdict::Invalid;
@@ -74,7 +77,7 @@ fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
             let text = format!(
                 "{} {}",
                 full_stop(capital(&brief(check.reason()))),
-                remedy_for(check, scene.input.folder)
+                remedy_for(check, scene)
             );
             sentences.push(
                 Sentence::new(
@@ -111,7 +114,7 @@ fn incomplete(check: &CheckView) -> Sentence {
 }
 
 /// One sentence for all invariants that are unknown for the same reason.
-fn unjudged(reason: &str, checks: &[&CheckView], folder: &str) -> Option<Sentence> {
+fn unjudged(reason: &str, checks: &[&CheckView], scene: &StoryInput<'_>) -> Option<Sentence> {
     let first = checks.first()?;
     let names: Vec<&str> = checks.iter().map(|check| check.name.as_str()).collect();
     let lead = match checks {
@@ -126,7 +129,7 @@ fn unjudged(reason: &str, checks: &[&CheckView], folder: &str) -> Option<Sentenc
     let text = format!(
         "{}{list} {}",
         full_stop(capital(&brief(reason))),
-        remedy_for(first, folder)
+        remedy_for(first, scene)
     );
     let link = format!("checker {}", first.name);
     Some(Sentence::new(Verdict::Unknown, lead, text).proof(&first.anchor, link))
@@ -155,68 +158,39 @@ fn faults_without_effect(faults: &FaultTable) -> Option<Sentence> {
     )
 }
 
-/// The remedy for a memory refusal such as `400 mib, and --memory allows 100`.
-fn more_memory(refusal: &str, folder: &str) -> String {
-    let is_by_system = refusal.contains("ulimit") || refusal.contains("the system's");
-    let needed: Option<u64> = refusal.split(' ').next().and_then(|mib| mib.parse().ok());
-    match needed.filter(|_| !is_by_system) {
+fn remedy_for(check: &CheckView, scene: &StoryInput<'_>) -> String {
+    use UnknownCause as Cause;
+    let folder = scene.input.folder;
+    let judge = |how: &str| format!("Judge the stored run {how}: harness check {folder}.");
+    let repeat = |how: &str| format!("Repeat the run{how}.");
+    let cause = check.result(scene.input).map(CheckResult::cause);
+    match cause.unwrap_or(Cause::Other) {
         // The estimate covers one step; later steps need a little more.
-        Some(mib) => format!(
+        Cause::Memory { needed_mib } => format!(
             "Judge the stored run with more memory: harness check --memory {} {folder}.",
-            mib + mib / 4
+            needed_mib.saturating_add(needed_mib / 4)
         ),
-        None => format!("Judge the stored run where more memory is free: harness check {folder}."),
-    }
-}
-
-/// The remedy for an unknown verdict, chosen by phrases in the checker's summary and notes.
-fn remedy_for(check: &CheckView, folder: &str) -> String {
-    let mut text = check.summary.to_lowercase();
-    for note in &check.notes {
-        text.push_str(&note.kind);
-        text.push(' ');
-        text.push_str(&note.text.to_lowercase());
-    }
-    let about = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    if let Some(needed) = text.split("this takes about ").nth(1) {
-        more_memory(needed, folder)
-    } else if about(&["out of time", "out of memory", "time limit", "memory limit"]) {
-        format!(
-            "Judge the stored run with a larger limit, --timeout or --memory: harness check {folder}."
-        )
-    } else if check
-        .summary
-        .contains("but core dumps would have been lost")
-    {
-        // A verdict that an earlier release stored.
-        format!("Judge the stored run again, by exit statuses: harness check {folder}.")
-    } else if about(&[
-        "not observed",
-        "never took hold",
-        "never took effect",
-        "no evidence",
-    ]) {
-        "Repeat the run; harness doctor shows what a node lacks to inject that fault.".to_owned()
-    } else if about(&["without an ok", "no ok", "ever succeeded"]) {
-        "Repeat the run for longer, or with fewer faults, so that each kind ends ok at least once."
-            .to_owned()
-    } else if about(&["in common", "no sample of the views", "samples that show"]) {
-        "Repeat the run with a shorter sampling interval, and with more time between joins, removes and faults."
-            .to_owned()
-    } else if about(&["never quiet", "still under way at the end"]) {
-        "Repeat the run with more time at its end, so that the sources can settle.".to_owned()
-    } else if about(&["exit status"]) {
-        "Repeat the run once every node answers; harness lab status shows which do.".to_owned()
-    } else if about(&["could not be read", "was not read"]) {
-        "Repeat the run once that source can be read; the error is under Final state.".to_owned()
-    } else if about(&[
-        "not judged yet",
-        "not implemented",
-        "no checker",
-        "another issue",
-    ]) {
-        format!("It is recorded: once there is a checker, harness check {folder} judges it.")
-    } else {
-        format!("Fix that and repeat the run, or judge it again: harness check {folder}.")
+        Cause::SystemMemory => judge("where more memory is free"),
+        Cause::Limit => judge("with a larger limit, --timeout or --memory"),
+        Cause::CoresLost => judge("again, by exit statuses"),
+        Cause::FaultNotObserved => {
+            repeat("; harness doctor shows what a node lacks to inject that fault")
+        }
+        Cause::TriggerNeverFired => {
+            repeat(" for longer, or with a trigger that the system reaches")
+        }
+        Cause::NeverOk => {
+            repeat(" for longer, or with fewer faults, so that each kind ends ok at least once")
+        }
+        Cause::ClientReply => "Correct the client's reply, and repeat the run.".to_owned(),
+        Cause::FewSamples => repeat(
+            " with a shorter sampling interval, and with more time between joins, removes and faults",
+        ),
+        Cause::NotQuiet => repeat(" with more time at its end, so that the sources can settle"),
+        Cause::NodeUnread => repeat(" once every node answers; harness lab status shows which do"),
+        Cause::SourceUnread => {
+            repeat(" once that source can be read; the error is under Final state")
+        }
+        _ => format!("Fix that and repeat the run, or judge it again: harness check {folder}."),
     }
 }

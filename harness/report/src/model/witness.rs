@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use harness_core::{
     event::Process,
+    facts::WitnessFacts,
     history::{History, Outcome},
     membership::known::without_crash_ids,
     verdict::Witness,
@@ -91,7 +92,7 @@ pub struct WitnessView {
 pub(super) fn view(
     input: &ReportInput<'_>,
     faults: &FaultTable,
-    witness: &Witness,
+    (witness, facts): &(&Witness, WitnessFacts),
     number: usize,
     anchors: &mut Anchors,
 ) -> WitnessView {
@@ -129,6 +130,7 @@ pub(super) fn view(
         })
         .collect();
     operations.sort_by_key(|shown| (shown.start_ns, shown.index));
+    let brief = brief_log_story(witness, facts).unwrap_or_else(|| brief_story(history, witness));
     let kind = text::clip(&witness.kind, 40);
     WitnessView {
         anchor: anchors.claim(&format!("witness-{number}-{}", text::slug(&kind))),
@@ -137,7 +139,7 @@ pub(super) fn view(
         kind,
         title: text::clip(&witness.title, 200),
         story: text::clip(&witness.story, 900),
-        brief: text::clip(&brief_story(history, witness), 900),
+        brief: text::clip(&brief, 900),
         explanation: witness
             .explanation
             .as_ref()
@@ -163,18 +165,15 @@ pub(super) fn view(
 }
 
 /// Reduces a story of the checker `logs` to the place and the end of the first line, without a stack trace.
-fn brief_log_story(story: &str) -> Option<String> {
-    let (quote, _) = story.rsplit_once(". It is an error because ")?;
-    let (place, lines) = quote.split_once(" says: ")?;
-    let line = text::root_cause(lines.split(" ⏎ ").next()?, text::VALUE_CHARS);
+fn brief_log_story(witness: &Witness, facts: &WitnessFacts) -> Option<String> {
+    let (node, file) = (witness.nodes.first()?, facts.file.as_ref()?);
+    let place = format!("{node}:{file} line {}", facts.line_number?);
+    let line = text::root_cause(facts.line.as_ref()?, text::VALUE_CHARS);
     Some(text::full_stop(format!("{place} says: {line}")))
 }
 
 /// Replaces each long error of the witness's operations with its root cause.
 fn brief_story(history: &History, witness: &Witness) -> String {
-    if let Some(brief) = brief_log_story(&witness.story) {
-        return brief;
-    }
     let errors = witness.operations.iter().filter_map(|index| {
         let position = operation::position_of(history, *index)?;
         history.operations[position].error.as_ref()

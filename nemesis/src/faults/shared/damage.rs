@@ -6,7 +6,7 @@
 use crate::fault::{
     Capability, Fault, FaultNeeds, WIPE_HEAL_LIMIT,
     options::{FaultOptions, OptionInfo, OptionType, option},
-    script::{DATA_LEFT, ScriptEnv, Scripted, Scripts},
+    script::{DATA_LEFT, ScriptEnv, Scripted, Scripts, print_facts},
 };
 
 /// The fields that these faults have in common.
@@ -81,15 +81,16 @@ pub(crate) fn render(
         DamagedFile::Removed => "[ ! -e \"$file\" ]",
         DamagedFile::Changed => "cmp -s \"$file\" \"$notes/damaged\"",
     };
+    let [restored, left] = [true, false].map(|is| print_facts(|facts| facts.restored = Some(is)));
     let heal = format!(
         "{IDENTITY}where= file=\n[ -s \"$notes/file\" ] && read -r where file <\"$notes/file\"\n\
          if [ -z \"$file\" ]; then echo 'no file was damaged'\n\
          elif [ \"$(identity \"$file\")\" != \"$where\" ]; then echo \"the folder of $file was recreated: nothing is put back\"\n\
-         elif [ -s \"$notes/saved\" ] && cmp -s \"$file\" \"$notes/saved\"; then echo \"$file is as it was\"\n\
+         elif [ -s \"$notes/saved\" ] && cmp -s \"$file\" \"$notes/saved\"; then {restored}; echo \"$file is as it was\"\n\
          elif {is_as_left}; then\n\
          cp -p \"$notes/saved\" \"$file\" && sync \"$file\" || fail \"$file cannot be put back\"\n\
-         cmp -s \"$file\" \"$notes/saved\" || fail \"$file is not as it was\"\necho \"$file is put back as it was\"\n\
-         elif [ -n \"$in_run\" ]; then echo \"$file was changed by the system since: it is left as it is\"\n\
+         cmp -s \"$file\" \"$notes/saved\" || fail \"$file is not as it was\"\n{restored}; echo \"$file is put back as it was\"\n\
+         elif [ -n \"$in_run\" ]; then {left}; echo \"$file was changed by the system since: it is left as it is\"\n\
          else echo \"$file was damaged ($(cat \"$notes/done\")) and changed by the system since, so it may still be\" >&2; exit {DATA_LEFT}; fi\n"
     );
     Scripts {

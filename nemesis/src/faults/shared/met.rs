@@ -1,13 +1,17 @@
 //! Evidence of whether the system ran into a fault. A test write of ours shows only that the fault is in force.
 
-use harness_core::fault::{MET, NOT_MET};
+use crate::fault::script::print_facts;
 
 /// The variable in which an inject script gets the system's log files, one on each line.
 pub(crate) const LOGS: &str = "HARNESS_SYSTEM_LOGS";
 
 /// For a heal: prints `met` if the shell's `condition` holds, else `not_met`, which says what would reach the fault.
 pub(crate) fn report(condition: &str, met: &str, not_met: &str) -> String {
-    format!("if {condition}; then echo \"{MET}{met}\"; else echo \"{NOT_MET}{not_met}\"; fi\n")
+    let yes = print_facts(|facts| facts.met = true);
+    let no = print_facts(|facts| facts.advice = Some(not_met.to_owned()));
+    format!(
+        "if {condition}; then {yes}; echo \"met: {met}\"; else {no}; echo \"no sign on the node: {not_met}\"; fi\n"
+    )
 }
 
 /// For an injection: notes where each log ends.

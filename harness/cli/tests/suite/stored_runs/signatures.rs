@@ -1,10 +1,12 @@
 //! One defect has one signature, in every run.
 
-use harness_checkers::registry;
+use harness_checkers::{registry, selftest};
 use harness_core::{
+    facts::{FIGURE, FaultFacts, UnknownCause},
+    fault::{Evidence, FaultRecord},
     history::History,
     meta::{Meta, NodeMeta, ProcessExit},
-    verdict::{CheckInput, LogText, Unlimited},
+    verdict::{CheckInput, CheckResult, LogText, Unlimited},
 };
 use harness_report::signature::signatures;
 use harness_run::{check::merge, load::LoadedRun, store::RunFolder};
@@ -61,6 +63,114 @@ fn unrelated_faults_change_no_id_and_unrelated_failures_stay_visible() {
     let found = signatures(&ghost.meta, &verdict, &ghost.faults);
     assert_eq!(found.len(), 2, "{found:?}");
     assert_eq!((&*found[0].id, &*found[1].checker), (GHOST_ID, "crashes"));
+}
+
+/// Compares the signatures from sentences alone with those from facts alone: of the run, and of each witness by itself,
+/// since a symptom has none. Returns the number of witnesses.
+fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
+    let mut faults = input.faults.to_vec();
+    for fault in &mut faults {
+        let text = FaultFacts::text(|facts| *facts = fault.facts());
+        fault.evidence = vec![Evidence {
+            node: "n1".into(),
+            text,
+        }];
+        fault
+            .triggered
+            .iter_mut()
+            .for_each(|trigger| trigger.what.clear());
+    }
+    let mut cases = Vec::new();
+    for result in &results {
+        for (at, witness) in result.witnesses.iter().enumerate() {
+            let mut alone = result.clone();
+            alone.witnesses = vec![witness.clone()];
+            if let Some(facts) = alone.figures.get_mut(FIGURE) {
+                facts["witnesses"] = json!([facts["witnesses"][at]]);
+            }
+            cases.push(vec![alone]);
+        }
+    }
+    let count = cases.len();
+    for mut case in cases.into_iter().chain([results]) {
+        // Checkers that set a detail themselves never stored a result without facts.
+        case.retain(|result| {
+            result
+                .figures
+                .get(FIGURE)
+                .is_none_or(|facts| facts["witnesses"][0]["detail"].is_null())
+        });
+        let (mut stored, mut reworded) = (merge(case.clone()), merge(case));
+        for (old, new) in stored.results.iter_mut().zip(&mut reworded.results) {
+            old.figures.remove(FIGURE);
+            for witness in &mut new.witnesses {
+                witness.title = "n1 is odd.".into();
+                witness.story = "n2 is not in raft, and died of SIGBUS.".into();
+            }
+            let verified = |result| registry::verify(&Value::Null, input, result);
+            assert_eq!(verified(old), verified(new), "{old:?}");
+        }
+        assert_eq!(
+            signatures(input.meta, &stored, input.faults),
+            signatures(input.meta, &reworded, &faults)
+        );
+    }
+    count
+}
+
+#[test]
+fn every_planted_witness_has_one_id_from_facts_and_from_sentences() {
+    let mut count = 0;
+    selftest::each_planted(&mut |input, results| count += assert_same_ids(input, results));
+    assert!(count > 200, "{count}");
+}
+
+#[test]
+fn every_golden_run_has_the_same_ids_from_facts_and_from_sentences() {
+    let (mut folders, mut count) = (vec![golden("")], 0);
+    while let Some(path) = folders.pop() {
+        if !path.join("meta.json").exists() {
+            let entries = std::fs::read_dir(path).into_iter().flatten();
+            folders.extend(entries.map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let run = LoadedRun::load(RunFolder::at(&path)).unwrap();
+        let logs = run.log_texts();
+        let input = run.input(&logs);
+        let mut results = harness_checkers::membership::judge_membership(&input, &Unlimited);
+        for name in ["crashes", "logs", "procedures"] {
+            let checker = registry::checker(name, &Value::Null).unwrap();
+            results.push(checker.check(&input, &Unlimited));
+        }
+        count += assert_same_ids(&input, results);
+    }
+    assert!(count >= 8, "{count}");
+}
+
+#[test]
+fn the_cause_of_an_unknown_verdict_does_not_depend_on_quoted_text() {
+    let reply = br#"{:process 0 :type :invoke :f :read} {:process 0 :type :info :f :read :error [:garbage "out of time"]}"#;
+    let history = harness_core::format::read(reply, harness_core::format::Format::Edn).unwrap();
+    let never = format!(
+        "{}: it waited for out of memory",
+        harness_core::fault::NEVER_FIRED
+    );
+    let faults = [FaultRecord {
+        problems: vec![never],
+        ..FaultRecord::default()
+    }];
+    let meta = Meta::default();
+    let input = CheckInput {
+        faults: &faults,
+        ..CheckInput::of_history(&history, &meta)
+    };
+    for (name, cause) in [
+        ("faults", UnknownCause::TriggerNeverFired),
+        ("stats", UnknownCause::ClientReply),
+    ] {
+        let checker = registry::checker(name, &Value::Null).unwrap();
+        assert_eq!(checker.check(&input, &Unlimited).cause(), cause);
+    }
 }
 
 /// The words of the signatures of a node that logs `text` and then ends.

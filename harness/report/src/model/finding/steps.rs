@@ -2,6 +2,7 @@
 
 use harness_core::{
     event::ANSWERED_ERROR,
+    fault::FaultRecord,
     history::Outcome,
     membership::{ChangeKind, FailBy, JoinValue, Purpose, RETRY_UNWIPED, procedure::Procedure},
 };
@@ -160,7 +161,9 @@ impl<'a> Evidence<'a> {
             steps.extend(own.map(|change| self.of_change(change, membership)));
         }
         let faults = self.faults.rows.iter();
-        steps.extend(faults.filter_map(|row| Some(vec![fault(row, effect_ns(row, last_ns)?)])));
+        steps.extend(
+            faults.filter_map(|row| Some(vec![self.fault(row, self.effect_ns(row, last_ns)?)])),
+        );
         steps.retain(|new| {
             new[0].at_ns <= Some(last_ns)
                 && drafts
@@ -418,7 +421,10 @@ impl<'a> Evidence<'a> {
     /// One that an operation's end at `ended_ns` shows to have taken effect is dated before that.
     fn faults_in(&self, from_ns: u64, ended_ns: u64, to_ns: u64, nodes: &[String]) -> Vec<Draft> {
         let rows = self.faults.rows.iter();
-        let at_ns = |row| effect_ns(row, ended_ns).or_else(|| effect_ns(row, to_ns));
+        let at_ns = |row| {
+            self.effect_ns(row, ended_ns)
+                .or_else(|| self.effect_ns(row, to_ns))
+        };
         let before = rows.filter_map(|row| Some((row, at_ns(row)?)));
         // Each fault of a scenario was aimed at the failure.
         let is_aimed = !self.input.meta.config["scenario"].is_null();
@@ -446,16 +452,38 @@ impl<'a> Evidence<'a> {
         active.extend(damage.filter(|damage| !active.contains(damage)));
         active
             .into_iter()
-            .map(|(row, at_ns)| fault(row, at_ns))
+            .map(|(row, at_ns)| self.fault(row, at_ns))
             .collect()
     }
-}
 
-fn fault(row: &FaultRow, at_ns: u64) -> Draft {
-    let link = format!("fault {}", row.id);
-    let mut draft = Draft::new(Some(at_ns), fault_words(row), &row.anchor, link);
-    draft.step.action = Action::new(&row.kind, &row.nodes);
-    draft
+    fn fault(&self, row: &FaultRow, at_ns: u64) -> Draft {
+        let planned = self.record(row).and_then(|fault| fault.planned);
+        let mut plan = self.input.plan.faults.iter();
+        let is_leader = plan.any(|fault| Some(fault.id) == planned && fault.target == "leader");
+        let text = fault_words(row, is_leader, self.function(row));
+        let mut draft = Draft::new(Some(at_ns), text, &row.anchor, format!("fault {}", row.id));
+        draft.step.action = Action::new(&row.kind, &row.nodes);
+        draft
+    }
+
+    fn record(&self, row: &FaultRow) -> Option<&FaultRecord> {
+        self.input.faults.iter().find(|fault| fault.id == row.id)
+    }
+
+    fn function(&self, row: &FaultRow) -> Option<String> {
+        let observed = self.record(row).filter(|fault| fault.observed_ns.is_some());
+        Some(text::clip(&observed?.facts().function?, text::VALUE_CHARS))
+    }
+
+    /// When a fault took effect, if before `end_ns`. A probe signals at the function's entry, which is observed later.
+    fn effect_ns(&self, row: &FaultRow, end_ns: u64) -> Option<u64> {
+        match (&row.waited, self.function(row)) {
+            (Some(TriggerView::Fired(fired)), Some(_)) => {
+                Some(fired.at_ns).filter(|ns| *ns <= end_ns)
+            }
+            _ => row.effect_before(end_ns),
+        }
+    }
 }
 
 fn intervention(row: &ScenarioStepRow) -> Draft {
@@ -472,18 +500,6 @@ fn intervention(row: &ScenarioStepRow) -> Draft {
         "scenario",
         format!("line {}", row.line),
     )
-}
-
-/// When a fault took effect, if before `end_ns`. A probe signals at the function's entry, which is observed later.
-fn effect_ns(row: &FaultRow, end_ns: u64) -> Option<u64> {
-    let by_probe = row
-        .evidence
-        .iter()
-        .any(|(_, seen)| seen.contains(" at entry "));
-    match &row.waited {
-        Some(TriggerView::Fired(fired)) if by_probe => Some(fired.at_ns).filter(|ns| *ns <= end_ns),
-        _ => row.effect_before(end_ns),
-    }
 }
 
 /// `node` is the other member that is involved, or else the joiner.
@@ -555,7 +571,7 @@ fn repair(member: Id, membership: &MembershipView) -> Option<Draft> {
 }
 
 /// `n4 is killed as it enters cluster.Join, and runs again at 11.00 s.`
-fn fault_words(row: &FaultRow) -> String {
+fn fault_words(row: &FaultRow, is_leader: bool, function: Option<String>) -> String {
     let healed = row.healed_ns.map(number::instant);
     let participle = match row.kind.as_str() {
         "kill" => "killed",
@@ -568,18 +584,13 @@ fn fault_words(row: &FaultRow) -> String {
         return format!("Fault: {}, {end}.", row.label);
     }
     let mut nodes = text::clip(&row.nodes.join(", "), text::VALUE_CHARS);
-    if row.label.contains(" leader: ") {
+    if is_leader {
         nodes += ", the leader,";
     }
     let (is, runs) = match row.nodes.len() {
         1 => ("is", "runs"),
         _ => ("are", "run"),
     };
-    let function = match &row.waited {
-        Some(TriggerView::Fired(fired)) => fired.what.split_once(" entered, "),
-        _ => None,
-    };
-    let function = function.and_then(|(before, _)| before.rsplit(' ').next());
     let place = function.map_or_else(String::new, |name| format!(" at the entry of {name}"));
     let end = healed.map_or_else(String::new, |at| format!(", and {runs} again at {at}"));
     format!("{nodes} {is} {participle}{place}{end}.")

@@ -110,7 +110,7 @@ impl MembershipView {
                     })
             })
             .collect();
-        let about = witness_subjects(checks, &roster, &changes);
+        let about = witness_subjects(input, checks, &roster, &changes);
         members.sort_by_key(|id| !about.iter().any(|(_, subject)| subject == id));
         let lanes_left_out = members.len().saturating_sub(LANE_LIMIT);
         members.truncate(LANE_LIMIT);
@@ -205,7 +205,8 @@ impl MembershipView {
 
     /// The member that a witness is about.
     pub fn subject(&self, witness: &WitnessView) -> Option<Id> {
-        subject(witness, &self.roster, &self.changes)
+        let is_about = |lane: &&MemberLane| lane.witnesses.contains(&witness.number);
+        Some(self.lanes.iter().find(is_about)?.member)
     }
 
     /// The lane of a member.
@@ -265,28 +266,29 @@ fn settle_ns(input: &ReportInput<'_>) -> u64 {
 
 /// Maps the number of each membership witness to its member.
 fn witness_subjects(
+    input: &ReportInput<'_>,
     checks: &[CheckView],
     roster: &MemberNames,
     changes: &[ChangeView],
 ) -> BTreeMap<usize, Id> {
-    checks
-        .iter()
-        .filter(|check| check.invariant.is_some())
-        .flat_map(|check| &check.witnesses)
-        .filter_map(|witness| Some((witness.number, subject(witness, roster, changes)?)))
-        .collect()
+    let mut subjects = BTreeMap::new();
+    for check in checks.iter().filter(|check| check.invariant.is_some()) {
+        let stored = check
+            .result(input)
+            .map(|result| result.witnesses_with_facts(input.meta));
+        for (witness, (_, facts)) in check.witnesses.iter().zip(stored.unwrap_or_default()) {
+            let named = facts.member.and_then(|name| roster.named_in(&name));
+            let member = named.or_else(|| changed_member(witness, changes));
+            subjects.extend(Some(witness.number).zip(member));
+        }
+    }
+    subjects
 }
 
-/// The member named in the title, or else the one that all joins and removes of the witness share.
-fn subject(witness: &WitnessView, roster: &MemberNames, changes: &[ChangeView]) -> Option<Id> {
-    roster.named_in(&witness.title).or_else(|| {
-        let mut members = witness.operations.iter().filter_map(|shown| {
-            let change = changes.iter().find(|change| change.index == shown.index);
-            change
-                .filter(|_| !shown.neighbour)
-                .map(|change| change.member)
-        });
-        let first = members.next()?;
-        members.all(|member| member == first).then_some(first)
-    })
+/// The member that all joins and removes of the witness share.
+fn changed_member(witness: &WitnessView, changes: &[ChangeView]) -> Option<Id> {
+    let own = witness.operations.iter().filter(|shown| !shown.neighbour);
+    let mut own = own.filter_map(|shown| changes.iter().find(|change| change.index == shown.index));
+    let first = own.next()?.member;
+    own.all(|change| change.member == first).then_some(first)
 }

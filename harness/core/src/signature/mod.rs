@@ -11,16 +11,17 @@
 
 mod detail;
 
-use harness_core::{
-    fault::FaultRecord,
-    membership::invariants::{Invariant, InvariantId},
-    meta::Meta,
-    verdict::{Verdict, VerdictFile, Witness},
-};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::text;
+use crate::{
+    facts::WitnessFacts,
+    fault::FaultRecord,
+    membership::invariants::{Invariant, InvariantId},
+    meta::Meta,
+    text,
+    verdict::{Verdict, VerdictFile, Witness},
+};
 
 /// Hexadecimal digits of an id.
 pub const ID_DIGITS: usize = 8;
@@ -59,8 +60,7 @@ struct Finding<'a> {
     checker: &'a str,
     kind: &'a str,
     witness: Option<&'a Witness>,
-    /// Set if the finding is about the sources that list one member.
-    member: Option<&'a str>,
+    facts: WitnessFacts,
 }
 
 /// The signatures of a run, in the order of its checkers. Empty unless a checker is invalid.
@@ -80,15 +80,18 @@ pub fn with_witnesses<'a>(
 }
 
 /// A signature with its witnesses.
-pub(crate) struct Group<'a> {
+#[non_exhaustive]
+pub struct Group<'a> {
     pub signature: Signature,
     /// The first witness that has this signature itself.
     pub root: Option<&'a Witness>,
+    /// All that have this signature themselves.
+    pub own: Vec<(&'a Witness, WitnessFacts)>,
     /// Those of its symptoms too.
     pub all: Vec<&'a Witness>,
 }
 
-pub(crate) fn grouped<'a>(
+pub fn grouped<'a>(
     meta: &'a Meta,
     verdict: &'a VerdictFile,
     faults: &[FaultRecord],
@@ -106,11 +109,16 @@ pub(crate) fn grouped<'a>(
             all.push(Group {
                 signature: new,
                 root: root.witness,
+                own: Vec::new(),
                 all: Vec::new(),
             });
             all.len() - 1
         });
         all[at].all.extend(finding.witness);
+        if std::ptr::eq(finding, root) {
+            let own = finding.witness.zip(Some(finding.facts.clone()));
+            all[at].own.extend(own);
+        }
         let symptoms = &mut all[at].signature.symptoms;
         if finding.checker != root.checker && !symptoms.iter().any(|name| name == finding.checker) {
             symptoms.push(finding.checker.to_owned());
@@ -129,14 +137,15 @@ fn findings<'a>(meta: &'a Meta, verdict: &'a VerdictFile) -> Vec<Finding<'a>> {
                 checker,
                 kind: "invalid",
                 witness: None,
-                member: None,
+                facts: WitnessFacts::default(),
             });
         }
-        findings.extend(result.witnesses.iter().map(|witness| Finding {
+        let witnesses = result.witnesses_with_facts(meta).into_iter();
+        findings.extend(witnesses.map(|(witness, facts)| Finding {
             checker,
             kind: &witness.kind,
             witness: Some(witness),
-            member: listing_rank(checker).map(|_| detail::member(meta, witness)),
+            facts,
         }));
     }
     findings
@@ -173,32 +182,25 @@ fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
         // This kind is about a member's leftovers, in a cluster that works.
         rank.filter(|_| finding.kind != "way-out-refused")
     };
-    if let Some(member) = cause.member {
+    if let Some(member) = cause.listed_member() {
+        let same_member = effect.member() == Some(member);
         return match effect.checker {
             "convergence-time" => true,
-            "membership-progress" | "removed-is-out" | "members-online" => {
-                detail::mentions(&second.title, member)
-            }
-            "no-hang" => detail::mentions(
-                second.story.split(" on ").next().unwrap_or_default(),
-                member,
-            ),
-            other => {
-                effect.member == Some(member) && listing_rank(cause.checker) < listing_rank(other)
-            }
+            "membership-progress" | "removed-is-out" | "members-online" | "no-hang" => same_member,
+            other => same_member && listing_rank(cause.checker) < listing_rank(other),
         };
     }
     match (cause.checker, effect.checker) {
         ("crashes", "crashes") => {
             same_node && cause.kind != "core-dump" && effect.kind == "core-dump"
         }
-        ("logs", "crashes") => detail::is_last_message(first, second),
+        ("logs", "crashes") => detail::is_last_message(cause, &effect.facts),
         ("logs", "logs") => {
             effect.kind == "fatal-signal"
                 && cause.kind != effect.kind
-                && detail::is_last_message(first, second)
+                && detail::is_last_message(cause, &effect.facts)
         }
-        ("logs", _) => same_node && detail::is_fatal(first) && outage(effect).is_some(),
+        ("logs", _) => same_node && detail::is_fatal(cause) && outage(effect).is_some(),
         ("crashes", _) => same_node && outage(effect).is_some(),
         ("leader-is-voter", other) => outage(effect).is_some() || other == "voter-target",
         _ => outage(cause).is_some() && outage(cause) < outage(effect),
@@ -206,20 +208,29 @@ fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
 }
 
 impl Finding<'_> {
+    /// Foreign members count as one, since each source may have another name for them.
+    fn member(&self) -> Option<&str> {
+        Some(text::before(self.facts.member.as_ref()?, " "))
+    }
+
+    /// Set if the finding is about the sources that list one member.
+    fn listed_member(&self) -> Option<&str> {
+        listing_rank(self.checker).and(self.member())
+    }
+
     fn signature(&self, meta: &Meta, all: &[Self], faults: &[FaultRecord]) -> Signature {
-        let detail = self.witness.and_then(|witness| match self.checker {
-            "logs" => detail::log_message(witness),
-            "crashes" => detail::process_end(witness),
-            "procedures" => Some(detail::title_without_nodes(meta, witness)),
-            _ if self.member.is_some() => {
-                let pending = |other: &Self| other.member == self.member && other.kind == "pending";
-                detail::leftovers(witness, all.iter().any(pending))
-            }
-            _ => None,
+        let (facts, member) = (&self.facts, self.listed_member());
+        let pending = |other: &Self| other.listed_member() == member && other.kind == "pending";
+        let detail = facts.detail.clone().or_else(|| match self.checker {
+            "logs" => detail::log_message(self),
+            "crashes" => detail::process_end(facts),
+            "procedures" => detail::procedure(self.kind, facts),
+            other => listing_rank(other).and(detail::leftovers(facts, all.iter().any(pending))),
         });
-        let about_member = self.witness.zip(self.member);
+        let about_member = self.witness.zip(member);
         let crash_point =
             about_member.and_then(|(witness, member)| detail::crash_point(witness, member, faults));
+        let crash_point = crash_point.as_deref();
         let parts = [
             &meta.system,
             self.checker,
