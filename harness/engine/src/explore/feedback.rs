@@ -5,10 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     meta::NodeMeta,
     trigger::{FILE_POINT, MemberCondition},
-    view::{Member, Reading, UnreadKind, View},
+    view::{Member, MemberState, Reading, Role, Source, UnreadKind, View},
 };
 use harness_report::{model::log::LogClock, wall};
-use harness_run::{coverage::Coverage, load::LoadedRun, scenario::outcome::StepLog};
+use harness_run::{
+    coverage::Coverage,
+    load::LoadedRun,
+    scenario::{file::WrittenStep, outcome::StepLog},
+};
 use harness_workloads::membership::digest;
 use serde::{Deserialize, Serialize};
 
@@ -27,8 +31,13 @@ const PHRASE_CHARS: std::ops::RangeInclusive<usize> = 12..=80;
 /// How long after the last step the points of the last round end.
 const TAIL_NS: u64 = 1_000_000_000;
 
-/// The kinds of feedback, in this order: states of membership, functions, templates of log lines.
-pub type Signals<T> = [T; 3];
+/// The kinds of feedback. Older files have them as a list, in this order.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Signals<T> {
+    pub states: T,
+    pub functions: T,
+    pub lines: T,
+}
 
 /// A trigger that fired, or would have, on a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -63,7 +72,8 @@ impl Windows {
 }
 
 impl Observation {
-    pub fn of(episode: &Episode, run: &LoadedRun) -> Self {
+    /// `written` are the steps of the episode, which run one after the other.
+    pub fn of(episode: &Episode, written: &[WrittenStep], run: &LoadedRun) -> Self {
         let mut steps = StepLog::read(&run.folder)
             .ok()
             .flatten()
@@ -82,7 +92,8 @@ impl Observation {
         let phases = steps
             .steps
             .iter()
-            .filter(|it| it.step.starts_with("phase "));
+            .zip(written)
+            .filter_map(|(record, step)| step.phase.as_ref().map(|_| record));
         let end_ns = steps.steps.iter().map(|it| it.end_ns + TAIL_NS).max();
         let windows = Windows {
             bounds_ns: phases.map(|it| it.start_ns).chain(end_ns).collect(),
@@ -99,7 +110,7 @@ impl Observation {
         seen.episode
             .rounds
             .truncate(windows.bounds_ns.len().saturating_sub(1));
-        seen.reached[0] = states(&run.views, &run.meta.nodes);
+        seen.reached.states = states(&run.views, &run.meta.nodes);
         seen.add_views(run, &windows);
         seen.add_entries(coverage, &run.meta.nodes, &windows);
         seen.add_logs(run, &windows);
@@ -120,7 +131,7 @@ impl Observation {
                 }));
             }
             if !entered.name.starts_with(FILE_POINT) {
-                self.reached[1].insert(entered.name);
+                self.reached.functions.insert(entered.name);
             }
         }
         self.watched = coverage.watched.into_iter().collect();
@@ -135,7 +146,7 @@ impl Observation {
             let clock = LogClock::of(&run.meta, &run.meta.nodes[node]);
             for line in log.bytes.split(|byte| *byte == b'\n').take(MAX_LINES) {
                 let text = String::from_utf8_lossy(&line[..line.len().min(LINE_BYTES)]);
-                self.reached[2].extend(template(&text));
+                self.reached.lines.extend(template(&text));
                 let at_ns = wall::stamp_in(line).and_then(|it| clock.of_run(it).try_into().ok());
                 if let Some(round) = at_ns.and_then(|at_ns| windows.round_at(at_ns))
                     && let Some(words) = phrase(&text)
@@ -189,18 +200,40 @@ fn node_of(member: &Member, nodes: &[NodeMeta]) -> Option<usize> {
     })
 }
 
+/// What the copies of all sources show of one node.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct NodeState<'a> {
+    listings: BTreeSet<Listing<'a>>,
+    is_stopped: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct Listing<'a> {
+    source: Source,
+    label: Option<&'a str>,
+    is_listed: bool,
+    role: Option<Role>,
+    state: Option<MemberState>,
+    online: Option<bool>,
+}
+
 /// The distinct states of the sampler's rounds. A state says for each node what the copies of each source show of it,
 /// and whether it runs. It does not say which node that is, nor which node has which copy.
 pub fn states(views: &[View], nodes: &[NodeMeta]) -> BTreeSet<String> {
-    let mut rounds: BTreeMap<u64, Vec<BTreeSet<String>>> = BTreeMap::new();
-    let empty = || vec![BTreeSet::new(); nodes.len()];
+    let mut rounds: BTreeMap<u64, Vec<NodeState<'_>>> = BTreeMap::new();
+    let empty = || vec![NodeState::default(); nodes.len()];
     for (view, members) in readings(views) {
-        let label = view.label.as_deref().unwrap_or_default();
         let round = rounds.entry(view.sample).or_insert_with(empty);
         for (node, facts) in round.iter_mut().enumerate() {
             let entry = members.iter().find(|it| node_of(it, nodes) == Some(node));
-            let shown = entry.map(|it| (it.role, it.state, it.online));
-            facts.insert(format!("{} {label} {shown:?}", view.source));
+            facts.listings.insert(Listing {
+                source: view.source,
+                label: view.label.as_deref(),
+                is_listed: entry.is_some(),
+                role: entry.and_then(|member| member.role),
+                state: entry.and_then(|member| member.state),
+                online: entry.and_then(|member| member.online),
+            });
         }
     }
     for view in views {
@@ -210,14 +243,14 @@ pub fn states(views: &[View], nodes: &[NodeMeta]) -> BTreeSet<String> {
         } = view.reading
             && let Some(node) = nodes.iter().position(|it| *it.name == *view.node)
             && let Some(round) = rounds.get_mut(&view.sample)
-            && round[node].iter().any(|fact| !fact.ends_with("None"))
+            && round[node].listings.iter().any(|listing| listing.is_listed)
         {
-            round[node].insert("stopped".to_owned());
+            round[node].is_stopped = true;
         }
     }
-    let state = |mut round: Vec<BTreeSet<String>>| {
-        round.sort();
-        digest(&format!("{round:?}"))
+    let state = |mut round: Vec<NodeState<'_>>| {
+        round.sort_unstable();
+        digest(&serde_json::json!(round).to_string())
     };
     rounds.into_values().map(state).collect()
 }
@@ -247,7 +280,6 @@ fn phrase(line: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use harness_core::view::{Role, Source};
 
     use super::*;
 

@@ -29,7 +29,25 @@ pub struct Finding {
     pub found_ms: u64,
     pub versions: String,
     pub episode: Episode,
-    pub tries: Vec<(Dimension, Candidate, Recurrence)>,
+    pub tries: Vec<FindingTry>,
+}
+
+/// Older files have it as a list, in this order.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FindingTry {
+    dimension: Dimension,
+    candidate: Candidate,
+    outcome: Recurrence,
+}
+
+impl FindingTry {
+    pub fn new(proposal: &Proposal, outcome: Recurrence) -> Self {
+        Self {
+            dimension: proposal.dimension,
+            candidate: proposal.candidate.clone(),
+            outcome,
+        }
+    }
 }
 
 pub struct Progress {
@@ -93,8 +111,8 @@ impl Finding {
             is_runnable: &is_runnable,
         };
         let mut search = ShrinkSearch::new(space, LIMITS);
-        for (dimension, candidate, outcome) in &self.tries {
-            search.record(*dimension, candidate, *outcome);
+        for done in &self.tries {
+            search.record(done.dimension, &done.candidate, done.outcome);
         }
         let smallest = search.best().and_then(offered);
         let next = search.next(&[]);

@@ -74,6 +74,18 @@ fn text_of(cue: &Cue) -> Option<&String> {
     }
 }
 
+/// Keeps the earlier second of each item, and returns how many are new.
+fn add_reached(all: &mut BTreeMap<String, u64>, more: BTreeMap<String, u64>) -> usize {
+    let known = all.len();
+    for (item, at_s) in more {
+        if all.len() < MAX_REACHED || all.contains_key(&item) {
+            let first_s = all.entry(item).or_insert(at_s);
+            *first_s = at_s.min(*first_s);
+        }
+    }
+    all.len() - known
+}
+
 impl Knowledge {
     pub fn is_routine(&self, point: &Point) -> bool {
         text_of(&point.cue).is_some_and(|text| self.routine.contains(text))
@@ -88,16 +100,17 @@ impl Knowledge {
         is_failing: bool,
         at_s: u64,
     ) -> Signals<usize> {
-        let new = [0, 1, 2].map(|signal| {
-            let (all, before) = (&mut self.reached[signal], seen.reached[signal].iter());
-            let known = all.len();
-            for item in before {
-                if all.len() < MAX_REACHED {
-                    all.entry(item.clone()).or_insert(at_s.max(1));
-                }
-            }
-            all.len() - known
-        });
+        let add = |all, items: BTreeSet<String>| {
+            add_reached(
+                all,
+                items.into_iter().map(|item| (item, at_s.max(1))).collect(),
+            )
+        };
+        let new = Signals {
+            states: add(&mut self.reached.states, seen.reached.states),
+            functions: add(&mut self.reached.functions, seen.reached.functions),
+            lines: add(&mut self.reached.lines, seen.reached.lines),
+        };
         if !seen.watched.is_empty() && seen.watched != self.watched {
             self.watch(seen.watched);
         }
@@ -116,7 +129,7 @@ impl Knowledge {
                 record.seen = record.seen.saturating_add(1);
             }
         }
-        let gain = u32::try_from(new.iter().sum::<usize>()).unwrap_or(u32::MAX);
+        let gain = u32::try_from(new.states + new.functions + new.lines).unwrap_or(u32::MAX);
         if let Some(parent) = self.kept.iter_mut().find(|it| Some(&it.episode) == parent) {
             parent.gain = parent.gain.saturating_add(gain);
         }
@@ -157,26 +170,30 @@ impl Knowledge {
             kept.points.retain(|(_, point)| exists(&point.cue));
             kept.episode.faults().all(|(_, fault)| exists(&fault.cue))
         });
-        self.reached[1].retain(|name, _| watched.contains(name));
+        self.reached
+            .functions
+            .retain(|name, _| watched.contains(name));
         self.watched = watched;
     }
 
     /// Counts what another exploration reached as reached before this one began.
     pub fn carry_over(&mut self) {
-        let times = self.reached.iter_mut().flat_map(BTreeMap::values_mut);
+        let Signals {
+            states,
+            functions,
+            lines,
+        } = &mut self.reached;
+        let times = [states, functions, lines]
+            .into_iter()
+            .flat_map(BTreeMap::values_mut);
         times.for_each(|at_s| *at_s = 0);
     }
 
     /// Adds what another shard has learnt.
     pub fn merge(&mut self, other: Self) {
-        for (own, others) in self.reached.iter_mut().zip(other.reached) {
-            for (item, at_s) in others {
-                if own.len() < MAX_REACHED || own.contains_key(&item) {
-                    let first_s = own.entry(item).or_insert(at_s);
-                    *first_s = at_s.min(*first_s);
-                }
-            }
-        }
+        add_reached(&mut self.reached.states, other.reached.states);
+        add_reached(&mut self.reached.functions, other.reached.functions);
+        add_reached(&mut self.reached.lines, other.reached.lines);
         self.watched.extend(other.watched);
         self.routine.extend(other.routine);
         for (point, record) in other.points {

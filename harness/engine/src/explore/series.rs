@@ -16,8 +16,13 @@ use harness_run::{
 };
 
 use super::{
-    MAX_EPISODES, draw::Drawing, episode::Episode, feedback::Observation, finding::Finding,
-    state::SearchState, vocabulary::Vocabulary,
+    MAX_EPISODES,
+    draw::Drawing,
+    episode::Episode,
+    feedback::{Observation, Signals},
+    finding::{Finding, FindingTry},
+    state::SearchState,
+    vocabulary::Vocabulary,
 };
 use crate::{
     campaign::{
@@ -274,7 +279,8 @@ impl Explorer<'_> {
         let folder = end.folder.as_deref().filter(|_| run.verdict.is_some());
         let loaded = folder.and_then(|folder| LoadedRun::load(RunFolder::at(folder)).ok());
         let mut seen = loaded
-            .map(|run| Observation::of(&episode, &run))
+            .zip(self.vocabulary.scenario(&episode))
+            .map(|(run, scenario)| Observation::of(&episode, &scenario.steps, &run))
             .unwrap_or_default();
         for problem in std::mem::take(&mut seen.problems) {
             self.note(&problem);
@@ -286,8 +292,12 @@ impl Explorer<'_> {
             .knowledge
             .learn(seen, parent.as_ref(), is_failing, at_ms / 1000);
         let heading = match new {
-            [0, 0, 0] => format!("[{}]", run.number),
-            [states, functions, lines] => {
+            _ if new == Signals::default() => format!("[{}]", run.number),
+            Signals {
+                states,
+                functions,
+                lines,
+            } => {
                 format!(
                     "[{}] +{states} states, +{functions} functions, +{lines} lines",
                     run.number
@@ -295,7 +305,9 @@ impl Explorer<'_> {
             }
         };
         let number = run.number;
-        let added = self.recorder.add(run, &heading, new == [0; 3], end);
+        let added = self
+            .recorder
+            .add(run, &heading, new == Signals::default(), end);
         let campaign = &self.recorder.campaign;
         let found = Some(effective)
             .filter(|it| self.vocabulary.offers(it))
@@ -332,8 +344,7 @@ impl Explorer<'_> {
                 proposal.dimension.as_str(),
                 outcome.as_str()
             ));
-            let tried = (proposal.dimension, proposal.candidate.clone(), outcome);
-            finding.tries.push(tried);
+            finding.tries.push(FindingTry::new(proposal, outcome));
         }
     }
 }
@@ -380,11 +391,13 @@ impl Series for Explorer<'_> {
     }
 
     fn status(&self, running: &[&Work]) -> String {
-        let [states, functions, lines] = self.state.knowledge.reached.each_ref().map(|it| it.len());
+        let reached = &self.state.knowledge.reached;
         format!(
-            "explore: {} episodes, {} running; {states} states, {functions} functions, {lines} lines; {} findings",
+            "explore: {} episodes, {} running; {} states, {} functions; {} findings",
             self.ended(),
             running.len(),
+            reached.states.len(),
+            reached.functions.len(),
             self.state.findings.len()
         )
     }

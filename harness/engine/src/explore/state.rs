@@ -21,11 +21,6 @@ use crate::{
 const MAX_FINDINGS: usize = 200;
 const MAX_NOTES: usize = 20;
 const MAX_FILE_BYTES: u64 = 64 << 20;
-const SIGNALS: [&str; 3] = [
-    "states of membership",
-    "functions",
-    "templates of log lines",
-];
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SearchState {
@@ -141,11 +136,16 @@ impl SearchState {
         }
         findings.sort_by_key(|it| (it.is_known, it.rate.seen == 0, it.found_ms));
         let knowledge = &self.knowledge;
-        let curves = SIGNALS.iter().zip(&knowledge.reached);
+        let curves = [
+            ("states of membership", &knowledge.reached.states),
+            ("functions", &knowledge.reached.functions),
+            ("templates of log lines", &knowledge.reached.lines),
+        ]
+        .into_iter();
         let never = knowledge
             .watched
             .iter()
-            .filter(|it| !knowledge.reached[1].contains_key(*it));
+            .filter(|it| !knowledge.reached.functions.contains_key(*it));
         let result = ExplorationResult {
             curves: curves
                 .map(|(name, all)| Curve::new(name, all.values().copied()))

@@ -7,8 +7,8 @@ use harness_run::{scenario::file::Condition, shrink::search::Recurrence};
 use super::{
     draw::Drawing,
     episode::{Change, Cue, Episode, Injection, Round, Victim},
-    feedback::{Observation, Point},
-    finding::Finding,
+    feedback::{Observation, Point, Signals},
+    finding::{Finding, FindingTry},
     knowledge::Knowledge,
     *,
 };
@@ -52,9 +52,9 @@ fn observe(episode: &Episode, state: &str) -> Observation {
         episode: episode.clone(),
         ..Observation::default()
     };
-    seen.reached[0].insert(state.to_owned());
+    seen.reached.states.insert(state.to_owned());
     if matches!(episode.rounds[0].change, Change::Join(..)) {
-        seen.reached[1].insert(name.to_owned());
+        seen.reached.functions.insert(name.to_owned());
         seen.points
             .extend(cues.map(|cue| (0, Point { node: 3, cue })));
     }
@@ -169,7 +169,7 @@ fn the_kept_set_is_bounded_and_is_carried_without_what_a_build_lacks() {
     assert!(cues(&carried).contains(&entry("main.join")));
     let mut seen = observe(&Episode::of("", Change::Idle), "7");
     seen.watched.insert("main.other".to_owned());
-    assert_eq!(carried.learn(seen, None, false, 1), [0, 0, 0]);
+    assert_eq!(carried.learn(seen, None, false, 1), Signals::default());
     assert!(!carried.kept.is_empty() && !cues(&carried).contains(&entry("main.join")));
 }
 
@@ -207,9 +207,7 @@ fn a_finding_is_shrunk_to_the_fault_that_matters() {
             true => Recurrence::Reproduced,
             false => Recurrence::Missed,
         };
-        finding
-            .tries
-            .push((proposal.dimension, proposal.candidate, outcome));
+        finding.tries.push(FindingTry::new(&proposal, outcome));
         assert!(finding.tries.len() < 20);
     }
     let progress = finding.progress(&vocabulary);

@@ -3,7 +3,11 @@
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use harness_core::membership::{FailBy, procedure::Procedure};
-use harness_nemesis::{fault::AtFunction, faults, plan::parse_trigger};
+use harness_nemesis::{
+    fault::{AtFunction, Fault},
+    faults,
+    plan::parse_trigger,
+};
 use harness_report::campaign::Configuration;
 use harness_run::scenario::file::ScenarioFile;
 use harness_workloads::systems::OptionValues;
@@ -61,10 +65,13 @@ pub fn with_options(request: &RunRequest, options: &[(&str, &str)]) -> RunReques
     options.iter().fold(request.clone(), with)
 }
 
+fn fault_of(kind: &str) -> Option<&'static Fault> {
+    kind.split('/').next().and_then(faults::named)
+}
+
 /// Whether the fault can be injected while a process stands at a function.
 pub fn acts_at_entries(kind: &str) -> bool {
-    let fault = kind.split('/').next().and_then(faults::named);
-    fault.is_some_and(|fault| !matches!(fault.at_function, AtFunction::Refused(_)))
+    fault_of(kind).is_some_and(|fault| !matches!(fault.at_function, AtFunction::Refused(_)))
 }
 
 impl Vocabulary {
@@ -131,13 +138,12 @@ impl Vocabulary {
                 .iter()
                 .all(|setting| !setting.faults.contains(kind))
             {
-                with_fault(&request, kind).map_err(|failure| {
-                    let message = failure.message.replacen("nemesis: ", "faults: ", 1);
-                    Failure::usage(match message.split_once("choose another --workload") {
-                        Some((problem, _)) => format!("{problem}leave it out"),
-                        None => message,
-                    })
-                })?;
+                if fault_of(kind).is_some_and(|fault| fault.changes_membership) {
+                    return Err(Failure::usage(format!(
+                        "nemesis: {kind} changes the membership, as the exploration does itself; leave it out"
+                    )));
+                }
+                with_fault(&request, kind)?;
             }
         }
         let is_offered = |procedure: &&Procedure| {
