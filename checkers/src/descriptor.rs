@@ -2,6 +2,7 @@
 //! from it.
 
 pub(crate) mod names;
+pub use names::operations_of_the_harness;
 
 use harness_core::verdict::Checker;
 use serde::{

@@ -41,6 +41,12 @@ const OF_THE_HARNESS: [&str; 13] = [
 pub(crate) const RENAME: &str = "rename";
 const IGNORE: &str = "ignore";
 
+/// The names of all that a run records beside its data operations.
+pub fn operations_of_the_harness() -> Vec<&'static str> {
+    let procedures = Procedure::ALL.iter().map(|procedure| procedure.as_str());
+    OF_THE_HARNESS.into_iter().chain(procedures).collect()
+}
+
 /// Whether the history comes from a run of the harness.
 pub(crate) fn is_run(meta: &Meta) -> bool {
     meta.started_wall_ns > 0

@@ -10,7 +10,7 @@ use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_workloads::{
     systems::{Configured, SystemDescriptor},
-    workload::{self, Workload},
+    workload::{self, Workload, membership::data},
 };
 use serde_json::Value;
 
@@ -178,18 +178,29 @@ fn configure_workload(
 ) -> Result<Arc<dyn Workload>, OptionError> {
     let offered = system.offered_workloads();
     values.set_default("workload", offered.first().map(|first| first.name));
-    let chosen = system::find_workload(values.text("workload").unwrap_or_default())?;
-    if offered.iter().all(|offered| offered.name != chosen.name) {
-        let message = format!(
-            "{} does not offer {}; it has {}",
-            system.name,
-            chosen.name,
-            workload::names(&offered)
-        );
-        return Err(OptionError::new("workload", message));
-    }
-    let all = declared::of_workloads();
-    system::refuse_foreign(values, "workload", chosen.name, chosen.options, all)?;
+    let find = |option| {
+        let chosen = system::find_workload(values.text(option).unwrap_or_default())
+            .map_err(|error| OptionError::new(option, error.message))?;
+        if offered.iter().all(|offered| offered.name != chosen.name) {
+            let message = format!(
+                "{} does not offer {}; it has {}",
+                system.name,
+                chosen.name,
+                workload::names(&offered)
+            );
+            return Err(OptionError::new(option, message));
+        }
+        Ok(chosen)
+    };
+    let chosen = find("workload")?;
+    let beside = values
+        .get(data::OPTION)
+        .map(|_| find(data::OPTION))
+        .transpose()?;
+    let others = declared::of_workloads().filter(|(owner, option)| {
+        option.name == data::OPTION || beside.is_none_or(|data| data.name != *owner)
+    });
+    system::refuse_foreign(values, "workload", chosen.name, chosen.options, others)?;
     if let Some(given) = values.text("fail-by") {
         system.join_failure(Some(given))?;
     }
@@ -220,7 +231,7 @@ fn nodes(values: &Values) -> Result<Option<usize>, Failure> {
 }
 
 fn skipped_operations(list: &str, workload: &dyn Workload) -> Result<Vec<String>, OptionError> {
-    let offered = workload.descriptor().operations;
+    let offered = data::operations(workload);
     let kinds: Vec<&str> = list.split_terminator(',').map(str::trim).collect();
     let problem = match kinds.iter().find(|kind| !offered.contains(kind)) {
         Some(kind) => format!(

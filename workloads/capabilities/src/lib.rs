@@ -327,6 +327,11 @@ pub trait Membership: Send + Sync {
         deadline: Duration,
     ) -> Result<(), ChangeError>;
 
+    /// Whether it offers [`Membership::remove_directly`] and [`Membership::assign`].
+    fn exposes_raft(&self) -> bool {
+        false
+    }
+
     /// Sends raft's own removal to the leader that `via` names, without the hand-over and cleanup of
     /// [`Membership::remove`]. The default sends nothing.
     async fn remove_directly(

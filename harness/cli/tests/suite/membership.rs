@@ -41,6 +41,25 @@ fn by_verdict(verdict: &Value, wanted: &str) -> BTreeSet<String> {
         .collect()
 }
 
+#[test]
+fn members_change_beside_any_data_workload_whose_checker_still_judges() {
+    let check = |arguments: &str, judge: &str| {
+        let folder = Folder::new();
+        let arguments = format!("--rate 200 --data-workload {arguments}");
+        run(&folder, &Vec::from_iter(arguments.split(' ')));
+        let verdict = folder.json("verdict.json");
+        assert!(by_verdict(&verdict, "invalid").contains(judge), "{verdict}");
+        assert!(
+            by_verdict(&verdict, "valid").contains("ok-join-durable"),
+            "{verdict}"
+        );
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| check("bank --plant broken-total", "bank"));
+        check("register --reads log --plant lost-write", "linearizable");
+    });
+}
+
 /// Membership is the default workload, runs all its phases, and can be checked again.
 #[test]
 fn a_clean_cluster_is_valid_phase_by_phase() {

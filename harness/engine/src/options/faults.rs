@@ -13,7 +13,7 @@ use harness_nemesis::{
 };
 use harness_workloads::{
     systems::{self, SystemDescriptor},
-    workload::Workload,
+    workload::{Workload, membership::data},
 };
 use serde_json::Value;
 
@@ -99,7 +99,7 @@ impl RequestedFaults {
 
     /// Refuses faults that conflict with the workload, or that wait for an operation it never runs.
     pub fn check_workload(&self, workload: &dyn Workload) -> Result<(), Failure> {
-        let operations = workload.descriptor().operations;
+        let operations = data::operations(workload);
         let name = workload.name();
         for lane in &self.lanes {
             if lane.kind.changes_membership && workload.membership().is_some() {

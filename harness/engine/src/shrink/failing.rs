@@ -10,7 +10,7 @@ use harness_run::{
     scenario::file::ScenarioFile,
     shrink::{candidate::Candidate, evidence},
 };
-use harness_workloads::workload::membership::AllowedChange;
+use harness_workloads::workload::membership::{AllowedChange, data};
 
 use crate::{
     failure::Failure,
@@ -62,11 +62,8 @@ impl FailingRun {
             }));
         };
         let faults = evidence::rank_faults(&run.plan, &run.faults, witness);
-        let kinds = config
-            .workload
-            .descriptor()
-            .operations
-            .iter()
+        let kinds = data::operations(&*config.workload)
+            .into_iter()
             .map(ToString::to_string);
         let changes = config
             .workload
@@ -119,7 +116,7 @@ impl FailingRun {
         if self.recorded.config.has_single_change() {
             return options;
         }
-        let mut skipped = workload.descriptor().operations.to_vec();
+        let mut skipped = data::operations(&**workload);
         skipped.retain(|kind| !candidate.operations.contains(*kind));
         if !skipped.is_empty() {
             options.insert("skip-operations".into(), skipped.join(",").into());

@@ -15,7 +15,7 @@ use harness_core::{
     length,
 };
 use harness_lab::Node;
-use harness_workloads::workload::set;
+use harness_workloads::workload::membership::data;
 use serde_json::{Value, json};
 
 use super::{ActiveRun, ConductError, InterpreterCall, membership::SETTLE};
@@ -30,7 +30,8 @@ const ROUNDS_MAX: u64 = 20;
 impl ActiveRun<'_> {
     pub(super) async fn final_reads(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let (system, workload) = (self.setup.system.clone(), self.setup.workload.clone());
-        if self.membership.is_some() && !system.has_clients() {
+        if self.membership.is_some() && !system.has_clients() && data::chosen(&*workload).is_none()
+        {
             return Ok(());
         }
         let reads = workload.reads_of_all(&recorder.keys());
@@ -41,8 +42,7 @@ impl ActiveRun<'_> {
             (generator, self.clients(), self.setup.concurrency)
         } else {
             let members = self.running_members(recorder).await?;
-            let data = workload.membership().map(|_| set::workload());
-            let clients = system.clients(&members, &data.unwrap_or(workload));
+            let clients = system.clients(&members, &data::of(&workload));
             let readers = (0..members.len()).map(|thread| clients.node_of_thread(thread));
             // The answers of clients that are bound to no node say nothing about one member.
             if let Some(readers) = readers.collect::<Option<Vec<_>>>() {

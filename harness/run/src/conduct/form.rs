@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::meta::{Meta, NodeMeta};
-use harness_workloads::systems::System;
+use harness_workloads::{systems::System, workload::membership::data};
 
 use super::{ActiveRun, ConductError, membership::MembershipRun};
 use crate::{
@@ -66,7 +66,10 @@ impl ActiveRun<'_> {
             tracing::warn!("{remark}");
         }
         if !self.load_forms() {
-            system.prepare(members, &self.setup.workload).await?;
+            let workload = &self.setup.workload;
+            system
+                .prepare(members, data::chosen(&**workload).unwrap_or(workload))
+                .await?;
         }
         Ok(())
     }

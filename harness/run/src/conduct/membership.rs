@@ -11,12 +11,9 @@ use harness_workloads::{
     client::Clients,
     membership::{MemberTracker, MembershipClients, Operator, client::ClientCapabilities},
     systems::SystemTiming,
-    workload::{
-        membership::{
-            MembershipParameters, NodeAssignment, WITHOUT_DATA, probes::FinalProbes,
-            roster::MembersAfterLoad,
-        },
-        set,
+    workload::membership::{
+        MembershipParameters, NodeAssignment, WITHOUT_DATA, data, probes::FinalProbes,
+        roster::MembersAfterLoad,
     },
 };
 use serde_json::{Value, json};
@@ -78,7 +75,7 @@ impl MembershipRun {
         sources.sort_unstable();
         sources.dedup();
         let group = Arc::new(MemberTracker::new(&setup.nodes, cast.initial.len()));
-        let data = set::workload();
+        let data = data::of(&setup.workload);
         let needs = ClientCapabilities {
             membership: Arc::clone(&membership),
             leader: capabilities.leader,
@@ -126,7 +123,7 @@ impl MembershipRun {
         if setup.system.capabilities().sources.is_some() {
             options["sources"] = json!(self.sources);
         }
-        if !setup.system.has_clients() {
+        if !setup.system.has_clients() && data::chosen(&*setup.workload).is_none() {
             options[WITHOUT_DATA] = json!(true);
         }
         if let Some(max_voters) = self.timing.max_voters {

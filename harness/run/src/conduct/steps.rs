@@ -5,6 +5,7 @@ mod settings;
 use std::sync::Arc;
 
 use harness_core::{generator::Combine, length, membership::shell};
+use harness_workloads::workload::membership::data;
 use tokio::time::{Instant, timeout};
 
 use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
@@ -28,7 +29,7 @@ impl ActiveRun<'_> {
         switch.set_paused(script.starts_idle());
         let inner = match self.setup.workload.membership() {
             Some(parameters) => super::skip::without(
-                parameters.load_without_changes(&self.load_parameters()),
+                parameters.lists_beside(&*data::of(&self.setup.workload), &self.load_parameters()),
                 &self.setup.skipped_operations,
             ),
             None => call.generator,

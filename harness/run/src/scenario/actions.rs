@@ -35,7 +35,7 @@ use tokio::{
 
 use super::{
     file::{ClusterCheck, Pick},
-    script::{ITSELF, LEADER, ScriptStep, StepRequest, parse_view, substitute},
+    script::{ITSELF, LEADER, NOT, ScriptStep, StepRequest, parse_view, substitute},
     shell,
 };
 use crate::{
@@ -80,6 +80,14 @@ impl StepCluster {
         nodes
     }
 
+    /// What a name stands for after a `pick` that found no node.
+    pub(super) fn member_or_first(&self, earlier: Option<&String>) -> Option<String> {
+        let members = self.current_members().into_iter();
+        members
+            .map(|node| node.name.to_string())
+            .min_by_key(|name| Some(name) != earlier)
+    }
+
     pub(super) fn index_of(&self, name: &str) -> Result<usize, String> {
         let index = self
             .nodes
@@ -94,8 +102,13 @@ impl StepCluster {
         let Some(text) = text else {
             return Ok(members);
         };
+        let text = substitute(text, |name| picked.get(name).cloned());
+        if let Some(others) = text.strip_prefix(NOT) {
+            let is_asked = |node: &Node| others.split('+').all(|name| name != node.name.as_str());
+            return Ok(members.into_iter().filter(is_asked).collect());
+        }
         let mut nodes = Vec::new();
-        for name in substitute(text, |name| picked.get(name).cloned()).split('+') {
+        for name in text.split('+') {
             let name = match name {
                 LEADER => match self.poll(WITHIN, || self.leader(&members)).await? {
                     (Outcome::Ok, leader) => leader,

@@ -20,14 +20,17 @@ use harness_nemesis::{
     plan::{Lane, TriggerSpec, phase::range_ms},
     targeting::{Selector, Target},
 };
-use harness_workloads::{systems::SystemDescriptor, workload::Workload};
+use harness_workloads::{
+    systems::SystemDescriptor,
+    workload::{Workload, membership::data},
+};
 
 use super::{
     FieldPath, FieldTable, Scenario, below,
     file::{Expected, FinalPhase, WrittenStep, written},
     pattern,
     script::{
-        ALL, FaultAction, ITSELF, LEADER, Script, ScriptStep, StepAction, StepRequest,
+        ALL, FaultAction, ITSELF, LEADER, NOT, Script, ScriptStep, StepAction, StepRequest,
         is_name_character, parse_fault, parse_view, substitute,
     },
     unknown,
@@ -52,7 +55,7 @@ const KINDS: &FieldTable = &[
     ("phase", &[]),
     ("wait", &[]),
     ("load", &[]),
-    ("pick", &["as", "via", "within"]),
+    ("pick", &["as", "via", "within", "expect"]),
     (
         "join",
         &[
@@ -374,6 +377,12 @@ impl StepCompiler<'_> {
             };
         };
         let via = self.expand(via);
+        if let ("pick" | "check", Some(others)) = (kind, via.strip_prefix(NOT)) {
+            return Ok(Some(format!(
+                "{NOT}{}",
+                self.nodes("via", others, &[], true)?
+            )));
+        }
         match kind {
             "remove" => self.nodes("via", &via, &[LEADER, ITSELF], false),
             _ => self.nodes(
@@ -466,14 +475,7 @@ impl StepCompiler<'_> {
                     self.error(kind, "needs a role; add role: voter, stand-by or spare")
                 })?,
             },
-            "send"
-                if !self
-                    .target
-                    .workload
-                    .descriptor()
-                    .operations
-                    .contains(&DATA_WRITE) =>
-            {
+            "send" if !data::operations(self.target.workload).contains(&DATA_WRITE) => {
                 return Err(self.error(
                     kind,
                     "needs the workload set or membership; choose one under options",

@@ -24,6 +24,7 @@ use super::{
     outcome::{RequiredFault, StepLog, StepRecord},
     script::{
         ALL, FaultAction, Script, ScriptStep, StepAction, StepRequest, parse_fault, substitute,
+        without_repeats,
     },
 };
 use crate::cancel::CancelLevel;
@@ -160,9 +161,12 @@ impl<'a> StepDriver<'a> {
             }
             StepAction::Pick(pick) => {
                 let result = cluster.pick(*pick, step, &self.picked).await;
-                if let (Ok((Outcome::Ok, node)), Some(name)) = (&result, &step.name) {
-                    self.picked.insert(name.clone(), node.clone());
-                }
+                let name = step.name.clone().unwrap_or_default();
+                let node = match &result {
+                    Ok((Outcome::Ok, node)) => Some(node.clone()),
+                    _ => cluster.member_or_first(self.picked.get(&name)),
+                };
+                self.picked.extend(node.map(|node| (name, node)));
                 result
             }
             StepAction::Fault(fault) => self.inject(number, step, fault).await,
@@ -246,7 +250,9 @@ impl<'a> StepDriver<'a> {
             .map(|node| node.name.as_str())
             .collect();
         let lane = parse_fault(
-            &substitute(&fault.text, |name| self.picked.get(name).cloned()),
+            &without_repeats(&substitute(&fault.text, |name| {
+                self.picked.get(name).cloned()
+            })),
             &nodes,
         )?;
         let on_ms = fault

@@ -24,6 +24,8 @@ use super::{
 pub(super) const LEADER: &str = "leader";
 /// As the `via` of a remove: the member that is removed.
 pub(super) const ITSELF: &str = "itself";
+/// Before the nodes of `via`: the members other than these.
+pub(super) const NOT: &str = "not ";
 /// In `heal`: every fault of an earlier step.
 pub(super) const ALL: &str = "all";
 
@@ -182,6 +184,21 @@ pub(super) fn substitute(text: &str, mut value: impl FnMut(&str) -> Option<Strin
         result += rest;
     }
     result
+}
+
+/// Names each node of a fault's target once: a picked node may be in it already.
+pub(super) fn without_repeats(fault: &str) -> String {
+    let (head, trigger) = fault.split_at(fault.find('@').unwrap_or(fault.len()));
+    let Some((kind, target)) = head.rsplit_once(':') else {
+        return fault.to_owned();
+    };
+    let mut seen = BTreeSet::new();
+    let nodes = Vec::from_iter(
+        target
+            .split('+')
+            .filter(|node| target.contains('|') || seen.insert(*node)),
+    );
+    format!("{kind}:{}{trigger}", nodes.join("+"))
 }
 
 pub(super) fn parse_fault(text: &str, nodes: &[&str]) -> Result<Lane, String> {

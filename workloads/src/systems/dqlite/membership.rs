@@ -378,6 +378,10 @@ impl Membership for Dqlite {
         }
     }
 
+    fn exposes_raft(&self) -> bool {
+        true
+    }
+
     async fn remove_directly(
         &self,
         via: &Node,

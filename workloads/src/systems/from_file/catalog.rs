@@ -277,6 +277,7 @@ impl Loaded {
         if !self
             .definition
             .has_client_for(workload::set::DESCRIPTOR.name)
+            && values.get(workload::membership::data::OPTION).is_none()
         {
             lacking.extend([DATA_WRITE, "read"]);
         }

@@ -33,6 +33,9 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
     let plant: Option<SimBug> = values.parse("plant")?;
     if let (Some(name), Some(plant), Some(workload)) = (name, plant, values.text("workload"))
         && !plant.workloads().contains(&workload)
+        && values
+            .text(workload::membership::data::OPTION)
+            .is_none_or(|data| !plant.workloads().contains(&data))
     {
         let others = plant.workloads().join(" or --workload ");
         let message =

@@ -5,14 +5,14 @@
 //! - [`changes`] joins nodes, removes members, and handles failures as an operator would;
 //! - [`procedures`] adds upgrades, recoveries and the like, if `--changes` names them;
 //! - one thread periodically requests the product's own member list;
-//! - the other threads do the operations of [`set`]: rows that must survive all of this.
+//! - the other threads do the operations of [`set`], or of another [`data`] workload: rows that must survive all of this.
 //!
 //! Once all is healed and settled, [`probes`] tries the canary, every member in doubt and every removed node.
 //! [`roster`] derives the certain members and those in doubt from the recorded events.
 
 use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc, time::Duration};
 
-use harness_checkers::membership::INVARIANTS;
+use harness_checkers::{descriptor::operations_of_the_harness, membership::INVARIANTS};
 use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
@@ -32,6 +32,7 @@ use super::{
 use crate::sql::SqlWorkload;
 
 pub mod changes;
+pub mod data;
 pub mod probes;
 pub mod procedures;
 pub mod roster;
@@ -48,9 +49,21 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     also_on: &[],
     rate: 10.0,
     configure,
-    checkers: |meta, stale_reads| match meta.workload_options[WITHOUT_DATA] == true {
-        true => invariants(),
-        false => [invariants(), (set::DESCRIPTOR.checkers)(meta, stale_reads)].concat(),
+    checkers: |meta, stale_reads| {
+        let name = meta.workload_options[data::STORED_AS].as_str();
+        let data = super::named(name.unwrap_or(set::DESCRIPTOR.name)).ok();
+        let data = data.filter(|data| {
+            data.name != DESCRIPTOR.name && meta.workload_options[WITHOUT_DATA] != true
+        });
+        let mut of_data = data.map_or_else(Vec::new, |data| (data.checkers)(meta, stale_reads));
+        // Some of its models have a remove or a list, so it does not leave them out by itself.
+        for (_, options) in of_data
+            .iter_mut()
+            .filter(|(name, _)| *name == "linearizable")
+        {
+            options["ignore"] = json!(operations_of_the_harness());
+        }
+        [invariants(), of_data].concat()
     },
 };
 
@@ -58,6 +71,11 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
 pub const WITHOUT_DATA: &str = "without_data";
 
 const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new(
+        data::OPTION,
+        Type::Text("NAME"),
+        "The workload that runs beside the joins and removes, with its options and checkers [default: set]",
+    ),
     OptionSpec::new(
         "initial",
         Type::Count("N"),
@@ -128,7 +146,7 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
         .text("upgrade-to")
         .or(values.text("upgrade-command").map(|_| NEW_RELEASE));
     let names = names.unwrap_or_default().split(',').map(str::trim);
-    Ok(Arc::new(MembershipParameters {
+    let changes = MembershipParameters {
         upgrade_to: names
             .filter(|name| !name.is_empty())
             .map(str::to_owned)
@@ -143,7 +161,27 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
         // The caller has checked that the system offers it.
         fail_by: values.text("fail-by").and_then(FailBy::from_word),
         only: values.parse("only")?,
-    }))
+    };
+    let Some(name) = values.text(data::OPTION) else {
+        return Ok(Arc::new(changes));
+    };
+    let data = super::named(name)?;
+    if changes.only.is_some() || data.name == DESCRIPTOR.name {
+        return Err(OptionError::new(
+            data::OPTION,
+            "needs a workload with data, such as bank, and does not go with --only; leave it out",
+        ));
+    }
+    values.set_defaults(data.options);
+    let data = (data.configure)(values)?;
+    Ok(Arc::new(data::WithData { changes, data }))
+}
+
+fn without_threads(load: &Load, reserved: usize) -> Load {
+    Load {
+        concurrency: load.concurrency.saturating_sub(reserved),
+        ..load.clone()
+    }
 }
 
 fn lists(load: &Load) -> BoxGenerator {
@@ -409,7 +447,32 @@ impl MembershipParameters {
 
     /// Lists and data operations, for a scenario whose steps make the joins and removes.
     pub fn load_without_changes(&self, load: &Load) -> BoxGenerator {
-        reserve([(1, lists(load))], Set.load(load))
+        self.lists_beside(&Set, load)
+    }
+
+    /// The same with another data workload.
+    pub fn lists_beside(&self, data: &dyn Workload, load: &Load) -> BoxGenerator {
+        reserve([(1, lists(load))], data.load(&without_threads(load, 1)))
+            .time_limit(load.time_limit)
+            .boxed()
+    }
+
+    fn changes_beside(&self, data: &dyn Workload, load: &Load) -> BoxGenerator {
+        let data = data.load(&without_threads(load, self.clients_needed() - 1));
+        let Ok(assignment) = self.assign_nodes(&load.names) else {
+            // The run's setup has already rejected these parameters.
+            return data;
+        };
+        if let Some(only) = &self.only {
+            let operation = only.operation(&load.names, assignment.initial.len(), self);
+            return operation.once().boxed();
+        }
+        let changes = changes::ChangeGenerator::new(self, &assignment, load.seed);
+        let changes = match self.procedures().is_empty() {
+            true => changes.boxed(),
+            false => procedures::WithProcedures::new(changes, self, load).boxed(),
+        };
+        reserve([(self.parallel_join + 1, changes), (1, lists(load))], data)
             .time_limit(load.time_limit)
             .boxed()
     }
@@ -465,23 +528,7 @@ impl Workload for MembershipParameters {
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {
-        let data = Set.load(load);
-        let Ok(assignment) = self.assign_nodes(&load.names) else {
-            // The run's setup has already rejected these parameters.
-            return data;
-        };
-        if let Some(only) = &self.only {
-            let operation = only.operation(&load.names, assignment.initial.len(), self);
-            return operation.once().boxed();
-        }
-        let changes = changes::ChangeGenerator::new(self, &assignment, load.seed);
-        let changes = match self.procedures().is_empty() {
-            true => changes.boxed(),
-            false => procedures::WithProcedures::new(changes, self, load).boxed(),
-        };
-        reserve([(self.parallel_join + 1, changes), (1, lists(load))], data)
-            .time_limit(load.time_limit)
-            .boxed()
+        self.changes_beside(&Set, load)
     }
 
     fn reads_of_all(&self, keys: &[i64]) -> Vec<OpSpec> {
