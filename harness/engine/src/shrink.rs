@@ -14,6 +14,7 @@ use harness_run::shrink::{
 mod failing;
 mod journal;
 mod scenario;
+mod steps;
 
 use crate::{
     failure::Failure,
@@ -139,6 +140,20 @@ impl Series for ShrinkSession<'_> {
         let mut options = self.failing.options(&proposal.candidate);
         if self.restores && proposal.dimension != Dimension::Result {
             options.insert("saved-cluster".to_owned(), true.into());
+        }
+        if let Some(steps) = &self.failing.steps {
+            let text = steps.text(&proposal.candidate.operations);
+            let file = self.journal.write(
+                &format!(
+                    "steps-{}.yaml",
+                    harness_workloads::membership::digest(&text)
+                ),
+                &text,
+            );
+            let file = file
+                .map_err(|failure| observer::note(&failure.message))
+                .ok()?;
+            options.insert("scenario".to_owned(), file.to_string_lossy().into());
         }
         let faults = self.failing.faults(&proposal.candidate);
         let request = self

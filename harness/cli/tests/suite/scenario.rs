@@ -414,3 +414,39 @@ fn the_matrix_runs_only_what_is_missing() {
     edit("sim4", "sim5");
     assert_eq!(cell(""), json!([0, 0]));
 }
+
+#[test]
+fn shrink_keeps_the_steps_that_matter_and_a_pick_may_find_no_node() {
+    let folder = with_file(
+        "title: t
+options: {system: sim, workload: set, nodes: 2, plant: lost-write, seed: 1}
+steps:
+  - load: off
+  - phase: names a node
+  - {pick: member, via: not n1+n2, as: any, within: 1ms, expect: fail}
+  - phase: needless
+  - wait: 1ms
+  - phase: loses a write
+  - {repeat: 200, steps: [{send: add, via: $any}]}
+reproduced: [{checker: set-full}]
+",
+    );
+    scenario(&folder, "run s.yaml", 1);
+    let arguments = "shrink latest --results . --max-tries 1 --confirm 1 --json".split(' ');
+    let output = harness()
+        .current_dir(folder.path())
+        .args(arguments)
+        .output()
+        .unwrap();
+    expect_code(&output, 0);
+    let shrunk = parsed(&output);
+    assert_eq!(
+        shrunk["result"]["operations"],
+        json!(["phase-01", "phase-03"])
+    );
+    scenario(
+        &folder,
+        &format!("run {}", shrunk["scenario"].as_str().unwrap()),
+        1,
+    );
+}

@@ -2,16 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use harness_config::yaml::Document;
 use harness_core::meta::PlannedFault;
 use harness_nemesis::plan::lanes::recorded::awaited_phase;
 use harness_report::signature::with_witnesses;
-use harness_run::{
-    scenario::file::ScenarioFile,
-    shrink::{candidate::Candidate, evidence},
-};
+use harness_run::shrink::{candidate::Candidate, evidence};
 use harness_workloads::workload::membership::{AllowedChange, data};
 
+use super::steps::RecordedSteps;
 use crate::{
     failure::Failure,
     options::CHECK_MEMORY_MIB,
@@ -27,13 +24,15 @@ pub struct FailingRun {
     /// Each fault's number and lane, the most suspect first.
     pub ranked_faults: Vec<(u32, u32)>,
     pub ranked_operations: Vec<String>,
+    /// Their parts take the place of the operations.
+    pub(super) steps: Option<RecordedSteps>,
 }
 
 impl FailingRun {
     /// `id` names one of the run's signatures; the default is its first.
     pub fn open(choice: &RecordedRunChoice, id: Option<&str>) -> Result<Self, Failure> {
-        let mut recorded = RecordedRun::open(choice)?;
-        detach_scenario(&mut recorded)?;
+        let recorded = RecordedRun::open(choice)?;
+
         let verdict = recorded.verdict()?;
         let (run, config) = (&recorded.run, &recorded.config);
         let failures = with_witnesses(&run.meta, &verdict, &run.faults);
@@ -82,8 +81,11 @@ impl FailingRun {
         let loaded = results::load(&store, &choice.run, CHECK_MEMORY_MIB, "--check-memory");
         let history = loaded.map(|run| run.history).unwrap_or_default();
         evidence::rank_operations(&mut operations, faults.first().copied(), &history, witness);
+        let steps = RecordedSteps::of(&recorded, &signature.id)?;
+        let operations = steps.as_ref().map_or(operations, RecordedSteps::parts);
         Ok(Self {
             signature,
+            steps,
             original: Candidate {
                 faults: faults.iter().map(|fault| fault.id).collect(),
                 operations: operations.iter().cloned().collect(),
@@ -103,6 +105,8 @@ impl FailingRun {
             self.recorded.options.clone(),
             &self.recorded.config.workload,
         );
+        options.remove("scenario");
+        options.remove("variant");
         options.insert("concurrency".into(), candidate.clients.into());
         if candidate.nodes < self.original.nodes {
             options.insert("nodes".into(), candidate.nodes.into());
@@ -113,7 +117,7 @@ impl FailingRun {
                 format!("{}s", candidate.time_limit_s).into(),
             );
         }
-        if self.recorded.config.has_single_change() {
+        if self.recorded.config.has_single_change() || self.steps.is_some() {
             return options;
         }
         let mut skipped = data::operations(&**workload);
@@ -166,6 +170,14 @@ impl FailingRun {
         if self.recorded.config.has_single_change() && candidate.operations.is_empty() {
             return false;
         }
+        if let Some(steps) = &self.steps {
+            let sizes = |of: &Candidate| [of.clients, of.nodes, of.time_limit_s];
+            if sizes(candidate) != sizes(&self.original)
+                || !steps.is_runnable(&candidate.operations, &self.recorded)
+            {
+                return false;
+            }
+        }
         let faults = self.faults(candidate);
         let nodes = match (&self.recorded.config.lab, usize::try_from(candidate.nodes)) {
             _ if candidate.nodes == self.original.nodes => self.recorded.nodes.clone(),
@@ -188,6 +200,9 @@ impl FailingRun {
             .filter(|(id, _)| candidate.faults.contains(id));
         let lanes: BTreeSet<u32> = kept.map(|(_, lane)| *lane).collect();
         let operations: Vec<&str> = candidate.operations.iter().map(String::as_str).collect();
+        if self.steps.is_some() {
+            return format!("lanes {}, {}", lanes.len(), operations.join("+"));
+        }
         format!(
             "lanes {}, faults {}, clients {}, nodes {}, {} s of {}",
             lanes.len(),
@@ -198,23 +213,4 @@ impl FailingRun {
             operations.join("+")
         )
     }
-}
-
-/// The try of a scenario without steps is an ordinary run. Steps are not in the plan, and cannot be shrunk.
-fn detach_scenario(recorded: &mut RecordedRun) -> Result<(), Failure> {
-    recorded.options.remove("variant");
-    if recorded.options.remove("scenario").is_none() {
-        return Ok(());
-    }
-    let path = results::display_path(&recorded.run.folder.path("scenario.yaml"));
-    let file: ScenarioFile = Document::read(&path)
-        .and_then(|document| document.parse())
-        .map_err(|error| Failure::usage(error.to_string()))?;
-    if file.steps.is_empty() && file.variants.iter().all(|variant| variant.steps.is_none()) {
-        return Ok(());
-    }
-    Err(Failure::usage(format!(
-        "{}: the steps of a scenario cannot be shrunk; remove steps from a copy, and try it with harness scenario run FILE",
-        path.display()
-    )))
 }

@@ -32,6 +32,10 @@ pub(super) fn write(
     let mut kinds: Vec<&str> = faults.iter().map(|fault| fault.kind.as_str()).collect();
     kinds.sort_unstable();
     kinds.dedup();
+    let steps = failing
+        .steps
+        .as_ref()
+        .map(|steps| steps.with_parts(&best.operations));
     let scenario = ScenarioFile {
         title: signature.words.clone(),
         summary: format!(
@@ -57,7 +61,7 @@ pub(super) fn write(
             signature: Some(signature.id.clone()),
             ..Condition::default()
         }],
-        ..ScenarioFile::default()
+        ..steps.unwrap_or_default()
     };
     let text = serde_yaml::to_value(scenario).and_then(|mut file| {
         // Added as YAML, which keeps the order of their fields.
