@@ -5,6 +5,8 @@
 //!                                      └────► finding ──► replay, shrink ──► scenario
 //! ```
 //!
+//! Plays and lanes are drawn without feedback, and `trial` divides the time among the three.
+//!
 //! 1. It knows no defect. Functions, log lines, files and states come from its own runs, and known signatures only
 //!    decide what is not shrunk.
 //! 2. An episode does only what an operator may do, and is an ordinary run with all checkers.
@@ -22,14 +24,17 @@ use harness_report::campaign::{
 use harness_workloads::systems::from_file;
 
 mod draw;
+mod draw_play;
 mod episode;
 mod feedback;
 mod finding;
 mod knowledge;
+mod play;
 mod series;
 mod state;
 #[cfg(test)]
 mod tests;
+mod trial;
 mod vocabulary;
 
 pub use feedback::states;
@@ -60,7 +65,7 @@ const LOAD: [(&str, &str); 3] = [
 const CHANGE_TIMEOUT: &str = "75s";
 
 /// The plan of an exploration. `given` has the options that choose the system and the lab; they are not varied.
-pub fn plan(given: &RunRequest, exploration: Exploration) -> Result<CampaignPlan, Failure> {
+pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<CampaignPlan, Failure> {
     let mut request = RunRequest {
         in_pool: true,
         ..with_options(given, &LOAD)
@@ -78,6 +83,7 @@ pub fn plan(given: &RunRequest, exploration: Exploration) -> Result<CampaignPlan
         let shorter = request.clone().with(name, *value);
         if !request.options.contains_key(*name) && PreparedRun::new(&shorter).is_ok() {
             request = shorter;
+            exploration.short_timers.push((*name).to_owned());
         }
     }
     let lab = request.options.remove("lab");
@@ -126,7 +132,7 @@ fn open(plan: &CampaignPlan) -> Result<(Exploration, Vocabulary), Failure> {
             plan.id
         )));
     };
-    let vocabulary = Vocabulary::new(configuration, plan.lab.as_deref(), &exploration.faults)?;
+    let vocabulary = Vocabulary::new(configuration, plan.lab.as_deref(), exploration)?;
     Ok((exploration.clone(), vocabulary))
 }
 
@@ -134,9 +140,6 @@ fn open(plan: &CampaignPlan) -> Result<(Exploration, Vocabulary), Failure> {
 pub fn outline(plan: &CampaignPlan) -> Result<[(&'static str, Vec<String>); 3], Failure> {
     let (_, vocabulary) = open(plan)?;
     let options = plan.configurations.iter().flat_map(|it| &it.options);
-    let mut faults = Vec::from_iter(vocabulary.settings.iter().flat_map(|it| it.faults.clone()));
-    faults.sort();
-    faults.dedup();
     let survey = vocabulary.survey().into_iter();
     Ok([
         (
@@ -145,7 +148,7 @@ pub fn outline(plan: &CampaignPlan) -> Result<[(&'static str, Vec<String>); 3], 
                 .map(|(name, value)| format!("{name} {value}"))
                 .collect(),
         ),
-        ("faults", faults),
+        ("faults", vocabulary.faults()),
         (
             "survey",
             survey.map(|it| it.describe(&vocabulary.nodes)).collect(),
@@ -171,6 +174,18 @@ pub(crate) fn merge(merged: &mut StoredCampaign, shards: &[StoredCampaign]) -> R
         state.knowledge.merge(own.knowledge);
         state.surveyed = own.surveyed;
         findings.extend(own.findings);
+        for (kind, spent) in own.spent {
+            state
+                .spent
+                .entry(kind)
+                .or_default()
+                .add(spent.runs, spent.spent_ms);
+        }
+        for (figure, runs) in own.situations {
+            let all = state.situations.entry(figure).or_default();
+            *all = all.saturating_add(runs);
+        }
+
         for note in &own.notes {
             state.add_note(note);
         }

@@ -14,6 +14,7 @@ use super::{
 const EXAMPLES: &str = "\
 Examples:
   harness explore --system microcluster --budget 30m
+  harness explore --system dqlite@app --with-file my-build/ --stop-at-first
   harness explore --system ./mydb.yaml --kept kept.json --fail-on new
   harness explore --resume latest --budget 1h
   harness explore --system incus --shard 1/2 --results one    # then: harness campaign merge one two";
@@ -30,7 +31,7 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue an exploration: its folder, its id or "latest"
-    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "kept", "no_shrink", "seed", "max_episodes", "shard", "dry_run"])]
+    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run"])]
     pub resume: Option<PathBuf>,
     /// How episodes are chosen
     #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
@@ -47,16 +48,22 @@ pub struct ExploreArgs {
     /// Start from the episodes that earlier explorations kept in this file, and write it at the end
     #[arg(long, value_name = "FILE")]
     pub kept: Option<PathBuf>,
+    /// Kinds of runs [default: all, each with its share of the time]
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "LIST")]
+    pub kinds: Vec<KindChoice>,
+    /// End at the first new finding; --resume shrinks it and searches for the next
+    #[arg(long)]
+    pub stop_at_first: bool,
     /// Do not replay and shrink new findings
     #[arg(long)]
     pub no_shrink: bool,
     /// It determines the draws [default: random]
     #[arg(of_run())]
     pub seed: Option<Seed>,
-    /// Number of episodes of all shards together, if the budget lasts
+    /// Number of runs of all shards together, if the budget lasts
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_EPISODES as u64))]
     pub max_episodes: Option<usize>,
-    /// Episodes at once, each in its own lab [default: 2.5 per processor, at most 1 per GiB of free memory]
+    /// Runs at once, each in its own lab [default: 2.5 per processor, at most 1 per GiB of free memory]
     #[arg(long, short, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS as u64))]
     pub jobs: Option<usize>,
     /// Be the I-th of N explorations that `harness campaign merge` joins
@@ -81,4 +88,14 @@ pub enum StrategyChoice {
     Guided,
     /// Draw each anew, without feedback
     Random,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum KindChoice {
+    /// Joins and removals, with faults at chosen points
+    Episodes,
+    /// Ordered cuts, crashes, stalls and single writes
+    Plays,
+    /// Faults on a schedule, beside each data workload
+    Lanes,
 }

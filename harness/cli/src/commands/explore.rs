@@ -5,12 +5,12 @@ use harness_engine::{
     campaign::absolute, explore, failure::Failure, request::RunRequest,
     results::known::KnownSignatures, run::fresh_seed,
 };
-use harness_report::campaign::exploration::{Exploration, Strategy};
+use harness_report::campaign::exploration::{Exploration, RunKind, Strategy};
 use serde_json::json;
 
 use super::campaign::{self, Allotment};
 use crate::{
-    args::explore::{ExploreArgs, StrategyChoice},
+    args::explore::{ExploreArgs, KindChoice, StrategyChoice},
     terminal,
 };
 
@@ -34,6 +34,12 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         },
         seed: args.seed.unwrap_or_else(fresh_seed).0,
         shrinks: !args.no_shrink,
+        stops_at_first: args.stop_at_first,
+        kinds: Vec::from_iter(args.kinds.iter().map(|kind| match kind {
+            KindChoice::Episodes => RunKind::Episodes,
+            KindChoice::Plays => RunKind::Plays,
+            KindChoice::Lanes => RunKind::Lanes,
+        })),
         faults: kinds.map(|kind| kind.trim().to_owned()).collect(),
         max_episodes: args.max_episodes,
         kept_file: args.kept.as_deref().map(absolute),

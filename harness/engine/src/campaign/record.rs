@@ -257,6 +257,7 @@ mod tests {
             words: String::new(),
             is_known: true,
             found_ms: 0,
+            checker: String::new(),
             episode: String::new(),
             rate: harness_core::rate::Rate { seen: 0, tries: 0 },
             is_shrunk: false,

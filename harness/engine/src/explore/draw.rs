@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use rand::{Rng, seq::IndexedRandom as _};
 
 use super::{
-    episode::{Change, Cue, Episode, FAMILIES, Injection, MAX_FAULTS, MAX_ROUNDS, Round, Victim},
+    episode::{Change, Cue, Episode, FAMILIES, Injection, MAX_FAULTS, MAX_ROUNDS, Victim},
     feedback::Point,
     knowledge::Knowledge,
     vocabulary::{DURATIONS_MS, MAX_DELAY_MS, Vocabulary},
@@ -43,8 +43,8 @@ impl<R: Rng> Drawing<'_, R> {
         drawn.unwrap_or_else(|| Episode::of("", Change::Idle))
     }
 
-    /// An offered episode, and the kept one that it varies.
-    pub fn guided(&mut self) -> (Episode, Option<Episode>) {
+    /// An offered episode that varies a kept one.
+    pub fn guided(&mut self) -> Episode {
         for _ in 0..ATTEMPTS {
             let varied = match self.rng.random_range(0..100) {
                 0..65 => self.at_rare_point(),
@@ -60,10 +60,10 @@ impl<R: Rng> Drawing<'_, R> {
             {
                 let parent = &mut self.knowledge.kept[parent];
                 parent.variations = parent.variations.saturating_add(1);
-                return (episode, Some(parent.episode.clone()));
+                return episode;
             }
         }
-        (self.random(), None)
+        self.random()
     }
 
     fn try_random(&mut self) -> Option<Episode> {
@@ -196,11 +196,7 @@ impl<R: Rng> Drawing<'_, R> {
         let all = nodes.flat_map(|node| self.vocabulary.changes_of(node));
         let mut groups = [const { Vec::new() }; FAMILIES];
         for change in all.chain([Change::Idle]) {
-            let mut longer = episode.clone();
-            longer.rounds.push(Round {
-                change,
-                faults: Vec::new(),
-            });
+            let longer = episode.clone().then(change);
             groups[change.family()].extend(Some(longer).filter(|it| self.vocabulary.offers(it)));
         }
         let groups = Vec::from_iter(groups.iter().filter(|group| !group.is_empty()));

@@ -125,7 +125,7 @@ impl Change {
         }
     }
 
-    fn describe(self, nodes: &[String]) -> String {
+    pub fn describe(self, nodes: &[String]) -> String {
         match self {
             Self::Idle => "no change".to_owned(),
             Self::Join(node, None) => format!("join {}", nodes[node]),
@@ -138,7 +138,7 @@ impl Change {
     }
 
     /// The change's step; none for an idle round.
-    fn step(self, nodes: &[String]) -> Option<WrittenStep> {
+    pub fn step(self, nodes: &[String]) -> Option<WrittenStep> {
         let node = Some(nodes[self.subject()?].clone());
         let mut step = WrittenStep::default();
         *match self {
@@ -162,6 +162,26 @@ impl Change {
     }
 }
 
+impl Victim {
+    /// As a target of `--nemesis`; `None` if there is no such node.
+    pub fn text(self, nodes: &[String]) -> Option<String> {
+        Some(match self {
+            Self::Node(node) => nodes.get(node)?.clone(),
+            Self::Leader => "leader".to_owned(),
+            Self::Majority => "majority".to_owned(),
+            Self::All => "all".to_owned(),
+            Self::Mute(node) => format!("mute:{}", nodes.get(node)?),
+            Self::Deaf(node) => format!("deaf:{}", nodes.get(node)?),
+        })
+    }
+}
+
+pub fn step(set: &dyn Fn(&mut WrittenStep)) -> WrittenStep {
+    let mut step = WrittenStep::default();
+    set(&mut step);
+    step
+}
+
 impl Injection {
     /// The nodes that it names.
     pub fn nodes(&self) -> impl Iterator<Item = usize> {
@@ -178,14 +198,7 @@ impl Injection {
 
     /// As an item of `--nemesis`.
     fn text(&self, change: Change, nodes: &[String]) -> String {
-        let target = match self.target {
-            Victim::Node(node) => nodes[node].clone(),
-            Victim::Leader => "leader".to_owned(),
-            Victim::Majority => "majority".to_owned(),
-            Victim::All => "all".to_owned(),
-            Victim::Mute(node) => format!("mute:{}", nodes[node]),
-            Victim::Deaf(node) => format!("deaf:{}", nodes[node]),
-        };
+        let target = self.target.text(nodes).unwrap_or_default();
         let trigger = match (&self.cue, change.operation()) {
             (Cue::Before, _) | (Cue::During(_) | Cue::After, None) => String::new(),
             (Cue::During(ms), Some(f)) => format!("@{f}+{ms}ms"),
@@ -219,11 +232,18 @@ impl Episode {
     pub fn of(setting: &str, change: Change) -> Self {
         Self {
             setting: setting.to_owned(),
-            rounds: vec![Round {
-                change,
-                faults: Vec::new(),
-            }],
+            rounds: Vec::new(),
         }
+        .then(change)
+    }
+
+    #[must_use]
+    pub fn then(mut self, change: Change) -> Self {
+        self.rounds.push(Round {
+            change,
+            faults: Vec::new(),
+        });
+        self
     }
 
     /// Each fault with the index of its round, in the order of the steps.
@@ -298,11 +318,6 @@ impl Episode {
 
     /// Each round starts with a `phase`. A change that later rounds rely on stops the steps unless it is `ok`.
     pub fn steps(&self, initial: usize, nodes: &[String]) -> Vec<WrittenStep> {
-        let step = |set: &dyn Fn(&mut WrittenStep)| {
-            let mut step = WrittenStep::default();
-            set(&mut step);
-            step
-        };
         let wait = |ms: u64| step(&|it| it.wait = Some(format!("{ms}ms")));
         // Gives the load time for its first writes.
         let mut steps = vec![wait(LINGER_MS)];

@@ -21,8 +21,6 @@ use super::{
     vocabulary::is_writable,
 };
 
-/// Words of a log line that make its template.
-const TEMPLATE_WORDS: usize = 14;
 const LINE_BYTES: usize = 400;
 /// Lines of one log that are read.
 const MAX_LINES: usize = 20_000;
@@ -30,14 +28,6 @@ const MAX_LINES: usize = 20_000;
 const PHRASE_CHARS: std::ops::RangeInclusive<usize> = 12..=80;
 /// How long after the last step the points of the last round end.
 const TAIL_NS: u64 = 1_000_000_000;
-
-/// The kinds of feedback. Older files have them as a list, in this order.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Signals<T> {
-    pub states: T,
-    pub functions: T,
-    pub lines: T,
-}
 
 /// A trigger that fired, or would have, on a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,7 +40,9 @@ pub struct Point {
 pub struct Observation {
     /// Without the faults that took no effect.
     pub episode: Episode,
-    pub reached: Signals<BTreeSet<String>>,
+    pub states: BTreeSet<String>,
+    pub functions: BTreeSet<String>,
+    pub file_classes: BTreeSet<String>,
     pub watched: BTreeSet<String>,
     /// By round, what happened after the last fault began.
     pub points: BTreeSet<(usize, Point)>,
@@ -72,7 +64,7 @@ impl Windows {
 }
 
 impl Observation {
-    /// `written` are the steps of the episode, which run one after the other.
+    /// `written` are the steps of the episode, which run one after the other. A play is read as an empty episode, and so has no points.
     pub fn of(episode: &Episode, written: &[WrittenStep], run: &LoadedRun) -> Self {
         let mut steps = StepLog::read(&run.folder)
             .ok()
@@ -110,8 +102,9 @@ impl Observation {
         seen.episode
             .rounds
             .truncate(windows.bounds_ns.len().saturating_sub(1));
-        seen.reached.states = states(&run.views, &run.meta.nodes);
+        seen.states = states(&run.views, &run.meta.nodes);
         seen.add_views(run, &windows);
+        seen.file_classes = file_classes(&coverage);
         seen.add_entries(coverage, &run.meta.nodes, &windows);
         seen.add_logs(run, &windows);
         seen.points.retain(|(_, point)| is_writable(&point.cue));
@@ -131,7 +124,7 @@ impl Observation {
                 }));
             }
             if !entered.name.starts_with(FILE_POINT) {
-                self.reached.functions.insert(entered.name);
+                self.functions.insert(entered.name);
             }
         }
         self.watched = coverage.watched.into_iter().collect();
@@ -146,7 +139,7 @@ impl Observation {
             let clock = LogClock::of(&run.meta, &run.meta.nodes[node]);
             for line in log.bytes.split(|byte| *byte == b'\n').take(MAX_LINES) {
                 let text = String::from_utf8_lossy(&line[..line.len().min(LINE_BYTES)]);
-                self.reached.lines.extend(template(&text));
+
                 let at_ns = wall::stamp_in(line).and_then(|it| clock.of_run(it).try_into().ok());
                 if let Some(round) = at_ns.and_then(|at_ns| windows.round_at(at_ns))
                     && let Some(words) = phrase(&text)
@@ -255,13 +248,27 @@ pub fn states(views: &[View], nodes: &[NodeMeta]) -> BTreeSet<String> {
     rounds.into_values().map(state).collect()
 }
 
-/// The first words of a line, without those that have digits. Indented lines, as of a stack trace, have none.
-fn template(line: &str) -> Option<String> {
-    let words = line.split(|it: char| !it.is_ascii_alphanumeric());
-    let words = words.filter(|it| it.len() > 1 && it.chars().all(|it| it.is_ascii_alphabetic()));
-    let words = Vec::from_iter(words.take(TEMPLATE_WORDS));
-    let is_frame = line.starts_with(char::is_whitespace) || line.ends_with(')');
-    (words.len() > 1 && !is_frame).then(|| words.join(" "))
+/// The longest word in the name of each file that several nodes wrote. A name on one node only may be random.
+fn file_classes(coverage: &Coverage) -> BTreeSet<String> {
+    let mut seen = BTreeSet::new();
+    let shared = coverage
+        .entered
+        .iter()
+        .filter(|entered| !seen.insert(&entered.name));
+    let classes = shared.filter_map(|entered| {
+        let path = entered
+            .name
+            .strip_prefix(FILE_POINT)?
+            .strip_prefix("write:")?;
+        let name = path
+            .rsplit('/')
+            .next()
+            .filter(|name| !name.starts_with('.'))?;
+        name.split(|letter: char| !letter.is_ascii_lowercase())
+            .filter(|word| word.len() > 1)
+            .max_by_key(|word| word.len())
+    });
+    classes.map(str::to_owned).collect()
 }
 
 /// The first stretch of whole words that is long enough to wait for.
@@ -324,18 +331,35 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_differ_in_numbers_and_names_have_one_template() {
+    fn classes_of_files_leave_out_random_and_hidden_names() {
+        let shared = [
+            "write:N/tmp-image-N-N.meta",
+            "write:wal/N.log",
+            "write:.probe",
+            "sync:folder",
+        ];
+        let entered = [&shared[..], &shared, &["write:tmp-xyzzy"]]
+            .concat()
+            .into_iter()
+            .map(|name| harness_run::coverage::Entered {
+                node: String::new(),
+                name: format!("io={name}"),
+                at_ns: Vec::new(),
+            });
+        let coverage = Coverage {
+            entered: entered.collect(),
+            ..Coverage::default()
+        };
+        assert_eq!(Vec::from_iter(file_classes(&coverage)), ["image", "log"]);
+    }
+
+    #[test]
+    fn a_phrase_has_no_numbers_and_names() {
         let line = |n| {
             format!(
                 "time=\"2026-12-2{n}T10:00:00Z\" level=error msg=\"Failed to reach n{n}\" id=ab{n}f"
             )
         };
-        assert_eq!(template(&line(1)), template(&line(2)));
-        assert_eq!(
-            template(&line(1)).unwrap(),
-            "time level error msg Failed to reach id"
-        );
-        assert_eq!(template("\t/usr/lib/go/src/runtime/proc.go:10"), None);
         assert_eq!(phrase(&line(1)), Some("Failed to reach"));
         assert_eq!(phrase("a.*(b|c) $HOME, 12"), None);
     }

@@ -1,4 +1,4 @@
-//! A failure that an episode found. A new one is replayed on fresh clusters and shrunk, by the search of `harness shrink`.
+//! A failure that a run found. A new one is replayed on fresh clusters and shrunk, by the search of `harness shrink`.
 
 use harness_core::rate::Rate;
 use harness_report::signature::Signature;
@@ -11,7 +11,7 @@ use harness_run::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{episode::Episode, vocabulary::Vocabulary};
+use super::{trial::Trial, vocabulary::Vocabulary};
 
 /// Lower than those of `harness shrink`, since all findings share a third of the budget.
 const LIMITS: SearchLimits = SearchLimits {
@@ -28,7 +28,8 @@ pub struct Finding {
     pub is_known: bool,
     pub found_ms: u64,
     pub versions: String,
-    pub episode: Episode,
+    #[serde(rename = "episode")]
+    pub trial: Trial,
     pub tries: Vec<FindingTry>,
 }
 
@@ -51,11 +52,11 @@ impl FindingTry {
 }
 
 pub struct Progress {
-    /// The smallest episode that has failed so.
-    pub smallest: Episode,
+    /// The smallest trial that has failed so.
+    pub smallest: Trial,
     pub rate: Rate,
     /// The next try; none once the search is finished.
-    pub next: Option<(Proposal, Episode)>,
+    pub next: Option<(Proposal, Trial)>,
 }
 
 impl Finding {
@@ -73,10 +74,18 @@ impl Finding {
     }
 
     /// `None` if it keeps a fault without its round.
-    fn episode_of(&self, candidate: &Candidate) -> Option<Episode> {
+    fn trial_of(&self, candidate: &Candidate) -> Option<Trial> {
         let has = |name: String| candidate.operations.contains(&name);
         let kept = |index| u32::try_from(index).is_ok_and(|it| candidate.faults.contains(&it));
-        let mut episode = self.episode.with_faults(kept);
+        let mut episode = match &self.trial {
+            Trial::Episode(episode) => episode.with_faults(kept),
+            Trial::Play(play) => {
+                let (mut play, mut indices) = (play.clone(), 0..);
+                play.moves.retain(|_| indices.next().is_some_and(kept));
+                play.variations.retain(|label| has(label.clone()));
+                return (!play.moves.is_empty()).then_some(Trial::Play(play));
+            }
+        };
         for at in (0..episode.rounds.len()).rev() {
             if !has(at.to_string()) && !episode.rounds.remove(at).faults.is_empty() {
                 return None;
@@ -85,18 +94,24 @@ impl Finding {
         if !has(SETTING.to_owned()) {
             episode.setting.clear();
         }
-        Some(episode)
+        Some(Trial::Episode(episode))
     }
 
     pub fn progress(&self, vocabulary: &Vocabulary) -> Progress {
         // The last fault and the last round are the most suspect.
-        let faults = Vec::from_iter((0..).zip(self.episode.faults()).map(|(id, _)| (id, 0)));
-        let rounds = (0..self.episode.rounds.len())
-            .rev()
-            .map(|at| at.to_string());
-        let setting = Some(SETTING.to_owned()).filter(|_| !self.episode.setting.is_empty());
-        let operations = Vec::from_iter(rounds.chain(setting));
-        let offered = |it: &Candidate| self.episode_of(it).filter(|it| vocabulary.offers(it));
+        let (count, operations) = match &self.trial {
+            Trial::Episode(episode) => {
+                let rounds = (0..episode.rounds.len()).rev().map(|at| at.to_string());
+                let setting = Some(SETTING.to_owned()).filter(|_| !episode.setting.is_empty());
+                (episode.faults().count(), rounds.chain(setting).collect())
+            }
+            Trial::Play(play) => (play.moves.len(), play.variations.clone()),
+        };
+        let faults = Vec::from_iter((0..).take(count).map(|id| (id, 0)));
+        let offered = |candidate: &Candidate| {
+            self.trial_of(candidate)
+                .filter(|trial| trial.scenario(vocabulary).is_some())
+        };
         let is_runnable = |candidate: &Candidate| offered(candidate).is_some();
         let space = CandidateSpace {
             original: Candidate {
@@ -117,24 +132,24 @@ impl Finding {
         let smallest = search.best().and_then(offered);
         let next = search.next(&[]);
         Progress {
-            smallest: smallest.unwrap_or_else(|| self.episode.clone()),
+            smallest: smallest.unwrap_or_else(|| self.trial.clone()),
             rate: search.rate(),
             next: next.and_then(|it| offered(&it.candidate).map(|episode| (it, episode))),
         }
     }
 
-    /// Whether it was found in this episode too, and its search would make this try next.
-    pub fn shares_try(&self, episode: &Episode, tried: &Proposal, vocabulary: &Vocabulary) -> bool {
-        let is_same = |(next, _): (Proposal, Episode)| {
+    /// Whether it was found in this trial too, and its search would make this try next.
+    pub fn shares_try(&self, trial: &Trial, tried: &Proposal, vocabulary: &Vocabulary) -> bool {
+        let is_same = |(next, _): (Proposal, Trial)| {
             (next.dimension, &next.candidate) == (tried.dimension, &tried.candidate)
         };
         !self.is_known
-            && self.episode == *episode
+            && self.trial == *trial
             && self.progress(vocabulary).next.is_some_and(is_same)
     }
 
     pub fn scenario(&self, vocabulary: &Vocabulary, progress: &Progress) -> Option<ScenarioFile> {
-        let steps = vocabulary.scenario(&progress.smallest)?;
+        let steps = progress.smallest.scenario(vocabulary)?;
         let rate = match progress.rate.tries {
             0 => "It has not been replayed.".to_owned(),
             _ => format!(

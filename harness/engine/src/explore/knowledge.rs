@@ -5,16 +5,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::trigger::FILE_POINT;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use super::{
     episode::{Change, Cue, Episode},
-    feedback::{Observation, Point, Signals},
+    feedback::{Observation, Point},
 };
 
 pub const FORMAT_VERSION: u32 = 1;
 const MAX_REACHED: usize = 20_000;
 const MAX_POINTS: usize = 10_000;
+const MAX_FILE_CLASSES: usize = 16;
 const MAX_KEPT: usize = 200;
 const MAX_POINTS_OF_KEPT: usize = 150;
 /// A failing episode is varied less: most of its variations fail alike, and take long.
@@ -24,14 +25,28 @@ const WEIGHT_OF_FAILING: f64 = 0.3;
 pub struct Knowledge {
     pub format_version: u32,
     pub system: String,
-    /// Each with the second of the exploration in which it was first reached; 0 if an earlier one did.
-    pub reached: Signals<BTreeMap<String, u64>>,
+    pub reached: Reached,
+    /// Words in the names of the files that the system writes.
+    #[serde(default)]
+    pub file_classes: BTreeSet<String>,
     pub watched: BTreeSet<String>,
     /// The functions, file operations and words of a cluster that is left alone.
     routine: BTreeSet<String>,
     #[serde(with = "pairs")]
     pub points: BTreeMap<Point, PointRecord>,
     pub kept: Vec<KeptEpisode>,
+}
+
+/// Each with the second of the exploration in which it was first reached; 0 if an earlier one did.
+/// Older files have a list, in this order.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Reached {
+    /// Only counted: nearly every run has a new one.
+    pub states: BTreeMap<String, u64>,
+    pub functions: BTreeMap<String, u64>,
+    /// Only in older files, whose states have other digests.
+    #[serde(default, skip_serializing)]
+    pub lines: Option<IgnoredAny>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -49,8 +64,6 @@ pub struct KeptEpisode {
     pub episode: Episode,
     /// Where a further fault can go, by round.
     pub points: Vec<(usize, Point)>,
-    /// How much it and its variations reached first.
-    pub gain: u32,
     pub variations: u32,
     pub is_failing: bool,
 }
@@ -63,7 +76,7 @@ impl KeptEpisode {
         } else {
             1.0
         };
-        share * (1.0 + f64::from(self.gain)).ln_1p() / (1.0 + f64::from(self.variations)).sqrt()
+        share / (1.0 + f64::from(self.variations)).sqrt()
     }
 }
 
@@ -91,26 +104,13 @@ impl Knowledge {
         text_of(&point.cue).is_some_and(|text| self.routine.contains(text))
     }
 
-    /// Adds what an episode showed, and returns how much of each signal was new. The episode is kept if any was, or if
-    /// it has no fault and is the first with one of its points.
-    pub fn learn(
-        &mut self,
-        seen: Observation,
-        parent: Option<&Episode>,
-        is_failing: bool,
-        at_s: u64,
-    ) -> Signals<usize> {
-        let add = |all, items: BTreeSet<String>| {
-            add_reached(
-                all,
-                items.into_iter().map(|item| (item, at_s.max(1))).collect(),
-            )
-        };
-        let new = Signals {
-            states: add(&mut self.reached.states, seen.reached.states),
-            functions: add(&mut self.reached.functions, seen.reached.functions),
-            lines: add(&mut self.reached.lines, seen.reached.lines),
-        };
+    /// Adds what a run showed. If that has a new function or point, its episode is kept, and this returns true.
+    pub fn learn(&mut self, seen: Observation, is_failing: bool, at_s: u64) -> bool {
+        let dated =
+            |items: BTreeSet<String>| items.into_iter().map(|item| (item, at_s.max(1))).collect();
+        add_reached(&mut self.reached.states, dated(seen.states));
+        let functions = add_reached(&mut self.reached.functions, dated(seen.functions));
+        self.add_file_classes(seen.file_classes);
         if !seen.watched.is_empty() && seen.watched != self.watched {
             self.watch(seen.watched);
         }
@@ -129,23 +129,25 @@ impl Knowledge {
                 record.seen = record.seen.saturating_add(1);
             }
         }
-        let gain = u32::try_from(new.states + new.functions + new.lines).unwrap_or(u32::MAX);
-        if let Some(parent) = self.kept.iter_mut().find(|it| Some(&it.episode) == parent) {
-            parent.gain = parent.gain.saturating_add(gain);
-        }
-        if gain > 0 || (episode.faults().count() == 0 && self.points.len() > known_points) {
+        let is_new = functions > 0 || self.points.len() > known_points;
+        if is_new {
             let seen_in = |point: &Point| self.points.get(point).map_or(0, |it| it.seen);
             points.sort_by_key(|(_, point)| (self.is_routine(point), seen_in(point)));
             points.truncate(MAX_POINTS_OF_KEPT);
             self.keep(KeptEpisode {
                 episode,
                 points,
-                gain,
+
                 variations: 0,
                 is_failing,
             });
         }
-        new
+        is_new
+    }
+
+    fn add_file_classes(&mut self, classes: BTreeSet<String>) {
+        let room = MAX_FILE_CLASSES.saturating_sub(self.file_classes.len());
+        self.file_classes.extend(classes.into_iter().take(room));
     }
 
     fn keep(&mut self, new: KeptEpisode) {
@@ -178,14 +180,11 @@ impl Knowledge {
 
     /// Counts what another exploration reached as reached before this one began.
     pub fn carry_over(&mut self) {
-        let Signals {
-            states,
-            functions,
-            lines,
-        } = &mut self.reached;
-        let times = [states, functions, lines]
-            .into_iter()
-            .flat_map(BTreeMap::values_mut);
+        let times = self
+            .reached
+            .states
+            .values_mut()
+            .chain(self.reached.functions.values_mut());
         times.for_each(|at_s| *at_s = 0);
     }
 
@@ -193,7 +192,7 @@ impl Knowledge {
     pub fn merge(&mut self, other: Self) {
         add_reached(&mut self.reached.states, other.reached.states);
         add_reached(&mut self.reached.functions, other.reached.functions);
-        add_reached(&mut self.reached.lines, other.reached.lines);
+        self.add_file_classes(other.file_classes);
         self.watched.extend(other.watched);
         self.routine.extend(other.routine);
         for (point, record) in other.points {

@@ -1,11 +1,11 @@
-//! The runs of an exploration: the survey, the drawn episodes, and between them the tries of findings.
+//! The runs of an exploration: the survey, the drawn episodes, plays and lanes, and between them the tries of findings.
 
 use std::{fs, path::PathBuf, time::Duration};
 
 use harness_core::{exit::Exit, length, seed::Seed, verdict::Verdict};
 use harness_report::campaign::{
     CampaignRun, CampaignState, Shard,
-    exploration::{Exploration, Strategy},
+    exploration::{Exploration, RunKind, Strategy},
 };
 use harness_run::{
     clock,
@@ -15,13 +15,17 @@ use harness_run::{
     store::RunFolder,
 };
 
+use rand::Rng;
+
 use super::{
     MAX_EPISODES,
     draw::Drawing,
+    draw_play::PlayDrawing,
     episode::Episode,
-    feedback::{Observation, Signals},
+    feedback::Observation,
     finding::{Finding, FindingTry},
     state::SearchState,
+    trial::{Trial, next_kind},
     vocabulary::Vocabulary,
 };
 use crate::{
@@ -42,11 +46,7 @@ const TRIES_ONE_IN: u64 = 3;
 const TRIES: &str = "tries";
 
 enum Work {
-    Episode {
-        run: Box<CampaignRun>,
-        episode: Episode,
-        parent: Option<Episode>,
-    },
+    Search(Box<CampaignRun>, Trial),
     /// Of the finding with this index.
     Try(usize, Proposal),
 }
@@ -57,7 +57,9 @@ struct Explorer<'a> {
     vocabulary: Vocabulary,
     survey: Vec<Episode>,
     state: SearchState,
-    jobs: usize,
+    pool: &'a Pool,
+    /// Whether it was to stop at a new finding, and has one.
+    has_found: bool,
     /// The number of the next episode, among those of all shards.
     number: usize,
     /// The longest episode or try so far.
@@ -70,9 +72,15 @@ struct Explorer<'a> {
 pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result<(), Failure> {
     let (exploration, mut vocabulary) = super::open(&campaign.plan)?;
     let mut state = SearchState::of(campaign)?;
-    if let (Some(file), true) = (&exploration.kept_file, state.surveyed.is_empty()) {
+    if let (Some(file), true) = (
+        &exploration.kept_file,
+        state.surveyed.is_empty() && state.spent.is_empty(),
+    ) {
         state = SearchState::carried(SearchState::read(file, &state.knowledge.system)?.knowledge);
         state.knowledge.carry_over();
+    }
+    if state.knowledge.reached.lines.take().is_some() {
+        state.knowledge.reached.states.clear();
     }
     vocabulary
         .settings
@@ -97,7 +105,8 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
             .unwrap_or(0),
         recorder: Recorder::new(campaign, labs),
         survey: vocabulary.survey(),
-        jobs: pool.jobs(),
+        pool,
+        has_found: false,
         failure: None,
         exploration,
         vocabulary,
@@ -113,9 +122,10 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
         ..
     } = explorer;
     campaign.plan.spent_ms = spent_ms;
-    campaign.plan.state = match pool.is_stopped() || failure.is_some() {
-        true => CampaignState::Unfinished,
-        false => CampaignState::Complete,
+    campaign.plan.state = if (pool.is_stopped() && !explorer.has_found) || failure.is_some() {
+        CampaignState::Unfinished
+    } else {
+        CampaignState::Complete
     };
     let mut stored = state.store(campaign, &explorer.vocabulary);
     if let Some(file) = &explorer.exploration.kept_file {
@@ -134,22 +144,23 @@ impl Explorer<'_> {
     /// The input of a run. The run keeps its own copy.
     fn file_of(&self, work: &Work) -> PathBuf {
         let name = match work {
-            Work::Episode { run, .. } => format!("episode-{}.yaml", run.number),
+            Work::Search(run, _) => format!("episode-{}.yaml", run.number),
             Work::Try(finding, _) => format!("try-{finding}.yaml"),
         };
         self.recorder.campaign.folder.join(name)
     }
 
-    fn request(&self, work: &Work, episode: &Episode) -> Result<RunRequest, Failure> {
+    fn request(&self, work: &Work, trial: &Trial) -> Result<RunRequest, Failure> {
         let (campaign, file) = (&self.recorder.campaign, self.file_of(work));
         let mut failure = Condition::default();
         match work {
-            Work::Episode { .. } => failure.checker = Some("membership".to_owned()),
+            // A scenario needs a condition. The search reads the whole verdict.
+            Work::Search(..) => failure.checker = Some("availability".to_owned()),
             Work::Try(at, _) => {
                 failure.signature = Some(self.state.findings[*at].signature.id.clone())
             }
         }
-        let scenario = self.vocabulary.scenario(episode).map(|steps| ScenarioFile {
+        let scenario = trial.scenario(&self.vocabulary).map(|steps| ScenarioFile {
             reproduced: vec![failure],
             ..steps
         });
@@ -165,12 +176,13 @@ impl Explorer<'_> {
         }
         Ok(match work {
             // A lab has one saved cluster, and another setting would replace it.
-            Work::Episode { run, .. } => request
+            Work::Search(run, _) => request
                 .with("seed", run.seed.as_str())
                 .with("coverage", true)
                 .with(
                     "saved-cluster",
-                    self.vocabulary.restores && episode.setting.is_empty(),
+                    self.vocabulary.restores
+                        && matches!(trial, Trial::Episode(episode) if episode.setting.is_empty()),
                 )
                 .with("results", campaign.results().to_string_lossy()),
             Work::Try(..) => request.with("results", campaign.folder.join(TRIES).to_string_lossy()),
@@ -178,64 +190,104 @@ impl Explorer<'_> {
     }
 
     /// The next try of the new finding that has had the fewest, if their share of the labs and the budget allows one.
-    fn next_try(&self, running: &[&Work]) -> Option<(Work, Episode)> {
+    fn next_try(&self, running: &[&Work]) -> Option<(Work, Trial)> {
         let busy = Vec::from_iter(running.iter().filter_map(|work| match work {
             Work::Try(at, _) => Some(*at),
-            Work::Episode { .. } => None,
+            Work::Search(..) => None,
         }));
         let budget_ms = self.recorder.campaign.plan.budget_ms?;
-        let share_ms = budget_ms.saturating_mul(self.jobs as u64) / TRIES_ONE_IN;
+        let share_ms = budget_ms.saturating_mul(self.pool.jobs() as u64) / TRIES_ONE_IN;
         let needed_ms = self.state.tries_ms + self.longest_ms * (busy.len() as u64 + 1);
         if !self.exploration.shrinks
-            || busy.len() >= self.jobs.div_ceil(TRIES_ONE_IN as usize)
+            || busy.len() >= self.pool.jobs().div_ceil(TRIES_ONE_IN as usize)
             || needed_ms > share_ms
         {
             return None;
         }
         let all = &self.state.findings;
-        let is_busy = |it: &Finding| busy.iter().any(|at| all[*at].episode == it.episode);
+        let is_busy = |it: &Finding| busy.iter().any(|at| all[*at].trial == it.trial);
         let findings = all.iter().enumerate();
         let mut open = Vec::from_iter(findings.filter(|(_, it)| !it.is_known && !is_busy(it)));
         open.sort_by_key(|(_, finding)| finding.tries.len());
         open.into_iter().find_map(|(at, finding)| {
-            let (proposal, episode) = finding.progress(&self.vocabulary).next?;
-            Some((Work::Try(at, proposal), episode))
+            let (proposal, trial) = finding.progress(&self.vocabulary).next?;
+            Some((Work::Try(at, proposal), trial))
         })
     }
 
-    fn next_episode(&mut self, running: &[&Work]) -> Option<(Work, Episode)> {
-        if self.number > self.exploration.max_episodes.unwrap_or(MAX_EPISODES) {
-            return None;
-        }
+    fn next_episode(&mut self, running: &[&Trial], turn: usize, rng: impl Rng) -> Episode {
         let is_due = |episode: &&Episode| {
-            let runs =
-                |it: &&Work| matches!(it, Work::Episode { episode: own, .. } if own == *episode);
-            !self.state.surveyed.contains(episode) && !running.iter().any(runs)
+            let runs = |trial: &&Trial| matches!(trial, Trial::Episode(own) if own == *episode);
+            !self.state.surveyed.contains(episode)
+                && !running.iter().any(runs)
+                && self.vocabulary.offers(episode)
         };
-        // Once there is something to draw from, the survey gets every other episode.
-        let started = self.ended() + running.len();
-        let is_its_turn = self.state.surveyed.is_empty() || started.is_multiple_of(2);
+        // The survey gets three of four episodes until it has tried the plain setting, and then every other one.
+        let is_early = self
+            .survey
+            .iter()
+            .filter(is_due)
+            .any(|episode| episode.setting.is_empty());
+        let is_its_turn = self.state.surveyed.is_empty()
+            || !(turn + 1).is_multiple_of(if is_early { 4 } else { 2 });
         let due = self
             .survey
             .iter()
             .find(is_due)
             .filter(|_| is_its_turn)
             .cloned();
-        let seed = Seed(self.exploration.seed);
         let mut drawing = Drawing {
             vocabulary: &self.vocabulary,
             knowledge: &mut self.state.knowledge,
-            rng: seed.stream("explore").draw(self.number as u64),
+            rng,
         };
-        let (episode, parent) = match (due, self.exploration.strategy) {
-            (Some(episode), _) => (episode, None),
-            (None, Strategy::Random) => (drawing.random(), None),
-            (None, Strategy::Guided) => drawing.guided(),
+        due.unwrap_or_else(|| match self.exploration.strategy {
+            Strategy::Random => drawing.random(),
+            Strategy::Guided => drawing.guided(),
+        })
+    }
+
+    fn next_trial(&mut self, running: &[&Work]) -> Option<(Work, Trial)> {
+        if self.number > self.exploration.max_episodes.unwrap_or(MAX_EPISODES) {
+            return None;
+        }
+        let running = Vec::from_iter(running.iter().filter_map(|work| match work {
+            Work::Search(_, trial) => Some(trial),
+            Work::Try(..) => None,
+        }));
+        let kinds = Vec::from_iter(running.iter().map(|trial| trial.kind()));
+        let kind = next_kind(
+            &self.vocabulary,
+            &self.exploration.kinds,
+            &self.state.spent,
+            &kinds,
+        );
+        let ended = self.state.spent.get(&kind).map_or(0, |spent| spent.runs);
+        let turn = usize::try_from(ended).unwrap_or(0).min(MAX_EPISODES)
+            + kinds.iter().filter(|other| **other == kind).count();
+        let mut rng = Seed(self.exploration.seed)
+            .stream("explore")
+            .draw(self.number as u64);
+        let seed = self.exploration.seed.wrapping_add(self.number as u64);
+        let trial = if kind == RunKind::Episodes {
+            Trial::Episode(self.next_episode(&running, turn, rng))
+        } else {
+            let drawing = PlayDrawing::new(
+                &self.vocabulary,
+                &self.state.knowledge.file_classes,
+                seed,
+                &mut rng,
+            );
+            Trial::Play(if kind == RunKind::Lanes {
+                drawing.lanes(turn)
+            } else {
+                drawing.play()
+            })
         };
         let run = Box::new(CampaignRun {
             number: self.number,
-            seed: Seed(seed.0.wrapping_add(self.number as u64)).to_string(),
-            episode: Some(episode.describe(&self.vocabulary.nodes)),
+            seed: Seed(seed).to_string(),
+            episode: Some(trial.scenario(&self.vocabulary)?.title),
             started_wall_ns: clock::wall_ns(),
             ..CampaignRun::default()
         });
@@ -245,12 +297,7 @@ impl Explorer<'_> {
             .plan
             .shard
             .map_or(1, |shard| shard.of);
-        let work = Work::Episode {
-            run,
-            episode: episode.clone(),
-            parent,
-        };
-        Some((work, episode))
+        Some((Work::Search(run, trial.clone()), trial))
     }
 
     fn note(&mut self, note: &str) {
@@ -259,13 +306,22 @@ impl Explorer<'_> {
         }
     }
 
-    fn record_episode(
+    fn record_trial(
         &mut self,
         run: CampaignRun,
-        (episode, parent): (Episode, Option<Episode>),
+        trial: Trial,
         end: &Finished,
     ) -> Result<(), Failure> {
         let run = completed(run, end, &self.recorder.campaign.plan);
+        self.state
+            .spent
+            .entry(trial.kind())
+            .or_default()
+            .add(1, run.duration_ms);
+        let episode = match &trial {
+            Trial::Episode(episode) => episode.clone(),
+            Trial::Play(_) => Episode::default(),
+        };
         if self.survey.contains(&episode) && !self.state.surveyed.contains(&episode) {
             self.state.surveyed.push(episode.clone());
             if run.verdict.is_none() && !episode.setting.is_empty() {
@@ -278,40 +334,24 @@ impl Explorer<'_> {
         }
         let folder = end.folder.as_deref().filter(|_| run.verdict.is_some());
         let loaded = folder.and_then(|folder| LoadedRun::load(RunFolder::at(folder)).ok());
+        let verdict = loaded.as_ref().and_then(|run| run.verdict.as_ref());
+        let mut is_new = verdict.is_some_and(|verdict| self.state.add_situations(verdict));
+        let steps = self.vocabulary.scenario(&episode).unwrap_or_default().steps;
         let mut seen = loaded
-            .zip(self.vocabulary.scenario(&episode))
-            .map(|(run, scenario)| Observation::of(&episode, &scenario.steps, &run))
+            .map(|run| Observation::of(&episode, &steps, &run))
             .unwrap_or_default();
         for problem in std::mem::take(&mut seen.problems) {
             self.note(&problem);
         }
         let (at_ms, effective) = (self.recorder.spent_ms(), seen.episode.clone());
         let is_failing = run.verdict == Some(Verdict::Invalid);
-        let new = self
-            .state
-            .knowledge
-            .learn(seen, parent.as_ref(), is_failing, at_ms / 1000);
-        let heading = match new {
-            _ if new == Signals::default() => format!("[{}]", run.number),
-            Signals {
-                states,
-                functions,
-                lines,
-            } => {
-                format!(
-                    "[{}] +{states} states, +{functions} functions, +{lines} lines",
-                    run.number
-                )
-            }
-        };
-        let number = run.number;
-        let added = self
-            .recorder
-            .add(run, &heading, new == Signals::default(), end);
+        is_new |= self.state.knowledge.learn(seen, is_failing, at_ms / 1000);
+        let (number, findings_before) = (run.number, self.state.new_findings());
+        let added = self.recorder.add(run, &format!("[{number}]"), !is_new, end);
         let campaign = &self.recorder.campaign;
         let found = Some(effective)
             .filter(|it| self.vocabulary.offers(it))
-            .unwrap_or(episode);
+            .map_or(trial, Trial::Episode);
         for run in campaign.runs.get(&number).into_iter() {
             for signature in &run.signatures {
                 self.state.add_finding(Finding {
@@ -319,21 +359,25 @@ impl Explorer<'_> {
                     signature: signature.clone(),
                     found_ms: at_ms,
                     versions: run.versions.clone(),
-                    episode: found.clone(),
+                    trial: found.clone(),
                     tries: Vec::new(),
                 });
             }
         }
+        if self.exploration.stops_at_first && self.state.new_findings() > findings_before {
+            self.has_found = true;
+            self.pool.stop();
+        }
         added
     }
 
-    /// A try counts for each finding of that episode that would have made it next.
+    /// A try counts for each finding of that trial that would have made it next.
     fn record_try(&mut self, at: usize, proposal: &Proposal, end: &Finished) {
         self.state.tries_ms += length::ms(end.elapsed);
         let judged = JudgedTry::read(end);
-        let episode = self.state.findings[at].episode.clone();
+        let trial = self.state.findings[at].trial.clone();
         for (index, finding) in self.state.findings.iter_mut().enumerate() {
-            if index != at && !finding.shares_try(&episode, proposal, &self.vocabulary) {
+            if index != at && !finding.shares_try(&trial, proposal, &self.vocabulary) {
                 continue;
             }
             let recurrence = judged.as_ref().map(|it| it.recurrence(&finding.signature));
@@ -356,10 +400,10 @@ impl Series for Explorer<'_> {
         if self.failure.is_some() {
             return None;
         }
-        let (work, episode) = self
+        let (work, trial) = self
             .next_try(running)
-            .or_else(|| self.next_episode(running))?;
-        let request = self.request(&work, &episode);
+            .or_else(|| self.next_trial(running))?;
+        let request = self.request(&work, &trial);
         Some((work, request.map_err(|it| self.failure = Some(it)).ok()?))
     }
 
@@ -372,11 +416,7 @@ impl Series for Explorer<'_> {
             self.longest_ms = self.longest_ms.max(length::ms(end.elapsed));
         }
         match work {
-            Work::Episode {
-                run,
-                episode,
-                parent,
-            } => self.record_episode(*run, (episode, parent), &end)?,
+            Work::Search(run, trial) => self.record_trial(*run, trial, &end)?,
             Work::Try(at, proposal) => {
                 self.record_try(at, &proposal, &end);
                 self.recorder.require_healed(&end)?;
@@ -393,7 +433,7 @@ impl Series for Explorer<'_> {
     fn status(&self, running: &[&Work]) -> String {
         let reached = &self.state.knowledge.reached;
         format!(
-            "explore: {} episodes, {} running; {} states, {} functions; {} findings",
+            "explore: {} runs, {} running; {} states, {} functions; {} findings",
             self.ended(),
             running.len(),
             reached.states.len(),

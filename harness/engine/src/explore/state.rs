@@ -1,8 +1,11 @@
 //! `search.json` in an exploration's folder, and the file of `--kept`.
 
-use std::{fs, path::Path};
+use std::{collections::BTreeMap, fs, path::Path};
 
-use harness_report::campaign::exploration::{Curve, ExplorationResult, FindingSummary};
+use harness_core::verdict::VerdictFile;
+use harness_report::campaign::exploration::{
+    Curve, ExplorationResult, FindingSummary, RunKind, Situation, Spending,
+};
 use harness_run::files::{self, FileOwner};
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +21,19 @@ use crate::{
     failure::Failure,
 };
 
+const SITUATIONS: [(&str, &str); 5] = [
+    ("cut_off_write_count", "a write to a cut-off leader"),
+    ("truncation_count", "a truncation"),
+    (
+        "truncation_during_snapshot_count",
+        "a truncation during a snapshot",
+    ),
+    ("installed_snapshot_count", "an installed snapshot"),
+    (
+        "election_with_uncommitted_configuration_count",
+        "an election with an uncommitted configuration",
+    ),
+];
 const MAX_FINDINGS: usize = 200;
 const MAX_NOTES: usize = 20;
 const MAX_FILE_BYTES: u64 = 64 << 20;
@@ -34,6 +50,11 @@ pub struct SearchState {
     /// Time that labs have spent on replays and shrinking.
     pub tries_ms: u64,
     pub notes: Vec<String>,
+    #[serde(default)]
+    pub spent: BTreeMap<RunKind, Spending>,
+    /// How many runs reached each, by the name of its figure. Empty if no run could tell.
+    #[serde(default)]
+    pub situations: BTreeMap<String, u64>,
 }
 
 impl SearchState {
@@ -93,6 +114,30 @@ impl SearchState {
         is_new
     }
 
+    /// Returns whether the run was the first to reach one.
+    pub fn add_situations(&mut self, verdict: &VerdictFile) -> bool {
+        let mut is_first = false;
+        for (figure, _) in SITUATIONS {
+            if let Some(count) = verdict
+                .results
+                .iter()
+                .find_map(|result| result.figures.get(figure)?.as_u64())
+            {
+                let runs = self.situations.entry(figure.to_owned()).or_default();
+                is_first |= *runs == 0 && count > 0;
+                *runs = runs.saturating_add(count.min(1));
+            }
+        }
+        is_first
+    }
+
+    pub fn new_findings(&self) -> usize {
+        self.findings
+            .iter()
+            .filter(|finding| !finding.is_known)
+            .count()
+    }
+
     /// Adds the finding unless an earlier one covers it.
     pub fn add_finding(&mut self, new: Finding) {
         let covers = |it: &Finding| it.is_known == new.is_known && it.covers(&new.signature);
@@ -108,12 +153,11 @@ impl SearchState {
         vocabulary: &Vocabulary,
     ) -> Result<(), Failure> {
         let mut findings = Vec::new();
-        for finding in self
-            .findings
-            .iter()
-            .filter(|it| vocabulary.offers(&it.episode))
-        {
+        for finding in &self.findings {
             let progress = finding.progress(vocabulary);
+            let Some(smallest) = progress.smallest.scenario(vocabulary) else {
+                continue;
+            };
             let mut scenario = finding.scenario(vocabulary, &progress);
             if let Some(scenario) = &mut scenario {
                 scenario
@@ -128,7 +172,8 @@ impl SearchState {
                 words: finding.signature.words.clone(),
                 is_known: finding.is_known,
                 found_ms: finding.found_ms,
-                episode: progress.smallest.describe(&vocabulary.nodes),
+                episode: smallest.title,
+                checker: finding.signature.checker.clone(),
                 rate: progress.rate,
                 is_shrunk: progress.rate.seen > 0 && progress.next.is_none(),
                 scenario: crate::results::display_path(&campaign.folder.join(finding.file())),
@@ -139,7 +184,6 @@ impl SearchState {
         let curves = [
             ("states of membership", &knowledge.reached.states),
             ("functions", &knowledge.reached.functions),
-            ("templates of log lines", &knowledge.reached.lines),
         ]
         .into_iter();
         let never = knowledge
@@ -155,6 +199,10 @@ impl SearchState {
             never_entered: never.cloned().collect(),
             findings,
             notes: self.notes.clone(),
+            spent: self.spent.clone(),
+            situations: Vec::from_iter(SITUATIONS.iter().filter_map(|(figure, words)| {
+                Some(Situation::new(words, *self.situations.get(*figure)?))
+            })),
         };
         if let Some(exploration) = &mut campaign.plan.exploration {
             exploration.result = result;

@@ -1,15 +1,18 @@
 use std::collections::BTreeSet;
 
 use harness_core::{membership::procedure::Procedure, seed::Seed};
-use harness_report::signature::Signature;
+use harness_report::{campaign::exploration::RunKind, signature::Signature};
 use harness_run::{scenario::file::Condition, shrink::search::Recurrence};
 
 use super::{
     draw::Drawing,
+    draw_play::PlayDrawing,
     episode::{Change, Cue, Episode, Injection, Round, Victim},
-    feedback::{Observation, Point, Signals},
+    feedback::{Observation, Point},
     finding::{Finding, FindingTry},
     knowledge::Knowledge,
+    play::{Move, Play},
+    trial::{Trial, next_kind},
     *,
 };
 
@@ -44,7 +47,7 @@ fn episode(rounds: Rounds<'_>) -> Episode {
 }
 
 /// A system whose joiner enters `main.revert` only after a fault at `main.join`.
-fn observe(episode: &Episode, state: &str) -> Observation {
+fn observe(episode: &Episode, function: &str) -> Observation {
     let is_cut = episode.faults().any(|(_, it)| it.cue == entry("main.join"));
     let name = if is_cut { "main.revert" } else { "main.join" };
     let cues = [entry(name), Cue::Log(3, "Failed to reach".to_owned())];
@@ -52,24 +55,34 @@ fn observe(episode: &Episode, state: &str) -> Observation {
         episode: episode.clone(),
         ..Observation::default()
     };
-    seen.reached.states.insert(state.to_owned());
+    seen.functions.insert(function.to_owned());
     if matches!(episode.rounds[0].change, Change::Join(..)) {
-        seen.reached.functions.insert(name.to_owned());
+        seen.functions.insert(name.to_owned());
         seen.points
             .extend(cues.map(|cue| (0, Point { node: 3, cue })));
     }
     seen
 }
 
+fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play {
+    let mut rng = Seed(1).stream("explore").draw(number.into());
+    let drawing = PlayDrawing::new(vocabulary, &["log".to_owned()].into(), 1, &mut rng);
+    if has_lanes {
+        drawing.lanes(number.into())
+    } else {
+        drawing.play()
+    }
+}
+
 /// Runs the survey and then `count` drawn episodes on that system.
 fn search(
     vocabulary: &Vocabulary,
     count: u64,
-    state: fn(u64) -> String,
+    function: fn(u64) -> String,
 ) -> (Knowledge, Vec<Episode>) {
     let (mut knowledge, mut episodes) = (Knowledge::default(), vocabulary.survey());
     for episode in &episodes {
-        knowledge.learn(observe(episode, ""), None, false, 1);
+        knowledge.learn(observe(episode, ""), false, 1);
     }
     for number in 0..count {
         let mut drawing = Drawing {
@@ -77,8 +90,8 @@ fn search(
             knowledge: &mut knowledge,
             rng: Seed(1).stream("explore").draw(number),
         };
-        let (episode, parent) = drawing.guided();
-        knowledge.learn(observe(&episode, &state(number)), parent.as_ref(), false, 1);
+        let episode = drawing.guided();
+        knowledge.learn(observe(&episode, &function(number)), false, 1);
         episodes.push(episode);
     }
     (knowledge, episodes)
@@ -110,18 +123,36 @@ fn only_what_an_operator_may_do_is_permitted() {
 }
 
 #[test]
-fn a_run_accepts_every_episode_on_every_system() {
+fn a_run_accepts_every_trial_on_every_system() {
     let folder = tempfile::tempdir().unwrap();
-    for system in ["dqlite", "dqlite@app", "incus", "microcluster", "etcd"] {
+    for system in [
+        "dqlite",
+        "dqlite@app",
+        "incus",
+        "microcluster",
+        "etcd",
+        "nats",
+        "ovsdb",
+    ] {
         let vocabulary = vocabulary(system);
-        for (number, episode) in search(&vocabulary, 60, |it| it.to_string())
+        let episodes = search(&vocabulary, 40, |number| number.to_string())
             .1
-            .iter()
-            .enumerate()
-        {
-            let mut scenario = vocabulary.scenario(episode).unwrap();
+            .into_iter()
+            .map(Trial::Episode);
+        let plays = (0..24).map(|number| Trial::Play(play(&vocabulary, number, number < 8)));
+        for (number, trial) in episodes.chain(plays).enumerate() {
+            let mut scenario = trial.scenario(&vocabulary).unwrap();
+            let needs_raft = scenario
+                .steps
+                .iter()
+                .any(|step| step.direct || step.assign.is_some());
+            assert!(
+                system.starts_with("dqlite") || !needs_raft,
+                "{}",
+                scenario.title
+            );
             scenario.reproduced = vec![Condition {
-                checker: Some("membership".to_owned()),
+                checker: Some("availability".to_owned()),
                 ..Condition::default()
             }];
             let file = folder.path().join(format!("{system}-{number}.yaml"));
@@ -169,7 +200,7 @@ fn the_kept_set_is_bounded_and_is_carried_without_what_a_build_lacks() {
     assert!(cues(&carried).contains(&entry("main.join")));
     let mut seen = observe(&Episode::of("", Change::Idle), "7");
     seen.watched.insert("main.other".to_owned());
-    assert_eq!(carried.learn(seen, None, false, 1), Signals::default());
+    assert!(!carried.learn(seen, false, 1));
     assert!(!carried.kept.is_empty() && !cues(&carried).contains(&entry("main.join")));
 }
 
@@ -192,24 +223,86 @@ fn a_finding_is_shrunk_to_the_fault_that_matters() {
         (join, &["main.needed", "main.b"]),
         (Change::Remove(3), &[]),
     ];
+    let fails = |trial: &Trial| matches!(trial, Trial::Episode(tried) if tried.faults().any(|(_, fault)| fault.cue == entry("main.needed")));
+    assert_shrinks(
+        &vocabulary,
+        [episode(&rounds), needed].map(Trial::Episode),
+        &fails,
+        20,
+    );
+}
+
+#[test]
+fn a_play_is_shrunk_to_the_move_that_matters() {
+    let vocabulary = vocabulary("dqlite@app");
+    let stall = |class: &str| Move::Stall {
+        class: class.to_owned(),
+        target: Victim::Leader,
+    };
+    let mut found = play(&vocabulary, 0, false);
+    found.moves[5] = stall("x:n1,kill");
+    assert_eq!(found.scenario(&vocabulary), None);
+    found.moves[5] = stall("needed");
+    let needed = Play {
+        moves: vec![stall("needed")],
+        variations: Vec::new(),
+        ..found.clone()
+    };
+    let fails = |trial: &Trial| matches!(trial, Trial::Play(tried) if tried.moves.contains(&stall("needed")));
+    assert_shrinks(&vocabulary, [found, needed].map(Trial::Play), &fails, 30);
+}
+
+fn assert_shrinks(
+    vocabulary: &Vocabulary,
+    [found, needed]: [Trial; 2],
+    fails: &dyn Fn(&Trial) -> bool,
+    max_tries: usize,
+) {
     let mut finding = Finding {
         signature: Signature::default(),
         is_known: false,
         found_ms: 0,
         versions: String::new(),
-        episode: episode(&rounds),
+        trial: found.clone(),
         tries: Vec::new(),
     };
-    while let Some((proposal, tried)) = finding.progress(&vocabulary).next {
-        assert!(finding.shares_try(&episode(&rounds), &proposal, &vocabulary));
-        assert!(!finding.shares_try(&needed, &proposal, &vocabulary));
-        let outcome = match tried.faults().any(|(_, it)| it.cue == entry("main.needed")) {
-            true => Recurrence::Reproduced,
-            false => Recurrence::Missed,
+    while let Some((proposal, tried)) = finding.progress(vocabulary).next {
+        assert!(finding.shares_try(&found, &proposal, vocabulary));
+        assert!(!finding.shares_try(&needed, &proposal, vocabulary));
+        let outcome = if fails(&tried) {
+            Recurrence::Reproduced
+        } else {
+            Recurrence::Missed
         };
         finding.tries.push(FindingTry::new(&proposal, outcome));
-        assert!(finding.tries.len() < 20);
+        assert!(finding.tries.len() < max_tries);
+        finding = serde_json::from_value(serde_json::json!(finding)).unwrap();
     }
-    let progress = finding.progress(&vocabulary);
+    let progress = finding.progress(vocabulary);
     assert_eq!((progress.smallest, progress.rate.seen), (needed, 3));
+}
+
+#[test]
+fn slow_runs_get_no_more_than_their_share_and_lanes_cover_every_workload() {
+    let (vocabulary, mut spent) = (vocabulary("dqlite"), BTreeMap::new());
+    for _ in 0..80 {
+        let kind = next_kind(&vocabulary, &[], &spent, &[]);
+        spent.entry(kind).or_default().add(
+            1,
+            if kind == RunKind::Episodes {
+                50_000
+            } else {
+                10_000
+            },
+        );
+    }
+    assert_eq!(
+        Vec::from_iter(spent.values().map(|own| own.runs)),
+        [5, 60, 15]
+    );
+    let lanes = (0..8).map(|turn| play(&vocabulary, turn, true));
+    assert_eq!(
+        BTreeSet::from_iter(lanes.map(|own| (own.workload, own.has_changes))).len(),
+        8
+    );
 }

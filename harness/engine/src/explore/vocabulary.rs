@@ -1,16 +1,21 @@
-//! What episodes may consist of: the changes, faults and settings that `harness run` accepts for this system and lab.
+//! What runs may consist of: the changes, faults and settings that `harness run` accepts for this system and lab.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Arc,
+};
 
+use harness_capabilities::Capabilities;
 use harness_core::membership::{FailBy, procedure::Procedure};
 use harness_nemesis::{
     fault::{AtFunction, Fault},
     faults,
     plan::parse_trigger,
 };
-use harness_report::campaign::Configuration;
+use harness_report::campaign::{Configuration, exploration::Exploration};
 use harness_run::scenario::file::ScenarioFile;
-use harness_workloads::systems::OptionValues;
+use harness_workloads::{systems::OptionValues, workload::membership};
 use serde_json::Value;
 
 use super::episode::{Change, Cue, Episode, Injection, Victim};
@@ -18,13 +23,15 @@ use crate::{
     campaign::plan, failure::Failure, options::declared, request::RunRequest, run::PreparedRun,
 };
 
+pub const CUT: &str = "partition";
+pub const STALL: &str = "stall-io";
 /// Those that the system, the lab and the setting allow are used.
 const DEFAULT_FAULTS: [&str; 7] = [
     "kill",
-    "partition",
+    CUT,
     "pause",
     "stop",
-    "stall-io",
+    STALL,
     "lose-writes",
     "power-cut",
 ];
@@ -42,13 +49,31 @@ pub const MAX_DELAY_MS: u64 = 2000;
 #[derive(Clone, Debug)]
 pub struct Setting {
     pub label: String,
-    options: BTreeMap<String, Value>,
+    pub options: BTreeMap<String, Value>,
     pub initial: usize,
     pub faults: Vec<String>,
 }
 
+/// One of the system's own settings. A play combines several.
+#[derive(Clone)]
+pub struct Variation {
+    pub label: String,
+    pub options: BTreeMap<String, Value>,
+    pub voters: usize,
+    /// Not if the system spreads a change more slowly than its sources must agree.
+    pub allows_changes: bool,
+}
+
 #[derive(Clone)]
 pub struct Vocabulary {
+    pub all_nodes: Vec<String>,
+    pub variations: Vec<Variation>,
+    /// The data workloads.
+    pub workloads: Vec<&'static str>,
+    /// The most that the plain setting has.
+    pub voters: usize,
+    pub capabilities: Capabilities,
+
     /// Without the canary, which the run needs for its final probes.
     pub nodes: Vec<String>,
     pub settings: Vec<Setting>,
@@ -65,7 +90,16 @@ pub fn with_options(request: &RunRequest, options: &[(&str, &str)]) -> RunReques
     options.iter().fold(request.clone(), with)
 }
 
-fn fault_of(kind: &str) -> Option<&'static Fault> {
+fn label(options: &[(&str, &str)]) -> String {
+    Vec::from_iter(
+        options
+            .iter()
+            .map(|(name, value)| format!("{name} {value}")),
+    )
+    .join(", ")
+}
+
+pub fn fault_of(kind: &str) -> Option<&'static Fault> {
     kind.split('/').next().and_then(faults::named)
 }
 
@@ -75,12 +109,13 @@ pub fn acts_at_entries(kind: &str) -> bool {
 }
 
 impl Vocabulary {
-    /// `faults` replaces the default kinds. Fails if a run with these options is refused, or one of these faults.
+    /// Fails if a run with these options is refused, or one of the faults that the exploration names.
     pub fn new(
         configuration: &Configuration,
         lab: Option<&Path>,
-        faults: &[String],
+        exploration: &Exploration,
     ) -> Result<Self, Failure> {
+        let faults = &exploration.faults[..];
         let request = plan::request(configuration, 0, lab);
         let prepared = PreparedRun::new(&request)?;
         let mut nodes = prepared.node_names();
@@ -105,12 +140,40 @@ impl Vocabulary {
             )
         };
         let system = prepared.config.system;
-        let single = COMMON_SETTINGS.iter().chain(system.settings);
-        let layered = system.settings.iter().map(|own| [*own, LAYER].concat());
+        let is_fixed = |(name, _): &(&str, &str)| {
+            configuration.options.contains_key(*name)
+                && exploration.short_timers.iter().all(|timer| timer != name)
+        };
+        let timing = |run: &PreparedRun| run.config.configured.on(&[]).timing();
+        let voters = |run: &PreparedRun| {
+            timing(run)
+                .and_then(|timing| timing.max_voters)
+                .unwrap_or(usize::MAX)
+        };
+        let (mut variations, mut own_settings) = (Vec::new(), Vec::new());
+        for options in system
+            .settings
+            .iter()
+            .filter(|options| !options.iter().any(is_fixed))
+        {
+            let Ok(run) = PreparedRun::new(&with_options(&request, options)) else {
+                continue;
+            };
+            let allows_changes =
+                timing(&run).is_none_or(|timing| timing.heartbeat <= timing.settle);
+            own_settings.extend(allows_changes.then_some(*options));
+            variations.push(Variation {
+                label: label(options),
+                options: scenario_options(&with_options(&RunRequest::default(), options))?,
+                voters: voters(&run),
+                allows_changes,
+            });
+        }
+        let single = COMMON_SETTINGS.iter().chain(&own_settings);
+        let layered = own_settings.iter().map(|own| [*own, LAYER].concat());
         let others = single.map(|options| options.to_vec()).chain(layered);
         let mut settings = Vec::new();
         for options in [Vec::new()].into_iter().chain(others) {
-            let is_fixed = |(name, _): &(&str, &str)| configuration.options.contains_key(*name);
             let varied = with_options(&request, &options);
             let own = options.iter().find(|(name, _)| *name == "initial");
             let own = own.and_then(|(_, count)| count.parse().ok());
@@ -120,14 +183,11 @@ impl Vocabulary {
             {
                 continue;
             }
-            let label = options
-                .iter()
-                .map(|(name, value)| format!("{name} {value}"));
             let offered = kinds
                 .iter()
                 .filter(|kind| with_fault(&varied, kind).is_ok());
             settings.push(Setting {
-                label: Vec::from_iter(label).join(", "),
+                label: label(&options),
                 faults: offered.cloned().collect(),
                 options: scenario_options(&varied)?,
                 initial: own.unwrap_or(initial),
@@ -152,14 +212,34 @@ impl Vocabulary {
         let mut join_failures = system.join_failures.to_vec();
         // Such a join may wait for minutes, which is no hang. A partition tries the same, and is known as a fault.
         join_failures.retain(|by| *by != FailBy::UnreachableMember);
+        let workloads = system
+            .offered_workloads()
+            .into_iter()
+            .map(|workload| workload.name);
         Ok(Self {
             settings,
+            variations,
+            all_nodes: prepared.node_names(),
+            voters: voters(&prepared),
+            capabilities: prepared.config.configured.on(&[]).capabilities(),
+            workloads: workloads
+                .filter(|name| *name != membership::DESCRIPTOR.name)
+                .collect(),
             join_failures,
             procedures: Procedure::ALL.iter().filter(is_offered).copied().collect(),
             restores: prepared.config.gains_by_restoring(),
             plain_run: Arc::new(prepared),
             nodes,
         })
+    }
+
+    /// The kinds that some setting offers.
+    pub fn faults(&self) -> Vec<String> {
+        let all = self
+            .settings
+            .iter()
+            .flat_map(|setting| setting.faults.clone());
+        BTreeSet::from_iter(all).into_iter().collect()
     }
 
     pub fn setting(&self, episode: &Episode) -> Option<&Setting> {
@@ -184,32 +264,70 @@ impl Vocabulary {
             .chain(procedures)
     }
 
-    /// Each change and each setting once, without faults. They show which triggers there are.
+    /// Each change once, the repairs after a failed join and a dead member, and each setting with a join, a failed
+    /// join and a removal. They show which triggers there are.
     pub fn survey(&self) -> Vec<Episode> {
         let initial = self.settings.first().map_or(INITIAL, |plain| plain.initial);
-        // The first node leads a new cluster.
-        let changes = [Change::Idle, Change::Remove(0)].into_iter();
-        let changes = changes
-            .chain(self.changes_of(initial))
-            .chain(self.changes_of(initial - 1));
-        let settings = self.settings.iter().skip(1);
-        let settings = settings.map(|it| Episode::of(&it.label, Change::Join(it.initial, None)));
-        let all = changes
-            .map(|change| Episode::of("", change))
-            .chain(settings);
-        // Families and settings take turns, so that a short search has seen some of each.
-        let mut turns = BTreeMap::new();
-        let with_turn = |episode: Episode| {
-            let family = episode.rounds[0].change.family();
-            let turn = turns
-                .entry((family, episode.setting.is_empty()))
-                .or_insert(0);
-            *turn += 1;
-            (*turn, episode)
+        let (last, plain) = (initial - 1, |change| Episode::of("", change));
+        let mut forced = plain(Change::Remove(last)).then(Change::ForceRemove(last));
+        forced.rounds[0].faults.push(Injection {
+            kind: "kill".to_owned(),
+            target: Victim::Node(last),
+            cue: Cue::Before,
+            duration_ms: DURATIONS_MS[2],
+        });
+        let failed = |node| {
+            self.join_failures
+                .iter()
+                .map(move |by| Change::Join(node, Some(*by)))
         };
-        let mut all = Vec::from_iter(all.filter(|episode| self.offers(episode)).map(with_turn));
-        all.sort_by_key(|(turn, _)| *turn);
-        all.into_iter().map(|(_, episode)| episode).collect()
+        // The first node leads a new cluster.
+        let mut all = vec![
+            plain(Change::Idle),
+            plain(Change::Remove(0)),
+            forced.clone(),
+            plain(Change::Remove(last)).then(Change::Join(last, None)),
+        ];
+        all.extend(
+            self.changes_of(initial)
+                .chain(self.changes_of(last))
+                .map(plain),
+        );
+        all.push(forced.then(Change::Join(last, None)));
+        all.extend(failed(initial).take(1).map(|join| {
+            plain(join)
+                .then(Change::ForceRemove(initial))
+                .then(Change::Join(initial, None))
+        }));
+        for turn in 0..self.join_failures.len() + 2 {
+            for setting in self.settings.iter().skip(1) {
+                let mut changes = [Change::Join(setting.initial, None)]
+                    .into_iter()
+                    .chain(failed(setting.initial))
+                    .chain([Change::Remove(0)]);
+                // The layer does not change what the system does.
+                let change = changes
+                    .nth(turn)
+                    .filter(|_| turn == 0 || setting.faults == self.settings[0].faults);
+                all.extend(change.map(|change| Episode::of(&setting.label, change)));
+            }
+        }
+        // Families and settings take turns, so that a short search has seen some of each.
+        let (mut turns, mut ordered) = (BTreeMap::new(), BTreeMap::new());
+        for episode in all.into_iter().filter(|episode| self.offers(episode)) {
+            let change = episode.rounds[0].change;
+            let turn = turns
+                .entry(episode.setting.is_empty().then(|| change.family()))
+                .or_insert(0);
+            // Procedures are slow, and rare in use.
+            *turn += if matches!(change, Change::Procedure(..)) {
+                4
+            } else {
+                1
+            };
+            ordered.insert((*turn, ordered.len()), episode);
+        }
+        ordered.into_values().collect()
     }
 
     /// Whether the episode can run here. One that is not offered, as from another's file, must not be used.
@@ -230,8 +348,8 @@ impl Vocabulary {
 
     fn offers_fault(&self, setting: &Setting, fault: &Injection) -> bool {
         let fits_target = match fault.target {
-            Victim::Mute(_) | Victim::Deaf(_) => fault.kind == "partition",
-            Victim::All => fault.kind != "partition",
+            Victim::Mute(_) | Victim::Deaf(_) => fault.kind == CUT,
+            Victim::All => fault.kind != CUT,
             _ => true,
         };
         let fits_cue = match &fault.cue {
@@ -253,7 +371,7 @@ impl Vocabulary {
 
     /// The scenario of an offered episode, without conditions.
     pub fn scenario(&self, episode: &Episode) -> Option<ScenarioFile> {
-        let setting = self.setting(episode)?;
+        let setting = self.setting(episode).filter(|_| self.offers(episode))?;
         Some(ScenarioFile {
             title: episode.describe(&self.nodes),
             options: setting.options.clone(),

@@ -27,6 +27,47 @@ pub enum Strategy {
     Random,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum RunKind {
+    Episodes,
+    Plays,
+    Lanes,
+}
+
+/// What the runs of one kind have had of the labs.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Spending {
+    pub runs: u64,
+    pub spent_ms: u64,
+}
+
+impl Spending {
+    pub fn add(&mut self, runs: u64, spent_ms: u64) {
+        self.runs = self.runs.saturating_add(runs);
+        self.spent_ms = self.spent_ms.saturating_add(spent_ms);
+    }
+}
+
+/// Something rare that raft must handle, with the number of runs that reached it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Situation {
+    pub words: String,
+    pub runs: u64,
+}
+
+impl Situation {
+    pub fn new(words: &str, runs: u64) -> Self {
+        Self {
+            words: words.to_owned(),
+            runs,
+        }
+    }
+}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Exploration {
     pub strategy: Strategy,
@@ -39,6 +80,15 @@ pub struct Exploration {
     pub max_episodes: Option<usize>,
     /// Carries the kept episodes from one exploration to the next.
     pub kept_file: Option<PathBuf>,
+    /// Empty for all.
+    #[serde(default)]
+    pub kinds: Vec<RunKind>,
+    /// Whether the first new finding ends it.
+    #[serde(default)]
+    pub stops_at_first: bool,
+    /// The timers among its options that the user did not give, which settings may vary.
+    #[serde(default)]
+    pub short_timers: Vec<String>,
     #[serde(default)]
     pub omitted: OmittedEpisodes,
     #[serde(flatten)]
@@ -85,6 +135,11 @@ pub struct ExplorationResult {
     pub findings: Vec<FindingSummary>,
     /// What could not be watched or tried.
     pub notes: Vec<String>,
+    #[serde(default)]
+    pub spent: BTreeMap<RunKind, Spending>,
+    /// Empty if the system has no files of raft that the harness reads.
+    #[serde(default)]
+    pub situations: Vec<Situation>,
 }
 
 /// How much of one kind of feedback was reached over time.
@@ -102,6 +157,8 @@ pub struct FindingSummary {
     pub words: String,
     pub is_known: bool,
     pub found_ms: u64,
+    #[serde(default)]
+    pub checker: String,
     /// The smallest one that failed so.
     pub episode: String,
     /// Of the replays on fresh clusters.
@@ -157,6 +214,35 @@ impl ExplorationResult {
         });
     }
 
+    /// The runs of each kind, and the situations that none of them reached.
+    pub(super) fn facts(&self) -> Vec<String> {
+        let spent = self.spent.iter().map(|(kind, spent)| {
+            let noun = match kind {
+                RunKind::Episodes => "episode",
+                RunKind::Plays => "play",
+                RunKind::Lanes => "lane run",
+            };
+            format!(
+                "{} in {}",
+                number::counted(spent.runs, noun),
+                duration(spent.spent_ms)
+            )
+        });
+        let never = self
+            .situations
+            .iter()
+            .filter(|situation| situation.runs == 0)
+            .map(|situation| situation.words.clone());
+        let lists = [
+            ("time of the labs", Vec::from_iter(spent)),
+            ("never reached", never.collect()),
+        ];
+        let lists = lists.iter().filter(|(_, items)| !items.is_empty());
+        lists
+            .map(|(heading, items)| format!("{heading}: {}", items.join(", ")))
+            .collect()
+    }
+
     /// For example `reached 120 states of membership, 80 functions; 31 episodes kept`.
     pub fn reached(&self) -> String {
         let curves = self.curves.iter();
@@ -182,7 +268,12 @@ impl FindingSummary {
             (.., true) => format!("reproduced in {}, and shrunk", self.rate),
             _ => format!("reproduced in {}; it may be smaller", self.rate),
         };
-        format!("found after {}; {then}", duration(self.found_ms))
+        let by = if self.checker.is_empty() { "" } else { " by " };
+        format!(
+            "found after {} s{by}{}; {then}",
+            self.found_ms / 1000,
+            self.checker
+        )
     }
 
     pub fn command(&self) -> String {

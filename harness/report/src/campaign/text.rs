@@ -177,13 +177,14 @@ impl CampaignSummary {
         let unlisted = unlisted.map(|count| {
             format!(
                 "{} showed nothing new; such are only counted",
-                counted(count as u64, "episode")
+                counted(count as u64, "run")
             )
         });
         let facts = missed
             .into_iter()
             .chain(unlisted)
-            .chain([exploration.result.reached()]);
+            .chain([exploration.result.reached()])
+            .chain(exploration.result.facts());
         facts
             .chain(exploration.result.notes.iter().cloned())
             .collect()

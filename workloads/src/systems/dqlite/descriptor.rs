@@ -65,6 +65,13 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     settings: &[
         &[(app::THRESHOLD.name, "4"), (app::TRAILING.name, "4")],
         &[(app::STAND_BYS.name, "0")],
+        &[(app::THRESHOLD.name, "8"), (app::TRAILING.name, "512")],
+        &[(app::VOTERS.name, "5")],
+        // Roles stay as they are assigned.
+        &[
+            (app::ROLES_INTERVAL.name, "10m"),
+            (SETTLE_OPTION.name, "45s"),
+        ],
     ],
     by_hand: &[
         [

@@ -86,7 +86,10 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     log_errors: &[],
     checkers: |_| Vec::new(),
     short_timers: &[("heartbeat", "1s")],
-    settings: &[&[("hooks", "pre-join=2s,pre-remove=2s")]],
+    settings: &[
+        &[("hooks", "pre-join=2s,pre-remove=2s")],
+        &[("heartbeat", "10s")],
+    ],
     // The commands of the library's own example.
     by_hand: &[
         ["join", "a member", "microctl tokens add {node}"],
