@@ -196,7 +196,7 @@ pub fn change(f: &str) -> Option<(ChangeKind, Purpose)> {
 
 /// Whether operations of this kind change the cluster: joins, removes and procedures.
 pub fn is_change_or_procedure(f: &str) -> bool {
-    change(f).is_some() || procedure::Procedure::from_word(f).is_some()
+    change(f).is_some() || procedure::named(f).is_some()
 }
 
 /// The joins and removes that an operation makes, each with its member. A procedure can remove several.

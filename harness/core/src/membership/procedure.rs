@@ -29,6 +29,7 @@ use crate::{
     history::{Operation, Outcome},
     meta::Meta,
     named::words,
+    registered::Registered,
 };
 
 /// The field of `workload_options` that lists the procedures which the run was to do.
@@ -37,10 +38,13 @@ pub const OPTION: &str = "procedures";
 pub const FINISH: &str = "finish";
 /// After the recovery, reads a member's [`Inspection`].
 pub const INSPECT: &str = "inspect";
+/// In the value of a procedure that [`Procedure`] does not name: what the product showed of its effect.
+pub const EVIDENCE: &str = "evidence";
 /// The distance between a node's two addresses.
 const ADDRESS_OFFSET: u32 = 100;
 
 words! {
+    /// The procedures that checkers have rules for. It is released, so a further one has only a name: see [`named`].
     Procedure {
         Upgrade = "upgrade",
         Lose = "lose",
@@ -59,9 +63,37 @@ impl Procedure {
     }
 }
 
+/// The names of the procedures that this process can do. Installing a registry fills it.
+pub static NAMES: Registered<&str> = Registered::new(Vec::new);
+
+/// `f`, if operations of that kind are procedures.
+pub fn named(f: &str) -> Option<&'static str> {
+    let added = || {
+        NAMES
+            .all()
+            .iter()
+            .map(|name| **name)
+            .find(|name| *name == f)
+    };
+    Procedure::from_word(f)
+        .map(Procedure::as_str)
+        .or_else(added)
+}
+
+/// Whether the operation is a procedure that may have had an effect.
+pub fn was_begun(operation: &Operation) -> bool {
+    named(&operation.f).is_some() && !is_not_begun(operation.outcome, operation.error.as_deref())
+}
+
 /// The procedures that a run was to do.
+pub fn planned_names(meta: &Meta) -> impl Iterator<Item = &str> {
+    let names = meta.workload_options[OPTION].as_array();
+    names.into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// Those of them that [`Procedure`] names.
 pub fn planned(meta: &Meta) -> Vec<Procedure> {
-    Vec::deserialize(&meta.workload_options[OPTION]).unwrap_or_default()
+    Vec::from_iter(planned_names(meta).filter_map(Procedure::from_word))
 }
 
 /// The name that `rename` gives a node's member.
@@ -184,7 +216,7 @@ pub struct Agenda {
     /// All nodes of the lab, since those that stand by are upgraded too.
     nodes: Vec<String>,
     /// The procedure that has not succeeded yet.
-    repeated: Option<(Procedure, ProcedureValue)>,
+    repeated: Option<(&'static str, ProcedureValue)>,
     /// Lost members, and whether each has been removed.
     lost: BTreeMap<String, bool>,
     /// The newest release, and the nodes that have it.
@@ -207,7 +239,7 @@ impl Agenda {
 
     pub fn add(&mut self, operation: &Operation) {
         let f = &*operation.f;
-        if [JOIN, REMOVE].contains(&f) || Procedure::from_word(f).is_some() {
+        if [JOIN, REMOVE].contains(&f) || named(f).is_some() {
             let error = operation.error.as_deref();
             self.record(f, &operation.input, operation.outcome, error);
         }
@@ -219,7 +251,7 @@ impl Agenda {
             return;
         }
         let is_ok = outcome == Outcome::Ok;
-        let Some(procedure) = Procedure::from_word(f) else {
+        let Some(name) = named(f) else {
             let member = input["member"].as_str().unwrap_or_default();
             match (f, self.lost.get_mut(member)) {
                 (JOIN, Some(_)) if is_ok => drop(self.lost.remove(member)),
@@ -232,28 +264,28 @@ impl Agenda {
             return;
         };
         let value = ProcedureValue::deserialize(input).unwrap_or_default();
-        match procedure {
-            Procedure::Upgrade => {
+        match Procedure::from_word(f) {
+            Some(Procedure::Upgrade) => {
                 self.upgraded.take_if(|(to, _)| *to != value.to);
                 let (_, done) = self
                     .upgraded
                     .get_or_insert_with(|| (value.to.clone(), BTreeSet::new()));
                 done.extend(value.nodes().filter(|_| is_ok).cloned());
             }
-            Procedure::Rebuild if is_ok => drop(self.lost.remove(&value.member)),
-            Procedure::Lose | Procedure::Rebuild => {
+            Some(Procedure::Rebuild) if is_ok => drop(self.lost.remove(&value.member)),
+            Some(Procedure::Lose | Procedure::Rebuild) => {
                 self.lost
                     .extend(value.nodes().map(|name| (name.clone(), false)));
             }
-            _ if is_ok => {
-                self.repeated.take_if(|(earlier, _)| *earlier == procedure);
-                if procedure == Procedure::Recover {
+            procedure if is_ok => {
+                self.repeated.take_if(|(earlier, _)| *earlier == name);
+                if procedure == Some(Procedure::Recover) {
                     self.lost.retain(|name, _| !value.others.contains(name));
                 }
             }
             _ => {
                 let guarded = false;
-                self.repeated = Some((procedure, ProcedureValue { guarded, ..value }));
+                self.repeated = Some((name, ProcedureValue { guarded, ..value }));
             }
         }
     }
@@ -266,7 +298,7 @@ impl Agenda {
     /// The next operation: its `f` and its value.
     pub fn next(&self) -> Option<(&'static str, Value)> {
         if let Some((procedure, value)) = &self.repeated {
-            return Some((procedure.as_str(), json!(value)));
+            return Some((procedure, json!(value)));
         }
         if let Some((member, is_removed)) = self.lost.first_key_value() {
             return Some(match is_removed {
