@@ -119,11 +119,7 @@ impl Checker for Availability {
             }
         }
         if attempts.is_empty() {
-            return CheckResult::new(
-                self.name(),
-                Verdict::Unknown,
-                "no node was tried after healing",
-            );
+            return CheckResult::unknown(self.name(), "no node was tried after healing");
         }
         let states: BTreeMap<&str, NodeRecovery> = attempts
             .iter()
@@ -289,7 +285,7 @@ impl Availability {
                 NodeRecovery::Never => format!("no write in the {limit} s"),
                 NodeRecovery::Late(after) => format!("a write only {:.2} s", seconds(*after)),
                 NodeRecovery::CutOff => {
-                    result.notes.push(words::note(
+                    result.note(
                         "cut-off",
                         Severity::Error,
                         format!(
@@ -297,7 +293,7 @@ impl Availability {
                             words::plural(attempts.len(), "attempt", "attempts"),
                             describe_answer(attempts)
                         ),
-                    ));
+                    );
                     continue;
                 }
                 NodeRecovery::Unreached(why) => {
@@ -336,9 +332,7 @@ impl Availability {
                 _ if was_target => format!("{node} did not come back."),
                 _ => format!("{node} accepts no write."),
             };
-            result
-                .notes
-                .push(words::note("not-recovered", Severity::Error, story.clone()));
+            result.note("not-recovered", Severity::Error, story.clone());
             let shown = [
                 refused,
                 attempts.first().copied(),
@@ -369,16 +363,12 @@ impl Availability {
                 ((*node).to_owned(), value)
             })
             .collect();
-        result
-            .figures
-            .insert("recovery_ms_by_node".to_owned(), by_node.into());
-        result.figures.insert(
-            "recovery_max_ms".to_owned(),
-            json!(recovered.iter().max().map(|after| ms(*after))),
+        result.set_figure("recovery_ms_by_node", by_node);
+        result.set_figure(
+            "recovery_max_ms",
+            recovered.iter().max().map(|after| ms(*after)),
         );
-        result
-            .figures
-            .insert("recovery_timeout_ms".to_owned(), json!(timeout_ms));
+        result.set_figure("recovery_timeout_ms", timeout_ms);
         words::finish(result)
     }
 }

@@ -118,7 +118,7 @@ impl Bank {
             .count();
         if reads.is_empty() {
             let why = "no read succeeded: no total was seen";
-            let mut result = CheckResult::new(self.name(), Verdict::Unknown, why);
+            let mut result = CheckResult::unknown(self.name(), why);
             words::nothing_judged(&mut result, input.history);
             return result;
         }
@@ -179,11 +179,11 @@ impl Bank {
             );
         }
         if let Some(total) = inferred {
-            result.notes.push(words::note(
+            result.note(
                 "total-inferred",
                 Severity::Warning,
                 format!("the total was not given: assuming that of the first read, {total}"),
-            ));
+            );
         }
         report_violations(&mut result, violations, operations);
         result.looked_at = reads.len() as u64;
@@ -192,18 +192,14 @@ impl Bank {
             .take(TOTALS_LIMIT)
             .map(|(time, total)| json!({"time_ns": time, "total": total.to_string().parse::<i64>().unwrap_or(i64::MAX)}))
             .collect();
-        for (name, value) in [
-            ("read_count", json!(judged)),
-            ("transfer_count", json!(transfers)),
-            (
-                "expected_total",
-                json!(rules.total.and_then(|total| i64::try_from(total).ok())),
-            ),
-            ("totals_over_time", timeline.into()),
-            ("total_changes", json!(totals.len().saturating_sub(1))),
-        ] {
-            result.figures.insert(name.to_owned(), value);
-        }
+        result.set_figure("read_count", judged);
+        result.set_figure("transfer_count", transfers);
+        result.set_figure(
+            "expected_total",
+            rules.total.and_then(|total| i64::try_from(total).ok()),
+        );
+        result.set_figure("totals_over_time", timeline);
+        result.set_figure("total_changes", totals.len().saturating_sub(1));
         words::finish(result)
     }
 }
@@ -351,7 +347,7 @@ fn conclude(
 ) -> CheckResult {
     if violations.is_empty() {
         if reads == 0 {
-            return CheckResult::new(name, Verdict::Unknown, "no read gave balances");
+            return CheckResult::unknown(name, "no read gave balances");
         }
         let total = total.map_or_else(String::new, |total| total.to_string());
         let summary = format!(
@@ -394,7 +390,7 @@ fn report_violations(
             continue;
         };
         let clock = TimeFormatter::spanning([0, end_ns(first.read)]);
-        result.notes.push(words::note(
+        result.note(
             kind,
             Severity::Error,
             format!(
@@ -403,7 +399,7 @@ fn report_violations(
                 clock.at(end_ns(first.read)),
                 first.text
             ),
-        ));
+        );
         // The first and the worst.
         let mut shown: Vec<&BadBalances<'_>> = vec![first];
         let mut by_size = of_kind.clone();

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 
 use harness_core::{
     history::{Operation, Outcome},
-    verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
 };
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -26,7 +26,7 @@ use crate::{
     keyed::{self, ValueRole, ValueShape},
     reply::Types,
     selftest::{
-        family::{Bug, Family, Judge},
+        family::{Bug, Family},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
@@ -47,7 +47,6 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESS_LIMIT: usize = 3;
 /// Estimated memory per write.
 const WRITE_BYTES: usize = 96;
 
@@ -77,9 +76,8 @@ impl CausalReverse {
         for operation in operations {
             let tried = &*operation.f == "write" && operation.outcome != Outcome::Fail;
             if tried && writes.insert(&operation.input, operation).is_some() {
-                return CheckResult::new(
+                return CheckResult::unknown(
                     self.name(),
-                    Verdict::Unknown,
                     format!(
                         "{} is written more than once",
                         words::show(&operation.input)
@@ -88,11 +86,7 @@ impl CausalReverse {
             }
         }
         if let Err(limit) = budget.spend((writes.len() * WRITE_BYTES) as u64) {
-            return CheckResult::new(
-                self.name(),
-                Verdict::Unknown,
-                format!("{limit} while collecting writes"),
-            );
+            return CheckResult::unknown(self.name(), format!("{limit} while collecting writes"));
         }
         // Acknowledged writes in completion order.
         let mut ended: Vec<(u64, &Value, &Operation)> = writes
@@ -172,20 +166,14 @@ impl CausalReverse {
                 words::on_node(read),
                 clock.at(end_ns(read))
             );
-            result.notes.push(words::note(
+            let title = "A later write was seen without the earlier one.";
+            words::add_anomaly(
+                &mut result,
                 "causal-reverse",
-                Severity::Error,
-                story.clone(),
-            ));
-            if result.witnesses.len() < WITNESS_LIMIT {
-                result.witnesses.push(words::witness(
-                    "causal-reverse",
-                    "A later write was seen without the earlier one.",
-                    story,
-                    &[missing, latest, read],
-                    &[read.index],
-                ));
-            }
+                title,
+                story,
+                &[missing, latest, read],
+            );
         }
         if let Some(first) = malformed.first() {
             words::unreadable(
@@ -197,26 +185,16 @@ impl CausalReverse {
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
-        for (name, value) in [
-            ("read_count", json!(reads)),
-            ("write_count", json!(ended.len())),
-            ("reversed_count", json!(violations.len())),
-        ] {
-            result.figures.insert(name.to_owned(), value);
-        }
+        result.set_figure("read_count", reads);
+        result.set_figure("write_count", ended.len());
+        result.set_figure("reversed_count", violations.len());
         words::finish(result)
     }
 }
 
 fn planted_bugs() -> Family {
-    let judges = vec![Judge::new(CHECKER.name)];
     let bugs = vec![Bug::new("reversed").found_by(CHECKER.name, &["causal-reverse"])];
-    Family::of_operations(
-        "causal-reverse",
-        judges,
-        bugs,
-        object::histories::<SimulatedWrites>(),
-    )
+    object::family::<SimulatedWrites>(CHECKER.name, bugs)
 }
 
 /// Bug 0: a reader is not shown a write that had ended before a later one began.

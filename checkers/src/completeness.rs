@@ -83,7 +83,7 @@ impl Checker for Completeness {
             .map(|node| node.outages.len())
             .sum::<usize>();
         let count = json!(outages);
-        result.figures.insert("outage_count".to_owned(), count);
+        result.set_figure("outage_count", count);
         result.notes = gaps;
         result.notes.extend(answered_again(meta));
         result.notes.extend(not_running(meta));

@@ -26,7 +26,7 @@ use crate::{
     descriptor::names,
     keyed::{self, ValueRole, ValueShape},
     selftest::{
-        family::{Bug, Family, Judge},
+        family::{Bug, Family},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
@@ -46,8 +46,6 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     },
     planted: || vec![planted_bugs()],
 };
-
-const WITNESS_LIMIT: usize = 3;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
@@ -131,10 +129,8 @@ impl Counter {
                         operation.index,
                         words::show(&operation.input)
                     );
-                    let mut result = CheckResult::new(self.name(), Verdict::Unknown, &*why);
-                    result
-                        .notes
-                        .push(words::note("unreadable", Severity::Error, why));
+                    let mut result = CheckResult::unknown(self.name(), &*why);
+                    result.note("unreadable", Severity::Error, why);
                     return result;
                 };
                 adds += u64::from(ok);
@@ -149,11 +145,7 @@ impl Counter {
         if let Err(limit) =
             budget.spend((steps.len() * size_of::<(u64, CounterEvent<'_>)>()) as u64)
         {
-            return CheckResult::new(
-                self.name(),
-                Verdict::Unknown,
-                format!("{limit} while collecting reads"),
-            );
+            return CheckResult::unknown(self.name(), format!("{limit} while collecting reads"));
         }
         steps.sort_by_key(|(index, _)| *index);
         let (violations, largest) = walk(steps, reads);
@@ -189,42 +181,25 @@ impl Counter {
                 bounds.low,
                 bounds.high
             );
-            result
-                .notes
-                .push(words::note("out-of-bounds", Severity::Error, story.clone()));
-            if result.witnesses.len() < WITNESS_LIMIT {
-                result.witnesses.push(words::witness(
-                    "out-of-bounds",
-                    "A read of the counter is out of bounds.",
-                    story,
-                    &[read],
-                    &[read.index],
-                ));
-            }
+            let title = "A read of the counter is out of bounds.";
+            words::add_anomaly(&mut result, "out-of-bounds", title, story, &[read]);
         }
         if !read_attempted {
-            result.notes.push(words::note(
+            result.note(
                 "no-read",
                 Severity::Warning,
                 "no read was attempted, so a wrong sum could not be detected",
-            ));
+            );
         }
         if let Some(first) = malformed.first() {
             words::unreadable(&mut result, malformed.len(), first, "a whole number");
         } else if result.verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         }
-        for (name, value) in [
-            ("read_count", json!(reads)),
-            ("add_count", json!(adds)),
-            ("out_of_bounds_count", json!(violations.len())),
-            (
-                "largest_span",
-                json!(u64::try_from(largest).unwrap_or(u64::MAX)),
-            ),
-        ] {
-            result.figures.insert(name.to_owned(), value);
-        }
+        result.set_figure("read_count", reads);
+        result.set_figure("add_count", adds);
+        result.set_figure("out_of_bounds_count", violations.len());
+        result.set_figure("largest_span", u64::try_from(largest).unwrap_or(u64::MAX));
         words::finish(result)
     }
 }
@@ -267,17 +242,11 @@ fn walk(
 }
 
 fn planted_bugs() -> Family {
-    let judges = vec![Judge::new(CHECKER.name)];
     let bugs = vec![
         Bug::new("forgotten-add").found_by(CHECKER.name, &["out-of-bounds"]),
         Bug::new("double-add").found_by(CHECKER.name, &["out-of-bounds"]),
     ];
-    Family::of_operations(
-        "counter",
-        judges,
-        bugs,
-        object::histories::<SimulatedCounter>(),
-    )
+    object::family::<SimulatedCounter>(CHECKER.name, bugs)
 }
 
 const LAST_READS: usize = 2;

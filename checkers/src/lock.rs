@@ -22,7 +22,7 @@ use harness_core::{
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
     descriptor::CheckerInfo,
@@ -109,11 +109,7 @@ impl Checker for Lock {
             }
         }
         if let Err(limit) = budget.spend((acquired * HOLD_BYTES) as u64) {
-            return CheckResult::new(
-                self.name(),
-                Verdict::Unknown,
-                format!("{limit} while collecting owners"),
-            );
+            return CheckResult::unknown(self.name(), format!("{limit} while collecting owners"));
         }
         let mut overlaps = overlaps(&mut holds);
         overlaps.sort_by_key(|(_, second)| second.from);
@@ -188,12 +184,8 @@ impl Checker for Lock {
                 release,
             );
         }
-        result
-            .figures
-            .insert("acquired_count".to_owned(), json!(acquired));
-        result
-            .figures
-            .insert("two_owners_count".to_owned(), json!(overlaps.len()));
+        result.set_figure("acquired_count", acquired);
+        result.set_figure("two_owners_count", overlaps.len());
         names::qualify(words::finish(result), input, &["acquire", "release"])
     }
 }
@@ -226,9 +218,7 @@ fn report_violation(
     operations: &[&Operation],
     culprit: &Operation,
 ) {
-    result
-        .notes
-        .push(words::note(kind, Severity::Error, story.clone()));
+    result.note(kind, Severity::Error, story.clone());
     if result.witnesses.len() < WITNESS_LIMIT {
         result.witnesses.push(words::witness(
             kind,

@@ -28,7 +28,7 @@ use crate::{
     descriptor::names::{self, UnknownNames},
     reply::{self, Types},
     selftest::{
-        family::{Bug, Family, Judge},
+        family::{Bug, Family},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
@@ -273,14 +273,10 @@ impl Checker for LongFork {
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let mut grouped = group_reads(&input.history.operations);
         if let Err(limit) = budget.spend((grouped.micros * MICRO_BYTES) as u64) {
-            return CheckResult::new(
-                self.name(),
-                Verdict::Unknown,
-                format!("{limit} while collecting reads"),
-            );
+            return CheckResult::unknown(self.name(), format!("{limit} while collecting reads"));
         }
         if let Some(unfit) = grouped.unfit {
-            return CheckResult::new(self.name(), Verdict::Unknown, unfit);
+            return CheckResult::unknown(self.name(), unfit);
         }
         let mut forks = Vec::new();
         let mut compared = 0;
@@ -291,9 +287,8 @@ impl Checker for LongFork {
             }
         }
         if let Err(limit) = across(&grouped.groups, &mut forks, budget) {
-            return CheckResult::new(
+            return CheckResult::unknown(
                 self.name(),
-                Verdict::Unknown,
                 format!("{limit} while comparing reads of different keys"),
             );
         }
@@ -338,9 +333,7 @@ impl Checker for LongFork {
                 words::on_node(other),
                 clock.at(end_ns(other))
             );
-            result
-                .notes
-                .push(words::note("long-fork", Severity::Error, story.clone()));
+            result.note("long-fork", Severity::Error, story.clone());
             if result.witnesses.len() < WITNESS_LIMIT {
                 result.witnesses.push(words::witness(
                     "long-fork",
@@ -351,12 +344,8 @@ impl Checker for LongFork {
                 ));
             }
         }
-        result
-            .figures
-            .insert("read_count".to_owned(), json!(grouped.reads));
-        result
-            .figures
-            .insert("fork_count".to_owned(), json!(forks.len()));
+        result.set_figure("read_count", grouped.reads);
+        result.set_figure("fork_count", forks.len());
         grouped.unknown.qualify(
             words::finish(result),
             names::is_run(input.meta),
@@ -366,14 +355,8 @@ impl Checker for LongFork {
 }
 
 fn planted_bugs() -> Family {
-    let judges = vec![Judge::new(CHECKER.name)];
     let bugs = vec![Bug::new("fork").found_by(CHECKER.name, &["long-fork"])];
-    Family::of_operations(
-        "long-fork",
-        judges,
-        bugs,
-        object::histories::<SimulatedKeys>(),
-    )
+    object::family::<SimulatedKeys>(CHECKER.name, bugs)
 }
 
 /// Keys that are read together. Bug 0: a read sees a newer write but not an older one.

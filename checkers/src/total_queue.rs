@@ -216,11 +216,7 @@ impl TotalQueue {
         }
         let analysis = analyze(&input.history.operations);
         if let Err(limit) = budget.spend((analysis.values.len() * ENTRY_BYTES) as u64) {
-            return CheckResult::new(
-                self.name(),
-                Verdict::Unknown,
-                format!("{limit} while collecting values"),
-            );
+            return CheckResult::unknown(self.name(), format!("{limit} while collecting values"));
         }
         let acknowledged: usize = analysis
             .values
@@ -349,19 +345,12 @@ impl TotalQueue {
                 }
             }
         }
-        for (name, value) in [
-            ("acknowledged_count", json!(acknowledged)),
-            ("missing_count", json!(missing.len())),
-            ("lost_count", json!(lost)),
-            ("duplicated_count", json!(duplicated.len())),
-            ("unexpected_count", json!(unexpected.len())),
-            (
-                "unseen_dequeue_count",
-                analysis.unseen.map_or(Value::Null, |number| json!(number)),
-            ),
-        ] {
-            result.figures.insert(name.to_owned(), value);
-        }
+        result.set_figure("acknowledged_count", acknowledged);
+        result.set_figure("missing_count", missing.len());
+        result.set_figure("lost_count", lost);
+        result.set_figure("duplicated_count", duplicated.len());
+        result.set_figure("unexpected_count", unexpected.len());
+        result.set_figure("unseen_dequeue_count", analysis.unseen);
         words::finish(result)
     }
 }
@@ -382,9 +371,7 @@ fn report_violation(
         culprit.process,
         words::on_node(culprit)
     );
-    result
-        .notes
-        .push(words::note(kind, Severity::Error, story.clone()));
+    result.note(kind, Severity::Error, story.clone());
     let operations: Vec<&Operation> = others.iter().copied().chain([culprit]).collect();
     result.witnesses.push(words::witness(
         kind,

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use harness_core::{
     history::{Operation, Outcome},
-    verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
 };
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -19,7 +19,7 @@ use crate::{
     descriptor::names,
     reply::Types,
     selftest::{
-        family::{Bug, Family, Judge},
+        family::{Bug, Family},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
     verify::{self, Verifier},
@@ -37,7 +37,6 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESS_LIMIT: usize = 3;
 /// Estimated memory per identifier.
 const ENTRY_BYTES: usize = 64;
 
@@ -57,9 +56,8 @@ impl Checker for UniqueIds {
             .filter(|operation| &*operation.f == "generate")
             .collect();
         if let Err(limit) = budget.spend((attempts.len() * ENTRY_BYTES) as u64) {
-            return CheckResult::new(
+            return CheckResult::unknown(
                 self.name(),
-                Verdict::Unknown,
                 format!("{limit} while collecting identifiers"),
             );
         }
@@ -127,39 +125,19 @@ impl Checker for UniqueIds {
                 words::on_node(other),
                 clock.at(end_ns(other))
             );
-            result
-                .notes
-                .push(words::note("duplicated", Severity::Error, story.clone()));
-            if result.witnesses.len() < WITNESS_LIMIT {
-                result.witnesses.push(words::witness(
-                    "duplicated",
-                    "An identifier was handed out twice.",
-                    story,
-                    &[one, other],
-                    &[other.index],
-                ));
-            }
+            let title = "An identifier was handed out twice.";
+            words::add_anomaly(&mut result, "duplicated", title, story, &[one, other]);
         }
-        for (name, value) in [
-            ("attempt_count", json!(attempts.len())),
-            ("acknowledged_count", json!(acknowledged)),
-            ("duplicated_count", json!(twice.len())),
-        ] {
-            result.figures.insert(name.to_owned(), value);
-        }
+        result.set_figure("attempt_count", attempts.len());
+        result.set_figure("acknowledged_count", acknowledged);
+        result.set_figure("duplicated_count", twice.len());
         names::qualify(words::finish(result), input, &["generate"])
     }
 }
 
 fn planted_bugs() -> Family {
-    let judges = vec![Judge::new(CHECKER.name)];
     let bugs = vec![Bug::new("reused-id").found_by(CHECKER.name, &["duplicated"])];
-    Family::of_operations(
-        "unique-ids",
-        judges,
-        bugs,
-        object::histories::<SimulatedIds>(),
-    )
+    object::family::<SimulatedIds>(CHECKER.name, bugs)
 }
 
 /// Bug 0: an identifier is handed out again.

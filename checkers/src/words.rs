@@ -121,17 +121,11 @@ pub(crate) fn end_ns(operation: &Operation) -> u64 {
 
 /// The nodes of operations, each once, in order.
 pub(crate) fn nodes_of<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Vec<String> {
-    let mut nodes: Vec<String> = Vec::new();
-    for node in operations
+    let nodes = operations
         .into_iter()
-        .filter_map(|operation| operation.node.as_deref())
-    {
-        if !nodes.iter().any(|known| known == node) {
-            nodes.push(node.to_owned());
-        }
-    }
-    nodes.sort_unstable();
-    nodes
+        .filter_map(|operation| operation.node.as_deref());
+    let distinct = std::collections::BTreeSet::from_iter(nodes);
+    distinct.into_iter().map(str::to_owned).collect()
 }
 
 pub(crate) fn note(kind: &str, severity: Severity, text: impl Into<String>) -> Note {
@@ -208,7 +202,7 @@ pub(crate) fn undecidable<'a>(
     expected: &str,
 ) -> Option<CheckResult> {
     let first = malformed.next()?;
-    let mut result = CheckResult::new(checker, Verdict::Unknown, "");
+    let mut result = CheckResult::unknown(checker, "");
     unreadable(&mut result, 1 + malformed.count(), first, expected);
     Some(result)
 }
@@ -219,7 +213,7 @@ pub(crate) fn left_out(result: &mut CheckResult, kind: &str, text: String) {
         result.verdict = Verdict::Unknown;
         result.summary.clone_from(&text);
     }
-    result.notes.push(note(kind, Severity::Error, text));
+    result.note(kind, Severity::Error, text);
 }
 
 /// The value as an integer. Accepts `2.0`, since some JSON writers emit only floats.
@@ -241,14 +235,33 @@ pub(crate) fn finish(mut result: CheckResult) -> CheckResult {
     if result.notes.len() > NOTE_LIMIT {
         let more = result.notes.len() - (NOTE_LIMIT - 1);
         result.notes.truncate(NOTE_LIMIT - 1);
-        result.notes.push(note(
+        result.note(
             "more",
             Severity::Info,
             format!("and {} more notes", count(more)),
-        ));
+        );
     }
     result.witnesses.truncate(WITNESS_LIMIT);
     result
+}
+
+/// Witnesses that [`add_anomaly`] keeps.
+const ANOMALIES_SHOWN: usize = 3;
+
+/// Notes an anomaly, and gives the first few a witness. The last of the operations is the culprit.
+pub(crate) fn add_anomaly(
+    result: &mut CheckResult,
+    kind: &str,
+    title: &str,
+    story: String,
+    operations: &[&Operation],
+) {
+    result.note(kind, Severity::Error, &*story);
+    if result.witnesses.len() < ANOMALIES_SHOWN {
+        let culprit = operations.last().map(|last| last.index);
+        let shown = witness(kind, title, story, operations, culprit.as_slice());
+        result.witnesses.push(shown);
+    }
 }
 
 /// Builds a witness whose nodes and time span are those of the operations.

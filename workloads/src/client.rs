@@ -49,10 +49,7 @@ impl Completion {
 }
 
 pub(crate) fn op_error(kind: &str, message: impl Into<String>) -> OpError {
-    OpError {
-        kind: kind.to_owned(),
-        message: message.into(),
-    }
+    OpError::new(kind, message)
 }
 
 /// Why no client could be opened.

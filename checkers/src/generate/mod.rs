@@ -405,19 +405,13 @@ fn apply(
     if !spared && draw < parameters.fail {
         open.event_type = EventType::Fail;
         open.output = open.input.clone();
-        open.error = Some(OpError {
-            kind: "busy".to_owned(),
-            message: "simulated".to_owned(),
-        });
+        open.error = Some(OpError::new("busy", "simulated"));
         store.forget(&open.input);
         return;
     }
     if !spared && draw < parameters.fail + parameters.info {
         open.event_type = EventType::Info;
-        open.error = Some(OpError {
-            kind: "timeout".to_owned(),
-            message: "simulated".to_owned(),
-        });
+        open.error = Some(OpError::new("timeout", "simulated"));
         let took_effect: bool = rng.random();
         if took_effect {
             // The result is never observed, so it cannot carry the anomaly.
@@ -439,10 +433,7 @@ fn apply(
         Err(kind) => {
             open.event_type = EventType::Fail;
             open.output = open.input.clone();
-            open.error = Some(OpError {
-                kind: kind.to_owned(),
-                message: "simulated".to_owned(),
-            });
+            open.error = Some(OpError::new(kind, "simulated"));
             store.forget(&open.input);
         }
     }

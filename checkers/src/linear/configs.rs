@@ -135,7 +135,7 @@ const TABLE_FROM: usize = 12;
 const EMPTY: u32 = u32::MAX;
 
 /// A set of configurations in the order of their insertion, without those that another one dominates.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ConfigSet<const W: usize> {
     items: Vec<(SearchConfig<W>, u32)>,
     /// The next item with the same state and mask.
@@ -147,16 +147,6 @@ pub(crate) struct ConfigSet<const W: usize> {
 }
 
 impl<const W: usize> ConfigSet<W> {
-    pub fn new() -> Self {
-        Self {
-            items: Vec::new(),
-            chain: Vec::new(),
-            dead: Vec::new(),
-            dead_count: 0,
-            table: Vec::new(),
-        }
-    }
-
     pub fn clear(&mut self) {
         self.items.clear();
         self.chain.clear();

@@ -237,7 +237,7 @@ impl Checker for Linearizable {
             .collect();
         if operations.is_empty() {
             let why = "no operation to judge";
-            let mut result = CheckResult::new(self.name(), Verdict::Unknown, why);
+            let mut result = CheckResult::unknown(self.name(), why);
             words::nothing_judged(&mut result, input.history);
             return result;
         }
@@ -247,7 +247,7 @@ impl Checker for Linearizable {
                 self.options.model,
                 MODELS.join(", ")
             );
-            return CheckResult::new(self.name(), Verdict::Unknown, summary);
+            return CheckResult::unknown(self.name(), summary);
         }
         let kind = ObjectKind::from_name(&self.options.model);
         let by_key = match self.options.keyed {
@@ -313,18 +313,15 @@ impl Linearizable {
             match own.check_key(key, &views, input, budget) {
                 Ok(result) => tally.add(key, result),
                 Err((operation, error)) => {
-                    let mut result = CheckResult::new(
+                    let mut result = CheckResult::unknown(
                         self.name(),
-                        Verdict::Unknown,
                         format!(
                             "operation {operation} does not fit the model {}: {error}{}",
                             self.options.model,
                             fit::suggest_models(&self.options, &views, operation)
                         ),
                     );
-                    result
-                        .notes
-                        .push(words::note("model", Severity::Error, error.to_string()));
+                    result.note("model", Severity::Error, error.to_string());
                     return Some(result);
                 }
             }

@@ -15,7 +15,7 @@ use harness_core::{
     format,
     history::{Operation, Outcome},
     meta::Meta,
-    verdict::{Budget, CheckInput, CheckResult, HistoryBytes, Verdict},
+    verdict::{Budget, CheckInput, CheckResult, HistoryBytes},
 };
 use serde_json::Value;
 
@@ -251,7 +251,7 @@ impl Linearizable {
         let needed = format::estimate_lines(source.bytes) / 2 * OPERATION_BYTES;
         if let Err(limit) = budget.spend(needed as u64) {
             let summary = format!("{limit} before the first operation was read");
-            let unknown = CheckResult::new("linearizable", Verdict::Unknown, summary);
+            let unknown = CheckResult::unknown("linearizable", summary);
             return Some((unknown, Vec::new()));
         }
         let compact = compact::read(source.bytes, source.format, &reading)?;
@@ -274,7 +274,7 @@ impl Linearizable {
                 words::plural(keys.of_row.len(), "operation", "operations"),
                 words::plural(keys.rows.len(), "key", "keys")
             );
-            let unknown = CheckResult::new("linearizable", Verdict::Unknown, summary);
+            let unknown = CheckResult::unknown("linearizable", summary);
             return Some((unknown, compact.remarks));
         }
         clusters.walk(positions);

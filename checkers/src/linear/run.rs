@@ -66,9 +66,9 @@ impl<'a, S: SequentialSpec, const W: usize> SearchPass<'a, S, W> {
             state_ids: FastMap::default(),
             remembered: FastMap::default(),
             uses: Uses::new(),
-            frontier: ConfigSet::new(),
-            next: ConfigSet::new(),
-            seen: ConfigSet::new(),
+            frontier: ConfigSet::default(),
+            next: ConfigSet::default(),
+            seen: ConfigSet::default(),
             open_writes: Vec::new(),
             open_reads: Vec::new(),
             pending: Vec::new(),
@@ -412,7 +412,7 @@ impl<'a, S: SequentialSpec, const W: usize> SearchPass<'a, S, W> {
         self.remembered.clear();
         self.heap_bytes = 0;
         let mut numbers: FastMap<u32, u32> = FastMap::default();
-        let mut frontier = std::mem::replace(&mut self.frontier, ConfigSet::new());
+        let mut frontier = std::mem::replace(&mut self.frontier, ConfigSet::default());
         frontier.each_mut(|config, _| {
             let state = config.state;
             config.state = *numbers

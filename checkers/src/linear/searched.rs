@@ -63,10 +63,11 @@ impl Linearizable {
         lens: &RowInterpreter<'_>,
         rows: &[u32],
     ) -> Option<KeyProblem<S>> {
-        let observed = self.options.observing_failures.first().map(|kind| OpError {
-            kind: kind.clone(),
-            message: String::new(),
-        });
+        let observed = self
+            .options
+            .observing_failures
+            .first()
+            .map(|kind| OpError::new(kind.clone(), ""));
         let mut draft = ProblemBuilder::new(spec, rows.len());
         for row in rows {
             let row = &lens.compact.rows[*row as usize];

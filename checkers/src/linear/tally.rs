@@ -12,6 +12,7 @@ use super::{
 use crate::words;
 
 /// Results of all keys.
+#[derive(Default)]
 pub(super) struct KeyTally {
     looked_at: usize,
     keys: usize,
@@ -28,13 +29,7 @@ impl KeyTally {
     pub fn new(looked_at: usize) -> Self {
         Self {
             looked_at,
-            keys: 0,
-            judged: 0,
-            invalid: 0,
-            exhausted: Vec::new(),
-            figures: SearchStats::default(),
-            witnesses: Vec::new(),
-            kinds: HashMap::new(),
+            ..Self::default()
         }
     }
 

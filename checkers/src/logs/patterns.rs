@@ -42,11 +42,8 @@ const fn warning(
     regex: &'static str,
 ) -> Pattern {
     Pattern {
-        kind,
         severity: Severity::Warning,
-        title,
-        why,
-        regex,
+        ..error(kind, title, why, regex)
     }
 }
 

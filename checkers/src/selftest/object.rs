@@ -10,7 +10,7 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
-use super::family::{Simulate, SimulatedRun};
+use super::family::{Bug, Family, Judge, Simulate, SimulatedRun};
 
 const PROCESSES: usize = 5;
 /// Operations per history, not counting the final requests.
@@ -77,6 +77,14 @@ pub(crate) trait SimulatedObject {
     }
 }
 
+/// The family of a checker of such objects.
+pub(crate) fn family<T: SimulatedObject + Default>(
+    checker: &'static str,
+    bugs: Vec<Bug>,
+) -> Family {
+    Family::of_operations(checker, vec![Judge::new(checker)], bugs, histories::<T>())
+}
+
 pub(crate) fn histories<T: SimulatedObject + Default>() -> Simulate {
     Box::new(|seed, bug| {
         let mut bug = BugSwitch(bug);
@@ -84,10 +92,8 @@ pub(crate) fn histories<T: SimulatedObject + Default>() -> Simulate {
         if bug.0.is_some() {
             return None;
         }
-        Some(SimulatedRun::of_history(
-            pair(events).ok()?,
-            Meta::default(),
-        ))
+        let history = pair(events).ok()?;
+        Some(SimulatedRun::of_history(history, Meta::default()))
     })
 }
 
@@ -206,9 +212,6 @@ fn push(
         event_type,
         f: f.into(),
         value,
-        error: error.map(|kind| OpError {
-            kind: kind.to_owned(),
-            message: "simulated".to_owned(),
-        }),
+        error: error.map(|kind| OpError::new(kind, "simulated")),
     });
 }

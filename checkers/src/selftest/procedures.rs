@@ -85,10 +85,7 @@ impl Cluster {
                 event_type,
                 f: f.into(),
                 value,
-                error: (event_type == EventType::Fail).then(|| OpError {
-                    kind: "in-use".to_owned(),
-                    message: "simulated".to_owned(),
-                }),
+                error: (event_type == EventType::Fail).then(|| OpError::new("in-use", "simulated")),
             });
         }
     }

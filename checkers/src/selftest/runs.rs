@@ -73,10 +73,7 @@ fn attempts(
             event_type,
             f: "availability".into(),
             value: Value::Null,
-            error: (event_type == EventType::Fail).then(|| OpError {
-                kind: "refused".to_owned(),
-                message: "simulated".to_owned(),
-            }),
+            error: (event_type == EventType::Fail).then(|| OpError::new("refused", "simulated")),
         });
     let live: Vec<String> = (0..NODES).map(name).collect();
     let meta = Meta {

@@ -210,9 +210,8 @@ impl SetFull {
         let analysis = match self.analyze(input, budget) {
             Ok(analysis) => analysis,
             Err(limit) => {
-                return CheckResult::new(
+                return CheckResult::unknown(
                     self.name(),
-                    Verdict::Unknown,
                     format!("{limit} while collecting elements"),
                 );
             }

@@ -166,12 +166,8 @@ impl SetFull {
                 "{} that no survivor had went with a recovery",
                 words::plural(cost, "element", "elements")
             );
-            result
-                .notes
-                .push(words::note("cost-of-recovery", Severity::Warning, text));
-            result
-                .figures
-                .insert("recovery_cost_count".to_owned(), json!(cost));
+            result.note("cost-of-recovery", Severity::Warning, text);
+            result.set_figure("recovery_cost_count", cost);
         }
         result
     }
@@ -230,7 +226,7 @@ impl SetFull {
             if elements.is_empty() {
                 continue;
             }
-            result.notes.push(words::note(
+            result.note(
                 kind,
                 severity,
                 format!(
@@ -238,7 +234,7 @@ impl SetFull {
                     words::plural(elements.len(), "element", "elements"),
                     words::list(elements.iter().map(|at| analysis.show(*at)))
                 ),
-            ));
+            );
             if severity == Severity::Error {
                 let witnesses = elements
                     .iter()

@@ -62,6 +62,7 @@ pub(super) struct MemoryCost {
     pub step_bytes: usize,
 }
 
+#[derive(Default)]
 pub(super) struct TxnBuilder {
     pub shape: DataType,
     pub atoms: Atoms,
@@ -83,15 +84,8 @@ impl TxnBuilder {
     pub fn new(shape: DataType) -> Self {
         Self {
             shape,
-            atoms: Atoms::default(),
             txns: Transactions::empty(shape),
-            count: Vec::new(),
-            processes: QuickMap::default(),
-            keys: QuickMap::default(),
-            small_keys: Vec::new(),
-            chains: Vec::new(),
-            first_chain: Vec::new(),
-            disputed: BTreeSet::new(),
+            ..Self::default()
         }
     }
 

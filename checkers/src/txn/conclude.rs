@@ -17,7 +17,7 @@ impl Transactional {
         summary: String,
         notes: Vec<(&'static str, String)>,
     ) -> CheckResult {
-        let mut result = CheckResult::new(self.name, Verdict::Unknown, summary);
+        let mut result = CheckResult::unknown(self.name, summary);
         result.notes = notes
             .into_iter()
             .map(|(kind, text)| words::note(kind, Severity::Error, text))
@@ -147,7 +147,7 @@ impl Transactional {
             } else {
                 Severity::Warning
             };
-            result.notes.push(words::note(
+            result.note(
                 &anomaly.name(),
                 severity,
                 format!(
@@ -156,27 +156,27 @@ impl Transactional {
                     anomaly.name(),
                     anomaly.title()
                 ),
-            ));
+            );
         }
         if !not.is_empty() {
-            result.notes.push(words::note(
+            result.note(
                 "not",
                 Severity::Info,
                 format!(
                     "the anomalies rule out {} and all stronger models",
                     not.join(", ")
                 ),
-            ));
+            );
         }
         if result.verdict == Verdict::Unknown {
-            result.notes.push(words::note(
+            result.note(
                 "left-open",
                 Severity::Error,
                 open.unwrap_or_else(|| format!(
                     "{} forbids anomalies that are not searched for, and the stronger models that imply it do not hold",
                     self.model.name()
                 )),
-            ));
+            );
         }
     }
 }

@@ -165,11 +165,11 @@ impl Initial {
 /// Names an assumption in a result.
 pub(super) fn name_assumption(result: &mut harness_core::verdict::CheckResult, assumed: &str) {
     result.summary = format!("{}; {assumed}", result.summary);
-    result.notes.push(words::note(
+    result.note(
         "initial-value",
         Severity::Warning,
         format!(
             "{assumed}; the option initial sets the initial value, as in {{\"initial\":0}}, or by key in {{\"initial\":{{\"x\":0}}}}"
         ),
-    ));
+    );
 }

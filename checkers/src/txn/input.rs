@@ -26,9 +26,10 @@ pub(super) const NONE: u32 = u32::MAX;
 pub(super) const WRITE_BIT: u32 = 1 << 31;
 
 /// The data type of the keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) enum DataType {
     /// Lists: `append`, and reads of a whole list.
+    #[default]
     Lists,
     /// Registers: `w`, and reads of a value.
     Registers,
@@ -88,6 +89,7 @@ impl Default for TxnWrite {
 }
 
 /// All transactions of a history, numbered in invocation order. Columns are by transaction unless noted.
+#[derive(Default)]
 pub(super) struct Transactions {
     /// Index of the invocation.
     pub index: Vec<u64>,
@@ -131,28 +133,8 @@ pub(super) struct Transactions {
 impl Transactions {
     pub fn empty(shape: DataType) -> Self {
         Self {
-            index: Vec::new(),
-            completed_index: Vec::new(),
-            invoked_ns: Vec::new(),
-            completed_ns: Vec::new(),
-            process: Vec::new(),
-            node: Vec::new(),
-            outcome: Vec::new(),
-            start: Vec::new(),
-            processes: Vec::new(),
-            nodes: Vec::new(),
-            step_key: Vec::new(),
-            step_what: Vec::new(),
-            chains: Vec::new(),
-            keys: Vec::new(),
-            atoms: Atoms::default(),
-            writes: Vec::new(),
-            writes_start: Vec::new(),
-            writers: Writers::default(),
-            malformed: Vec::new(),
-            mismatched: Vec::new(),
-            unknown: UnknownNames::default(),
             shape,
+            ..Self::default()
         }
     }
 

@@ -179,9 +179,8 @@ impl Transactional {
             Some((kind, notes)) => self.unknown(kind, notes),
             None => match analyze(txns, initial, self.model, threads, budget) {
                 Ok(analysis) => self.conclude(analysis, &mut figures),
-                Err(exhausted) => CheckResult::new(
+                Err(exhausted) => CheckResult::unknown(
                     self.name,
-                    Verdict::Unknown,
                     format!("{exhausted} before the search for cycles finished"),
                 ),
             },
@@ -263,7 +262,7 @@ fn counts(txns: &Transactions) -> BTreeMap<String, Value> {
 /// The result if the budget runs out during parsing.
 fn unread_history(name: &str, limit: Exhausted) -> CheckResult {
     let summary = format!("{limit} while reading transactions");
-    CheckResult::new(name, Verdict::Unknown, summary)
+    CheckResult::unknown(name, summary)
 }
 
 /// Describes the first read of a value whose type neither a write nor an initial value has.

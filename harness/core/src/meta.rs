@@ -223,6 +223,12 @@ pub struct RecordedChecker {
 }
 
 impl Meta {
+    /// The run's start on the wall clock of a node.
+    pub fn started_on(&self, node: &NodeMeta) -> u64 {
+        let offset_ns = node.clock_offset_ns.unwrap_or(0);
+        self.started_wall_ns.saturating_add_signed(offset_ns)
+    }
+
     /// The phase of that name, if the run came to it.
     pub fn phase(&self, name: &str) -> Option<&Phase> {
         self.phases.iter().find(|phase| phase.name == name)

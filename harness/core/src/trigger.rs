@@ -66,12 +66,7 @@ impl FunctionEntry {
 
     /// The name without the path of its package: `cluster.Join`.
     pub fn short_name(&self) -> &str {
-        if let Some(operation) = self.file_operation() {
-            return operation;
-        }
-        let end = self.name.find('(').unwrap_or(self.name.len());
-        let start = self.name[..end].rfind('/').map_or(0, |slash| slash + 1);
-        &self.name[start..]
+        crate::sweep::short_name(&self.name)
     }
 }
 

@@ -170,6 +170,25 @@ impl CheckResult {
             memory_bytes: None,
         }
     }
+
+    /// The result of a checker that cannot decide.
+    pub fn unknown(checker: &str, why: impl Into<String>) -> Self {
+        Self::new(checker, Verdict::Unknown, why)
+    }
+
+    /// Adds a note. The verdict stays as it is.
+    pub fn note(&mut self, kind: &str, severity: Severity, text: impl Into<String>) {
+        self.notes.push(Note {
+            kind: kind.to_owned(),
+            severity,
+            text: text.into(),
+        });
+    }
+
+    pub fn set_figure(&mut self, name: &str, value: impl Serialize) {
+        self.figures
+            .insert(name.to_owned(), serde_json::json!(value));
+    }
 }
 
 /// `verdict.json`.

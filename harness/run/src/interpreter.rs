@@ -512,10 +512,7 @@ impl Interpreter {
                 thread,
                 process: self.processes[thread],
                 stamp_ns: now_ns,
-                completion: Completion::Info(OpError {
-                    kind: kind.to_owned(),
-                    message,
-                }),
+                completion: Completion::Info(OpError::new(kind, message)),
                 failure,
             });
         }

@@ -46,6 +46,11 @@ pub struct LedgerWriter {
     files: Mutex<Vec<File>>,
 }
 
+fn io_error(path: &Path) -> impl FnOnce(io::Error) -> LedgerOpenError {
+    let path = path.to_owned();
+    |source| LedgerOpenError::Io { path, source }
+}
+
 fn header(config: &Value) -> io::Result<Vec<u8>> {
     let mut bytes = serde_json::to_vec(&LedgerHeader::new(config.clone()))?;
     bytes.push(b'\n');
@@ -58,10 +63,7 @@ fn append_to(path: &Path) -> Result<File, LedgerOpenError> {
         file.sync_all()?;
         Ok(file)
     };
-    open().map_err(|source| LedgerOpenError::Io {
-        path: path.to_owned(),
-        source,
-    })
+    open().map_err(io_error(path))
 }
 
 impl LedgerWriter {
@@ -73,27 +75,18 @@ impl LedgerWriter {
         owner: Option<FileOwner>,
         config: &Value,
     ) -> Result<Self, LedgerOpenError> {
-        let header = header(config).map_err(|source| LedgerOpenError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
+        let header = header(config).map_err(io_error(path))?;
         let mut files = Vec::new();
         if let Some(active) = active {
             require_healed(active)?;
             // Files in the state folder are not handed to the user.
             let made = make_folder(folder_of(active), None)
                 .and_then(|()| write_atomic(active, &header, None));
-            made.map_err(|source| LedgerOpenError::Io {
-                path: active.to_owned(),
-                source,
-            })?;
+            made.map_err(io_error(active))?;
             files.push(append_to(active)?);
         }
         let made = write_atomic(path, &header, owner);
-        made.map_err(|source| LedgerOpenError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
+        made.map_err(io_error(path))?;
         files.push(append_to(path)?);
         Ok(Self {
             files: Mutex::new(files),
@@ -119,10 +112,7 @@ impl LedgerWriter {
             }
             Ok(())
         };
-        cut().map_err(|source| LedgerOpenError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
+        cut().map_err(io_error(path))?;
         Ok(Self {
             files: Mutex::new(vec![append_to(path)?]),
         })
@@ -151,10 +141,7 @@ impl Ledger for LedgerWriter {
 fn require_healed(path: &Path) -> Result<(), LedgerOpenError> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        read => read.map_err(|source| LedgerOpenError::Io {
-            path: path.to_owned(),
-            source,
-        })?,
+        read => read.map_err(io_error(path))?,
     };
     let lines = fault::decode(&bytes).map_err(|source| LedgerOpenError::Broken {
         path: path.to_owned(),

@@ -69,10 +69,7 @@ pub(crate) struct Worker {
 }
 
 fn info(kind: &str, message: String) -> Completion {
-    Completion::Info(OpError {
-        kind: kind.to_owned(),
-        message,
-    })
+    Completion::Info(OpError::new(kind, message))
 }
 
 impl Worker {
@@ -117,7 +114,7 @@ impl Worker {
                 Err((message, failure)) => {
                     self.back_off(backoff, deadline).await;
                     let kind = "no-client".to_owned();
-                    return (Completion::Fail(OpError { kind, message }), failure);
+                    return (Completion::Fail(OpError::new(kind, message)), failure);
                 }
             }
         }

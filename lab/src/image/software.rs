@@ -183,10 +183,7 @@ impl Contents {
         for build in self.recipe.own_builds() {
             text.push_str(&format!("own {} {}\n", build.sha256, build.name()));
         }
-        Sha256::digest(text)
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect()
+        format!("{:x}", Sha256::digest(text))
     }
 
     /// The image's name: the suite and the beginning of the hash, such as `bookworm-0f3a…`.

@@ -62,6 +62,17 @@ impl TransportCall {
         self.within(handle.link(), self.begun + limit, work).await
     }
 
+    /// Sends a request whose only response is the stream's end.
+    pub(super) async fn round_trip(
+        &self,
+        session: &LazySession,
+        request: Request,
+    ) -> Result<StreamEvent, TransportError> {
+        let handle = self.open(session, |_| request.clone()).await?;
+        let end = async { Ok(handle.event().await) };
+        self.finish(&handle, end).await
+    }
+
     /// Waits for one step of a long transfer.
     pub(super) async fn step<T>(
         &self,

@@ -1,6 +1,6 @@
 //! The agent's binary, as it was built with this crate.
 
-use std::{fmt::Write, sync::OnceLock};
+use std::sync::OnceLock;
 
 use sha2::{Digest, Sha256};
 
@@ -14,13 +14,5 @@ pub fn agent_image() -> &'static [u8] {
 /// The SHA-256 of [`agent_image`] in hexadecimal; part of the binary's name on a node.
 pub fn agent_image_sha256() -> &'static str {
     static HASH: OnceLock<String> = OnceLock::new();
-    HASH.get_or_init(|| {
-        Sha256::digest(IMAGE)
-            .iter()
-            .fold(String::new(), |mut text, byte| {
-                // Writing to a string cannot fail.
-                let _ = write!(text, "{byte:02x}");
-                text
-            })
-    })
+    HASH.get_or_init(|| format!("{:x}", Sha256::digest(IMAGE)))
 }

@@ -101,13 +101,8 @@ impl SshTransport {
     pub async fn stat(&self, path: &Path) -> Result<Stat, TransportError> {
         let call = self.call(format!("stat {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
-        let handle = call
-            .open(&self.control, |_| Request::Stat { path: path.clone() })
-            .await?;
-        let end = call
-            .finish(&handle, async { Ok(handle.event().await) })
-            .await?;
-        match end {
+        let request = Request::Stat { path };
+        match call.round_trip(&self.control, request).await? {
             StreamEvent::End(End::Stat(stat)) => Ok(stat),
             other => Err(call.unexpected(other)),
         }
@@ -118,15 +113,10 @@ impl SshTransport {
     }
 
     async fn clock_round(&self, call: &TransportCall) -> Result<ClockOffset, TransportError> {
-        let handle = call.open(&self.control, |_| Request::Clock).await?;
         // The first round trip may have to connect, so it is not timed.
-        call.finish(&handle, async { Ok(handle.event().await) })
-            .await?;
+        call.round_trip(&self.control, Request::Clock).await?;
         let before = own_clock();
-        let handle = call.open(&self.control, |_| Request::Clock).await?;
-        let event = call
-            .finish(&handle, async { Ok(handle.event().await) })
-            .await?;
+        let event = call.round_trip(&self.control, Request::Clock).await?;
         let after = own_clock();
         let StreamEvent::End(End::Clock(node)) = event else {
             return Err(call.unexpected(event));
@@ -267,13 +257,8 @@ impl Transport for SshTransport {
             argv: daemon.argv,
             env: daemon.env,
         };
-        let handle = call
-            .open(&self.control, |_| Request::Spawn(request.clone()))
-            .await?;
-        let end = call
-            .finish(&handle, async { Ok(handle.event().await) })
-            .await?;
-        match end {
+        let request = Request::Spawn(request);
+        match call.round_trip(&self.control, request).await? {
             StreamEvent::End(End::Spawned { pid }) => Ok(pid),
             other => Err(call.unexpected(other)),
         }

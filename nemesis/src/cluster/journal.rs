@@ -180,9 +180,6 @@ fn event(head: &FaultHeader, step: &LedgerStep) -> Option<NemesisEvent> {
         event_type: EventType::Info,
         f: head.kind.to_string(),
         value: json!({"fault": head.id, "step": word, "label": head.label, "nodes": head.nodes}),
-        error: error.map(|reason| OpError {
-            kind: word.to_owned(),
-            message: reason.clone(),
-        }),
+        error: error.map(|reason| OpError::new(word, reason.clone())),
     })
 }

@@ -3,25 +3,14 @@
 use super::shared::netem;
 use crate::fault::{
     Fault,
-    options::{FaultOptions, OptionType, option},
-    script::{ScriptEnv, Scripted, Scripts},
+    options::FaultOptions,
+    script::{ScriptEnv, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "flips a bit in some packets to other nodes; most of them fail their checksum and are dropped",
-    options: &[option(
-        "share",
-        OptionType::Share,
-        "10%",
-        "share of the packets",
-    )],
-    ..netem::fault("corrupt", &SCRIPTS)
-};
-
-static SCRIPTS: Scripted = Scripted {
-    check: netem::check,
-    render,
-    recheck: Some(str::to_owned),
+    options: &[netem::share("10%")],
+    ..netem::fault("corrupt", &netem::scripted(render))
 };
 
 fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {

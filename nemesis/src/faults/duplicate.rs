@@ -3,25 +3,14 @@
 use super::shared::netem;
 use crate::fault::{
     Fault,
-    options::{FaultOptions, OptionType, option},
-    script::{ScriptEnv, Scripted, Scripts},
+    options::FaultOptions,
+    script::{ScriptEnv, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "duplicates some packets to other nodes",
-    options: &[option(
-        "share",
-        OptionType::Share,
-        "10%",
-        "share of the packets",
-    )],
-    ..netem::fault("duplicate", &SCRIPTS)
-};
-
-static SCRIPTS: Scripted = Scripted {
-    check: netem::check,
-    render,
-    recheck: Some(str::to_owned),
+    options: &[netem::share("10%")],
+    ..netem::fault("duplicate", &netem::scripted(render))
 };
 
 fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {

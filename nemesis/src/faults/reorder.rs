@@ -4,13 +4,13 @@ use super::shared::netem;
 use crate::fault::{
     Fault,
     options::{FaultOptions, OptionType, option},
-    script::{ScriptEnv, Scripted, Scripts},
+    script::{ScriptEnv, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "reorders packets to other nodes: some are sent at once, the rest are delayed",
     options: &[
-        option("share", OptionType::Share, "25%", "share of the packets"),
+        netem::share("25%"),
         option(
             "delay",
             OptionType::Time,
@@ -18,13 +18,7 @@ pub static FAULT: Fault = Fault {
             "delay of the other packets",
         ),
     ],
-    ..netem::fault("reorder", &SCRIPTS)
-};
-
-static SCRIPTS: Scripted = Scripted {
-    check: netem::check,
-    render,
-    recheck: Some(str::to_owned),
+    ..netem::fault("reorder", &netem::scripted(render))
 };
 
 fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {

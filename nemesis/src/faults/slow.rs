@@ -4,7 +4,7 @@ use super::shared::netem;
 use crate::fault::{
     Fault,
     options::{FaultOptions, OptionType, option},
-    script::{ScriptEnv, Scripted, Scripts},
+    script::{ScriptEnv, Scripts},
 };
 
 pub static FAULT: Fault = Fault {
@@ -13,13 +13,7 @@ pub static FAULT: Fault = Fault {
         option("delay", OptionType::Time, "100ms", "added delay"),
         option("jitter", OptionType::Time, "20ms", "variation of the delay"),
     ],
-    ..netem::fault("slow", &SCRIPTS)
-};
-
-static SCRIPTS: Scripted = Scripted {
-    check: netem::check,
-    render,
-    recheck: Some(str::to_owned),
+    ..netem::fault("slow", &netem::scripted(render))
 };
 
 fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {

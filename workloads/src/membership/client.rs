@@ -137,15 +137,8 @@ struct MembershipClient {
     data: Option<(ChosenMember, Box<dyn Client>)>,
 }
 
-fn error(kind: &str, message: impl Into<String>) -> OpError {
-    OpError {
-        kind: kind.to_owned(),
-        message: message.into(),
-    }
-}
-
 pub(super) fn refused(kind: NoAnswer, message: impl Into<String>) -> Completion {
-    Completion::Fail(error(kind.as_str(), message))
+    Completion::Fail(OpError::new(kind.as_str(), message))
 }
 
 pub(super) fn failed(problem: ChangeError) -> Completion {
@@ -451,7 +444,7 @@ impl SharedClientState {
 }
 
 fn left_meanwhile(chosen: &ChosenMember) -> Completion {
-    Completion::Info(error(
+    Completion::Info(OpError::new(
         "member-left",
         format!(
             "{} was being removed concurrently, so its response may come from another cluster",

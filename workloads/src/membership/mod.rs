@@ -32,9 +32,7 @@ const DIGEST_DIGITS: usize = 16;
 
 /// Identifies a token in a history: the first 16 hexadecimal digits of its SHA-256.
 pub fn digest(token: &str) -> String {
-    let bytes = Sha256::digest(token.as_bytes());
-    let digits = bytes.iter().map(|byte| format!("{byte:02x}"));
-    digits.collect::<String>()[..DIGEST_DIGITS].to_owned()
+    format!("{:x}", Sha256::digest(token))[..DIGEST_DIGITS].to_owned()
 }
 
 #[cfg(test)]

@@ -163,10 +163,7 @@ fn op_error(error: &ClientError) -> OpError {
         message.push_str(&cause.to_string());
         source = cause.source();
     }
-    OpError {
-        kind: error_kind(error).to_owned(),
-        message,
-    }
+    OpError::new(error_kind(error), message)
 }
 
 /// `fail` needs proof; see the module's table.
@@ -191,10 +188,7 @@ impl SqlClient {
             .connector
             .to_leader(&self.node, &self.nodes, left)
             .await
-            .map_err(|error| OpError {
-                kind: "no-leader".to_owned(),
-                message: error.to_string(),
-            })?;
+            .map_err(|error| OpError::new("no-leader", error.to_string()))?;
         leader
             .connection
             .open(DATABASE, deadline)
@@ -203,7 +197,7 @@ impl SqlClient {
                 let OpError { kind, message } = op_error(&error);
                 let message =
                     format!("opening the database, before the operation was sent: {message}");
-                OpError { kind, message }
+                OpError::new(kind, message)
             })?;
         self.connection = Some(leader.connection);
         Ok(())
@@ -247,7 +241,7 @@ impl Client for SqlClient {
                 Ok(value) => return Completion::Ok(value),
                 Err(SqlError::Declined(kind, message)) => {
                     let kind = kind.to_owned();
-                    return Completion::Fail(OpError { kind, message });
+                    return Completion::Fail(OpError::new(kind, message));
                 }
                 Err(SqlError::Wire(error, sent)) => (error, sent),
             };

@@ -223,10 +223,7 @@ impl ModelCluster {
             event_type,
             f: f.into(),
             value,
-            error: error.map(|(kind, message)| OpError {
-                kind: kind.to_owned(),
-                message: message.to_owned(),
-            }),
+            error: error.map(|(kind, message)| OpError::new(kind, message)),
         });
         self.now += MS;
     }

@@ -25,16 +25,6 @@ const KEYS: u64 = 3;
 /// First key and process id of planted transactions, above those of all clean ones.
 const FIRST_PLANTED_ID: u64 = 1_000_000;
 
-/// A micro-operation on planted key 0 or 1.
-enum PlantedStep {
-    /// Appends to a list, or writes a register.
-    Writes(u64, u64),
-    /// Reads a list.
-    ReadsList(u64, &'static [u64]),
-    /// Reads a register.
-    ReadsRegister(u64, Option<u64>),
-}
-
 /// The timing of the planted transactions. Each has its own process.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PlantedTiming {
@@ -52,29 +42,29 @@ struct PlantedAnomaly {
     timing: PlantedTiming,
     /// How many of the first transactions fail.
     failed: usize,
-    txns: &'static [&'static [PlantedStep]],
+    /// Separated by `;`. `wx=1` writes or appends 1 to the key x, and `ry=[1,2]` reads that JSON from y.
+    txns: &'static str,
 }
 
 /// The value of the invocation or, with `known`, of the `ok` completion.
-fn value(steps: &[PlantedStep], write: &str, known: bool) -> Value {
-    let read = |key: &u64, value: Value| {
-        let value = if known { value } else { Value::Null };
-        json!(["r", FIRST_PLANTED_ID + key, value])
+fn value(steps: &str, write: &str, known: bool) -> Value {
+    let step = |text: &str| {
+        let (access, value) = text.split_once('=').expect("a step has a value");
+        let value: Value = value.parse().expect("the value is JSON");
+        let key = FIRST_PLANTED_ID + u64::from(access.ends_with('y'));
+        if access.starts_with('w') {
+            json!([write, key, value])
+        } else {
+            json!(["r", key, known.then_some(value)])
+        }
     };
-    steps
-        .iter()
-        .map(|step| match step {
-            PlantedStep::Writes(key, value) => json!([write, FIRST_PLANTED_ID + key, value]),
-            PlantedStep::ReadsList(key, values) => read(key, json!(values)),
-            PlantedStep::ReadsRegister(key, value) => read(key, json!(value)),
-        })
-        .collect()
+    steps.split_whitespace().map(step).collect()
 }
 
 /// The plant's events, in order: process, kind, value.
 fn events(plant: &PlantedAnomaly, write: &str) -> Vec<(u64, EventType, Value)> {
     let (mut begins, mut ends) = (Vec::new(), Vec::new());
-    for (position, steps) in plant.txns.iter().enumerate() {
+    for (position, steps) in plant.txns.split(';').enumerate() {
         let process = FIRST_PLANTED_ID + position as u64;
         begins.push((process, EventType::Invoke, value(steps, write, false)));
         ends.push(match position < plant.failed {
@@ -123,10 +113,7 @@ fn simulate(
                 event_type,
                 f: event.f.clone(),
                 value,
-                error: (event_type == EventType::Fail).then(|| OpError {
-                    kind: "abort".to_owned(),
-                    message: "simulated".to_owned(),
-                }),
+                error: (event_type == EventType::Fail).then(|| OpError::new("abort", "simulated")),
             });
         }
         all.push(event);

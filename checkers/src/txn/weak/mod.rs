@@ -176,7 +176,7 @@ impl WeakIsolation {
         let left_out = super::LeftOut::of(&txns);
         let mut result = match unusable(&txns, &initial) {
             Some((summary, notes)) => {
-                let mut result = CheckResult::new(self.name(), Verdict::Unknown, summary);
+                let mut result = CheckResult::unknown(self.name(), summary);
                 result.notes = notes
                     .into_iter()
                     .map(|(kind, text)| words::note(kind, Severity::Error, text))
@@ -189,9 +189,8 @@ impl WeakIsolation {
                 budget,
             ) {
                 Ok(result) => result,
-                Err(exhausted) => CheckResult::new(
+                Err(exhausted) => CheckResult::unknown(
                     self.name(),
-                    Verdict::Unknown,
                     format!("{exhausted} before all transactions were put in order"),
                 ),
             },

@@ -102,10 +102,15 @@ impl<'de> Visitor<'de> for AnyYamlValue<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
         let mut seen = HashSet::new();
-        while entries
-            .next_key_seed(NewKey(&mut seen, self.left))?
-            .is_some()
-        {
+        let mut new_key = |key: &str| {
+            spend::<A::Error>(&self.left.text_bytes, key.len())
+                .map_err(|error| error.to_string())?;
+            if seen.insert(key.to_owned()) {
+                return Ok(());
+            }
+            Err(format!("`{key}` appears a second time; keep one"))
+        };
+        while entries.next_key_seed(Key(&mut new_key))?.is_some() {
             entries.next_value_seed(self)?;
         }
         Ok(())
@@ -119,32 +124,26 @@ impl<'de> Visitor<'de> for AnyYamlValue<'_> {
     }
 }
 
-/// A key that fails if it is a duplicate.
-struct NewKey<'a>(&'a mut HashSet<String>, &'a Allowance);
+/// Passes a key to a function, whose error gets the key's position.
+struct Key<'a, T>(&'a mut dyn FnMut(&str) -> Result<T, String>);
 
-impl<'de> DeserializeSeed<'de> for NewKey<'_> {
-    type Value = ();
+impl<'de, T> DeserializeSeed<'de> for Key<'_, T> {
+    type Value = T;
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<T, D::Error> {
         from.deserialize_str(self)
     }
 }
 
-impl Visitor<'_> for NewKey<'_> {
-    type Value = ();
+impl<T> Visitor<'_> for Key<'_, T> {
+    type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a name before the colon")
     }
 
-    fn visit_str<E: serde::de::Error>(self, key: &str) -> Result<(), E> {
-        spend::<E>(&self.1.text_bytes, key.len())?;
-        if self.0.insert(key.to_owned()) {
-            return Ok(());
-        }
-        Err(E::custom(format_args!(
-            "`{key}` appears a second time; keep one"
-        )))
+    fn visit_str<E: serde::de::Error>(self, key: &str) -> Result<T, E> {
+        (self.0)(key).map_err(E::custom)
     }
 }
 
@@ -203,11 +202,14 @@ impl<'de> Visitor<'de> for Seek<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
         if let Some((YamlStep::Field(name), rest)) = self.path.split_first() {
-            let wanted = || IsKey {
-                name,
-                last: rest.is_empty().then_some(self.found),
+            let mut is_wanted = |key: &str| {
+                if key == *name && rest.is_empty() {
+                    self.found.set(true);
+                    return Err("here".to_owned());
+                }
+                Ok(key == *name)
             };
-            while let Some(this) = entries.next_key_seed(wanted())? {
+            while let Some(this) = entries.next_key_seed(Key(&mut is_wanted))? {
                 if this {
                     entries.next_value_seed(Self { path: rest, ..self })?;
                 } else {
@@ -216,38 +218,6 @@ impl<'de> Visitor<'de> for Seek<'_> {
             }
         }
         Err(A::Error::custom("it is not there"))
-    }
-}
-
-/// Whether a key is the one that is looked for; fails there if it is the last step.
-struct IsKey<'a> {
-    name: &'a str,
-    last: Option<&'a Cell<bool>>,
-}
-
-impl<'de> DeserializeSeed<'de> for IsKey<'_> {
-    type Value = bool;
-
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<bool, D::Error> {
-        from.deserialize_str(self)
-    }
-}
-
-impl Visitor<'_> for IsKey<'_> {
-    type Value = bool;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a key")
-    }
-
-    fn visit_str<E: serde::de::Error>(self, key: &str) -> Result<bool, E> {
-        match self.last {
-            Some(found) if key == self.name => {
-                found.set(true);
-                Err(E::custom("here"))
-            }
-            _ => Ok(key == self.name),
-        }
     }
 }
 

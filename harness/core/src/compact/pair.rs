@@ -16,6 +16,7 @@ const NO_ROW: u32 = u32::MAX;
 /// Marks a process whose pending operation is ignored.
 const IGNORED: u32 = u32::MAX - 1;
 
+#[derive(Default)]
 pub(super) struct Pairer<'a> {
     bytes: &'a [u8],
     ignore: Vec<Vec<u8>>,
@@ -48,15 +49,7 @@ impl<'a> Pairer<'a> {
                 .collect(),
             // Untouched capacity costs no memory and avoids reallocation.
             rows: Vec::with_capacity(bytes.len() / (2 * super::EVENT_BYTES)),
-            names: Vec::new(),
-            observer: Vec::new(),
-            texts: Vec::new(),
-            ids: FastMap::default(),
-            listed: Vec::new(),
-            others: HashMap::new(),
-            events: 0,
-            last_index: None,
-            without_time: 0,
+            ..Self::default()
         }
     }
 

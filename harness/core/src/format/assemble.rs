@@ -421,27 +421,16 @@ fn time_ns(time: &Number) -> Result<u64, String> {
 /// `:timed-out`, `[:not-found "no such key"]`, or anything.
 pub(crate) fn op_error(error: Value) -> OpError {
     match error {
-        Value::String(kind) => OpError {
-            kind,
-            message: String::new(),
-        },
+        Value::String(kind) => OpError::new(kind, ""),
         Value::Array(items) => match items.as_slice() {
-            [Value::String(kind), Value::String(message)] => OpError {
-                kind: kind.clone(),
-                message: message.clone(),
-            },
-            [Value::String(kind), rest @ ..] => OpError {
-                kind: kind.clone(),
-                message: Value::Array(rest.to_vec()).to_string(),
-            },
-            _ => OpError {
-                kind: "other".to_owned(),
-                message: Value::Array(items).to_string(),
-            },
+            [Value::String(kind), Value::String(message)] => {
+                OpError::new(kind.clone(), message.clone())
+            }
+            [Value::String(kind), rest @ ..] => {
+                OpError::new(kind.clone(), Value::Array(rest.to_vec()).to_string())
+            }
+            _ => OpError::new("other", Value::Array(items).to_string()),
         },
-        other => OpError {
-            kind: "other".to_owned(),
-            message: other.to_string(),
-        },
+        other => OpError::new("other", other.to_string()),
     }
 }

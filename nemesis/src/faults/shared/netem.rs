@@ -13,6 +13,7 @@ use super::traffic::{
 };
 use crate::fault::{
     Fault, FaultNeeds,
+    options::{FaultOptions, OptionInfo, OptionType, option},
     script::{START_TIME, STARTER, ScriptEnv, Scripted, Scripts},
 };
 
@@ -32,6 +33,18 @@ pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fau
     }
 }
 
+pub(crate) const fn scripted(render: fn(&FaultOptions, u32, &ScriptEnv) -> Scripts) -> Scripted {
+    Scripted {
+        check,
+        render,
+        recheck: Some(str::to_owned),
+    }
+}
+
+pub(crate) const fn share(default: &'static str) -> OptionInfo {
+    option("share", OptionType::Share, default, "share of the packets")
+}
+
 /// The effect on packets.
 pub(crate) struct NetemEffect {
     /// As a queue discipline for `tc`.
@@ -47,7 +60,7 @@ pub(crate) struct NetemEffect {
 /// The queue discipline that tests for netem support.
 const NETEM: &str = "netem delay 1ms";
 
-pub(crate) fn check(env: &ScriptEnv) -> String {
+fn check(env: &ScriptEnv) -> String {
     let without = format!(
         "{{ can_relay && way '{WAY}'; lacks \"the kernel has no netem ($(echo \"$said\" | head -n 1)), and the agent no relay: $tried\" 'use a kernel with sch_netem, or with nfnetlink_queue, xt_NFQUEUE and nft_compat; loss and rate work without it'; }}"
     );

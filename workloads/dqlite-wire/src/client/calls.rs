@@ -64,13 +64,13 @@ pub struct NodeMetadata {
     pub weight: u64,
 }
 
-/// A closure that extracts one kind of response and returns any other as `Err`.
+/// The name of one kind of response, and a closure that extracts it and returns any other as `Err`.
 macro_rules! only {
-    ($pattern:pat => $taken:expr) => {
-        |response| match response {
+    ($name:literal, $pattern:pat => $taken:expr) => {
+        ($name, |response| match response {
             $pattern => Ok($taken),
             other => Err(other),
-        }
+        })
     };
 }
 
@@ -80,15 +80,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         &mut self,
         deadline: impl Into<Deadline>,
     ) -> Result<Option<NodeAddress>, ClientError> {
-        let extract = only!(Response::Server { id, address } => NodeAddress { id, address });
-        let node = self
-            .call(
-                &Request::Leader,
-                "server response",
-                deadline.into(),
-                extract,
-            )
-            .await?;
+        let wanted = only!("server response", Response::Server { id, address } => NodeAddress { id, address });
+        let node = self.call(&Request::Leader, deadline, wanted).await?;
         Ok(Some(node).filter(|node| node.id != 0 && !node.address.is_empty()))
     }
 
@@ -98,14 +91,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         id: u64,
         deadline: impl Into<Deadline>,
     ) -> Result<u64, ClientError> {
-        let extract = only!(Response::Welcome { heartbeat_ms } => heartbeat_ms);
-        self.call(
-            &Request::Client { id },
-            "welcome response",
-            deadline.into(),
-            extract,
-        )
-        .await
+        let wanted = only!("welcome response", Response::Welcome { heartbeat_ms } => heartbeat_ms);
+        self.call(&Request::Client { id }, deadline, wanted).await
     }
 
     /// Opens a database, creating it if needed. A connection has at most one. Followers accept OPEN
@@ -120,10 +107,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             flags: 0,
             vfs: VFS_NAME.to_owned(),
         };
-        let extract = only!(Response::Db { id } => id);
-        let id = self
-            .call(&request, "db response", deadline.into(), extract)
-            .await?;
+        let wanted = only!("db response", Response::Db { id } => id);
+        let id = self.call(&request, deadline, wanted).await?;
         self.database = Some(id);
         Ok(())
     }
@@ -146,9 +131,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             sql: sql.to_owned(),
             with_tail: false,
         };
-        let extract = only!(Response::Stmt { db, id, params, .. } => Statement { db, id, params });
-        self.call(&request, "stmt response", deadline.into(), extract)
-            .await
+        let wanted = only!("stmt response", Response::Stmt { db, id, params, .. } => Statement { db, id, params });
+        self.call(&request, deadline, wanted).await
     }
 
     /// Runs a prepared statement that yields no rows.
@@ -190,7 +174,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         deadline: impl Into<Deadline>,
     ) -> Result<(), ClientError> {
         let Statement { db, id: stmt, .. } = statement;
-        self.call_empty(&Request::Finalize { db, stmt }, deadline.into())
+        self.call_empty(&Request::Finalize { db, stmt }, deadline)
             .await
     }
 
@@ -235,8 +219,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// and the server just responds with EMPTY.
     pub async fn interrupt(&mut self, deadline: impl Into<Deadline>) -> Result<(), ClientError> {
         let db = u64::from(self.database.unwrap_or(0));
-        self.call_empty(&Request::Interrupt { db }, deadline.into())
-            .await
+        self.call_empty(&Request::Interrupt { db }, deadline).await
     }
 
     /// Adds a server, as a spare. The leader answers when the change is committed.
@@ -250,7 +233,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             id,
             address: address.to_owned(),
         };
-        self.call_empty(&request, deadline.into()).await
+        self.call_empty(&request, deadline).await
     }
 
     /// Gives a server a role. A spare that becomes a voter catches up first, which takes a while.
@@ -264,7 +247,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             id,
             role: Some(role),
         };
-        self.call_empty(&request, deadline.into()).await
+        self.call_empty(&request, deadline).await
     }
 
     /// Removes a server.
@@ -273,8 +256,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         id: u64,
         deadline: impl Into<Deadline>,
     ) -> Result<(), ClientError> {
-        self.call_empty(&Request::Remove { id }, deadline.into())
-            .await
+        self.call_empty(&Request::Remove { id }, deadline).await
     }
 
     /// Hands leadership to another voter; 0 lets the leader choose.
@@ -283,8 +265,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         id: u64,
         deadline: impl Into<Deadline>,
     ) -> Result<(), ClientError> {
-        self.call_empty(&Request::Transfer { id }, deadline.into())
-            .await
+        self.call_empty(&Request::Transfer { id }, deadline).await
     }
 
     /// Sets the weight that this node reports in [`Connection::describe`].
@@ -293,8 +274,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         weight: u64,
         deadline: impl Into<Deadline>,
     ) -> Result<(), ClientError> {
-        self.call_empty(&Request::Weight { weight }, deadline.into())
-            .await
+        self.call_empty(&Request::Weight { weight }, deadline).await
     }
 
     /// The files of a database as this node has them: the database and its write-ahead log.
@@ -306,9 +286,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let request = Request::Dump {
             name: name.to_owned(),
         };
-        let extract = only!(Response::Files(files) => files);
-        self.call(&request, "files response", deadline.into(), extract)
-            .await
+        let wanted = only!("files response", Response::Files(files) => files);
+        self.call(&request, deadline, wanted).await
     }
 
     /// The configuration of the cluster as this node has it, committed or not, with roles.
@@ -319,9 +298,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let request = Request::Cluster {
             format: ClusterFormat::WithRoles,
         };
-        let extract = only!(Response::Servers(servers) => servers);
-        self.call(&request, "servers response", deadline.into(), extract)
-            .await
+        let wanted = only!("servers response", Response::Servers(servers) => servers);
+        self.call(&request, deadline, wanted).await
     }
 
     /// This node's failure domain and weight.
@@ -329,30 +307,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         &mut self,
         deadline: impl Into<Deadline>,
     ) -> Result<NodeMetadata, ClientError> {
-        let extract = only!(
+        let wanted = only!(
+            "metadata response",
             Response::Metadata { failure_domain, weight } => NodeMetadata { failure_domain, weight }
         );
-        self.call(
-            &Request::Describe,
-            "metadata response",
-            deadline.into(),
-            extract,
-        )
-        .await
+        self.call(&Request::Describe, deadline, wanted).await
     }
 
     async fn call_empty(
         &mut self,
         request: &Request,
-        deadline: Deadline,
+        deadline: impl Into<Deadline>,
     ) -> Result<(), ClientError> {
-        self.call(
-            request,
-            "empty response",
-            deadline,
-            only!(Response::Empty => ()),
-        )
-        .await
+        let wanted = only!("empty response", Response::Empty => ());
+        self.call(request, deadline, wanted).await
     }
 
     async fn call_exec(
@@ -360,12 +328,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         request: &Request,
         deadline: Deadline,
     ) -> Result<ExecResult, ClientError> {
-        let extract = only!(
+        let wanted = only!(
+            "result response",
             Response::Result { last_insert_id, rows_affected } =>
                 ExecResult { last_insert_id, rows_affected }
         );
-        self.call(request, "result response", deadline, extract)
-            .await
+        self.call(request, deadline, wanted).await
     }
 
     /// Sends a query and reads its parts until the last, within the limits.

@@ -130,10 +130,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(super) async fn call<T>(
         &mut self,
         request: &Request,
-        wanted: &'static str,
-        deadline: Deadline,
-        extract: impl FnOnce(Response) -> Result<T, Response>,
+        deadline: impl Into<Deadline>,
+        (wanted, extract): (&'static str, impl FnOnce(Response) -> Result<T, Response>),
     ) -> Result<T, ClientError> {
+        let deadline = deadline.into();
         self.send(request, deadline).await?;
         let (response, _) = self.receive(dialect(request), deadline).await?;
         match extract(response) {

@@ -80,10 +80,7 @@ impl Client for AvailabilityClient {
                     Some(source) => format!("{error}: {source}"),
                     None => error.to_string(),
                 };
-                let error = OpError {
-                    kind: kind.to_owned(),
-                    message,
-                };
+                let error = OpError::new(kind, message);
                 // Only a request that was never sent certainly had no effect.
                 if kind == "refused" {
                     Completion::Fail(error)

@@ -68,16 +68,8 @@ impl Start for Dqlite {
     }
 
     fn start_script(&self, node: &Node) -> String {
-        let at = paths::PROCESS;
         let argv = self.arguments(node);
-        scripts::start(
-            at.base,
-            at.log,
-            &self.environment(),
-            &argv,
-            &paths::choose_origin(),
-            at.stop_wait_s,
-        )
+        paths::PROCESS.start_script(&self.environment(), &argv, &paths::choose_origin())
     }
 
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
@@ -98,27 +90,7 @@ impl Stop for Dqlite {
     }
 }
 
-#[async_trait]
-impl Kill for Dqlite {
-    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        paths::PROCESS.kill(node).await
-    }
-}
-
-#[async_trait]
-impl Pause for Dqlite {
-    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        paths::PROCESS.pause(node).await
-    }
-
-    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        paths::PROCESS.resume(node).await
-    }
-
-    fn resume_script(&self, _node: &Node) -> String {
-        scripts::resume(paths::BASE)
-    }
-}
+supervised::signal_faults!(Dqlite, |_| paths::PROCESS);
 
 #[async_trait]
 impl Wipe for Dqlite {

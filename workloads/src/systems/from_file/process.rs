@@ -268,14 +268,7 @@ impl Start for FileSystem {
     fn start_script(&self, _node: &Node) -> String {
         let (at, script) = (self.process, self.start_file());
         let unless_standing_by = format!("[ -e {script} ] || {{ echo 'stands by'; exit 0; }}");
-        scripts::start(
-            at.base,
-            at.log,
-            &[],
-            &["/bin/sh".to_owned(), script],
-            &unless_standing_by,
-            at.stop_wait_s,
-        )
+        at.start_script(&[], &["/bin/sh".to_owned(), script], &unless_standing_by)
     }
 
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
@@ -316,27 +309,7 @@ impl Stop for FileSystem {
     }
 }
 
-#[async_trait]
-impl Kill for FileSystem {
-    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.kill(node).await
-    }
-}
-
-#[async_trait]
-impl Pause for FileSystem {
-    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.pause(node).await
-    }
-
-    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.resume(node).await
-    }
-
-    fn resume_script(&self, _node: &Node) -> String {
-        scripts::resume(self.process.base)
-    }
-}
+supervised::signal_faults!(FileSystem, |this| this.process);
 
 #[async_trait]
 impl Wipe for FileSystem {

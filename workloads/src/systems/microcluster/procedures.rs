@@ -122,10 +122,10 @@ impl Procedures for Microcluster {
         let ready = timeout(limit / 2, MicroclusterOptions::wait_ready(self, via)).await;
         if !matches!(ready, Ok(Ok(()))) {
             let message = format!("{} is not ready, so the request was not sent", via.name);
-            return Err(ChangeError::Refused(OpError {
-                kind: NoAnswer::NotSent.as_str().to_owned(),
+            return Err(ChangeError::Refused(OpError::new(
+                NoAnswer::NotSent.as_str(),
                 message,
-            }));
+            )));
         }
         let (path, body) = (
             "/core/1.0/cluster/certificates/cluster",

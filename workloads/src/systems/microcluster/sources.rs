@@ -87,12 +87,7 @@ impl MemberRecord {
         Ok(Member {
             name: Some(self.name),
             address: Some(self.address),
-            fingerprint: Some(
-                Sha256::digest(der)
-                    .iter()
-                    .map(|byte| format!("{byte:02x}"))
-                    .collect(),
-            ),
+            fingerprint: Some(format!("{:x}", Sha256::digest(der))),
             role,
             state,
             online,

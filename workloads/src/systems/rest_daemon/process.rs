@@ -78,14 +78,7 @@ impl<P: Product> Start for RestDaemon<P> {
     }
 
     fn start_script(&self, _node: &Node) -> String {
-        scripts::start(
-            P::PROCESS.base,
-            P::PROCESS.log,
-            &self.options.environment(),
-            &self.arguments(),
-            ":",
-            P::PROCESS.stop_wait_s,
-        )
+        P::PROCESS.start_script(&self.options.environment(), &self.arguments(), ":")
     }
 
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
@@ -105,27 +98,7 @@ impl<P: Product> Stop for RestDaemon<P> {
     }
 }
 
-#[async_trait]
-impl<P: Product> Kill for RestDaemon<P> {
-    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        P::PROCESS.kill(node).await
-    }
-}
-
-#[async_trait]
-impl<P: Product> Pause for RestDaemon<P> {
-    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        P::PROCESS.pause(node).await
-    }
-
-    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        P::PROCESS.resume(node).await
-    }
-
-    fn resume_script(&self, _node: &Node) -> String {
-        scripts::resume(P::PROCESS.base)
-    }
-}
+crate::systems::supervised::signal_faults!(RestDaemon<P: Product>, |_| P::PROCESS);
 
 #[async_trait]
 impl<P: Product> Wipe for RestDaemon<P> {

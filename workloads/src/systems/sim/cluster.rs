@@ -79,10 +79,7 @@ pub struct SimCluster {
 }
 
 fn refused(kind: &str, message: impl Into<String>) -> ChangeError {
-    ChangeError::Refused(OpError {
-        kind: kind.to_owned(),
-        message: message.into(),
-    })
+    ChangeError::Refused(OpError::new(kind, message))
 }
 
 impl SimMembership {
@@ -268,10 +265,10 @@ impl Membership for SimCluster {
             first && self.plant.is_some()
         };
         if first && self.plant == Some(SimBug::HalfJoin) {
-            return Err(ChangeError::Indeterminate(OpError {
-                kind: NoAnswer::ConnectionLost.as_str().to_owned(),
-                message: "SIMULATION: the joiner was killed".to_owned(),
-            }));
+            return Err(ChangeError::Indeterminate(OpError::new(
+                NoAnswer::ConnectionLost.as_str(),
+                "SIMULATION: the joiner was killed",
+            )));
         }
         {
             let mut state = self.lock();

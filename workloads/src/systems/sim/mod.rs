@@ -308,19 +308,13 @@ impl Client for SimClient {
         tokio::time::sleep(Duration::from_micros(after)).await;
         match completion {
             Some(completion) if !info => completion,
-            _ => Completion::Info(OpError {
-                kind: "timeout".to_owned(),
-                message: "the simulation did not answer".to_owned(),
-            }),
+            _ => Completion::Info(OpError::new("timeout", "the simulation did not answer")),
         }
     }
 }
 
 fn fail(kind: &str, message: &str) -> Completion {
-    Completion::Fail(OpError {
-        kind: kind.to_owned(),
-        message: message.to_owned(),
-    })
+    Completion::Fail(OpError::new(kind, message))
 }
 
 fn apply(

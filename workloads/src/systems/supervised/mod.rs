@@ -20,6 +20,7 @@ mod exits;
 mod program;
 
 pub use program::SupervisedProgram;
+pub(crate) use program::signal_faults;
 
 /// Time for a script that does not wait for anything.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);

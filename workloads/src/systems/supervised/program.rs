@@ -12,6 +12,50 @@ use harness_lab::Node;
 use super::Supervised;
 use crate::systems::{SystemError, scripts};
 
+/// Implements `Kill` and `Pause` for a system with one [`Supervised`] process.
+macro_rules! signal_faults {
+    ($system:ident $(<$type:ident: $bound:path>)?, |$this:pat_param| $process:expr) => {
+        #[async_trait]
+        impl$(<$type: $bound>)? Kill for $system$(<$type>)? {
+            async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+                let $this = self;
+                $process.kill(node).await
+            }
+        }
+
+        #[async_trait]
+        impl$(<$type: $bound>)? Pause for $system$(<$type>)? {
+            async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+                let $this = self;
+                $process.pause(node).await
+            }
+
+            async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+                let $this = self;
+                $process.resume(node).await
+            }
+
+            fn resume_script(&self, _node: &Node) -> String {
+                let $this = self;
+                scripts::resume($process.base)
+            }
+        }
+    };
+}
+pub(crate) use signal_faults;
+
+impl Supervised {
+    /// The script of a heal that starts it. `before` may change the arguments, or end the script.
+    pub(crate) fn start_script(
+        &self,
+        env: &[(String, String)],
+        argv: &[String],
+        before: &str,
+    ) -> String {
+        scripts::start(self.base, self.log, env, argv, before, self.stop_wait_s)
+    }
+}
+
 /// A program that stays in the foreground, logs to its standard output or error, and ends on SIGTERM.
 #[derive(Clone)]
 pub struct SupervisedProgram {
@@ -74,13 +118,7 @@ impl Start for SupervisedProgram {
     }
 
     fn start_script(&self, node: &Node) -> String {
-        let Supervised {
-            base,
-            log,
-            stop_wait_s,
-            ..
-        } = self.process;
-        scripts::start(base, log, &[], &(self.command)(node), ":", stop_wait_s)
+        self.process.start_script(&[], &(self.command)(node), ":")
     }
 
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
@@ -101,27 +139,7 @@ impl Stop for SupervisedProgram {
     }
 }
 
-#[async_trait]
-impl Kill for SupervisedProgram {
-    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.kill(node).await
-    }
-}
-
-#[async_trait]
-impl Pause for SupervisedProgram {
-    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.pause(node).await
-    }
-
-    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process.resume(node).await
-    }
-
-    fn resume_script(&self, _node: &Node) -> String {
-        scripts::resume(self.process.base)
-    }
-}
+signal_faults!(SupervisedProgram, |this| this.process);
 
 #[async_trait]
 impl Program for SupervisedProgram {

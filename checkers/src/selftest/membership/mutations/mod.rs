@@ -200,10 +200,7 @@ pub fn change_outcome(
     for event in &mut run.events {
         if event.event_type == EventType::Ok && which(event) {
             event.event_type = event_type;
-            event.error = Some(OpError {
-                kind: kind.to_owned(),
-                message: "no".to_owned(),
-            });
+            event.error = Some(OpError::new(kind, "no"));
             any = true;
         }
     }

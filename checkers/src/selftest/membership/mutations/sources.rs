@@ -18,9 +18,7 @@ pub(super) fn certificate_gone(run: &mut ModelRun) -> bool {
 
 pub(super) fn raft_gone_on_one(run: &mut ModelRun) -> bool {
     // Only the socket view: changing the disk view would need a new log index.
-    lose(run, 4, |view| {
-        view.label.as_deref() == Some("socket") && &*view.node == "n2"
-    })
+    lose(run, 4, is_socket_of_n2)
 }
 
 pub(super) fn member_gone(run: &mut ModelRun) -> bool {
@@ -109,35 +107,36 @@ pub(super) fn half_remove(run: &mut ModelRun) -> bool {
     })
 }
 
+/// Changes a node's entries in some views of the final phase.
+fn change(
+    run: &mut ModelRun,
+    node: usize,
+    which: impl Fn(&View) -> bool,
+    how: impl Fn(&mut Member),
+) -> bool {
+    edit(run, run.final_ns, which, |members| {
+        let own = members.iter_mut().filter(|member| is(member, node));
+        own.for_each(&how);
+    })
+}
+
+fn is_socket_of_n2(view: &View) -> bool {
+    &*view.node == "n2" && view.label.as_deref() == Some("socket")
+}
+
 pub(super) fn stays_pending(run: &mut ModelRun) -> bool {
-    let from = run.final_ns;
-    edit(
-        run,
-        from,
-        |view| view.source == Source::Database,
-        |members| {
-            members
-                .iter_mut()
-                .filter(|member| is(member, 8))
-                .for_each(|member| member.state = Some(MemberState::Pending));
-        },
-    )
+    let pending = |member: &mut Member| member.state = Some(MemberState::Pending);
+    change(run, 8, |view| view.source == Source::Database, pending)
 }
 
 fn set_role(run: &mut ModelRun, node: usize, role: Role, which: impl Fn(&View) -> bool) -> bool {
-    let from = run.final_ns;
-    edit(run, from, which, |members| {
-        members
-            .iter_mut()
-            .filter(|member| is(member, node) && member.role.is_some())
-            .for_each(|member| member.role = Some(role));
+    change(run, node, which, |member| {
+        member.role = member.role.and(Some(role))
     })
 }
 
 pub(super) fn other_role(run: &mut ModelRun) -> bool {
-    set_role(run, 4, Role::Spare, |view| {
-        view.label.as_deref() == Some("socket") && &*view.node == "n2"
-    })
+    set_role(run, 4, Role::Spare, is_socket_of_n2)
 }
 
 /// The address of the node that leads at the end.
@@ -203,18 +202,7 @@ pub(super) fn swapped_certificates(run: &mut ModelRun) -> bool {
 }
 
 pub(super) fn other_raft_id(run: &mut ModelRun) -> bool {
-    let from = run.final_ns;
-    edit(
-        run,
-        from,
-        |view| view.label.as_deref() == Some("socket") && &*view.node == "n2",
-        |members| {
-            members
-                .iter_mut()
-                .filter(|member| is(member, 1))
-                .for_each(|member| member.raft_id = Some(999));
-        },
-    )
+    change(run, 1, is_socket_of_n2, |member| member.raft_id = Some(999))
 }
 
 pub(super) fn id_twice(run: &mut ModelRun) -> bool {

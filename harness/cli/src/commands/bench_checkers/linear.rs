@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use harness_checkers::generate::{GeneratedWorkload, Parameters, Plant};
+use harness_checkers::generate::{
+    GeneratedWorkload::{self, CasRegister, KeyValue, Register},
+    Parameters, Plant,
+};
 use harness_core::{format::Format, seed::Seed, verdict::Verdict};
 use harness_engine::failure::Failure;
 use serde_json::json;
@@ -45,7 +48,7 @@ fn etcd(folder: &Path) -> Result<(), Failure> {
             seed: Seed(seed),
             values: 5,
             info: 0.05,
-            ..all_ok(GeneratedWorkload::CasRegister, 170, 5, 1)
+            ..all_ok(CasRegister, 170, 5, 1)
         };
         let path = folder.join(format!("{seed:03}.jsonl"));
         convert::write_generated(&parameters, Format::Ours, &path)?;
@@ -58,98 +61,71 @@ fn write_history(parameters: &Parameters, folder: &Path) -> Result<(), Failure> 
 }
 
 pub fn rows() -> Vec<CheckerBenchmark> {
+    let one_key = CheckerBenchmark {
+        name: "one-key-100k",
+        work: "100,000 operations on one key, 10 clients",
+        time_ms: 50.0,
+        memory_mb: Some(50.0),
+        large: false,
+        checker: "linearizable",
+        options: || json!({"model": "register"}),
+        witness: None,
+        verdict: Some(Verdict::Valid),
+        make: |folder| write_history(&all_ok(Register, 100_000, 10, 1), folder),
+    };
     vec![
         CheckerBenchmark {
             name: "etcd",
             work: "etcd logs in one sweep (real ones if HARNESS_CORPORA is set: 67, else 102 generated)",
             time_ms: 50.0,
             memory_mb: None,
-            large: false,
-            checker: "linearizable",
             options: || json!({"keyed": "auto"}),
-            witness: None,
             verdict: None,
             make: etcd,
+            ..one_key
         },
         CheckerBenchmark {
             name: "kv-50",
             work: "kv, 50 clients, valid (2,500 operations on 50 keys: puts, appends, half gets)",
             time_ms: 10.0,
             memory_mb: None,
-            large: false,
-            checker: "linearizable",
             options: || json!({"model": "key-value"}),
-            witness: None,
-            verdict: Some(Verdict::Valid),
-            make: |folder| {
-                write_history(&all_ok(GeneratedWorkload::KeyValue, 2_500, 50, 50), folder)
-            },
+            make: |folder| write_history(&all_ok(KeyValue, 2_500, 50, 50), folder),
+            ..one_key
         },
         CheckerBenchmark {
             name: "kv-10-whole",
             work: "kv, 10 clients, no per-key partition, invalid (450 operations on 10 keys, a stale read)",
             time_ms: 300.0,
             memory_mb: None,
-            large: false,
-            checker: "linearizable",
             options: || json!({"model": "key-value", "partition": false}),
-            witness: None,
             verdict: Some(Verdict::Invalid),
             make: |folder| {
                 let parameters = Parameters {
                     plant: Some(Plant::StaleRead),
-                    ..all_ok(GeneratedWorkload::KeyValue, 450, 10, 10)
+                    ..all_ok(KeyValue, 450, 10, 10)
                 };
                 write_history(&parameters, folder)
             },
+            ..one_key
         },
         CheckerBenchmark {
             name: "kv-1m",
             work: "1,000,000 unique-write key-value operations, 1,000 keys, 20 clients",
             time_ms: 200.0,
             memory_mb: Some(150.0),
-            large: false,
-            checker: "linearizable",
-            options: || json!({"model": "register"}),
-            witness: None,
-            verdict: Some(Verdict::Valid),
-            make: |folder| {
-                write_history(
-                    &all_ok(GeneratedWorkload::Register, 1_000_000, 20, 1_000),
-                    folder,
-                )
-            },
+            make: |folder| write_history(&all_ok(Register, 1_000_000, 20, 1_000), folder),
+            ..one_key
         },
-        CheckerBenchmark {
-            name: "one-key-100k",
-            work: "100,000 operations on one key, 10 clients",
-            time_ms: 50.0,
-            memory_mb: Some(50.0),
-            large: false,
-            checker: "linearizable",
-            options: || json!({"model": "register"}),
-            witness: None,
-            verdict: Some(Verdict::Valid),
-            make: |folder| {
-                write_history(&all_ok(GeneratedWorkload::Register, 100_000, 10, 1), folder)
-            },
-        },
+        one_key,
         CheckerBenchmark {
             name: "one-key-10m",
             work: "10,000,000 operations on one key, 10 clients",
             time_ms: 5_000.0,
             memory_mb: None,
             large: true,
-            checker: "linearizable",
-            options: || json!({"model": "register"}),
-            witness: None,
-            verdict: Some(Verdict::Valid),
-            make: |folder| {
-                write_history(
-                    &all_ok(GeneratedWorkload::Register, 10_000_000, 10, 1),
-                    folder,
-                )
-            },
+            make: |folder| write_history(&all_ok(Register, 10_000_000, 10, 1), folder),
+            ..one_key
         },
     ]
 }

@@ -122,10 +122,7 @@ impl EventLines<'_> {
             error = Some(MISMATCH.to_owned());
         }
         cursor.at = end;
-        let error = error.map(|kind| OpError {
-            kind,
-            message: String::new(),
-        });
+        let error = error.map(|kind| OpError::new(kind, ""));
         self.finish(raw, None, error)
     }
 }
