@@ -160,7 +160,7 @@ pub enum Command {
     Shrink(Box<shrink::ShrinkArgs>),
     /// Run a matrix of configurations, and group the failures by signature
     Campaign(Box<campaign::CampaignArgs>),
-    /// Search for defects, with episodes that are varied when they reach something new
+    /// Search for defects, without a choice of faults or workloads
     Explore(Box<explore::ExploreArgs>),
     /// Show what differs between two runs
     Compare(Box<compare::CompareArgs>),
