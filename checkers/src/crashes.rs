@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     facts::{UnknownCause, WitnessFacts},
-    meta::{NodeData, ProcessExit},
+    meta::{NodeData, ProcessExit, observed::Observed},
     text::signal_in,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
@@ -346,6 +346,15 @@ impl Checker for Crashes {
             result.add_witness(witness, found.facts);
         }
         result.set_cause(UnknownCause::NodeUnread);
+        for (at_ns, node) in Observed::of(&meta.workload_options).restarts {
+            let text = format!(
+                "{node} had exited, and was started again at {}",
+                words::seconds(at_ns)
+            );
+            result
+                .notes
+                .push(words::note("started-again", Severity::Info, text));
+        }
         result.looked_at = exits as u64;
         for (name, value) in [
             ("exit_count", json!(exits)),

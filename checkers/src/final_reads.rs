@@ -47,7 +47,9 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 struct MembersAgree;
 
 /// For each request, the last try through each member.
-fn last_tries<'a>(input: &CheckInput<'a>) -> BTreeMap<String, BTreeMap<&'a str, &'a Operation>> {
+pub(crate) fn last_tries<'a>(
+    input: &CheckInput<'a>,
+) -> BTreeMap<String, BTreeMap<&'a str, &'a Operation>> {
     let phase = input.meta.phase(PHASE);
     let start_ns = phase.map_or(u64::MAX, |phase| phase.start_ns.unsigned_abs());
     let mut tries: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();

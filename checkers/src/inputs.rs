@@ -33,13 +33,17 @@ impl RunPart {
                 logs::CHECKER.name,
                 replicas::NAME,
             ]),
-            Self::Ledger => is_one_of(&[membership::NAME, faults::CHECKER.name]),
+            Self::Ledger => {
+                is_one_of(&[crate::service::NAME, membership::NAME, faults::CHECKER.name])
+            }
             Self::Views => is_one_of(&[membership::NAME, membership::procedures::NAME]),
             Self::Logs => name == logs::CHECKER.name,
             Self::Phases => is_one_of(&[
                 membership::NAME,
                 availability::CHECKER.name,
                 final_reads::NAME,
+                crate::lost_writes::NAME,
+                crate::service::NAME,
                 replicas::NAME,
             ]),
         }

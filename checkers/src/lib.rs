@@ -20,12 +20,14 @@ pub mod descriptor;
 pub mod faults;
 pub mod final_reads;
 pub mod generate;
+pub mod growth;
 pub mod inputs;
 mod keyed;
 pub mod linear;
 pub mod lock;
 pub mod logs;
 pub mod long_fork;
+pub mod lost_writes;
 pub mod membership;
 mod parallel;
 mod reach;
@@ -33,6 +35,7 @@ pub mod registry;
 pub mod replicas;
 mod reply;
 pub mod selftest;
+pub mod service;
 pub mod set_full;
 pub mod stats;
 pub mod total_queue;
@@ -63,8 +66,11 @@ const ALL: &[descriptor::CheckerInfo] = &[
     txn::descriptor::RW_REGISTER,
     txn::descriptor::WEAK_ISOLATION,
     final_reads::CHECKER,
+    lost_writes::CHECKER,
     stats::CHECKER,
     availability::CHECKER,
+    service::CHECKER,
+    growth::CHECKER,
     completeness::CHECKER,
     crashes::CHECKER,
     logs::CHECKER,

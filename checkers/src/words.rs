@@ -43,6 +43,11 @@ impl TimeFormatter {
     }
 }
 
+/// `12.40 s`.
+pub(crate) fn seconds(time_ns: u64) -> String {
+    TimeFormatter { decimals: 2 }.at(time_ns)
+}
+
 /// A value as compact JSON, cut to a limit.
 pub(crate) fn show(value: &Value) -> String {
     cut(&value.to_string(), VALUE_LIMIT_CHARS)

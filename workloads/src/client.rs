@@ -77,6 +77,11 @@ pub trait Clients: Send + Sync {
     /// Opens a client for a process on a thread.
     async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError>;
 
+    /// Whether its clients answer [`harness_checkers::lost_writes::RECEIPTS`].
+    fn keeps_receipts(&self) -> bool {
+        false
+    }
+
     /// How long a client may take to start, on top of the time of an operation named `f`. With more than zero, the
     /// client must keep [`Invocation::deadline`] by itself.
     fn start_limit(&self, _f: &str) -> Duration {

@@ -1,9 +1,9 @@
 //! Selects a run's checkers from `meta.json` alone, so that a stored run is judged the same way.
 
 use harness_checkers::{
-    membership,
+    growth, membership,
     registry::{RegistryError, checker},
-    replicas,
+    replicas, service,
 };
 use harness_core::{
     membership::procedure,
@@ -96,6 +96,9 @@ pub fn checker_options(meta: &Meta) -> Checkers {
             ),
             ("logs", log_options(system)),
         ]);
+    }
+    if let Some(bounds) = meta.workload_options.get(service::NAME) {
+        all.extend([(service::NAME, bounds.clone()), (growth::NAME, Value::Null)]);
     }
     if !meta.replicas.is_empty() {
         all.push((replicas::NAME, Value::Null));

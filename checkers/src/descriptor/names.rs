@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// What a run records beside its data operations and procedures.
-const OF_THE_HARNESS: [&str; 13] = [
+const OF_THE_HARNESS: [&str; 14] = [
     membership::JOIN,
     membership::REMOVE,
     membership::LIST,
@@ -35,6 +35,7 @@ const OF_THE_HARNESS: [&str; 13] = [
     membership::REMOVED_PROBE,
     membership::WRITE_PROBE,
     INSPECT,
+    crate::lost_writes::RECEIPTS,
     "form",
     "retry-form",
 ];

@@ -39,7 +39,11 @@ use harness_core::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{keyed, words};
+use crate::{
+    keyed,
+    lost_writes::{self, Losses},
+    words,
+};
 use problem::{KeyOp, KeyProblem, SearchEntry, SearchOutcome, SearchStats, SearchStep};
 use tally::KeyTally;
 
@@ -116,7 +120,7 @@ impl Default for Options {
             zones: true,
             partition: true,
             observing_failures: vec![MISMATCH.to_owned()],
-            ignore: vec!["availability".to_owned()],
+            ignore: vec!["availability".to_owned(), lost_writes::RECEIPTS.to_owned()],
             stale_read_explanation: None,
         }
     }
@@ -225,7 +229,8 @@ impl Checker for Linearizable {
         source: &HistoryBytes<'_>,
         budget: &dyn Budget,
     ) -> Option<(CheckResult, Vec<String>)> {
-        self.check_rows(source, budget)
+        let checked = self.check_rows(source, budget);
+        checked.filter(|(result, _)| !lost_writes::may_correct(source, result))
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -305,13 +310,26 @@ impl Linearizable {
     ) -> Option<CheckResult> {
         let by_key = self.options.initial_by_key(&keys);
         let mut own = self.clone();
+        let mut losses = None;
         for (key, views) in keys {
             if let Some((by_key, key)) = by_key.as_ref().zip(key) {
                 let value = by_key.get(&*key_name(key));
                 own.options.initial = value.cloned().unwrap_or_default();
             }
             match own.check_key(key, &views, input, budget) {
-                Ok(result) => tally.add(key, result),
+                Ok(mut result) => {
+                    if let Some(witness) = &mut result.witness
+                        && lost_writes::is_called_for(input.meta)
+                    {
+                        let losses = losses.get_or_insert_with(|| Losses::of(input));
+                        losses.correct(
+                            input,
+                            witness,
+                            self.options.stale_read_explanation.as_deref(),
+                        );
+                    }
+                    tally.add(key, result);
+                }
                 Err((operation, error)) => {
                     let mut result = CheckResult::unknown(
                         self.name(),

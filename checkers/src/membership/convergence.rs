@@ -214,6 +214,7 @@ fn never_converged(
             Some(index),
         ),
         DisturbanceCause::Fault(id) => (format!("fault {id} was healed"), None),
+        DisturbanceCause::Restart => ("a daemon was started again".to_owned(), None),
         DisturbanceCause::Shell => ("a shell step ended".to_owned(), None),
         DisturbanceCause::Forming => ("the cluster was formed".to_owned(), None),
     };

@@ -7,6 +7,7 @@ use harness_core::{
         procedure::{Agenda, Attempt},
         standing::Change,
     },
+    meta::observed::Observed,
     verdict::CheckInput,
 };
 
@@ -21,6 +22,8 @@ pub(super) enum DisturbanceCause {
     Fault(u32),
     /// A scenario's `shell` step.
     Shell,
+    /// The start of a daemon that had exited by itself.
+    Restart,
     /// Forming the cluster.
     Forming,
 }
@@ -111,6 +114,13 @@ pub(super) fn disturbances(
         probe: change.purpose != Purpose::Load,
     }));
     all.extend(of_procedures(input));
+    let restarts = Observed::of(&input.meta.workload_options).restarts;
+    all.extend(restarts.iter().map(|(at_ns, _)| Disturbance {
+        cause: DisturbanceCause::Restart,
+        start_ns: *at_ns,
+        end_ns: *at_ns,
+        probe: false,
+    }));
     all.extend(input.faults.iter().filter_map(|fault| {
         let (start_ns, end_ns) = fault_interval(fault)?;
         Some(Disturbance {

@@ -113,6 +113,7 @@ fn settle<'a>(analysis: &MembershipAnalysis<'a>) -> (Vec<SettledState<'a>>, Opti
             DisturbanceCause::Change(index) | DisturbanceCause::Procedure(index) => {
                 format!("operation {index} was still under way at the end")
             }
+            DisturbanceCause::Restart => "a restart never ended".to_owned(),
             DisturbanceCause::Shell => "a shell step never ended".to_owned(),
             DisturbanceCause::Forming => "the cluster was never formed".to_owned(),
         },

@@ -2,9 +2,10 @@
 //! find each.
 
 use harness_core::{
+    event::Process,
     fault::FaultRecord,
-    history::{History, Outcome},
-    meta::Meta,
+    history::{History, Operation, Outcome},
+    meta::{Meta, NodeMeta, Phase},
     seed::Seed,
     verdict::{Budget, CheckInput, CheckResult, LogText},
     view::View,
@@ -157,6 +158,50 @@ impl SimulatedRun {
             logs: Vec::new(),
             meta,
         }
+    }
+
+    /// Three nodes, and no operation yet.
+    pub fn with_phase(name: &str, start_ns: i64) -> Self {
+        let node = |name: &str| NodeMeta {
+            name: name.to_owned(),
+            ..NodeMeta::default()
+        };
+        let meta = Meta {
+            phases: vec![Phase {
+                name: name.to_owned(),
+                start_ns,
+                end_ns: None,
+            }],
+            nodes: ["n1", "n2", "n3"].map(node).into(),
+            ..Meta::default()
+        };
+        Self::of_history(History::default(), meta)
+    }
+
+    /// Adds an operation that takes a nanosecond.
+    pub fn push(
+        &mut self,
+        at_ns: u64,
+        node: &str,
+        f: &str,
+        outcome: Outcome,
+        [input, output]: [Value; 2],
+    ) {
+        let index = self.history.event_count;
+        self.history.event_count += 2;
+        self.history.operations.push(Operation {
+            index,
+            invoked_ns: at_ns,
+            process: Process::Client(index),
+            node: Some(node.into()),
+            f: f.into(),
+            input: input.into(),
+            outcome,
+            completed_index: Some(index + 1),
+            completed_ns: Some(at_ns + 1),
+            output: output.into(),
+            error: None,
+        });
     }
 
     pub fn with_input<T>(&self, use_input: impl FnOnce(&CheckInput<'_>) -> T) -> T {

@@ -126,7 +126,8 @@ pub fn run(clean: u64, with_bug: u64, after: impl FnMut(&SelftestLine)) -> Vec<S
     parallel::each(rows.len(), judge, after)
 }
 
-fn line(family: &Family, bug: Option<usize>, seeds: u64) -> SelftestLine {
+/// Judges this many histories of a family, with the bug of that index.
+pub fn line(family: &Family, bug: Option<usize>, seeds: u64) -> SelftestLine {
     let mut cells: Vec<SelftestCell> = family
         .judges
         .iter()
@@ -201,6 +202,13 @@ fn compare_with_expected(
     result: &CheckResult,
     expected: Option<&[&str]>,
 ) -> Result<bool, String> {
+    if judge.checker == crate::growth::NAME {
+        // It only warns.
+        let is_right = result.notes.len() == usize::from(expected.is_some());
+        return is_right
+            .then_some(true)
+            .ok_or_else(|| format!("its warnings are {:?}", result.notes));
+    }
     let Some(kinds) = expected else {
         // An invariant is not applicable if the system lacks its source.
         return if matches!(result.verdict, Verdict::Valid | Verdict::NotApplicable) {

@@ -69,6 +69,7 @@ use harness_core::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::lost_writes::{self, Losses};
 use crate::{
     descriptor::names::{UnknownNames, is_run},
     reply::Types,
@@ -139,7 +140,17 @@ impl Checker for Transactional {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let txns = take::history(input.history, self.shape);
-        self.judge(txns, is_run(input.meta), 0, budget)
+        let mut result = self.judge(txns, is_run(input.meta), 0, budget);
+        if lost_writes::is_called_for(input.meta) && !result.witnesses.is_empty() {
+            let losses = Losses::of(input);
+            for witness in &mut result.witnesses {
+                // The system's stale reads do not explain a lost write.
+                if losses.explain(input, witness) {
+                    witness.explanation = None;
+                }
+            }
+        }
+        result
     }
 
     fn check_bytes(
@@ -153,6 +164,7 @@ impl Checker for Transactional {
             Ok((txns, remarks)) => (self.judge(txns, is_run, source.threads, budget), remarks),
             Err(limit) => (unread_history(self.name, limit), Vec::new()),
         })
+        .filter(|(result, _)| !lost_writes::may_correct(source, result))
     }
 }
 

@@ -142,7 +142,7 @@ fn restrict_to_witness<'a>(
 fn counted<'a>(options: &Value, operations: &'a [Operation]) -> Vec<&'a Operation> {
     let ignored = |operation: &Operation| {
         options.get("ignore").and_then(Value::as_array).map_or_else(
-            || &*operation.f == "availability",
+            || ["availability", "receipts"].contains(&&*operation.f),
             |ignore| ignore.iter().any(|f| *f == *operation.f),
         )
     };

@@ -14,6 +14,7 @@ mod properties;
 mod rest;
 mod rows;
 mod selftest;
+mod service;
 mod tables;
 mod txn_bytes;
 mod txn_corpora;

@@ -1,5 +1,7 @@
 //! `meta.json`: what was run, on what, and when; and `plan.json`: the faults as planned.
 
+pub mod observed;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};

@@ -4,6 +4,10 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use harness_checkers::{
+    lost_writes,
+    service::{self, ServiceBounds},
+};
 use harness_config::options::{self, OptionError, OptionOrigin, Values, positive_time};
 use harness_core::seed::Seed;
 use harness_lab::provider::LabSpec;
@@ -79,6 +83,7 @@ impl RunConfig {
                 system.name
             )));
         }
+        service_bounds(&configured, &values)?;
         let text = |name| values.text(name).unwrap_or_default();
         let time = |name| positive_time(name, text(name));
         let (fault_on, fault_off) = parse_interval(text("interval"))?;
@@ -112,6 +117,17 @@ impl RunConfig {
     pub fn sample_interval(&self, nodes: usize) -> Duration {
         self.sample_interval
             .unwrap_or_else(|| self.system.sample_interval(nodes))
+    }
+
+    /// The `workload_options` that a run begins with.
+    pub(crate) fn checker_options(&self) -> Value {
+        let mut options = self.workload.options();
+        options[lost_writes::OPTION] = true.into();
+        if !self.system.simulated {
+            options[service::NAME] =
+                serde_json::json!(service_bounds(&self.configured, &self.values).ok());
+        }
+        options
     }
 
     /// Whether the load is one join or remove: `--only`.
@@ -207,6 +223,22 @@ fn configure_workload(
     values.set_default("rate", chosen.rate);
     values.set_defaults(chosen.options);
     (chosen.configure)(values)
+}
+
+fn service_bounds(configured: &Configured, values: &Values) -> Result<ServiceBounds, OptionError> {
+    let mut bounds = configured.on(&[]).service_bounds();
+    bounds.strict = values.switch("strict-service");
+    for bound in values
+        .text("service-bounds")
+        .unwrap_or_default()
+        .split_terminator(',')
+    {
+        let (name, value) = bound.split_once('=').unwrap_or((bound, ""));
+        bounds
+            .set(name.trim(), value.trim())
+            .map_err(|why| OptionError::new("service-bounds", why))?;
+    }
+    Ok(bounds)
 }
 
 /// A simulation has no lab. Variables that name one are ignored: they are meant for other runs.

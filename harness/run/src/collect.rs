@@ -36,8 +36,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 const EXPLAIN_SLACK_NS: u64 = 2_000_000_000;
 /// How long after a graceful stop request an exit is still attributed to it.
 const STOP_SLACK_NS: u64 = 90_000_000_000;
-const SIGKILL: i32 = 9;
-const SIGTERM: i32 = 15;
+pub(crate) const SIGKILL: i32 = 9;
+pub(crate) const SIGTERM: i32 = 15;
 
 /// The events that can explain a process exit.
 pub struct ExitCauses<'a> {

@@ -12,17 +12,21 @@
 //! `SQLITE_BUSY` means that the statement did not run, so the transaction is retried, up to
 //! [`BUSY_RETRIES`] times.
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use dqlite_wire::{
     client::{ClientError, Connection, Deadline, DiscoverError, LeaderConnection},
     outcome::{self, Outcome, Sent},
 };
+use harness_checkers::lost_writes::RECEIPTS;
 use harness_core::event::OpError;
 use harness_lab::{Node, patience::scaled};
 
-use super::session::{SqlError, SqlSession, Stream};
+use super::{
+    SqlWorkload,
+    session::{SqlError, SqlSession, Stream},
+};
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
     workload::Workload,
@@ -107,6 +111,10 @@ impl Clients for SqlClients {
         self.node(thread).map(|node| Arc::from(node.name.as_str()))
     }
 
+    fn keeps_receipts(&self) -> bool {
+        self.workload.sql().is_some_and(SqlWorkload::keeps_receipts)
+    }
+
     async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError> {
         let node = self.node(thread).cloned().ok_or_else(|| OpenError {
             kind: "no-node".to_owned(),
@@ -119,6 +127,7 @@ impl Clients for SqlClients {
             workload: self.workload.clone(),
             process,
             connection: None,
+            is_local: false,
         };
         client
             .connect(Deadline::after(OPEN_TIMEOUT))
@@ -138,6 +147,7 @@ struct SqlClient {
     workload: Arc<dyn Workload>,
     process: u64,
     connection: Option<Connection<Stream>>,
+    is_local: bool,
 }
 
 /// The error's kind in the history.
@@ -199,6 +209,8 @@ impl SqlClient {
                     format!("opening the database, before the operation was sent: {message}");
                 OpError::new(kind, message)
             })?;
+        let address = leader.node.address.parse::<SocketAddr>();
+        self.is_local = address.is_ok_and(|address| address.ip() == self.node.member_address());
         self.connection = Some(leader.connection);
         Ok(())
     }
@@ -214,10 +226,15 @@ impl SqlClient {
                 "there is no connection".to_owned(),
             ));
         };
-        let session = SqlSession {
+        let mut session = SqlSession {
             connection,
             deadline,
+            is_local: self.is_local,
         };
+        if invocation.f == RECEIPTS {
+            let rows = session.query("SELECT receipt FROM receipts", &[]).await?;
+            return Ok(rows.iter().map(|row| row.first()?.as_str()).collect());
+        }
         let sql = self
             .workload
             .sql()

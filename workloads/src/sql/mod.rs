@@ -14,10 +14,18 @@ pub use client::{DATABASE, LeaderConnector, SqlClients, prepare};
 pub use session::Stream;
 use session::{SqlError, SqlSession};
 
+pub(crate) const RECEIPTS_TABLE: &str =
+    "CREATE TABLE IF NOT EXISTS receipts (receipt TEXT NOT NULL)";
+
 #[async_trait]
 pub trait SqlWorkload: Sync {
     /// Idempotent statements that create its tables and initial rows.
     fn schema(&self) -> Vec<String>;
+
+    /// Whether each write adds a row to the table `receipts`, for the checker `lost-writes`.
+    fn keeps_receipts(&self) -> bool {
+        false
+    }
 
     /// One attempt at an operation; returns the value of its `ok`.
     async fn execute(

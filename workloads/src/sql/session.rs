@@ -50,6 +50,8 @@ pub fn integer(row: &[Sql], column: usize) -> Option<i64> {
 pub struct SqlSession<'a> {
     pub(super) connection: &'a mut Connection<Stream>,
     pub(super) deadline: Deadline,
+    /// Whether the leader is on the client's own node, so that no partition separates them.
+    pub(super) is_local: bool,
 }
 
 impl SqlSession<'_> {
@@ -70,6 +72,7 @@ impl SqlSession<'_> {
         Ok(SqlTransaction {
             open: open.map_err(after(Sent::ReadOnly))?,
             deadline,
+            held_back: (!self.is_local).then(String::new),
         })
     }
 }
@@ -78,6 +81,7 @@ impl SqlSession<'_> {
 pub struct SqlTransaction<'a> {
     open: client::Transaction<'a, Stream>,
     deadline: Deadline,
+    held_back: Option<String>,
 }
 
 impl SqlTransaction<'_> {
@@ -91,11 +95,22 @@ impl SqlTransaction<'_> {
         answer.await.map(drop).map_err(after(Sent::InTransaction))
     }
 
+    /// Writes at once on the leader's own node, and returns true. From another node the statement goes with COMMIT:
+    /// a client that a partition cut off between the two would keep the leader's write lock, and every other write
+    /// there would fail as busy.
+    pub(crate) async fn write_by_commit(&mut self, sql: &str) -> Result<bool, SqlError> {
+        match &mut self.held_back {
+            Some(statements) => statements.extend([sql, ";"]),
+            None => self.write(sql, &[]).await?,
+        }
+        Ok(self.held_back.is_none())
+    }
+
     /// Commits if its statements succeeded, else rolls back.
     pub async fn finish<T>(self, result: Result<T, SqlError>) -> Result<T, SqlError> {
         if result.is_ok() {
             self.open
-                .commit(self.deadline)
+                .commit_after(&self.held_back.unwrap_or_default(), self.deadline)
                 .await
                 .map_err(after(Sent::Commit))?;
         } else {

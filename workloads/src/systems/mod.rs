@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError};
-use harness_checkers::membership::RestRule;
+use harness_checkers::{membership::RestRule, service::ServiceBounds};
 use harness_config::options::OptionError;
 use harness_core::{
     meta::{Meta, ProcessExit},
@@ -207,6 +207,11 @@ pub trait System: Send + Sync {
     /// `None` if the system's membership is not checked.
     fn timing(&self) -> Option<SystemTiming> {
         None
+    }
+
+    /// How well it must serve while faults leave it a majority.
+    fn service_bounds(&self) -> ServiceBounds {
+        ServiceBounds::default()
     }
 
     /// Requirements on the machines; `None` if the system needs no machines.

@@ -127,20 +127,26 @@ async fn execute_steps(
     transaction: &mut SqlTransaction<'_>,
     steps: &[Value],
 ) -> Result<Value, SqlError> {
-    const APPEND: &str = "INSERT INTO lists (k, v) VALUES (?, ?) ON CONFLICT (k) DO UPDATE SET v = v || ',' || excluded.v";
+    const OR_APPEND: &str = "ON CONFLICT (k) DO UPDATE SET v = v || ',' || excluded.v";
     const READ: &str = "SELECT v FROM lists WHERE k = ?";
     let mut done = Vec::with_capacity(steps.len());
+    let mut unsent = Vec::new();
     for step in steps {
         match (step[0].as_str(), step[1].as_i64(), step[2].as_i64()) {
             (Some("append"), Some(key), Some(element)) => {
-                let arguments = [Sql::Integer(key), Sql::Text(element.to_string())];
-                transaction.write(APPEND, &arguments).await?;
+                let append =
+                    format!("INSERT INTO lists (k, v) VALUES ({key}, '{element}') {OR_APPEND}");
+                if !transaction.write_by_commit(&append).await? {
+                    unsent.push((key, element));
+                }
                 done.push(step.clone());
             }
             (Some("r"), Some(key), _) => {
                 let rows = transaction.query(READ, &[Sql::Integer(key)]).await?;
                 let text = rows.first().and_then(|row| row.first()?.as_str());
-                let list = text.map(parse_list).unwrap_or_default();
+                let mut list = text.map(parse_list).unwrap_or_default();
+                let own = unsent.iter().filter(|(to, _)| *to == key);
+                list.extend(own.map(|(_, element)| json!(element)));
                 done.push(json!(["r", key, list]));
             }
             _ => {

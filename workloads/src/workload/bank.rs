@@ -5,10 +5,13 @@
 //!
 //! | f | invoke | ok |
 //! | --- | --- | --- |
-//! | transfer | `{"from":a,"to":b,"amount":n}` | the same |
+//! | transfer | `{"from":a,"to":b,"amount":n}` | the same; over SQL with a `receipt` |
 //! | read | `null` | `{"0":10,"1":12,…}` |
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
 use async_trait::async_trait;
 use harness_config::options::{OptionSpec, Type};
@@ -21,7 +24,7 @@ use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     sql::{
-        SqlWorkload,
+        RECEIPTS_TABLE, SqlWorkload,
         session::{BeginMode, Sql, SqlError, SqlSession, SqlTransaction, integer},
     },
 };
@@ -86,18 +89,22 @@ impl BankParameters {
         from: i64,
         to: i64,
         amount: i64,
-    ) -> Result<(), SqlError> {
+    ) -> Result<String, SqlError> {
+        static NEXT_RECEIPT: AtomicU64 = AtomicU64::new(0);
         let of_from = read_balance(transaction, from).await?;
         let of_to = read_balance(transaction, to).await?;
         if of_from < amount && !self.allow_negative {
             let message = format!("account {from} has {of_from}");
             return Err(SqlError::Declined("no-cover", message));
         }
-        let update = "UPDATE accounts SET balance = ? WHERE id = ?";
-        for row in [[of_from - amount, from], [of_to + amount, to]] {
-            transaction.write(update, &row.map(Sql::Integer)).await?;
+        for (account, balance) in [(from, of_from - amount), (to, of_to + amount)] {
+            let update = format!("UPDATE accounts SET balance = {balance} WHERE id = {account}");
+            transaction.write_by_commit(&update).await?;
         }
-        Ok(())
+        let receipt = NEXT_RECEIPT.fetch_add(1, Ordering::Relaxed).to_string();
+        let insert = format!("INSERT INTO receipts VALUES ('{receipt}')");
+        transaction.write_by_commit(&insert).await?;
+        Ok(receipt)
     }
 }
 
@@ -167,7 +174,14 @@ impl SqlWorkload for BankParameters {
         let rows = self.initial().map(|(account, balance)| {
             format!("INSERT OR IGNORE INTO accounts (id, balance) VALUES ({account}, {balance})")
         });
-        [table.to_owned()].into_iter().chain(rows).collect()
+        [table.to_owned(), RECEIPTS_TABLE.to_owned()]
+            .into_iter()
+            .chain(rows)
+            .collect()
+    }
+
+    fn keeps_receipts(&self) -> bool {
+        true
     }
 
     async fn execute(
@@ -190,7 +204,8 @@ impl SqlWorkload for BankParameters {
         };
         let mut transaction = session.begin(BeginMode::Deferred).await?;
         let result = self.transfer(&mut transaction, from, to, amount).await;
-        transaction.finish(result).await?;
-        Ok(invocation.value.clone())
+        let mut done = invocation.value.clone();
+        done["receipt"] = transaction.finish(result).await?.into();
+        Ok(done)
     }
 }

@@ -3,7 +3,7 @@
 
 use std::{any::Any, collections::BTreeSet, fmt::Debug, sync::Arc, time::Duration};
 
-use harness_checkers::final_reads;
+use harness_checkers::{final_reads, lost_writes};
 use harness_config::options::{OptionError, OptionSpec, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, each_thread, repeat},
@@ -105,6 +105,11 @@ pub trait Workload: Any + Debug + Send + Sync {
     /// The operations while faults are injected.
     fn load(&self, load: &Load) -> BoxGenerator;
 
+    /// Adapts the load to clients that keep no receipts, if later writes would hide a lost one.
+    fn without_receipts(&self, load: BoxGenerator) -> BoxGenerator {
+        load
+    }
+
     /// Adds the keys that an invocation with this value uses, if [`Self::reads_of_all`] needs them.
     fn add_keys(&self, _value: &Value, _keys: &mut BTreeSet<i64>) {}
 
@@ -131,11 +136,12 @@ pub trait Workload: Any + Debug + Send + Sync {
     }
 }
 
-/// A workload's own checker, and `final-reads` if the run has read through each member.
+/// A workload's own checker, and those of the final reads that the run calls for.
 fn with_final_reads(meta: &Meta, checker: &'static str, options: Value) -> Checkers {
     let mut all = vec![(checker, options)];
     let readers = meta.workload_options.get(final_reads::READERS);
     all.extend(readers.map(|_| (final_reads::NAME, Value::Null)));
+    all.extend(lost_writes::is_called_for(meta).then_some((lost_writes::NAME, Value::Null)));
     all
 }
 

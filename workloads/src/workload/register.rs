@@ -28,7 +28,7 @@ use super::{Checkers, DATA_RATE, Load, Workload, WorkloadDescriptor};
 use crate::{
     client::Invocation,
     sql::{
-        SqlWorkload,
+        RECEIPTS_TABLE, SqlWorkload,
         session::{BeginMode, Row, Sql, SqlError, SqlSession, integer},
     },
 };
@@ -55,6 +55,9 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
 };
 
 pub const OPERATIONS_PER_KEY: u64 = 200;
+/// Without receipts, one in this many writes gets a key of its own, so that the final reads show its loss.
+const WRITTEN_ONCE_ONE_IN: u64 = 4;
+const FIRST_KEY_WRITTEN_ONCE: u64 = 10_000_000;
 /// How far back a compare-and-set looks for the last value.
 const LOOK_BACK: u64 = 20;
 const STALE_READS_REMEDY: &str = "Writes are not affected. Reading through the log, in a transaction that also writes, prevents it: --reads log.";
@@ -155,6 +158,20 @@ impl Workload for RegisterParameters {
         super::paced(keys.boxed(), load)
     }
 
+    fn without_receipts(&self, load: BoxGenerator) -> BoxGenerator {
+        let per_key = self.operations_per_key;
+        let redirect = move |mut op: OpSpec| {
+            if let ("write", Some(key), Some(value)) =
+                (&*op.f, op.value[0].as_u64(), op.value[1].as_u64())
+                && value % WRITTEN_ONCE_ONE_IN == 0
+            {
+                op.value[0] = json!(FIRST_KEY_WRITTEN_ONCE + key * per_key + value);
+            }
+            op
+        };
+        load.map(redirect).boxed()
+    }
+
     fn add_keys(&self, value: &Value, keys: &mut BTreeSet<i64>) {
         keys.extend(value[0].as_i64());
     }
@@ -173,11 +190,23 @@ impl Workload for RegisterParameters {
 #[async_trait]
 impl SqlWorkload for RegisterParameters {
     fn schema(&self) -> Vec<String> {
+        let receipt = "INSERT INTO receipts VALUES (new.k || '=' || new.v)";
         vec![
             "CREATE TABLE IF NOT EXISTS ticks (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)".into(),
             "INSERT OR IGNORE INTO ticks (id, n) VALUES (0, 0)".into(),
             "CREATE TABLE IF NOT EXISTS registers (k INTEGER PRIMARY KEY, v INTEGER)".into(),
+            RECEIPTS_TABLE.into(),
+            format!(
+                "CREATE TRIGGER IF NOT EXISTS put AFTER INSERT ON registers BEGIN {receipt}; END"
+            ),
+            format!(
+                "CREATE TRIGGER IF NOT EXISTS cas AFTER UPDATE ON registers BEGIN {receipt}; END"
+            ),
         ]
+    }
+
+    fn keeps_receipts(&self) -> bool {
+        true
     }
 
     async fn execute(

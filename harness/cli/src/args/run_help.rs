@@ -26,7 +26,10 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "variant",
         ],
     ),
-    ("Faults", &["nemesis", "interval", "agent-heals-after"]),
+    (
+        "Faults",
+        &["nemesis", "interval", "restarts", "agent-heals-after"],
+    ),
     (
         "Lab",
         &[
@@ -41,7 +44,13 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ),
     (
         "Checking",
-        &["recovery-timeout", "check-timeout", "check-memory"],
+        &[
+            "recovery-timeout",
+            "service-bounds",
+            "strict-service",
+            "check-timeout",
+            "check-memory",
+        ],
     ),
     ("Output", &["dry_run", "json", "results", "trace"]),
 ];

@@ -191,6 +191,8 @@ fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
         };
     }
     match (cause.checker, effect.checker) {
+        ("lost-writes", "linearizable") => effect.kind == cause.kind,
+        ("availability", "service") => effect.kind == "no-write",
         ("crashes", "crashes") => {
             same_node && cause.kind != "core-dump" && effect.kind == "core-dump"
         }

@@ -18,7 +18,7 @@ use harness_workloads::judges;
 use super::RunConfig;
 
 /// Checkers that are valid or unknown, but never invalid.
-const WITHOUT_WITNESSES: [&str; 3] = [COMPLETENESS, "faults", "stats"];
+const WITHOUT_WITNESSES: [&str; 4] = [COMPLETENESS, "faults", "growth", "stats"];
 const LINEAR: &[&str] = &["linearizable", "fifo-queue"];
 const TRANSACTIONAL: [&str; 3] = ["list-append", "rw-register", "weak-isolation"];
 /// Kinds of witnesses that the glossary has without their checkers.
@@ -83,7 +83,7 @@ pub fn check_names(scenario: &Scenario) -> Result<(), YamlError> {
 /// Checks that the checkers of a run with this configuration can reproduce the scenario.
 pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(), YamlError> {
     let (workload, simulated) = (config.workload.name(), config.system.simulated);
-    let mut workload_options = config.workload.options();
+    let mut workload_options = config.checker_options();
     if let Some(options) = workload_options.as_object_mut() {
         // The run will record them.
         options.insert(harness_checkers::final_reads::READERS.to_owned(), ().into());
@@ -108,6 +108,11 @@ pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(),
     );
     judging.retain(|name| !WITHOUT_WITNESSES.contains(name));
     scenario.require_reproducible(&|name| {
+        if name == harness_checkers::service::NAME && !config.values.switch("strict-service") {
+            return Some(format!(
+                "{name} only warns; add strict-service: true to options"
+            ));
+        }
         if judging.iter().any(|result| is_result_of(name, result)) {
             return None;
         }

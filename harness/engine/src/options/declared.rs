@@ -86,6 +86,22 @@ pub const COMMON: &[OptionSpec] = &[
     )
     .default("60s"),
     OptionSpec::new(
+        "service-bounds",
+        Type::List,
+        "Bounds on the service during faults, such as no-write=20s,leader-changes=3,cut-off-leader=10s [default: the system's]",
+    ),
+    OptionSpec::new(
+        "strict-service",
+        Type::Switch,
+        "Passing a bound on the service is invalid, not a warning",
+    ),
+    OptionSpec::new(
+        "restarts",
+        Type::Count("N"),
+        "How often in a row a member that exits by itself is started again; the exit is still reported",
+    )
+    .default("3"),
+    OptionSpec::new(
         "interval",
         Type::Text("TIME"),
         "Time each fault is on; it is then off for as long, or write ON/OFF such as 10s/5s",

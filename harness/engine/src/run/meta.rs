@@ -104,7 +104,7 @@ impl PreparedRun {
         record: Option<&LabRecord>,
         nodes: &[Node],
     ) -> Meta {
-        let mut options = self.config.workload.options();
+        let mut options = self.config.checker_options();
         options["recovery_timeout_ms"] = json!(self.config.recovery_timeout.as_millis() as u64);
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
         // If membership changes, the checkers derive the final members from the history.

@@ -11,7 +11,7 @@ macro_rules! findings {
 
 findings! {
     "not-linearizable", ["linearizable", "fifo-queue"], "No order of the operations respects both real time and the model.";
-    "lost-write", ["linearizable"], "An acknowledged write is missing from later reads.";
+    "lost-write", ["linearizable", "lost-writes"], "An acknowledged write is missing from later reads.";
     "failed-write-read", ["linearizable"], "A read returned the value of a write that had failed.";
     "cas-should-have-failed", ["linearizable"], "A compare-and-set succeeded against a value that had been overwritten.";
     "stale", ["set-full"], "A read missed an element that was known to be in the set and appeared again later.";
@@ -33,6 +33,9 @@ findings! {
     "commit-order-cycle", ["weak-isolation"], "The reads force each of several transactions to commit before another, in a cycle.";
     "members-differ", ["final-reads"], "Members still returned different data after the last write and the settle time.";
     "not-recovered", ["availability"], "A node accepted no write within the recovery timeout after the last heal.";
+    "no-write", ["service"], "No write was acknowledged for longer than the system's bound, although a majority of the voters was connected and untouched.";
+    "leader-changes", ["service"], "Leaders with a connected and untouched majority lost their lead more often in a minute than the system's bound.";
+    "cut-off-leader", ["service"], "A leader without a majority answered its clients for longer than the system's bound.";
     "crash", ["crashes"], "A process died of a signal such as SIGSEGV or SIGABRT, or dumped core while stopping.";
     "killed", ["crashes"], "A process was killed, and not by the harness; the OOM killer is a possible cause.";
     "exit", ["crashes"], "A process ended abnormally although the harness had not stopped it.";

@@ -97,6 +97,15 @@ pub(super) fn valid(scene: &StoryInput<'_>) -> Vec<Sentence> {
         fault_coverage(scene.faults),
         judged(scene),
     ]);
+    let service = scene
+        .checks
+        .iter()
+        .find(|check| check.name == "service" && check.verdict == Verdict::Valid);
+    sentences.extend(service.filter(|_| scene.faults.total > 0).map(|check| {
+        let text = format!("During the load, {}.", check.summary);
+        Sentence::new(Verdict::Valid, "The service was measured", text)
+            .proof(&check.anchor, "checker service")
+    }));
     sentences.extend(gap(scene));
     sentences
 }

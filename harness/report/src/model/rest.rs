@@ -29,6 +29,19 @@ pub struct RunDetails {
 }
 
 impl RunDetails {
+    pub(crate) fn parsed_options(&self) -> serde_json::Value {
+        serde_json::from_str(&self.workload_options).unwrap_or_default()
+    }
+
+    /// Without the samples, which are plotted.
+    pub(crate) fn shown_options(&self) -> String {
+        let mut options = self.parsed_options();
+        if let Some(fields) = options.as_object_mut() {
+            fields.remove(harness_core::meta::observed::OPTION);
+        }
+        text::value(&options, 2_000)
+    }
+
     pub(super) fn new(input: &ReportInput<'_>) -> Self {
         let meta = input.meta;
         let mut facts = vec![
@@ -44,7 +57,10 @@ impl RunDetails {
         facts.retain(|(_, value)| !value.is_empty());
         Self {
             config: configuration(meta),
-            workload_options: text::value(&meta.workload_options, 2_000),
+            workload_options: Some(&meta.workload_options)
+                .filter(|options| !options.is_null())
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             facts: facts
                 .into_iter()
                 .map(|(name, value)| (name.to_owned(), text::clip(&value, 600)))

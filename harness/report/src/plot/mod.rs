@@ -13,6 +13,7 @@ pub mod layer;
 pub mod panel;
 mod strip;
 pub mod timeline;
+mod usage;
 
 /// A plot that could not be drawn. The page shows a message instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

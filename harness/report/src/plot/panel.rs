@@ -57,6 +57,7 @@ pub fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
     if !model.series.open.is_empty() {
         rows.push(open(model, &behind));
     }
+    rows.extend(super::usage::rows(model, &behind));
     rows.push(strip::time_axis(model));
     rows
 }
@@ -147,7 +148,7 @@ fn rate_not_ok(model: &Model, behind: &str) -> ChartRow {
     )
 }
 
-fn value_row(
+pub(super) fn value_row(
     id: &'static str,
     title: &'static str,
     caption: String,

@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use harness_checkers::final_reads::{NOT_RUNNING, PHASE, READERS};
+use harness_checkers::{
+    final_reads::{NOT_RUNNING, PHASE, READERS},
+    lost_writes::RECEIPTS,
+};
 use harness_core::{
     event::{Event, EventType},
     generator::{Combine, Context, Generator, Next, Op, OpSpec},
@@ -34,7 +37,7 @@ impl ActiveRun<'_> {
         {
             return Ok(());
         }
-        let reads = workload.reads_of_all(&recorder.keys());
+        let mut reads = workload.reads_of_all(&recorder.keys());
         let (generator, clients, concurrency) = if reads.is_empty() {
             let Some(generator) = workload.final_reads(&self.load_parameters()) else {
                 return Ok(());
@@ -43,6 +46,7 @@ impl ActiveRun<'_> {
         } else {
             let members = self.running_members(recorder).await?;
             let clients = system.clients(&members, &data::of(&workload));
+            reads.extend(clients.keeps_receipts().then(|| OpSpec::new(RECEIPTS, ())));
             let readers = (0..members.len()).map(|thread| clients.node_of_thread(thread));
             // The answers of clients that are bound to no node say nothing about one member.
             if let Some(readers) = readers.collect::<Option<Vec<_>>>() {

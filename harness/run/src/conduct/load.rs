@@ -1,21 +1,20 @@
 //! The `load` phase.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use harness_checkers::stats;
-use harness_core::sync::Lock;
 use harness_nemesis::{
     exec::{Executor, GuardSetting, Setup},
     points::Programs,
 };
-use harness_workloads::{client::Clients, workload::Load};
+use harness_workloads::{
+    client::Clients,
+    workload::{Load, membership::data},
+};
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
 use crate::{cancel::CancelLevel, clock::RunClock, deadlines::Deadlines, recorder::Recorder};
-
-/// How often the leader is polled for the live display.
-const LEADER_INTERVAL: Duration = Duration::from_millis(1000);
 
 impl ActiveRun<'_> {
     pub(super) async fn prepare_nemesis(
@@ -111,13 +110,18 @@ impl ActiveRun<'_> {
         if self.setup.point.is_some() {
             self.wait_until_armed().await?;
         }
-        let watching = self.watch_leader();
+        let watching = self.watch_leader(recorder);
         let (clients, deadlines) = (self.clients(), self.deadlines());
+        let mut load = self.setup.workload.load(&self.load_parameters());
+        let writers = self
+            .setup
+            .system
+            .clients(&self.setup.nodes, &data::of(&self.setup.workload));
+        if !(writers.keeps_receipts() || self.meta.simulated) {
+            load = self.setup.workload.without_receipts(load);
+        }
         let call = InterpreterCall {
-            generator: super::skip::without(
-                self.setup.workload.load(&self.load_parameters()),
-                &self.setup.skipped_operations,
-            ),
+            generator: super::skip::without(load, &self.setup.skipped_operations),
             clients,
             concurrency: self.setup.concurrency,
             deadlines,
@@ -153,23 +157,7 @@ impl ActiveRun<'_> {
                 );
             }
         }
-        watching.abort();
+        drop(watching);
         loaded
-    }
-
-    fn watch_leader(&self) -> tokio::task::AbortHandle {
-        let (nodes, capabilities) = (self.setup.nodes.clone(), self.setup.system.capabilities());
-        let shared = self.live.leader();
-        tokio::spawn(async move {
-            let Some(leader) = capabilities.leader else {
-                return;
-            };
-            loop {
-                let now = leader.leader(&nodes).await;
-                *shared.locked() = now.map(|node| node.name.to_string());
-                tokio::time::sleep(LEADER_INTERVAL).await;
-            }
-        })
-        .abort_handle()
     }
 }

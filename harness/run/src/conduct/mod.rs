@@ -23,7 +23,7 @@ use harness_core::{
     event::Event,
     generator::BoxGenerator,
     length,
-    meta::{Meta, Phase},
+    meta::{Meta, Phase, observed::Observed},
     seed::Seed,
 };
 use harness_lab::{BoxFuture, Node, patience::scaled};
@@ -59,9 +59,11 @@ use crate::{
 };
 
 mod bootstrap;
+mod daemons;
 mod final_reads;
 mod finish;
 mod form;
+mod leaders;
 mod load;
 mod membership;
 mod point;
@@ -200,6 +202,7 @@ async fn conduct_run(
         }
         Err(error) => error,
     };
+    run.daemons = None;
     let abandoned = matches!(failure, ConductError::Abandoned);
     if !abandoned {
         run.meta
@@ -231,6 +234,8 @@ struct InterpreterCall {
     cancel: Cancel,
 }
 
+type SharedObserved = Arc<std::sync::Mutex<Observed>>;
+
 /// A run in progress.
 struct ActiveRun<'a> {
     setup: RunSetup,
@@ -247,6 +252,8 @@ struct ActiveRun<'a> {
     membership: Option<MembershipRun>,
     sampler: Option<Sampler>,
     coverage: Option<CoverageProbes>,
+    daemons: Option<daemons::DaemonWatchers>,
+    observed: SharedObserved,
     /// Joins and removes, once all are recorded.
     changes: Vec<Event>,
     settled: Option<SettleOutcome>,
@@ -266,6 +273,8 @@ impl<'a> ActiveRun<'a> {
             membership: None,
             sampler: None,
             coverage: None,
+            daemons: None,
+            observed: Arc::default(),
             changes: Vec::new(),
             settled: None,
         }
@@ -391,6 +400,7 @@ impl<'a> ActiveRun<'a> {
             self.start_sampler(clock)?;
         }
         self.prepare_nemesis(&recorder, clock).await?;
+        self.watch_daemons(&recorder);
         self.load(&recorder).await?;
         self.begin_phase("heal", None)?;
         let heal = match &self.executor {
@@ -432,6 +442,7 @@ impl<'a> ActiveRun<'a> {
     /// Stops recording, kills the system unless it is to keep running, and collects from the nodes.
     async fn end(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         self.begin_phase("collect", None)?;
+        self.end_watching().await;
         self.end_sampler().await;
         if let Some(probes) = self.coverage.take() {
             probes.finish(&self.meta).write(&self.setup.folder)?;

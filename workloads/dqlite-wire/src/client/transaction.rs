@@ -165,10 +165,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
     }
 
     /// Commits. Classify an error with [`ClientError::classify`] and [`Sent::Commit`].
-    pub async fn commit(mut self, deadline: impl Into<Deadline>) -> Result<(), ClientError> {
-        let deadline = deadline.into();
+    pub async fn commit(self, deadline: impl Into<Deadline>) -> Result<(), ClientError> {
+        self.commit_after("", deadline.into()).await
+    }
+
+    /// Sends statements, each with its semicolon, in one request with COMMIT. The server stops at the first error.
+    pub async fn commit_after(
+        mut self,
+        statements: &str,
+        deadline: Deadline,
+    ) -> Result<(), ClientError> {
+        let sql = format!("{statements}COMMIT");
         self.refuse_doomed()?;
-        match self.connection.exec_sql("COMMIT", &[], deadline).await {
+        match self.connection.exec_sql(&sql, &[], deadline).await {
             Ok(_) => {
                 self.open = false;
                 Ok(())

@@ -15,7 +15,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError, Leader, LogFiles, Start};
-use harness_checkers::membership::RestRule;
+use harness_checkers::{membership::RestRule, service::ServiceBounds};
 use harness_core::meta::ProcessExit;
 use harness_lab::{Exec, Node, doctor::SystemNeeds, patience::scaled};
 use serde::{Deserialize, Serialize};
@@ -248,6 +248,14 @@ impl System for Dqlite {
 
     fn replicas(&self) -> Option<Arc<dyn ReplicatedDatabase>> {
         Some(Arc::new(self.clone()))
+    }
+
+    fn service_bounds(&self) -> ServiceBounds {
+        const LATENCIES_PER_ELECTION: u32 = 15;
+        match self.options.app.and_then(|app| app.network_latency) {
+            Some(latency) => ServiceBounds::for_election_timeout(latency * LATENCIES_PER_ELECTION),
+            None => ServiceBounds::default(),
+        }
     }
 
     fn timing(&self) -> Option<SystemTiming> {

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
+use harness_checkers::service::ServiceBounds;
 use harness_config::yaml::{Document, LIMIT_BYTES, YamlError, read_text};
 use harness_lab::image::Suite;
 use regex_lite::{Regex, RegexBuilder};
@@ -43,6 +44,20 @@ pub fn regex(pattern: &str) -> Result<Regex, regex_lite::Error> {
         .build()
 }
 
+pub(super) fn service_bounds(
+    document: &Document,
+    file: &SystemFile,
+) -> Result<ServiceBounds, YamlError> {
+    let mut bounds = ServiceBounds::default();
+    for (name, value) in &file.service_bounds {
+        let field = ["service-bounds".into(), name.as_str().into()];
+        bounds
+            .set(name, value)
+            .map_err(|why| document.error(&field, why))?;
+    }
+    Ok(bounds)
+}
+
 impl Definition {
     /// Reads `NAME.yaml`, and its files from the folder `NAME`.
     pub fn read(path: &Path) -> Result<Self, YamlError> {
@@ -76,6 +91,7 @@ impl Definition {
         check.commands()?;
         check.operations()?;
         check.readers()?;
+        service_bounds(&document, &file)?;
         let settle = file
             .settle
             .as_deref()

@@ -97,6 +97,9 @@ pub struct SystemFile {
     pub leader: Option<String>,
     /// How long sources may differ after a change or a fault. The default is 30s.
     pub settle: Option<String>,
+    /// Bounds on its service during faults. The defaults are {no-write: 19s, leader-changes: 2, cut-off-leader: 9s}.
+    #[serde(default)]
+    pub service_bounds: BTreeMap<String, String>,
 
     /// Log lines that only a broken program prints: a regular expression for each kind.
     #[serde(default)]

@@ -14,6 +14,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError};
+use harness_checkers::service::ServiceBounds;
 use harness_core::{meta::ProcessExit, sync::Lock};
 use harness_lab::{Exec, Node, doctor::SystemNeeds, shell::quote};
 use regex_lite::Regex;
@@ -189,6 +190,10 @@ impl System for FileSystem {
             heartbeat: self.settings.settle / 2,
             rest: None,
         })
+    }
+
+    fn service_bounds(&self) -> ServiceBounds {
+        definition::service_bounds(&self.definition.document, self.file).unwrap_or_default()
     }
 
     fn needs(&self) -> Option<SystemNeeds> {

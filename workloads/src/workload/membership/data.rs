@@ -72,6 +72,10 @@ impl Workload for WithData {
         self.changes.changes_beside(&*self.data, load)
     }
 
+    fn without_receipts(&self, load: BoxGenerator) -> BoxGenerator {
+        self.data.without_receipts(load)
+    }
+
     fn add_keys(&self, value: &Value, keys: &mut BTreeSet<i64>) {
         self.data.add_keys(value, keys);
     }

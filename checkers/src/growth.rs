@@ -1,0 +1,166 @@
+//! `growth`: warns if a daemon ends the run with far more memory, descriptors or data than it began with.
+//!
+//! Only a node's last process counts, and its last sample is from after the faults and clients have ended. Each
+//! acknowledged write allows for some growth. A single step, as for a node that joins or takes the lead, may be
+//! several times as large as growth that goes on throughout the load.
+
+use harness_core::{
+    history::Outcome,
+    membership,
+    meta::observed::{self, Observed, Usage},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
+};
+use serde_json::json;
+
+use crate::{
+    descriptor::CheckerInfo,
+    lost_writes::is_write,
+    selftest::family::{Bug, Family, Judge, SimulatedRun},
+    words,
+};
+
+/// Also the kind of its warnings.
+pub const NAME: &str = "growth";
+/// Growth is steady if the lowest value rises from each of this many parts of the load to the next.
+const PARTS: usize = 4;
+const STEP_FACTOR: u64 = 4;
+
+pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
+    planted: || vec![planted_bugs()],
+    ..CheckerInfo::new(
+        NAME,
+        "warns of memory, descriptors or data that a daemon keeps after joins, removals and faults",
+        |_, _| Ok(Box::new(Growth)),
+    )
+};
+
+struct Resource {
+    unit: &'static str,
+    value: fn(&Usage) -> Option<u64>,
+    allowed: u64,
+    /// Raft keeps some pages of each write in its log, on disk and in memory.
+    per_thousand_writes: u64,
+}
+
+const RESOURCES: [Resource; 3] = [
+    Resource {
+        unit: "MiB of memory",
+        value: |usage| Some(usage.memory_kib? >> 10),
+        allowed: 32,
+        per_thousand_writes: 32,
+    },
+    Resource {
+        unit: "descriptors",
+        value: |usage| usage.descriptors,
+        allowed: 20,
+        per_thousand_writes: 0,
+    },
+    Resource {
+        unit: "MiB of data",
+        value: |usage| Some(usage.data_kib? >> 10),
+        allowed: 64,
+        per_thousand_writes: 32,
+    },
+];
+
+struct Growth;
+
+impl Checker for Growth {
+    fn name(&self) -> &str {
+        NAME
+    }
+
+    fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
+        let load_end_ns = input
+            .meta
+            .phase("heal")
+            .map_or(u64::MAX, |heal| heal.start_ns.unsigned_abs());
+        let operations = input.history.operations.iter();
+        let writes = operations
+            .clone()
+            .filter(|one| one.outcome == Outcome::Ok && is_write(one))
+            .count();
+        let changes = operations
+            .filter(|one| membership::change(&one.f).is_some())
+            .count();
+        let mut result = CheckResult::new(NAME, Verdict::Valid, "");
+        let (usage, mut most) = (Observed::of(&input.meta.workload_options).usage, Vec::new());
+        for Resource {
+            unit,
+            value,
+            allowed,
+            per_thousand_writes,
+        } in RESOURCES
+        {
+            let mut highest = None;
+            for (node, samples) in &usage {
+                let process = samples
+                    .chunk_by(|one, next| one.pid == next.pid)
+                    .next_back()
+                    .unwrap_or_default();
+                let (during, after) =
+                    process.split_at(process.partition_point(|sample| sample.at_ns < load_end_ns));
+                let during = Vec::from_iter(during.iter().filter_map(value));
+                let Some((first, last)) = during.first().zip(after.last().and_then(value)) else {
+                    continue;
+                };
+                let floor = |part: usize| {
+                    during[during.len() * part / PARTS..during.len() * (part + 1) / PARTS]
+                        .iter()
+                        .min()
+                };
+                let is_steady =
+                    during.len() >= PARTS && (1..PARTS).all(|part| floor(part - 1) < floor(part));
+                let limit = allowed * if is_steady { 1 } else { STEP_FACTOR }
+                    + per_thousand_writes * writes as u64 / 1_000;
+                let grown = last.saturating_sub(*first);
+                highest = highest.max(Some(grown));
+                result.looked_at += during.len() as u64;
+                if grown > limit {
+                    let text = format!(
+                        "{node} grew from {first} to {last} {unit}, and kept that after {}, {} and {} were over",
+                        words::plural(input.faults.len(), "fault", "faults"),
+                        words::plural(changes, "join or removal", "joins and removals"),
+                        words::plural(writes, "write", "writes"),
+                    );
+                    result
+                        .notes
+                        .push(words::note(NAME, Severity::Warning, text));
+                }
+            }
+            most.extend(highest.map(|grown| format!("{grown} {unit}")));
+        }
+        if most.is_empty() {
+            return CheckResult::new(
+                NAME,
+                Verdict::NotApplicable,
+                "no process was measured both during and after the load",
+            );
+        }
+        result.summary = format!("the daemons grew by up to {}", most.join(", "));
+        words::finish(result)
+    }
+}
+
+/// All three grow during the load. The bug keeps one of them afterwards.
+fn planted_bugs() -> Family {
+    let make = |seed: u64, bug: Option<usize>| {
+        let samples = Vec::from_iter((0..=10).map(|at_ns: u64| {
+            let level = |resource: usize, step: u64| 30 + seed % 9 + if at_ns < 10 || bug == Some(resource) { at_ns * step } else { 0 };
+            json!({"at_ns": at_ns, "pid": 7, "memory_kib": level(0, 5) << 10, "descriptors": level(1, 3), "data_kib": level(2, 9) << 10})
+        }));
+        let mut run = SimulatedRun::with_phase("heal", 10);
+        run.meta.workload_options = json!({ observed::OPTION: {"usage": {"n1": samples}} });
+        Some(run)
+    };
+    let bugs = ["memory-leak", "descriptor-leak", "files-pile-up"];
+    Family {
+        name: NAME,
+        judge_all: None,
+        judges: vec![Judge::new(NAME)],
+        bugs: bugs
+            .map(|name| Bug::new(name).found_by(NAME, &[NAME]))
+            .into(),
+        make: Box::new(make),
+    }
+}

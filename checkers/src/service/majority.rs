@@ -1,0 +1,249 @@
+//! When a majority of the voters was connected and untouched. In doubt there was none.
+//!
+//! A node is touched by a fault other than a partition, by its own exit, and by its join or removal. From the first
+//! procedure on, all are: an upgrade or a recovery may stop the service by design.
+
+use harness_core::{
+    fault::FaultRecord,
+    history::Outcome,
+    membership::{self, procedure::Procedure, shell},
+    meta::observed::Observed,
+    verdict::CheckInput,
+};
+
+#[derive(Clone, Copy, PartialEq)]
+enum Touched<'a> {
+    Node(&'a str),
+    Link(&'a str, &'a str),
+    /// It may or may not vote.
+    Changing(&'a str),
+    All,
+}
+
+pub(super) struct Timeline<'a> {
+    input: CheckInput<'a>,
+    pub observed: Observed,
+    /// Each with its start and end.
+    touches: Vec<(u64, u64, Touched<'a>)>,
+}
+
+fn links(fault: &FaultRecord) -> impl Iterator<Item = Touched<'_>> {
+    fault
+        .connections
+        .iter()
+        .flatten()
+        .map(|link| Touched::Link(&link.from, &link.to))
+}
+
+fn is_cut(touched: &[Touched<'_>], one: &str, other: &str) -> bool {
+    touched.contains(&Touched::Link(one, other)) || touched.contains(&Touched::Link(other, one))
+}
+
+/// Whether `count` of the nodes reach `node` and each other.
+fn has_group(touched: &[Touched<'_>], node: &str, nodes: &[&str], count: usize) -> bool {
+    let peers = Vec::from_iter(
+        nodes
+            .iter()
+            .copied()
+            .filter(|peer| !is_cut(touched, node, peer)),
+    );
+    count == 0
+        || (count - 1..peers.len()).any(|at| has_group(touched, peers[at], &peers[..at], count - 1))
+}
+
+impl<'a> Timeline<'a> {
+    pub fn of(input: &CheckInput<'a>) -> Self {
+        let (meta, observed) = (input.meta, Observed::of(&input.meta.workload_options));
+        let steps = shell::steps_ns(meta).into_iter();
+        let mut touches =
+            Vec::from_iter(steps.map(|(start_ns, end_ns)| (start_ns, end_ns, Touched::All)));
+        for fault in input.faults {
+            let Some(asked_ns) = fault.asked_ns.or(fault.observed_ns) else {
+                continue;
+            };
+            let start_ns = fault
+                .triggered
+                .as_ref()
+                .map_or(asked_ns, |trigger| trigger.due_ns.min(asked_ns));
+            let mut touched = Vec::from_iter(links(fault));
+            if fault.kind == "leader-transfer" {
+                touched.push(Touched::All);
+            } else if touched.is_empty() {
+                touched.extend(fault.nodes.iter().map(|node| Touched::Node(node)));
+            }
+            touches.extend(
+                touched
+                    .into_iter()
+                    .map(|what| (start_ns, fault.healed_ns.unwrap_or(u64::MAX), what)),
+            );
+        }
+        for node in &meta.nodes {
+            let what = Touched::Node(&node.name);
+            let zero_ns = meta
+                .started_wall_ns
+                .saturating_add_signed(node.clock_offset_ns.unwrap_or(0));
+            for exit in node.exits.iter().filter(|exit| !exit.expected) {
+                let at_ns = exit.wall_ns.saturating_sub(zero_ns);
+                let mut samples = observed.usage.get(&node.name).into_iter().flatten();
+                let running = samples.find(|sample| sample.at_ns > at_ns && sample.pid != exit.pid);
+                touches.push((at_ns, running.map_or(u64::MAX, |sample| sample.at_ns), what));
+            }
+            for outage in &node.outages {
+                touches.push((
+                    outage.from_ns,
+                    outage
+                        .until_ns
+                        .filter(|_| !outage.restarted)
+                        .unwrap_or(u64::MAX),
+                    what,
+                ));
+            }
+        }
+        let operations = input.history.operations.iter();
+        let changes = Vec::from_iter(operations.filter(|one| {
+            one.outcome != Outcome::Fail && membership::is_change_or_procedure(&one.f)
+        }));
+        for (at, change) in changes.iter().enumerate() {
+            let member =
+                membership::member_of(change).filter(|_| Procedure::from_word(&change.f).is_none());
+            // It lasts until a change of that member has succeeded, and the voters have been read again.
+            let done = changes[at..]
+                .iter()
+                .find(|next| next.outcome == Outcome::Ok && membership::member_of(next) == member);
+            let read = member.and(done).and_then(|done| {
+                observed
+                    .voters
+                    .iter()
+                    .find(|(at_ns, _)| Some(*at_ns) > done.completed_ns)
+            });
+            touches.push((
+                change.invoked_ns,
+                read.map_or(u64::MAX, |(at_ns, _)| *at_ns),
+                member.map_or(Touched::All, Touched::Changing),
+            ));
+        }
+        Self {
+            input: *input,
+            observed,
+            touches,
+        }
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = &str> {
+        self.input.meta.nodes.iter().map(|node| &*node.name)
+    }
+
+    /// The voters as last read before this time, and as read next: they changed at some time between.
+    fn voters(&self, at_ns: u64) -> Vec<Vec<&str>> {
+        let all = &self.observed.voters;
+        if all.is_empty() {
+            let initial = self.input.meta.workload_options["initial_members"].as_array();
+            return vec![
+                self.nodes()
+                    .filter(|node| {
+                        initial.is_none_or(|names| names.iter().any(|name| name == node))
+                    })
+                    .collect(),
+            ];
+        }
+        let last = all
+            .partition_point(|(read_ns, _)| *read_ns <= at_ns)
+            .saturating_sub(1);
+        all[last..]
+            .iter()
+            .take(2)
+            .map(|(_, names)| names.iter().map(String::as_str).collect())
+            .collect()
+    }
+
+    pub fn leader(&self, at_ns: u64) -> Option<&str> {
+        let before = self
+            .observed
+            .leaders
+            .iter()
+            .rfind(|(since_ns, _)| *since_ns <= at_ns);
+        before?.1.as_deref()
+    }
+
+    /// The untouched nodes that reach one connected and untouched majority throughout this time.
+    fn healthy(&self, from_ns: u64, until_ns: u64) -> Vec<&str> {
+        let during = self
+            .touches
+            .iter()
+            .filter(|(start_ns, end_ns, _)| *start_ns < until_ns && *end_ns > from_ns);
+        let touched = Vec::from_iter(during.map(|(.., what)| *what));
+        let is_untouched = |node: &&str| {
+            [Touched::Node(node), Touched::Changing(node), Touched::All]
+                .iter()
+                .all(|what| !touched.contains(what))
+        };
+        let mut nodes = Vec::from_iter(self.nodes().filter(is_untouched));
+        for mut voters in self.voters(from_ns) {
+            let may_vote = self
+                .nodes()
+                .filter(|node| voters.contains(node) || touched.contains(&Touched::Changing(node)));
+            let majority = may_vote.count() / 2 + 1;
+            voters.retain(is_untouched);
+            nodes.retain(|node| has_group(&touched, node, &voters, majority));
+        }
+        nodes
+    }
+
+    /// Whether nothing gave a reason to replace this leader.
+    pub fn could_lead(&self, leader: &str, from_ns: u64, until_ns: u64) -> bool {
+        self.healthy(from_ns, until_ns).contains(&leader)
+    }
+
+    /// The longest parts of this time that have healthy nodes, with those.
+    pub fn healthy_spans(&self, from_ns: u64, until_ns: u64) -> Vec<(u64, u64, Vec<&str>)> {
+        let edges = self
+            .touches
+            .iter()
+            .flat_map(|(start_ns, end_ns, _)| [*start_ns, *end_ns]);
+        let mut edges = Vec::from_iter(
+            edges
+                .filter(|ns| (from_ns..until_ns).contains(ns))
+                .chain([from_ns, until_ns]),
+        );
+        edges.sort_unstable();
+        edges.dedup();
+        let spans = edges.iter().enumerate().filter_map(|(at, &start_ns)| {
+            let ends = &edges[at + 1..];
+            let end_ns = *ends
+                [..ends.partition_point(|end_ns| !self.healthy(start_ns, *end_ns).is_empty())]
+                .last()?;
+            Some((start_ns, end_ns, self.healthy(start_ns, end_ns)))
+        });
+        spans.collect()
+    }
+
+    /// Start and end of each time in which partitions certainly left a leader no path to a majority.
+    pub fn cut_off_leaders(&self) -> impl Iterator<Item = (u64, u64, &str)> {
+        let cuts = self
+            .input
+            .faults
+            .iter()
+            .filter(|fault| fault.took_effect() && links(fault).next().is_some());
+        cuts.clone().filter_map(move |cut| {
+            let (start_ns, leader) = (cut.observed_ns?, self.leader(cut.asked_ns?)?);
+            let active = cuts.clone().filter(|other| {
+                other.observed_ns <= cut.observed_ns && other.heal_asked_ns > cut.observed_ns
+            });
+            let touched = Vec::from_iter(active.clone().flat_map(links));
+            let mut side = vec![leader];
+            while let Some(next) = self.nodes().find(|node| {
+                !side.contains(node) && side.iter().any(|own| !is_cut(&touched, own, node))
+            }) {
+                side.push(next);
+            }
+            let is_minority = |voters: &Vec<&str>| {
+                side.iter().filter(|node| voters.contains(node)).count() * 2 <= voters.len()
+            };
+            let until_ns = active.filter_map(|fault| fault.heal_asked_ns).min()?;
+            self.voters(start_ns)
+                .iter()
+                .all(is_minority)
+                .then_some((start_ns, until_ns, leader))
+        })
+    }
+}

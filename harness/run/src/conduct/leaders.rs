@@ -1,0 +1,70 @@
+//! Asks for the leader and the voters during the load, for the live display and the checker `service`.
+
+use std::{sync::Arc, time::Duration};
+
+use harness_core::{length, sync::Lock};
+use tokio::{task::JoinSet, time::sleep};
+
+use super::ActiveRun;
+use crate::recorder::Recorder;
+
+const LEADER_INTERVAL: Duration = Duration::from_secs(1);
+const VOTERS_INTERVAL: Duration = Duration::from_secs(5);
+/// If asking took longer and found no leader, the nodes may just have been slow.
+const PROMPT: Duration = Duration::from_millis(700);
+
+impl ActiveRun<'_> {
+    /// Asks until the result is dropped.
+    pub(super) fn watch_leader(&self, recorder: &Recorder) -> JoinSet<()> {
+        let mut tasks = JoinSet::new();
+        let Some(cluster) = self.setup.system.capabilities().leader else {
+            return tasks;
+        };
+        let shared = || {
+            (
+                Arc::clone(&cluster),
+                self.setup.nodes.clone(),
+                Arc::clone(&self.observed),
+            )
+        };
+        let ((cluster, nodes, observed), shown, clock) =
+            (shared(), self.live.leader(), recorder.clock());
+        tasks.spawn(async move {
+            loop {
+                let asked_ns = clock.now_ns();
+                let leader = cluster
+                    .leader(&nodes)
+                    .await
+                    .map(|node| node.name.to_string());
+                shown.locked().clone_from(&leader);
+                if leader.is_some() || clock.now_ns() - asked_ns < length::ns(PROMPT) {
+                    let leaders = &mut observed.locked().leaders;
+                    if leaders.last().is_none_or(|(_, last)| *last != leader) {
+                        leaders.push((clock.now_ns(), leader));
+                    }
+                }
+                sleep(LEADER_INTERVAL).await;
+            }
+        });
+        if self.daemons.is_none() {
+            return tasks;
+        }
+        let ((cluster, nodes, observed), has_changes) = (shared(), self.membership.is_some());
+        tasks.spawn(async move {
+            loop {
+                let asked_ns = clock.now_ns();
+                if let Some(voters) = cluster.voters(&nodes).await {
+                    let names = Vec::from_iter(voters.iter().map(|node| node.name.to_string()));
+                    let all = &mut observed.locked().voters;
+                    // Of equal readings the first and the last suffice, unless one confirms a join or removal.
+                    if !has_changes && matches!(&all[..], [.., (_, one), (_, two)] if *one == names && *two == names) {
+                        all.pop();
+                    }
+                    all.push((asked_ns, names));
+                }
+                sleep(VOTERS_INTERVAL).await;
+            }
+        });
+        tasks
+    }
+}
