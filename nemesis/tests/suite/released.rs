@@ -23,7 +23,10 @@ struct Open {
 #[tokio::test(start_paused = true)]
 async fn every_script_of_a_released_ledger_is_run_where_it_belongs() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../results/golden/released");
-    let frozen = fs::read_to_string(folder.join("open.jsonl")).expect("open.jsonl");
+    let files = ["open.jsonl", "b4ee8eed/open.jsonl"];
+    let frozen = files
+        .map(|file| fs::read_to_string(folder.join(file)).expect(file))
+        .concat();
     for line in frozen.lines() {
         let Open { ledger, open } = serde_json::from_str(line).expect("JSON");
         let name = ledger.display();

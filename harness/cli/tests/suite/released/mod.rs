@@ -1,4 +1,4 @@
-//! Compares this binary with the output of the releases 8534c11 and ae00627, frozen in
+//! Compares this binary with the output of the releases 8534c11, ae00627 and b4ee8eed, frozen in
 //! `results/golden/released`. A difference is a defect unless `corrections.yaml` lists it.
 
 mod answers;

@@ -11,6 +11,7 @@ use harness_core::{
     sweep::Sweep,
 };
 use harness_engine::sweep::Journal;
+use harness_run::{coverage::Coverage, store::RunFolder};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -108,9 +109,9 @@ fn each_line_of_a_ledger_is_read_and_would_be_written_as_released() {
             kinds.extend(stored["kind"].as_str().map(ToOwned::to_owned));
         }
     }
-    // Every step and every fault of the released binary is in one of these ledgers.
+    // Every step and every fault of containers that was released is in one of these ledgers.
     assert_eq!(steps.len(), 9, "{steps:?}");
-    assert_eq!(kinds.len(), 25, "{kinds:?}");
+    assert_eq!(kinds.len(), 26, "{kinds:?}");
 }
 
 /// The unhealed faults of a ledger, according to the released binary.
@@ -157,62 +158,76 @@ fn the_faults_that_a_killed_controller_left_are_open_with_their_heals() {
     }
 }
 
+const SWEEPS: [&str; 2] = ["sweep", "b4ee8eed/sweep"];
+
+#[track_caller]
+fn assert_kept(frozen: &str, case: &str, stored: &Value, written: &Value) {
+    let mut found = Vec::new();
+    compare(case, "", stored, written, NewKeys::Allowed, &mut found);
+    only_corrections(frozen, found);
+}
+
 /// `sweep.json`, and what `harness sweep --json` prints.
 #[test]
 fn a_stored_sweep_is_read_and_would_be_written_as_released() {
-    let text = fs::read_to_string(folder().join("sweep/sweep.json")).expect("a sweep");
-    let stored: Value = serde_json::from_str(&text).expect("JSON");
-    let sweep: Sweep = serde_json::from_str(&text).expect("a sweep");
-    let written = serde_json::to_value(sweep).expect("JSON");
-    let mut found = Vec::new();
-    compare(
-        "sweep.json",
-        "",
-        &stored,
-        &written,
-        NewKeys::Allowed,
-        &mut found,
-    );
-    only_corrections("sweep.json", found);
+    for name in SWEEPS {
+        let text = fs::read_to_string(folder().join(name).join("sweep.json")).expect("a sweep");
+        let stored: Value = serde_json::from_str(&text).expect("JSON");
+        let sweep: Sweep = serde_json::from_str(&text).expect("a sweep");
+        assert_kept("sweep.json", name, &stored, &json!(sweep));
+    }
 }
 
 /// `harness sweep --resume` continues after the finished points.
 #[test]
 fn a_released_sweep_journal_can_be_resumed() {
-    let stored = folder().join("sweep");
-    let scratch = tempfile::tempdir().expect("a temporary folder");
-    copy(&stored, scratch.path());
-    let journal = Journal::resume(scratch.path()).expect("a journal");
-    let text = fs::read_to_string(stored.join("sweep.jsonl")).expect("a journal");
-    let lines: Vec<Value> = text
-        .lines()
-        .map(|line| serde_json::from_str(line).expect("JSON"))
-        .collect();
-    let [head, trace, point] = &lines[..] else {
-        panic!("{} lines", lines.len())
-    };
-    let mut found = Vec::new();
-    let mut check = |key: &str, released: &Value, now: Value| {
-        compare(
-            "sweep.jsonl",
-            key,
-            released,
-            &now,
-            NewKeys::Allowed,
-            &mut found,
+    for name in SWEEPS {
+        let stored = folder().join(name);
+        let scratch = tempfile::tempdir().expect("a temporary folder");
+        copy(&stored, scratch.path());
+        let journal = Journal::resume(scratch.path()).expect("a journal");
+        let text = fs::read_to_string(stored.join("sweep.jsonl")).expect("a journal");
+        let lines = text
+            .lines()
+            .map(|line| line.parse::<Value>().expect("JSON"));
+        let mut now = vec![
+            json!({"head": journal.head()}),
+            json!({"trace": journal.trace()}),
+        ];
+        now.extend(
+            journal
+                .results()
+                .iter()
+                .map(|point| json!({"point": point})),
         );
+        assert_kept("sweep.jsonl", name, &lines.collect(), &now.into());
+    }
+}
+
+#[test]
+fn released_coverage_is_read_and_would_be_written_as_released() {
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    let archives = ["runs", "explorations"].map(|name| format!("b4ee8eed/{name}.tar.gz"));
+    let unpack = CommandLine {
+        archives: archives.into(),
+        ..CommandLine::default()
     };
-    let value = |part| serde_json::to_value(part).expect("JSON");
-    check(
-        "head",
-        &head["head"],
-        serde_json::to_value(journal.head()).expect("JSON"),
+    let mut paths = Vec::new();
+    files(
+        &unpack.prepare(scratch.path()).0,
+        "coverage.json",
+        &mut paths,
     );
-    check(
-        "trace",
-        &trace["trace"],
-        serde_json::to_value(journal.trace()).expect("JSON"),
-    );
-    check("point", &point["point"], value(&journal.results()[0]));
-    only_corrections("sweep.jsonl", found);
+    assert!(paths.len() >= 8, "{paths:?}");
+    for path in paths {
+        let text = fs::read_to_string(&path).expect("a file");
+        let read = Coverage::read(&RunFolder::at(path.parent().expect("a run")));
+        let written = json!(read.expect("coverage"));
+        assert_kept(
+            "coverage.json",
+            &path.to_string_lossy(),
+            &text.parse().expect("JSON"),
+            &written,
+        );
+    }
 }
