@@ -24,7 +24,7 @@ steps:
 skip: [recover, settle, probes, final-reads]
 
 false-alarm:
-  summary: A daemon died, and refuses everything. The run's other findings are expected, as the steps damage the database.
+  summary: A daemon died, and refuses everything. The run's other anomalies are expected, as the steps damage the database.
   when:
     - {log: "^panic: "}
 

@@ -32,8 +32,11 @@ pub fn count(value: u64) -> String {
 
 /// `1 node`, `2 nodes`; the word is given in the singular and takes an `s`.
 pub fn counted(value: u64, word: &str) -> String {
-    let plural = if value == 1 { "" } else { "s" };
-    format!("{} {word}{plural}", count(value))
+    match word.strip_suffix("ly") {
+        _ if value == 1 => format!("1 {word}"),
+        Some(stem) => format!("{} {stem}lies", count(value)),
+        None => format!("{} {word}s", count(value)),
+    }
 }
 
 /// Three significant digits, without an exponent, trailing zeros kept: `1.20`, `41.2`, `412`, `8,412`.

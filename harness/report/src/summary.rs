@@ -133,7 +133,7 @@ fn findings(model: &Model) -> Vec<String> {
     }
     if let more @ 1.. = model.findings.len().saturating_sub(FULL_LIMIT) {
         lines.extend([
-            format!("{more} more findings are in the report."),
+            format!("{more} more anomalies are in the report."),
             String::new(),
         ]);
     }

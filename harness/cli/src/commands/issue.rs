@@ -9,7 +9,7 @@ pub fn issue(args: IssueArgs) -> Result<Exit, Failure> {
     let issue = SharedCopy::new(&args.results, &args.run, &args.redact)?.issue;
     if issue.signatures.is_empty() {
         terminal::eprint(&format!(
-            "warning: this run has no finding; harness list --failed{} shows those that do",
+            "warning: this run has no anomaly; harness list --failed{} shows those that do",
             results::flag(&args.results)
         ));
     }

@@ -119,7 +119,7 @@ pub(super) fn listed(
     }
     let steps = findings.iter().flat_map(|finding| &finding.steps);
     for index in steps.filter_map(|step| step.operation) {
-        add(position_of(input.history, index), "a step of a finding");
+        add(position_of(input.history, index), "a step of an anomaly");
     }
     for witness in checks.iter().flat_map(|check| &check.witnesses) {
         for shown in witness.operations.iter().filter(|shown| shown.neighbour) {

@@ -412,14 +412,14 @@ fn witness_marks(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> Strin
         svg.push_str(&format!(
             "<a href=\"#{}\" aria-label=\"the first of {}\">{}</a>",
             escape(&first.anchor),
-            number::counted(witnesses.len() as u64, "finding"),
+            number::counted(witnesses.len() as u64, "anomaly"),
             layer::label(
                 &model.axis,
                 "row-label halo bad brief end",
                 end_ns,
                 layout.role_px + ROLE_PX + 14,
                 -3,
-                &format!("✗ {}", number::counted(witnesses.len() as u64, "finding"))
+                &format!("✗ {}", number::counted(witnesses.len() as u64, "anomaly"))
             )
         ));
     }

@@ -295,10 +295,10 @@ impl RunComparison {
         };
         match (self.new.len(), self.gone.len(), self.common.len()) {
             (0, 0, 0) if undecided.is_empty() => verdicts,
-            (0, 0, _) if undecided.is_empty() => format!("{verdicts}, with the same findings"),
+            (0, 0, _) if undecided.is_empty() => format!("{verdicts}, with the same anomalies"),
             (new, gone, common) => format!(
                 "{verdicts}: {}, {gone} gone, {common} in both{undecided}",
-                number::counted(new as u64, "new finding")
+                number::counted(new as u64, "new anomaly")
             ),
         }
     }

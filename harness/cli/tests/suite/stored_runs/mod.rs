@@ -194,7 +194,7 @@ fn compare_names_what_differs_and_nothing_else() {
     assert!(page.contains(CRASH_ID) && !page.contains("<img>"));
     assert!(
         stdout(&folder.command("compare 04c9 5a3b", 0))
-            .contains("invalid → valid: 0 new findings, 1 gone")
+            .contains("invalid → valid: 0 new anomalies, 1 gone")
     );
     let unjudged = folder.answer("compare 0263 5a3b");
     assert_eq!(column(&unjudged["undecided"], "id"), [GHOST_ID]);

@@ -141,7 +141,7 @@ impl Finding {
         });
         let text = parts.collect::<Vec<_>>().join(" ");
         let mut sentence =
-            Sentence::new(Verdict::Invalid, &*self.title, text).proof(&self.anchor, "finding");
+            Sentence::new(Verdict::Invalid, &*self.title, text).proof(&self.anchor, "anomaly");
         sentence.explanation.clone_from(&self.explanation);
         sentence
     }
