@@ -6,6 +6,7 @@
 //! | a system | [`SystemDescriptor`], [`System`], [`Client`]; [`SupervisedProgram`] runs one program on each node |
 //! | a workload | [`WorkloadDescriptor`], [`Workload`]; [`SqlWorkload`] for the systems that embed dqlite |
 //! | a checker | [`CheckerInfo`], [`Checker`] |
+//! | a procedure | [`ProcedureDescriptor`], [`Work`] |
 //! | a fault | [`Fault`], and the protocol of its [`script`]s |
 
 // By their released paths, so that this file fails to compile if one of those goes.
@@ -30,6 +31,7 @@ pub use crate::{
     },
     workloads::{
         client::{Client, Clients, Completion, Invocation, OpenError, PerNode},
+        procedures::{ProcedureDescriptor, ProcedureResult, Work},
         sql::{
             SqlWorkload,
             session::{Sql, SqlError, SqlSession},

@@ -4,9 +4,10 @@ use std::{ptr, sync::Mutex};
 
 use harness_checkers::{descriptor::CheckerInfo, registry as checkers};
 use harness_config::options::OptionSpec;
-use harness_core::sync::Lock;
+use harness_core::{membership::procedure, sync::Lock};
 use harness_nemesis::{fault::Fault, faults};
 use harness_workloads::{
+    procedures::{self, PROCEDURES, ProcedureDescriptor},
     systems::{self, SystemDescriptor},
     workload::{self, WorkloadDescriptor},
 };
@@ -26,6 +27,7 @@ pub struct Registry {
     systems: Vec<&'static SystemDescriptor>,
     workloads: Vec<&'static WorkloadDescriptor>,
     faults: Vec<&'static Fault>,
+    procedures: Vec<&'static ProcedureDescriptor>,
     checkers: Vec<&'static CheckerInfo>,
 }
 
@@ -45,6 +47,12 @@ impl Registry {
     /// Adds a kind of fault to `--nemesis`, lanes and scenarios.
     pub fn fault(mut self, fault: &'static Fault) -> Self {
         self.faults.push(fault);
+        self
+    }
+
+    /// Adds a procedure to `--changes`, `--only`, triggers and scenarios.
+    pub fn procedure(mut self, procedure: &'static ProcedureDescriptor) -> Self {
+        self.procedures.push(procedure);
         self
     }
 
@@ -111,6 +119,20 @@ impl Registry {
         for &fault in &self.faults {
             require_free("fault", fault.name, fault, faults::named(fault.name))?;
             faults::FAULTS.add(fault);
+        }
+        for &added in &self.procedures {
+            let holder = procedures::named(added.name);
+            require_free("procedure", added.name, added, holder)?;
+            if holder.is_none() && workload::membership::has_meaning(added.name) {
+                return Err(Failure::usage(format!(
+                    "the procedure {:?} is named like an operation or a change; give it another name",
+                    added.name
+                )));
+            }
+            PROCEDURES.add(added);
+        }
+        for known in PROCEDURES.all() {
+            procedure::NAMES.add(&known.name);
         }
         for &checker in &self.checkers {
             let holder = checkers::info(checkers::resolve(checker.name).0);

@@ -16,9 +16,7 @@ use harness_core::{
     event::OpError,
     membership::{
         ChangeKind, FailBy, JoinValue, LIST, Purpose, REMOVED_PROBE, RETRY_UNWIPED, RemoveValue,
-        RemovedProbeValue, change, is_change_or_procedure,
-        procedure::{INSPECT, Procedure},
-        refusal::NoAnswer,
+        RemovedProbeValue, change, is_change_or_procedure, procedure::INSPECT, refusal::NoAnswer,
     },
 };
 use harness_lab::Node;
@@ -63,7 +61,7 @@ pub struct ClientCapabilities {
     pub operator: Option<Operator>,
 }
 
-pub(super) struct SharedClientState {
+pub(crate) struct SharedClientState {
     pub needs: ClientCapabilities,
     pub group: Arc<MemberTracker>,
     together: JoinBarriers,
@@ -137,18 +135,18 @@ struct MembershipClient {
     data: Option<(ChosenMember, Box<dyn Client>)>,
 }
 
-pub(super) fn refused(kind: NoAnswer, message: impl Into<String>) -> Completion {
+pub(crate) fn refused(kind: NoAnswer, message: impl Into<String>) -> Completion {
     Completion::Fail(OpError::new(kind.as_str(), message))
 }
 
-pub(super) fn failed(problem: ChangeError) -> Completion {
+pub(crate) fn failed(problem: ChangeError) -> Completion {
     match problem {
         ChangeError::Refused(error) => Completion::Fail(error),
         ChangeError::Indeterminate(error) => Completion::Info(error),
     }
 }
 
-pub(super) fn parsed<T: DeserializeOwned>(value: &Value) -> Result<T, Completion> {
+pub(crate) fn parsed<T: DeserializeOwned>(value: &Value) -> Result<T, Completion> {
     serde_json::from_value(value.clone())
         .map_err(|problem| refused(NoAnswer::Nonsense, problem.to_string()))
 }
@@ -168,7 +166,7 @@ impl Client for MembershipClient {
             (_, Some((ChangeKind::Remove, purpose))) => {
                 self.shared.remove(invocation.value, purpose).await
             }
-            (f, _) if f == INSPECT || Procedure::from_word(f).is_some() => {
+            (f, _) if f == INSPECT || crate::procedures::named(f).is_some() => {
                 match &self.shared.needs.operator {
                     Some(operator) => operator.invoke(&self.shared, invocation).await,
                     None => Err(refused(
@@ -190,10 +188,10 @@ impl Client for MembershipClient {
 }
 
 /// `Err` is a completion that ended the operation early.
-pub(super) type OperationResult = Result<Completion, Completion>;
+pub(crate) type OperationResult = Result<Completion, Completion>;
 
 impl SharedClientState {
-    pub(super) fn node(&self, name: &str) -> Result<Node, Completion> {
+    pub(crate) fn node(&self, name: &str) -> Result<Node, Completion> {
         self.group
             .node(name)
             .cloned()
@@ -201,7 +199,7 @@ impl SharedClientState {
     }
 
     /// Finds a certain member that responds. Called before any request that has an effect.
-    pub(super) async fn responsive_member(
+    pub(crate) async fn responsive_member(
         &self,
         eligible: impl Fn(&str) -> bool,
     ) -> Result<ChosenMember, Completion> {
@@ -219,7 +217,7 @@ impl SharedClientState {
         Err(refused(NoAnswer::NoMember, last))
     }
 
-    pub(super) async fn join(
+    pub(crate) async fn join(
         &self,
         value: &Value,
         purpose: Purpose,
@@ -339,7 +337,7 @@ impl SharedClientState {
         ))
     }
 
-    pub(super) async fn require_all_running(&self) -> Result<(), Completion> {
+    pub(crate) async fn require_all_running(&self) -> Result<(), Completion> {
         let Some(start) = &self.needs.start else {
             return Ok(());
         };

@@ -28,7 +28,7 @@ const OF_PROGRAM: &str =
 
 /// Checksums by file name. That of a library is without its version.
 #[derive(Debug, Default)]
-pub(super) struct Code {
+pub(crate) struct Code {
     sums: BTreeMap<String, String>,
     is_of_process: bool,
 }
@@ -82,14 +82,14 @@ impl Code {
 }
 
 /// The code that a node had before a release was installed on it.
-pub(super) struct Replaced {
+pub(crate) struct Replaced {
     pub node: String,
     pub release: String,
     pub code: Code,
 }
 
 /// For each release of a node that now runs `now`, the files that it changed. `all` is in the order of time.
-pub(super) fn changes(all: &[Replaced], node: &str, now: &Code) -> BTreeMap<String, Vec<String>> {
+pub(crate) fn changes(all: &[Replaced], node: &str, now: &Code) -> BTreeMap<String, Vec<String>> {
     let (mut changes, mut after) = (BTreeMap::new(), now);
     for own in all.iter().rev().filter(|replaced| replaced.node == node) {
         // If the node had no process then, another node's shows more than its files do.

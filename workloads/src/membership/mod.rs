@@ -16,13 +16,12 @@ use sha2::{Digest, Sha256};
 
 pub mod barrier;
 pub mod client;
-mod code;
+pub(crate) mod code;
 pub mod group;
-mod operator;
 
+pub use crate::procedures::Operator;
 pub use client::MembershipClients;
 pub use group::MemberTracker;
-pub use operator::Operator;
 
 #[cfg(doc)]
 use {harness_capabilities::Membership, harness_core::membership::refusal::NoAnswer};

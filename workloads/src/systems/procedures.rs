@@ -63,7 +63,7 @@ pub trait Procedures: Send + Sync {
         not_offered()
     }
 
-    /// Moves `member` to the second address of its node, and marks its identity so once that is configured.
+    /// Moves `member` to the second address of its node.
     /// `source` has the newest log. Members may be left stopped.
     async fn readdress(
         &self,
@@ -75,7 +75,7 @@ pub trait Procedures: Send + Sync {
         not_offered()
     }
 
-    /// Gives `member` its other name, and marks its identity so.
+    /// Gives `member` its other name.
     async fn rename(
         &self,
         _via: &Node,

@@ -7,7 +7,7 @@ use harness_core::{
     history::{Operation, Outcome},
     membership::{
         member_of,
-        procedure::{Attempt, INSPECT, Procedure, other_address, other_name},
+        procedure::{self, Attempt, EVIDENCE, INSPECT, Procedure, other_address, other_name},
         roster::host,
     },
     verdict::{CheckInput, Severity},
@@ -27,13 +27,25 @@ pub(super) fn require(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgeme
     let inspections = Vec::from_iter(
         operations.filter(|operation| &*operation.f == INSPECT && operation.outcome == Outcome::Ok),
     );
-    for &procedure in Procedure::ALL {
-        let done = analysis
-            .procedures
-            .iter()
-            .filter(|attempt| attempt.is_ok(procedure));
-        let missing = Vec::from_iter(done.map(|attempt| missing(analysis, attempt, &inspections)));
-        let is_unknown = procedure == Procedure::Upgrade || !missing.contains(&None);
+    let added = procedure::planned_names(analysis.input.meta)
+        .filter(|name| Procedure::from_word(name).is_none());
+    for name in Procedure::ALL
+        .iter()
+        .map(|known| known.as_str())
+        .chain(added)
+    {
+        let all = analysis.input.history.operations.iter();
+        let done = all.filter(|done| &*done.f == name && done.outcome == Outcome::Ok);
+        let missing = Vec::from_iter(done.map(|done| {
+            match Attempt::of(done) {
+                Some(attempt) => missing(analysis, &attempt, &inspections),
+                None => done.output[EVIDENCE]
+                    .as_str()
+                    .is_none_or(str::is_empty)
+                    .then(|| format!("the {name} succeeded without evidence of its effect")),
+            }
+        }));
+        let is_unknown = name == Procedure::Upgrade.as_str() || !missing.contains(&None);
         for why in missing.into_iter().flatten() {
             if !is_unknown {
                 judgement

@@ -160,6 +160,10 @@ pub fn choices_help() -> String {
     for workload in workload::WORKLOADS.all() {
         text += &format!("  {:<14}{}\n", workload.name, workload.description);
     }
+    text += "\nProcedures, for --changes and --only:\n";
+    for procedure in harness_workloads::procedures::PROCEDURES.all() {
+        text += &format!("  {:<20}{}\n", procedure.name, procedure.summary);
+    }
     text
 }
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use harness_core::{
-    membership::{JOIN, REMOVE, RETRY_UNWIPED, procedure::Procedure},
+    membership::{JOIN, REMOVE, RETRY_UNWIPED, procedure},
     text::decode,
     verdict::{CheckResult, Verdict},
 };
@@ -447,7 +447,7 @@ fn read_journal(path: &Path, plan: &CampaignPlan) -> Result<BTreeMap<usize, Camp
 /// too short to judge a restart during it.
 fn is_expected_of_a_search(result: &CheckResult) -> bool {
     let by_f = result.figures.get("by_f").and_then(|it| it.as_object());
-    let is_change = |f: &str| [JOIN, REMOVE].contains(&f) || Procedure::from_word(f).is_some();
+    let is_change = |f: &str| [JOIN, REMOVE].contains(&f) || procedure::named(f).is_some();
     match (result.checker.as_str(), by_f) {
         ("stats", Some(by_f)) => {
             let mut never = by_f.iter().filter(|(_, counts)| counts["ok"] == 0);

@@ -117,8 +117,8 @@ impl RequestedFaults {
             };
             let f = phase.f.as_str();
             let only = workload.membership().and_then(|it| it.only.as_ref());
-            let is_procedure = workload.membership().is_some()
-                && membership::procedure::Procedure::from_word(f).is_some();
+            let is_procedure =
+                workload.membership().is_some() && membership::procedure::named(f).is_some();
             if !operations.contains(&f) && !is_procedure && only.is_none_or(|only| only.f() != f) {
                 return Err(Failure::usage(format!(
                     "nemesis: {lane}: the workload {name} has no operation {f:?} that a fault could wait for; it has {}",

@@ -109,7 +109,7 @@ impl MembershipRun {
         } else if let Some(rest) = self.timing.rest {
             options["rest"] = json!(rest);
         }
-        let procedures = setup.script.procedures_with(&self.parameters);
+        let procedures = setup.script.planned_with(&self.parameters);
         match (procedures.is_empty(), options.as_object_mut()) {
             (true, Some(options)) => drop(options.remove(procedure::OPTION)),
             _ => options[procedure::OPTION] = json!(procedures),

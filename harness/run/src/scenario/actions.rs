@@ -253,6 +253,11 @@ impl StepCluster {
                 self.change(procedure.as_str(), vec![value], step.within)
                     .await
             }
+            StepRequest::AddedProcedure { name, member } => {
+                let nodes = self.resolve(Some(member), picked).await?;
+                let value = json!({ "member": nodes[0].name });
+                self.change(name, vec![value], step.within).await
+            }
             StepRequest::Assign { member, role } => {
                 let via = self
                     .resolve(Some(chosen.as_deref().unwrap_or(LEADER)), picked)

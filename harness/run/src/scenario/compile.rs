@@ -22,7 +22,7 @@ use harness_nemesis::{
 };
 use harness_workloads::{
     systems::SystemDescriptor,
-    workload::{Workload, membership::data},
+    workload::{Workload, membership::MembershipParameters, membership::data},
 };
 
 use super::{
@@ -41,98 +41,37 @@ const MAX_STEPS: usize = 10_000;
 /// The most text in all steps, after constants are inserted and `repeat` is unrolled.
 const MAX_TEXT_BYTES: usize = 16 << 20;
 
-const REQUEST: &[&str] = &[
-    "via",
-    "within",
-    "as",
-    "background",
-    "expect",
-    "assert",
-    "matches",
-];
-const PROCEDURE: &[&str] = REQUEST.split_at(1).1;
+/// The details that every request takes, after its own.
+macro_rules! request {
+    ($($own:literal),*) => {
+        &[$($own,)* "within", "as", "background", "expect", "assert", "matches"]
+    };
+}
+
 const KINDS: &FieldTable = &[
     ("phase", &[]),
     ("wait", &[]),
     ("load", &[]),
     ("pick", &["as", "via", "within", "expect"]),
-    (
-        "join",
-        &[
-            "via",
-            "fail-by",
-            "within",
-            "as",
-            "background",
-            "expect",
-            "assert",
-            "matches",
-        ],
-    ),
-    (
-        "remove",
-        &[
-            "via",
-            "force",
-            "direct",
-            "within",
-            "as",
-            "background",
-            "expect",
-            "assert",
-            "matches",
-        ],
-    ),
-    (
-        "upgrade",
-        &[
-            "to",
-            "within",
-            "as",
-            "background",
-            "expect",
-            "assert",
-            "matches",
-        ],
-    ),
-    ("lose", PROCEDURE),
-    ("rebuild", PROCEDURE),
-    ("recover", PROCEDURE),
-    ("readdress", PROCEDURE),
-    ("rename", PROCEDURE),
-    (
-        "rotate-certificate",
-        &[
-            "valid-for",
-            "within",
-            "as",
-            "background",
-            "expect",
-            "assert",
-            "matches",
-        ],
-    ),
-    (
-        "assign",
-        &[
-            "via",
-            "role",
-            "within",
-            "as",
-            "background",
-            "expect",
-            "assert",
-            "matches",
-        ],
-    ),
-    ("send", REQUEST),
-    ("transfer", REQUEST),
+    ("join", request!("via", "fail-by")),
+    ("remove", request!("via", "force", "direct")),
+    ("upgrade", request!("to")),
+    ("lose", request!()),
+    ("rebuild", request!()),
+    ("recover", request!()),
+    ("readdress", request!()),
+    ("rename", request!()),
+    ("rotate-certificate", request!("valid-for")),
+    ("assign", request!("via", "role")),
+    ("procedure", request!()),
+    ("send", request!("via")),
+    ("transfer", request!("via")),
     ("fault", &["as", "duration", "background", "optional"]),
     ("heal", &[]),
     ("await", &["within", "expect"]),
-    ("check", REQUEST),
-    ("view", REQUEST),
-    ("shell", REQUEST),
+    ("check", request!("via")),
+    ("view", request!("via")),
+    ("shell", request!("via")),
     ("repeat", &["steps"]),
 ];
 
@@ -469,6 +408,23 @@ impl StepCompiler<'_> {
                 force: step.force,
                 direct: step.direct,
             },
+            "procedure" => {
+                let all = harness_workloads::procedures::PROCEDURES.all().iter();
+                let added = all
+                    .map(|known| known.name)
+                    .filter(|name| Procedure::from_word(name).is_none());
+                let (given, node) = value
+                    .split_once(':')
+                    .ok_or_else(|| self.error(kind, "write NAME:NODE"))?;
+                let name = added.clone().find(|name| *name == given);
+                self.membership(kind)?;
+                StepRequest::AddedProcedure {
+                    name: name.ok_or_else(|| {
+                        self.error(kind, unknown("added procedure", given, added))
+                    })?,
+                    member: self.nodes(kind, node, &[LEADER], false)?,
+                }
+            }
             "assign" => StepRequest::Assign {
                 member: self.nodes(kind, &value, &[LEADER], false)?,
                 role: step.role.ok_or_else(|| {
@@ -498,6 +454,12 @@ impl StepCompiler<'_> {
         })
     }
 
+    fn membership(&self, kind: &'static str) -> Result<&MembershipParameters, YamlError> {
+        let reason = "needs the workload membership; choose it under options";
+        let parameters = self.target.workload.membership();
+        parameters.ok_or_else(|| self.error(kind, reason))
+    }
+
     fn procedure(
         &self,
         step: &WrittenStep,
@@ -505,12 +467,7 @@ impl StepCompiler<'_> {
         text: &str,
     ) -> Result<StepRequest, YamlError> {
         let kind = procedure.as_str();
-        let Some(parameters) = self.target.workload.membership() else {
-            return Err(self.error(
-                kind,
-                "needs the workload membership; choose it under options",
-            ));
-        };
+        let parameters = self.membership(kind)?;
         let mut value = ProcedureValue {
             valid_s: self
                 .range("valid-for", step.valid_for.as_deref())?
@@ -553,12 +510,7 @@ impl StepCompiler<'_> {
         text: &str,
         words: &[&str],
     ) -> Result<String, YamlError> {
-        if self.target.workload.membership().is_none() {
-            return Err(self.error(
-                kind,
-                "needs the workload membership; choose it under options",
-            ));
-        }
+        self.membership(kind)?;
         let members = self.nodes(kind, text, words, true)?;
         if let Some(canary) = self.target.nodes.last()
             && members.split('+').any(|name| name == canary)

@@ -50,7 +50,11 @@ impl Script {
             StepAction::Request(
                 StepRequest::Join { members, .. } | StepRequest::Remove { members, .. },
             ) => members.split('+').count() as u64 + 1,
-            StepAction::Request(StepRequest::Send { .. } | StepRequest::Procedure { .. }) => 1,
+            StepAction::Request(
+                StepRequest::Send { .. }
+                | StepRequest::Procedure { .. }
+                | StepRequest::AddedProcedure { .. },
+            ) => 1,
             _ => 0,
         };
         self.steps.iter().map(needed).sum()

@@ -104,6 +104,8 @@ mapping! {
         readdress: Option<String>,
         rename: Option<String>,
         rotate_certificate: Option<String>,
+        /// `NAME:NODE`, for a procedure that has no field of its own.
+        procedure: Option<String>,
         assign: Option<String>,
         send: Option<String>,
         load: Option<String>,

@@ -94,6 +94,10 @@ pub(super) enum StepRequest {
         members: String,
         value: ProcedureValue,
     },
+    AddedProcedure {
+        name: &'static str,
+        member: String,
+    },
     Assign {
         member: String,
         role: Role,
@@ -119,15 +123,27 @@ impl Script {
     }
 
     /// The procedures of a run: those of the steps if there are any, or else those of the load.
-    pub fn procedures_with(&self, load: &MembershipParameters) -> BTreeSet<Procedure> {
+    pub fn planned_with(&self, load: &MembershipParameters) -> Vec<&'static str> {
         if self.steps.is_empty() {
-            return load.procedures();
+            return load.planned().map(|planned| planned.name).collect();
         }
-        let of_step = |step: &ScriptStep| match step.action {
-            StepAction::Request(StepRequest::Procedure { procedure, .. }) => Some(procedure),
-            _ => None,
+        let has = |wanted: &&str| {
+            self.steps.iter().any(|step| match &step.action {
+                StepAction::Request(StepRequest::Procedure { procedure, .. }) => {
+                    procedure.as_str() == *wanted
+                }
+                StepAction::Request(StepRequest::AddedProcedure { name, .. }) => name == wanted,
+                _ => false,
+            })
         };
-        self.steps.iter().filter_map(of_step).collect()
+        let all = harness_workloads::procedures::PROCEDURES.all().iter();
+        all.map(|known| known.name).filter(has).collect()
+    }
+
+    /// Those of them that [`Procedure`] names.
+    pub fn procedures_with(&self, load: &MembershipParameters) -> BTreeSet<Procedure> {
+        let names = self.planned_with(load).into_iter();
+        names.filter_map(Procedure::from_word).collect()
     }
 
     /// Join and remove, each if it has steps and none of them expects `ok`.

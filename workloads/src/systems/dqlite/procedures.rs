@@ -157,7 +157,6 @@ impl Procedures for Dqlite {
             "sed -i 's/^Address:.*/Address: \"{new}\"/' info.yaml && mv \"$PWD\" '../{new}'"
         );
         change(member, mv, &[]).await?;
-        member.identity.set_moved();
         Ok(())
     }
 }

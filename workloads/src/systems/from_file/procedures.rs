@@ -26,7 +26,7 @@ impl FileSystem {
         }
     }
 
-    /// Does the steps. The node has its new name or address from its start on, or else at the end.
+    /// Does the steps. The node has its new name or address from its start on.
     async fn perform(
         &self,
         procedure: Procedure,
@@ -53,19 +53,18 @@ impl FileSystem {
             let completed = self.complete(node, text, &mut operation.values).await;
             completed.map_err(ChangeError::Refused)?;
         }
-        let take_effect = || match procedure {
-            Procedure::Readdress => node.identity.set_moved(),
-            Procedure::Rename => node.identity.set_renamed(),
-            _ => {}
-        };
         for (index, step) in offered(self.steps_of(procedure), field)?.iter().enumerate() {
             if step.start {
-                take_effect();
+                // From here on a fault's heal must start it, and the sampler read it, as the new member.
+                match procedure {
+                    Procedure::Readdress => node.identity.set_moved(),
+                    Procedure::Rename => node.identity.set_renamed(),
+                    _ => {}
+                }
                 operation.values.extend(self.values(node));
             }
             operation.step(index, step).await?;
         }
-        take_effect();
         Ok(())
     }
 

@@ -109,7 +109,6 @@ impl<F: Flavor> Procedures for Cluster<F> {
                 edit(node, &show(node).await?).await?;
             }
         }
-        member.identity.set_moved();
         Ok(())
     }
 
@@ -128,7 +127,6 @@ impl<F: Flavor> Procedures for Cluster<F> {
                 .await
                 .map_err(interrupted)?;
         }
-        member.identity.set_renamed();
         Ok(())
     }
 

@@ -107,9 +107,7 @@ impl Procedures for Microcluster {
             }
         };
         let archive = self.edit(source, moved, limit).await?;
-        distribute(members, source, &archive, limit).await?;
-        member.identity.set_moved();
-        Ok(())
+        distribute(members, source, &archive, limit).await
     }
 
     async fn rotate_certificate(

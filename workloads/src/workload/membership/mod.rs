@@ -18,8 +18,8 @@ use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
     length,
     membership::{
-        DATA_WRITE, FailBy, JOIN, LIST, REMOVE,
-        procedure::{self, Procedure},
+        DATA_WRITE, FailBy, JOIN, LIST, REMOVE, REMOVED_PROBE, WRITE_PROBE, change,
+        procedure::{self, INSPECT, Procedure},
     },
 };
 use serde::{Serialize, Serializer};
@@ -29,7 +29,10 @@ use super::{
     Checkers, Load, Workload, WorkloadDescriptor,
     set::{self, Set},
 };
-use crate::sql::SqlWorkload;
+use crate::{
+    procedures::{PROCEDURES, ProcedureDescriptor, named},
+    sql::SqlWorkload,
+};
 
 pub mod changes;
 pub mod data;
@@ -96,7 +99,7 @@ const OPTIONS: &[OptionSpec] = &[
         Type::List,
         "Changes allowed besides plain joins and removes: a comma list of remove-leader, remove-dead (by force, \
          once refused), retry-failed, rejoin, join-while-down, force (also running members), concurrent (several at once), or none; \
-         and the procedures upgrade, upgrade-all (at once), lose, rebuild, recover, readdress, rename, rotate-certificate \
+         and the procedures that run --help lists, or upgrade-all (at once) \
          [default: all but force and the procedures]",
     ),
     OptionSpec::new(
@@ -184,6 +187,15 @@ fn without_threads(load: &Load, reserved: usize) -> Load {
     }
 }
 
+/// Whether a word is the name of an operation, or a value of `--changes`.
+pub fn has_meaning(word: &str) -> bool {
+    let mut workloads = super::WORKLOADS.all().iter();
+    workloads.any(|workload| workload.operations.contains(&word))
+        || [FORM, RETRY_FORM, INSPECT, REMOVED_PROBE, WRITE_PROBE].contains(&word)
+        || change(word).is_some()
+        || AllowedChange::parse_list(word).is_ok()
+}
+
 fn lists(load: &Load) -> BoxGenerator {
     repeat(OpSpec::new(LIST, ()))
         .stagger(LIST_INTERVAL, load.seed.stream("workload/list"))
@@ -232,14 +244,17 @@ pub enum AllowedChange {
     /// Upgrade all nodes at once.
     UpgradeAll,
     Procedure(Procedure),
+    /// A procedure that the released [`Procedure`] does not name.
+    Added(&'static str),
 }
 
 impl AllowedChange {
     /// All, by the names in `--changes`.
     pub fn all() -> impl Iterator<Item = (Self, &'static str)> {
-        let procedures = Procedure::ALL
-            .iter()
-            .map(|it| (Self::Procedure(*it), it.as_str()));
+        let procedures = PROCEDURES.all().iter().map(|known| {
+            let released = Procedure::from_word(known.name).map(Self::Procedure);
+            (released.unwrap_or(Self::Added(known.name)), known.name)
+        });
         Self::PLAIN
             .into_iter()
             .chain(procedures)
@@ -468,9 +483,9 @@ impl MembershipParameters {
             return operation.once().boxed();
         }
         let changes = changes::ChangeGenerator::new(self, &assignment, load.seed);
-        let changes = match self.procedures().is_empty() {
-            true => changes.boxed(),
-            false => procedures::WithProcedures::new(changes, self, load).boxed(),
+        let changes = match self.planned().next() {
+            None => changes.boxed(),
+            Some(_) => procedures::WithProcedures::new(changes, self, load).boxed(),
         };
         reserve([(self.parallel_join + 1, changes), (1, lists(load))], data)
             .time_limit(load.time_limit)
@@ -486,17 +501,21 @@ impl MembershipParameters {
     }
 
     /// The procedures that its own load does.
-    pub fn procedures(&self) -> BTreeSet<Procedure> {
-        let is_done = |procedure: &Procedure| match &self.only {
-            Some(only) => only.kind == SingleKind::Procedure(*procedure),
-            None if *procedure == Procedure::Upgrade
-                && (!self.upgrade_to.is_empty() || self.allows(AllowedChange::UpgradeAll)) =>
-            {
-                true
-            }
-            None => self.allows(AllowedChange::Procedure(*procedure)),
+    pub fn planned(&self) -> impl Iterator<Item = &'static ProcedureDescriptor> {
+        let upgrades = !self.upgrade_to.is_empty() || self.allows(AllowedChange::UpgradeAll);
+        let is_done = move |(change, name): &(AllowedChange, &str)| match &self.only {
+            Some(only) => only.f() == *name,
+            None => self.allows(*change) || (upgrades && *name == Procedure::Upgrade.as_str()),
         };
-        Procedure::ALL.iter().copied().filter(is_done).collect()
+        AllowedChange::all()
+            .filter(is_done)
+            .filter_map(|(_, name)| named(name))
+    }
+
+    /// Those of them that [`Procedure`] names.
+    pub fn procedures(&self) -> BTreeSet<Procedure> {
+        let names = self.planned().map(|planned| planned.name);
+        names.filter_map(Procedure::from_word).collect()
     }
 
     pub fn allows(&self, change: AllowedChange) -> bool {
@@ -521,8 +540,9 @@ impl Workload for MembershipParameters {
         if let Some(only) = &self.only {
             options[single::STORED_AS] = json!(only.f());
         }
-        if !self.procedures().is_empty() {
-            options[procedure::OPTION] = json!(self.procedures());
+        let planned = Vec::from_iter(self.planned().map(|planned| planned.name));
+        if !planned.is_empty() {
+            options[procedure::OPTION] = json!(planned);
         }
         options
     }

@@ -5,10 +5,7 @@
 //!   until its [`Agenda`] is empty;
 //! - the procedure that was begun least often is next, so each comes early.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use harness_checkers::membership::procedures::TRIES;
 use harness_core::{
@@ -18,17 +15,20 @@ use harness_core::{
     length,
     membership::{
         JOIN,
-        procedure::{Agenda, Procedure, ProcedureValue},
+        procedure::{Agenda, ProcedureValue},
     },
     seed::Stream,
 };
 use rand::seq::IndexedRandom;
 
 use super::{
-    AllowedChange, MembershipParameters,
+    MembershipParameters,
     changes::{ChangeGenerator, PAUSE},
 };
-use crate::workload::Load;
+use crate::{
+    procedures::{ProcedureDescriptor, Turn},
+    workload::Load,
+};
 
 /// Data is written for this long before the first procedure.
 const FIRST_AFTER: Duration = Duration::from_secs(3);
@@ -36,8 +36,6 @@ const FIRST_AFTER: Duration = Duration::from_secs(3);
 const CHANGES_BETWEEN: u32 = 3;
 /// After the heal, a step is given up after so many failures in a row.
 const FINAL_TRIES: usize = TRIES + 1;
-/// With fewer members, none can be spared.
-const MEMBERS_TO_LOSE_ONE: usize = 3;
 
 /// Works an agenda off, one operation at a time, with a growing pause after each failure.
 pub struct Finisher {
@@ -122,9 +120,9 @@ pub struct WithProcedures {
     parameters: MembershipParameters,
     nodes: Vec<String>,
     /// How often each allowed procedure was begun.
-    begun: BTreeMap<Procedure, usize>,
-    /// Members that have their other name or address.
-    changed: BTreeSet<(Procedure, String)>,
+    begun: Vec<(&'static ProcedureDescriptor, usize)>,
+    /// The procedures that each member has had since it joined, as name and member.
+    changed: BTreeSet<(String, String)>,
     stream: Stream,
     count: u64,
     next_ns: u64,
@@ -135,11 +133,7 @@ impl WithProcedures {
         Self {
             changes,
             finisher: Finisher::new(Agenda::new(load.names.iter())),
-            begun: parameters
-                .procedures()
-                .into_iter()
-                .map(|it| (it, 0))
-                .collect(),
+            begun: parameters.planned().map(|planned| (planned, 0)).collect(),
             parameters: parameters.clone(),
             nodes: load.names.iter().map(ToString::to_string).collect(),
             changed: BTreeSet::new(),
@@ -149,35 +143,27 @@ impl WithProcedures {
         }
     }
 
-    fn plan(&self, procedure: Procedure, members: &[String]) -> Option<ProcedureValue> {
-        let has = |change, name: &String| self.changed.contains(&(change, name.clone()));
-        let is_fit = |name: &&String| match procedure {
-            Procedure::Lose | Procedure::Recover => members.len() >= MEMBERS_TO_LOSE_ONE,
-            Procedure::Rebuild => {
-                members.len() >= MEMBERS_TO_LOSE_ONE
-                    && !has(Procedure::Rename, name)
-                    && !has(Procedure::Readdress, name)
-            }
-            _ => !has(procedure, name),
+    fn plan(
+        &self,
+        procedure: &ProcedureDescriptor,
+        begun: usize,
+        members: &[String],
+    ) -> Option<OpSpec> {
+        let is_fit = |name: &&String| {
+            let mut had = self.changed.iter().filter(|(_, member)| member == *name);
+            members.len() >= procedure.members_min
+                && had.all(|(f, _)| !procedure.not_after.contains(&f.as_str()))
         };
         let fit = Vec::from_iter(members.iter().filter(is_fit));
         let member = fit.choose(&mut self.stream.draw(self.count))?;
-        let all_at_once = self.parameters.allows(AllowedChange::UpgradeAll);
-        let among = if procedure == Procedure::Upgrade {
-            &self.nodes
-        } else {
-            members
+        let turn = Turn {
+            member,
+            members,
+            nodes: &self.nodes,
+            parameters: &self.parameters,
+            begun,
         };
-        let mut value = of_member(procedure, member, among, all_at_once);
-        if procedure == Procedure::Upgrade {
-            value.to = Some(
-                self.parameters
-                    .upgrade_to
-                    .get(self.begun[&procedure])?
-                    .clone(),
-            );
-        }
-        Some(value)
+        Some(OpSpec::new(procedure.name, (procedure.plan)(&turn)?))
     }
 
     /// The next operation, unless it is the turn of joins and removes.
@@ -192,10 +178,10 @@ impl WithProcedures {
         }
         let members = self.changes.known_members()?;
         let mut turns = Vec::from_iter(&self.begun);
-        turns.sort_by_key(|(_, begun)| **begun);
+        turns.sort_by_key(|(_, begun)| *begun);
         let mut plans = turns
             .into_iter()
-            .filter_map(|(it, _)| Some(OpSpec::new(it.as_str(), self.plan(*it, &members)?)));
+            .filter_map(|(procedure, begun)| self.plan(procedure, *begun, &members));
         let planned = plans.next()?;
         Some(match self.changes.is_idle() {
             true => planned.now(context),
@@ -203,29 +189,6 @@ impl WithProcedures {
             false if self.changes.has_batch() => return None,
             false => Next::Pending { until_ns: None },
         })
-    }
-}
-
-/// The value of a guarded procedure on one of these members.
-pub(super) fn of_member(
-    procedure: Procedure,
-    member: &str,
-    members: &[String],
-    all_at_once: bool,
-) -> ProcedureValue {
-    let has_others = procedure.reconfigures() || (procedure == Procedure::Upgrade && all_at_once);
-    ProcedureValue {
-        others: members
-            .iter()
-            .filter(|name| has_others && *name != member)
-            .cloned()
-            .collect(),
-        guarded: matches!(
-            procedure,
-            Procedure::Lose | Procedure::Rebuild | Procedure::Recover | Procedure::Readdress
-        ),
-        loses_others: procedure == Procedure::Recover,
-        ..ProcedureValue::of(member)
     }
 }
 
@@ -247,8 +210,9 @@ impl Generator for WithProcedures {
         }
         if self.finisher.agenda.next().is_none() {
             self.count += 1;
-            let begun = Procedure::from_word(&op.f).and_then(|it| self.begun.get_mut(&it));
-            begun.into_iter().for_each(|begun| *begun += 1);
+            for (procedure, begun) in &mut self.begun {
+                *begun += usize::from(procedure.name == &*op.f);
+            }
         }
         self.finisher.commit(context, op);
     }
@@ -266,17 +230,12 @@ impl Generator for WithProcedures {
             .change_interval
             .saturating_mul(CHANGES_BETWEEN);
         self.next_ns = event.time_ns.saturating_add(length::ns(pause));
-        match (Procedure::from_word(&op.f), event.event_type) {
-            (Some(it @ (Procedure::Rename | Procedure::Readdress)), EventType::Ok) => {
-                self.changed.insert((it, member.to_owned()));
+        if event.event_type == EventType::Ok {
+            self.changed.insert((op.f.to_string(), member.to_owned()));
+            let value: ProcedureValue = serde_json::from_value(op.value).unwrap_or_default();
+            for name in value.others.iter().filter(|_| value.loses_others) {
+                self.changes.set_dropped(name);
             }
-            (Some(Procedure::Recover), EventType::Ok) => {
-                let dropped = op.value["others"].as_array().into_iter().flatten();
-                dropped
-                    .filter_map(|name| name.as_str())
-                    .for_each(|name| self.changes.set_dropped(name));
-            }
-            _ => {}
         }
     }
 }

@@ -8,7 +8,8 @@ use harness_core::{
     meta::Meta,
 };
 
-use super::{MembershipParameters, procedures};
+use super::MembershipParameters;
+use crate::procedures::{self, Turn};
 
 /// The key in a run's `workload_options`.
 pub(super) const STORED_AS: &str = "only";
@@ -24,6 +25,8 @@ pub enum SingleKind {
     Remove,
     Form,
     Procedure(Procedure),
+    /// A procedure that the released [`Procedure`] does not name.
+    Added(&'static str),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +56,7 @@ impl SingleChange {
             SingleKind::Remove => REMOVE,
             SingleKind::Form => FORM,
             SingleKind::Procedure(procedure) => procedure.as_str(),
+            SingleKind::Added(name) => name,
         }
     }
 
@@ -72,14 +76,16 @@ impl SingleChange {
             return OpSpec::new(FORM, ());
         }
         let member = nodes[initial + self.joiners() - 1].to_string();
-        if let SingleKind::Procedure(procedure) = self.kind {
+        if let Some(procedure) = procedures::named(self.f()) {
             let members = Vec::from_iter(nodes[..initial].iter().map(ToString::to_string));
-            let mut value = procedures::of_member(procedure, &member, &members, false);
-            value.to = parameters
-                .upgrade_to
-                .first()
-                .filter(|_| procedure == Procedure::Upgrade)
-                .cloned();
+            let turn = Turn {
+                member: &member,
+                members: &members,
+                nodes: &[],
+                parameters,
+                begun: 0,
+            };
+            let mut value = (procedure.plan)(&turn).unwrap_or_default();
             // The members of a fresh cluster are fit, and a guard's functions would be crash points.
             value.guarded = false;
             return OpSpec::new(self.f(), value);
@@ -115,10 +121,11 @@ impl FromStr for SingleChange {
             (FORM, _) => (SingleKind::Form, None),
             (_, Some((JOIN, issuer))) => (SingleKind::Join, Some(issuer.to_owned())),
             _ => {
-                let procedure = Procedure::from_word(text).ok_or_else(|| format!(
+                let procedure = procedures::named(text).ok_or_else(|| format!(
                     "unknown change {text:?}; write join, remove, form, a procedure such as recover, or join:n2 for a token from n2"
                 ))?;
-                (SingleKind::Procedure(procedure), None)
+                let released = Procedure::from_word(text).map(SingleKind::Procedure);
+                (released.unwrap_or(SingleKind::Added(procedure.name)), None)
             }
         };
         Ok(Self {

@@ -1,0 +1,124 @@
+//! An operator's procedures. Each is one value in one file, and one entry in [`PROCEDURES`].
+//!
+//! Contract:
+//! - a procedure states a goal, and is repeated until it is `ok`;
+//! - `fail` with the kind `not-allowed` means that nothing was touched;
+//! - it is `ok` only once the members accept writes again, or may wait for an upgrade of the others;
+//! - a member that is stopped so that its files can be edited counts as down meanwhile.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use harness_core::{
+    membership::procedure::{Procedure, ProcedureValue},
+    registered::Registered,
+};
+use serde_json::Value;
+
+use crate::{
+    client::Completion,
+    systems::{System, procedures::Procedures},
+    workload::membership::MembershipParameters,
+};
+
+mod lose;
+mod readdress;
+mod rebuild;
+mod recover;
+mod rename;
+mod rotate_certificate;
+mod upgrade;
+mod work;
+
+pub use work::{Operator, Work};
+
+/// In the order in which a load begins them.
+pub static PROCEDURES: Registered<ProcedureDescriptor> = Registered::new(|| {
+    vec![
+        &upgrade::PROCEDURE,
+        &lose::PROCEDURE,
+        &rebuild::PROCEDURE,
+        &recover::PROCEDURE,
+        &readdress::PROCEDURE,
+        &rename::PROCEDURE,
+        &rotate_certificate::PROCEDURE,
+    ]
+});
+
+/// The value of the operation if it is ok, or else how it ended.
+pub type ProcedureResult = Result<Value, Completion>;
+type Perform = for<'a> fn(&'a Work<'a>) -> BoxFuture<'a, ProcedureResult>;
+
+/// A change of the cluster besides a join or a remove.
+#[non_exhaustive]
+pub struct ProcedureDescriptor {
+    /// In `--changes`, `--only`, triggers and scenarios, and the `f` of its operations.
+    pub name: &'static str,
+    pub summary: &'static str,
+    /// Why a system does not offer it; `None` if it does.
+    pub lacks: fn(&dyn System) -> Option<String>,
+    /// A load begins it only with so many members.
+    pub members_min: usize,
+    /// A load does not choose a member that has had one of these procedures since it joined.
+    pub not_after: &'static [&'static str],
+    /// The value to invoke it with; `None` if there is nothing left to do.
+    pub(crate) plan: fn(&Turn<'_>) -> Option<ProcedureValue>,
+    perform: Perform,
+}
+
+impl ProcedureDescriptor {
+    /// A procedure about one member, on every system. It ends with [`Work::seen`].
+    pub const fn new(name: &'static str, summary: &'static str, perform: Perform) -> Self {
+        Self {
+            name,
+            summary,
+            lacks: |_| None,
+            members_min: 1,
+            not_after: &[],
+            plan: |turn| Some(ProcedureValue::of(turn.member)),
+            perform,
+        }
+    }
+}
+
+pub fn named(name: &str) -> Option<&'static ProcedureDescriptor> {
+    PROCEDURES
+        .all()
+        .iter()
+        .copied()
+        .find(|known| known.name == name)
+}
+
+/// What a procedure is planned from.
+pub(crate) struct Turn<'a> {
+    pub member: &'a str,
+    pub members: &'a [String],
+    /// The nodes that it may also take along; none if it is a run's only change.
+    pub nodes: &'a [String],
+    pub parameters: &'a MembershipParameters,
+    /// How often it was begun before.
+    pub begun: usize,
+}
+
+impl Turn<'_> {
+    /// A value that is refused unless the cluster is in a state for it, with the rest of `nodes` as its others.
+    fn guarded(&self, nodes: &[String]) -> ProcedureValue {
+        let others = nodes.iter().filter(|name| *name != self.member);
+        ProcedureValue {
+            others: others.cloned().collect(),
+            guarded: true,
+            ..ProcedureValue::of(self.member)
+        }
+    }
+}
+
+/// The product's own steps.
+fn steps_of(system: &dyn System) -> Arc<dyn Procedures> {
+    struct NoSteps;
+    impl Procedures for NoSteps {
+        fn lacks(&self, _: Procedure) -> Option<String> {
+            Some("it has no procedures".to_owned())
+        }
+    }
+    system.procedures().unwrap_or_else(|| Arc::new(NoSteps))
+}
