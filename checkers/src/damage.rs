@@ -50,8 +50,7 @@ impl<'a> NodeDamage<'a> {
     /// `None` if no fault damaged the node.
     pub(crate) fn of(input: &CheckInput<'a>, name: &str) -> Option<Self> {
         let node = input.meta.nodes.iter().find(|node| node.name == name)?;
-        let offset_ns = node.clock_offset_ns.unwrap_or(0);
-        let zero_ns = input.meta.started_wall_ns.saturating_add_signed(offset_ns);
+        let zero_ns = input.meta.started_on(node);
         let wall_ns = |ns: Option<u64>| zero_ns.saturating_add(ns.unwrap_or(u64::MAX));
         let start_ns = |fault: &FaultRecord| wall_ns(fault.asked_ns.or(fault.observed_ns));
         let exits_from = |ns: u64| node.exits.iter().filter(move |exit| exit.wall_ns >= ns);

@@ -171,7 +171,7 @@ impl Checker for Stats {
         };
         for f in never {
             let counts = &by_f[f];
-            result.notes.push(words::note(
+            result.note(
                 "never-ok",
                 Severity::Error,
                 format!(
@@ -180,7 +180,7 @@ impl Checker for Stats {
                     counts.info,
                     last_error(operations, f)
                 ),
-            ));
+            );
         }
         let mut table: Vec<_> = errors.into_iter().collect();
         table.sort_by(|a, b| b.1.cmp(&a.1).then(a.0.cmp(&b.0)));

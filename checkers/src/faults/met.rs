@@ -35,8 +35,7 @@ fn has_symptom(fault: &FaultRecord, input: &CheckInput<'_>) -> bool {
         .filter(|node| fault.nodes.contains(&node.name));
     was_answered
         || targets.any(|node| {
-            let offset_ns = node.clock_offset_ns.unwrap_or(0);
-            let start_ns = input.meta.started_wall_ns.saturating_add_signed(offset_ns);
+            let start_ns = input.meta.started_on(node);
             let mut exits = node.exits.iter().filter(|exit| !exit.expected);
             exits.any(|exit| lasted.contains(&exit.wall_ns.saturating_sub(start_ns)))
         })

@@ -88,9 +88,8 @@ impl Checker for Faults {
                 "no fault was requested",
             )
         } else if let Some((kind, why)) = missing.first() {
-            CheckResult::new(
+            CheckResult::unknown(
                 self.name(),
-                Verdict::Unknown,
                 format!("the fault {kind} was not tested: {why}"),
             )
         } else {
@@ -101,11 +100,11 @@ impl Checker for Faults {
             CheckResult::new(self.name(), Verdict::Valid, summary)
         };
         for (kind, why) in &missing {
-            result.notes.push(words::note(
+            result.note(
                 "not-covered",
                 Severity::Error,
                 format!("the fault {kind} was not tested: {why}"),
-            ));
+            );
         }
         for fault in faults.iter().filter(|fault| !earns_coverage(fault)) {
             let kind = if fault.self_healed {
@@ -126,9 +125,7 @@ impl Checker for Faults {
             {
                 text = format!("{text}; {}", words::excerpt(problem.as_bytes()));
             }
-            result
-                .notes
-                .push(words::note(kind, Severity::Warning, text));
+            result.note(kind, Severity::Warning, text);
         }
         for fault in faults
             .iter()
@@ -140,9 +137,7 @@ impl Checker for Faults {
                 fault.id,
                 words::excerpt(problem.as_bytes())
             );
-            result
-                .notes
-                .push(words::note("problem", Severity::Info, text));
+            result.note("problem", Severity::Info, text);
         }
         result.notes.extend(met::warnings(input));
         result.looked_at = faults.len() as u64;

@@ -79,7 +79,7 @@ impl Checker for Logs {
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         match &*BUILT_IN {
             Ok(search) => search.check(input, budget),
-            Err(error) => CheckResult::new(self.name(), Verdict::Unknown, error.as_str()),
+            Err(error) => CheckResult::unknown(self.name(), error.as_str()),
         }
     }
 }
@@ -142,7 +142,7 @@ impl Checker for LogSearch {
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         if input.logs.iter().all(|log| log.bytes.is_empty()) {
             let summary = "no log was collected";
-            let mut result = CheckResult::new(self.name(), Verdict::Unknown, summary);
+            let mut result = CheckResult::unknown(self.name(), summary);
             let note = words::note("not-read", Severity::Error, summary);
             result.notes.push(note);
             return result;
@@ -222,7 +222,7 @@ impl Checker for LogSearch {
         for (node, why) in unread {
             let why = words::excerpt(why.as_bytes());
             let text = format!("logs of {node} were not read: {why}");
-            result.notes.push(words::note("not-read", severity, text));
+            result.note("not-read", severity, text);
         }
         let mut counts = serde_json::Map::new();
         for (at, found) in found {
@@ -236,12 +236,8 @@ impl Checker for LogSearch {
             };
             report_matches(&mut result, pattern, severity, found);
         }
-        result
-            .figures
-            .insert("lines_by_kind".to_owned(), counts.into());
-        result
-            .figures
-            .insert("log_count".to_owned(), json!(input.logs.len()));
+        result.set_figure("lines_by_kind", counts);
+        result.set_figure("log_count", input.logs.len());
         words::finish(result)
     }
 }
@@ -314,14 +310,14 @@ fn report_matches(
         "lines",
     );
     let locations = found.locations.join(", ");
-    result.notes.push(words::note(
+    result.note(
         &pattern.kind,
         severity,
         format!(
             "{} {times} ({locations}): {} ({})",
             pattern.title, first.lines, pattern.why
         ),
-    ));
+    );
     if pattern.severity == Severity::Error {
         let story = format!(
             "{} says: {}. It is an error because {}.",

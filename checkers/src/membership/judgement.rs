@@ -254,7 +254,7 @@ impl Judgement {
             _ => Severity::Warning,
         };
         for (kind, why) in self.gaps {
-            result.notes.push(words::note(kind, severity, why));
+            result.note(kind, severity, why);
         }
         for finding in self.findings {
             let text = format!("{} {}", finding.title, finding.story);

@@ -84,12 +84,12 @@ fn judge(id: InvariantId, analysis: &MembershipAnalysis<'_>, budget: &dyn Budget
         InvariantId::NoGhost => presence::no_ghost(analysis),
         InvariantId::NoLost => presence::no_lost(analysis),
         InvariantId::NoPending => presence::no_pending(analysis),
-        InvariantId::OkJoinDurable => outcomes::ok_join_durable(analysis),
-        InvariantId::FailJoinClean => outcomes::fail_join_clean(analysis),
-        InvariantId::InfoJoinAtomic => outcomes::info_join_atomic(analysis),
-        InvariantId::OkRemoveComplete => outcomes::ok_remove_complete(analysis),
-        InvariantId::FailRemoveIntact => outcomes::fail_remove_intact(analysis),
-        InvariantId::InfoRemoveAtomic => outcomes::info_remove_atomic(analysis),
+        InvariantId::OkJoinDurable => outcomes::judge(analysis, &outcomes::OK_JOIN_DURABLE),
+        InvariantId::FailJoinClean => outcomes::judge(analysis, &outcomes::FAIL_JOIN_CLEAN),
+        InvariantId::InfoJoinAtomic => outcomes::judge(analysis, &outcomes::INFO_JOIN_ATOMIC),
+        InvariantId::OkRemoveComplete => outcomes::judge(analysis, &outcomes::OK_REMOVE_COMPLETE),
+        InvariantId::FailRemoveIntact => outcomes::judge(analysis, &outcomes::FAIL_REMOVE_INTACT),
+        InvariantId::InfoRemoveAtomic => outcomes::judge(analysis, &outcomes::INFO_REMOVE_ATOMIC),
         InvariantId::TokenSingleUse => order::token_single_use(analysis),
         InvariantId::LinearizableMembership => lists::linearizable_membership(analysis, budget),
         InvariantId::NoResurrection => safety::no_resurrection(analysis),
@@ -118,11 +118,7 @@ fn result(
     budget: &dyn Budget,
 ) -> CheckResult {
     if let Err(limit) = budget.spend(0) {
-        return CheckResult::new(
-            invariant.name,
-            Verdict::Unknown,
-            format!("{limit} before it was judged"),
-        );
+        return CheckResult::unknown(invariant.name, format!("{limit} before it was judged"));
     }
     let mut judgement = judge(invariant.id, analysis, budget);
     for (kind, why) in &mut judgement.gaps {

@@ -24,24 +24,16 @@ use super::{
     standing::{Change, MemberStatus},
 };
 
-/// Whether the sources must list the member, must not, or need only agree.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ExpectedListing {
-    In,
-    Out,
-    Same,
-}
-
-struct OutcomeRule {
+pub(super) struct OutcomeRule {
     kind: ChangeKind,
     outcome: Outcome,
+    /// Whether the sources must list the member, must not, or need only agree.
     status: MemberStatus,
-    expected: ExpectedListing,
     witness: &'static str,
     valid: &'static str,
 }
 
-fn judge(analysis: &MembershipAnalysis<'_>, rule: &OutcomeRule) -> Judgement {
+pub(super) fn judge(analysis: &MembershipAnalysis<'_>, rule: &OutcomeRule) -> Judgement {
     let candidates = analysis
         .changes
         .all
@@ -90,11 +82,11 @@ fn contradiction(
 ) -> Option<InvariantFinding> {
     let inside = readings_that(analysis, settled, change.member, true);
     let outside = readings_that(analysis, settled, change.member, false);
-    let (wrong, is) = match rule.expected {
-        ExpectedListing::In => (outside.clone(), "not in"),
-        ExpectedListing::Out => (inside, "in"),
-        ExpectedListing::Same if inside.is_empty() || outside.is_empty() => return None,
-        ExpectedListing::Same => (inside, "in"),
+    let (wrong, is) = match rule.status {
+        MemberStatus::In => (outside.clone(), "not in"),
+        MemberStatus::Out => (inside, "in"),
+        MemberStatus::Indeterminate if inside.is_empty() || outside.is_empty() => return None,
+        MemberStatus::Indeterminate => (inside, "in"),
     };
     if wrong.is_empty() {
         return None;
@@ -103,12 +95,12 @@ fn contradiction(
     let since_ns = since(analysis, settled, change.member);
     let lasting = describe_interval(since_ns, settled.until_ns);
     let copies = describe_copies(analysis, &wrong);
-    let story = match rule.expected {
-        ExpectedListing::Same => format!(
+    let story = match rule.status {
+        MemberStatus::Indeterminate => format!(
             "{name} is in {copies}, but not in {}, {lasting}.",
             describe_copies(analysis, &outside)
         ),
-        ExpectedListing::In | ExpectedListing::Out => {
+        MemberStatus::In | MemberStatus::Out => {
             format!("{name} is {is} {copies}, {lasting}.")
         }
     };
@@ -121,10 +113,12 @@ fn contradiction(
                 "{name} {is} {} after a {f} that ended {outcome}",
                 sources_of(analysis, &wrong)
             ),
-            match rule.expected {
-                ExpectedListing::In => format!("{name} should be in every source."),
-                ExpectedListing::Out => format!("{name} should not be in any source."),
-                ExpectedListing::Same => format!("The {f} of {name} took effect only partly."),
+            match rule.status {
+                MemberStatus::In => format!("{name} should be in every source."),
+                MemberStatus::Out => format!("{name} should not be in any source."),
+                MemberStatus::Indeterminate => {
+                    format!("The {f} of {name} took effect only partly.")
+                }
             },
             story,
         )
@@ -135,86 +129,50 @@ fn contradiction(
     )
 }
 
-pub(super) fn ok_join_durable(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    judge(
-        analysis,
-        &OutcomeRule {
-            kind: ChangeKind::Join,
-            outcome: Outcome::Ok,
-            status: MemberStatus::In,
-            expected: ExpectedListing::In,
-            witness: "joined-and-gone",
-            valid: "every member that joined is in every source",
-        },
-    )
-}
+pub(super) const OK_JOIN_DURABLE: OutcomeRule = OutcomeRule {
+    kind: ChangeKind::Join,
+    outcome: Outcome::Ok,
+    status: MemberStatus::In,
+    witness: "joined-and-gone",
+    valid: "every member that joined is in every source",
+};
 
-pub(super) fn fail_join_clean(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    judge(
-        analysis,
-        &OutcomeRule {
-            kind: ChangeKind::Join,
-            outcome: Outcome::Fail,
-            status: MemberStatus::Out,
-            expected: ExpectedListing::Out,
-            witness: "remains-of-a-join",
-            valid: "refused joins left nothing",
-        },
-    )
-}
+pub(super) const FAIL_JOIN_CLEAN: OutcomeRule = OutcomeRule {
+    kind: ChangeKind::Join,
+    outcome: Outcome::Fail,
+    status: MemberStatus::Out,
+    witness: "remains-of-a-join",
+    valid: "refused joins left nothing",
+};
 
-pub(super) fn info_join_atomic(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    judge(
-        analysis,
-        &OutcomeRule {
-            kind: ChangeKind::Join,
-            outcome: Outcome::Info,
-            status: MemberStatus::Indeterminate,
-            expected: ExpectedListing::Same,
-            witness: "half-a-join",
-            valid: "indeterminate joins took effect everywhere or nowhere",
-        },
-    )
-}
+pub(super) const INFO_JOIN_ATOMIC: OutcomeRule = OutcomeRule {
+    kind: ChangeKind::Join,
+    outcome: Outcome::Info,
+    status: MemberStatus::Indeterminate,
+    witness: "half-a-join",
+    valid: "indeterminate joins took effect everywhere or nowhere",
+};
 
-pub(super) fn ok_remove_complete(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    judge(
-        analysis,
-        &OutcomeRule {
-            kind: ChangeKind::Remove,
-            outcome: Outcome::Ok,
-            status: MemberStatus::Out,
-            expected: ExpectedListing::Out,
-            witness: "removed-and-there",
-            valid: "no source lists a removed member",
-        },
-    )
-}
+pub(super) const OK_REMOVE_COMPLETE: OutcomeRule = OutcomeRule {
+    kind: ChangeKind::Remove,
+    outcome: Outcome::Ok,
+    status: MemberStatus::Out,
+    witness: "removed-and-there",
+    valid: "no source lists a removed member",
+};
 
-pub(super) fn fail_remove_intact(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    judge(
-        analysis,
-        &OutcomeRule {
-            kind: ChangeKind::Remove,
-            outcome: Outcome::Fail,
-            status: MemberStatus::In,
-            expected: ExpectedListing::In,
-            witness: "harmed-by-a-refused-remove",
-            valid: "refused removes changed nothing",
-        },
-    )
-}
+pub(super) const FAIL_REMOVE_INTACT: OutcomeRule = OutcomeRule {
+    kind: ChangeKind::Remove,
+    outcome: Outcome::Fail,
+    status: MemberStatus::In,
+    witness: "harmed-by-a-refused-remove",
+    valid: "refused removes changed nothing",
+};
 
-pub(super) fn info_remove_atomic(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    judge(
-        analysis,
-        &OutcomeRule {
-            kind: ChangeKind::Remove,
-            outcome: Outcome::Info,
-            status: MemberStatus::Indeterminate,
-            expected: ExpectedListing::Same,
-            witness: "half-a-remove",
-            valid: "indeterminate removes took effect everywhere or nowhere",
-        },
-    )
-}
+pub(super) const INFO_REMOVE_ATOMIC: OutcomeRule = OutcomeRule {
+    kind: ChangeKind::Remove,
+    outcome: Outcome::Info,
+    status: MemberStatus::Indeterminate,
+    witness: "half-a-remove",
+    valid: "indeterminate removes took effect everywhere or nowhere",
+};

@@ -20,7 +20,7 @@ use harness_core::{
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
@@ -85,13 +85,9 @@ impl Checker for ReplicaDivergence {
         }
         let diverged = result.witnesses.len() - corrupt;
         (result.verdict, result.summary) = conclude(meta, compared, corrupt, diverged);
-        for (name, count) in [
-            ("compared_count", compared),
-            ("corrupt_count", corrupt),
-            ("diverged_table_count", diverged),
-        ] {
-            result.figures.insert(name.to_owned(), json!(count));
-        }
+        result.set_figure("compared_count", compared);
+        result.set_figure("corrupt_count", corrupt);
+        result.set_figure("diverged_table_count", diverged);
         words::finish(result)
     }
 }

@@ -37,6 +37,17 @@ impl Findings {
         }
     }
 
+    /// Counts one whose witness is a [`story_witness`].
+    pub fn add_story(
+        &mut self,
+        anomaly: Anomaly,
+        txns: &Transactions,
+        numbers: &[u32],
+        story: impl FnOnce(&str, &str) -> String,
+    ) {
+        self.add(anomaly, || story_witness(anomaly, txns, numbers, story));
+    }
+
     /// Counts `number` occurrences with a single witness.
     pub fn add_many(&mut self, anomaly: Anomaly, number: u64, witness: impl FnOnce() -> Witness) {
         if number > 0 {
@@ -135,6 +146,20 @@ pub(super) fn witness(
     story: impl FnOnce(&[&Operation], TimeFormatter) -> String,
 ) -> Witness {
     witness_of(&anomaly.name(), anomaly.title(), txns, numbers, story)
+}
+
+/// A [`witness`] whose story gets the descriptions of the first transaction, and of the second or nothing.
+pub(super) fn story_witness(
+    anomaly: Anomaly,
+    txns: &Transactions,
+    numbers: &[u32],
+    story: impl FnOnce(&str, &str) -> String,
+) -> Witness {
+    witness(anomaly, txns, numbers, |operations, clock| {
+        let other = operations.get(1).map(|other| describe_txn(other, clock));
+        let culprit = describe_txn(operations[0], clock);
+        story(&culprit, &other.unwrap_or_default())
+    })
 }
 
 /// Builds a witness with an explicit kind and title.

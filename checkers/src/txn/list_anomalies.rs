@@ -18,7 +18,9 @@ use harness_core::{history::Outcome, verdict::Witness};
 use super::{
     anomaly::Anomaly,
     atoms::ValueAtom,
-    findings::{Findings, describe_txn, edge, equals, key as key_name, name, shown, witness},
+    findings::{
+        Findings, describe_txn, edge, equals, key as key_name, name, shown, story_witness, witness,
+    },
     graph::node,
     input::{NONE, TxnWrite},
     lists::Lists,
@@ -136,14 +138,14 @@ fn internal(lists: &Lists, txn: u32, findings: &mut Findings) {
             } else {
                 "a list that ends in "
             };
-            witness(Anomaly::Internal, txns, &[txn], |operations, clock| {
+            let story = |culprit: &str, _: &str| {
                 format!(
-                    "{} read {}. After its own earlier steps it should have read {ending}{}.",
-                    describe_txn(operations[0], clock),
+                    "{culprit} read {}. After its own earlier steps it should have read {ending}{}.",
                     read_of(lists, step_index),
                     shown(&txns.values(&expected).into())
                 )
-            })
+            };
+            story_witness(Anomaly::Internal, txns, &[txn], story)
         });
         return;
     }
@@ -168,21 +170,14 @@ fn future_read(lists: &Lists, txn: u32, findings: &mut Findings) {
             }
         });
         if let Some(early) = early {
-            findings.add(Anomaly::FutureRead, || {
-                witness(
-                    Anomaly::FutureRead,
-                    &lists.txns,
-                    &[txn],
-                    |operations, clock| {
-                        format!(
-                            "{} read {}. It appended that {} itself, but only after this read.",
-                            describe_txn(operations[0], clock),
-                            read_of(lists, early),
-                            element_of(lists, append.atom())
-                        )
-                    },
+            let story = |culprit: &str, _: &str| {
+                format!(
+                    "{culprit} read {}. It appended that {} itself, but only after this read.",
+                    read_of(lists, early),
+                    element_of(lists, append.atom())
                 )
-            });
+            };
+            findings.add_story(Anomaly::FutureRead, &lists.txns, &[txn], story);
             return;
         }
     }
@@ -230,20 +225,15 @@ fn foreign_elements(
         aborted(lists, txn, step_index, failed[0])
     });
     findings.add_many(Anomaly::UnwrittenRead, unwritten.len() as u64, || {
-        witness(
-            Anomaly::UnwrittenRead,
-            &lists.txns,
-            &[txn],
-            |operations, clock| {
-                format!(
-                    "{} read {}. No transaction ever appended {} to {}.",
-                    describe_txn(operations[0], clock),
-                    read_of(lists, step_index),
-                    element_of(lists, unwritten[0]),
-                    key_of(lists, step_index)
-                )
-            },
-        )
+        let story = |culprit: &str, _: &str| {
+            format!(
+                "{culprit} read {}. No transaction ever appended {} to {}.",
+                read_of(lists, step_index),
+                element_of(lists, unwritten[0]),
+                key_of(lists, step_index)
+            )
+        };
+        story_witness(Anomaly::UnwrittenRead, &lists.txns, &[txn], story)
     });
 }
 
@@ -252,34 +242,22 @@ fn aborted(lists: &Lists, txn: u32, step_index: usize, element: ValueAtom) -> Wi
     let step = lists.txns.step(step_index);
     let write = lists.txns.writer(step.key, element).unwrap_or(0);
     let writer = lists.txns.writes[write as usize].txn;
-    let mut shown_one = witness(
-        Anomaly::G1a,
-        &lists.txns,
-        &[txn, writer],
-        |operations, clock| {
-            format!(
-                "{} read {}. The {} in it was appended by {}, which had failed: none of its work may ever be seen.",
-                describe_txn(operations[0], clock),
-                read_of(lists, step_index),
-                element_of(lists, element),
-                operations
-                    .get(1)
-                    .map_or_else(String::new, |writer| describe_txn(writer, clock)),
-            )
-        },
-    );
-    shown_one.edges.push(edge(
-        &lists.txns,
-        writer,
-        txn,
+    let story = |culprit: &str, other: &str| {
         format!(
-            "{} read {}, to which {} had appended {} before it failed",
-            name(&lists.txns.operation(txn)),
+            "{culprit} read {}. The {} in it was appended by {other}, which had failed: none of its work may ever be seen.",
             read_of(lists, step_index),
-            name(&lists.txns.operation(writer)),
             element_of(lists, element)
-        ),
-    ));
+        )
+    };
+    let mut shown_one = story_witness(Anomaly::G1a, &lists.txns, &[txn, writer], story);
+    let why = format!(
+        "{} read {}, to which {} had appended {} before it failed",
+        name(&lists.txns.operation(txn)),
+        read_of(lists, step_index),
+        name(&lists.txns.operation(writer)),
+        element_of(lists, element)
+    );
+    shown_one.edges.push(edge(&lists.txns, writer, txn, why));
     shown_one
 }
 
@@ -293,26 +271,21 @@ fn intermediate(lists: &Lists, txn: u32, step_index: usize, findings: &mut Findi
     let writer = write.txn;
     findings.add(Anomaly::G1b, || {
         let element = write.element;
-        let mut shown_one = witness(Anomaly::G1b, &lists.txns, &[txn, writer], |operations, clock| {
+        let story = |culprit: &str, other: &str| {
             format!(
-                "{} read {}. The last element, {}, is not the last that {} appended there: its work was half done.",
-                describe_txn(operations[0], clock),
+                "{culprit} read {}. The last element, {}, is not the last that {other} appended there: its work was half done.",
                 read_of(lists, step_index),
-                element_of(lists, element),
-                operations.get(1).map_or_else(String::new, |writer| describe_txn(writer, clock)),
+                element_of(lists, element)
             )
-        });
-        shown_one.edges.push(edge(
-            &lists.txns,
-            writer,
-            txn,
-            format!(
-                "{} read {}, which {} went on to append to",
-                name(&lists.txns.operation(txn)),
-                read_of(lists, step_index),
-                name(&lists.txns.operation(writer)),
-            ),
-        ));
+        };
+        let mut shown_one = story_witness(Anomaly::G1b, &lists.txns, &[txn, writer], story);
+        let why = format!(
+            "{} read {}, which {} went on to append to",
+            name(&lists.txns.operation(txn)),
+            read_of(lists, step_index),
+            name(&lists.txns.operation(writer)),
+        );
+        shown_one.edges.push(edge(&lists.txns, writer, txn, why));
         shown_one
     });
 }
@@ -323,21 +296,14 @@ fn duplicates(lists: &Lists, txn: u32, step_index: usize, findings: &mut Finding
     let Some(twice) = read.find(|element| !seen.insert(element.word())) else {
         return;
     };
-    findings.add(Anomaly::DuplicateElements, || {
-        witness(
-            Anomaly::DuplicateElements,
-            &lists.txns,
-            &[txn],
-            |operations, clock| {
-                format!(
-                    "{} read {}. The element {} is in it more than once, and was appended once.",
-                    describe_txn(operations[0], clock),
-                    read_of(lists, step_index),
-                    element_of(lists, twice)
-                )
-            },
+    let story = |culprit: &str, _: &str| {
+        format!(
+            "{culprit} read {}. The element {} is in it more than once, and was appended once.",
+            read_of(lists, step_index),
+            element_of(lists, twice)
         )
-    });
+    };
+    findings.add_story(Anomaly::DuplicateElements, &lists.txns, &[txn], story);
 }
 
 fn incompatible(lists: &Lists, key: u32, readers: &[u32], findings: &mut Findings) {
@@ -386,27 +352,17 @@ fn dirty_updates(lists: &Lists, key: u32, findings: &mut Findings) {
             (Outcome::Ok, None) => {}
             (Outcome::Ok, Some(failed)) => {
                 below = None;
-                findings.add(Anomaly::DirtyUpdate, || {
-                    let value = |write: &TxnWrite| element_of(lists, write.element);
-                    let numbers = [write.txn, failed.txn];
-                    witness(
-                        Anomaly::DirtyUpdate,
-                        &lists.txns,
-                        &numbers,
-                        |operations, clock| {
-                            format!(
-                                "{} appended {} to {}, on top of the {} of {}, which had failed.",
-                                describe_txn(operations[0], clock),
-                                value(write),
-                                key_name(&lists.txns.key(key)),
-                                value(failed),
-                                operations
-                                    .get(1)
-                                    .map_or_else(String::new, |other| describe_txn(other, clock)),
-                            )
-                        },
+                let value = |write: &TxnWrite| element_of(lists, write.element);
+                let numbers = [write.txn, failed.txn];
+                let story = |culprit: &str, other: &str| {
+                    format!(
+                        "{culprit} appended {} to {}, on top of the {} of {other}, which had failed.",
+                        value(write),
+                        key_name(&lists.txns.key(key)),
+                        value(failed)
                     )
-                });
+                };
+                findings.add_story(Anomaly::DirtyUpdate, &lists.txns, &numbers, story);
             }
         }
     }
@@ -444,17 +400,14 @@ fn lost_updates(lists: &Lists, findings: &mut Findings) {
             .filter(|update| read(update.3) == read(group[0].3))
             .collect();
         if let [first, second, ..] = same[..] {
-            findings.add(Anomaly::LostUpdate, || {
-                let numbers = [first.4, second.4];
-                witness(Anomaly::LostUpdate, &lists.txns, &numbers, |operations, clock| {
-                    format!(
-                        "{} read {} and appended to it; so did {}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
-                        describe_txn(operations[0], clock),
-                        read_of(lists, first.3),
-                        operations.get(1).map_or_else(String::new, |other| describe_txn(other, clock)),
-                    )
-                })
-            });
+            let numbers = [first.4, second.4];
+            let story = |culprit: &str, other: &str| {
+                format!(
+                    "{culprit} read {} and appended to it; so did {other}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
+                    read_of(lists, first.3)
+                )
+            };
+            findings.add_story(Anomaly::LostUpdate, &lists.txns, &numbers, story);
         }
     }
 }

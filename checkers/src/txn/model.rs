@@ -22,7 +22,11 @@
 //! Bernardi and Gotsman. The levels of [`super::weak`] include sessions, as in Biswas and Enea (OOPSLA 2019):
 //! its `causal` is `strong-session-causal` here.
 
-use super::anomaly::{Anomaly, CycleClass, Order};
+use super::anomaly::{
+    Anomaly::{self, *},
+    CycleClass::{self, *},
+    Order,
+};
 
 /// An index into `ROWS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,59 +67,47 @@ static ROWS: [ModelRow; 27] = [
     row(
         "read-uncommitted",
         &[],
-        &[
-            plain(CycleClass::G0),
-            Anomaly::DuplicateElements,
-            Anomaly::UnwrittenRead,
-        ],
+        &[plain(G0), DuplicateElements, UnwrittenRead],
     ),
     row(
         "read-committed",
         &["read-uncommitted"],
         &[
-            Anomaly::G1a,
-            Anomaly::G1b,
-            plain(CycleClass::G1c),
-            Anomaly::IncompatibleOrder,
-            Anomaly::CyclicVersions,
-            Anomaly::DirtyUpdate,
-            Anomaly::FutureRead,
+            G1a,
+            G1b,
+            plain(G1c),
+            IncompatibleOrder,
+            CyclicVersions,
+            DirtyUpdate,
+            FutureRead,
         ],
     ),
     row("monotonic-view", &["read-committed"], &[]),
     row("monotonic-snapshot-read", &["read-committed"], &[]),
     row("monotonic-atomic-view", &["read-committed"], &[]),
-    row(
-        "cursor-stability",
-        &["read-committed"],
-        &[Anomaly::LostUpdate],
-    ),
+    row("cursor-stability", &["read-committed"], &[LostUpdate]),
     row(
         "consistent-view",
         &["cursor-stability", "monotonic-view"],
-        &[plain(CycleClass::GSingle)],
+        &[plain(GSingle)],
     ),
     row("forward-consistent-view", &["consistent-view"], &[]),
     row("update-serializable", &["forward-consistent-view"], &[]),
     row(
         "repeatable-read",
         &["cursor-stability", "monotonic-atomic-view"],
-        &[plain(CycleClass::G2Item), Anomaly::LostUpdate],
+        &[plain(G2Item), LostUpdate],
     ),
     row(
         "read-atomic",
         &["monotonic-atomic-view"],
-        &[
-            Anomaly::Internal,
-            Anomaly::FutureRead,
-            Anomaly::FracturedRead(Order::Plain),
-        ],
+        &[Internal, FutureRead, FracturedRead(Order::Plain)],
     ),
-    row("update-atomic", &["read-atomic"], &[Anomaly::LostUpdate]),
+    row("update-atomic", &["read-atomic"], &[LostUpdate]),
     row(
         "causal",
         &["read-atomic"],
-        &[Anomaly::CausalityViolation(Order::Plain)],
+        &[CausalityViolation(Order::Plain)],
     ),
     row(
         "parallel-snapshot-isolation",
@@ -132,7 +124,7 @@ static ROWS: [ModelRow; 27] = [
             "parallel-snapshot-isolation",
             "prefix",
         ],
-        &[plain(CycleClass::GNonadjacent)],
+        &[plain(GNonadjacent)],
     ),
     row(
         "serializable",
@@ -146,52 +138,52 @@ static ROWS: [ModelRow; 27] = [
     row(
         "strong-session-read-uncommitted",
         &["read-uncommitted"],
-        &[process(CycleClass::G0)],
+        &[process(G0)],
     ),
     row(
         "strong-session-read-committed",
         &["read-committed", "strong-session-read-uncommitted"],
-        &[process(CycleClass::G1c)],
+        &[process(G1c)],
     ),
     row(
         "strong-session-read-atomic",
         &["read-atomic", "strong-session-read-committed"],
-        &[Anomaly::FracturedRead(Order::Process)],
+        &[FracturedRead(Order::Process)],
     ),
     row(
         "strong-session-causal",
         &["causal", "strong-session-read-atomic"],
-        &[Anomaly::CausalityViolation(Order::Process)],
+        &[CausalityViolation(Order::Process)],
     ),
     row(
         "strong-session-snapshot-isolation",
         &["snapshot-isolation", "strong-session-causal"],
-        &[process(CycleClass::GNonadjacent)],
+        &[process(GNonadjacent)],
     ),
     row(
         "strong-session-serializable",
         &["serializable", "strong-session-snapshot-isolation"],
-        &[process(CycleClass::G2Item)],
+        &[process(G2Item)],
     ),
     row(
         "strong-read-uncommitted",
         &["strong-session-read-uncommitted"],
-        &[realtime(CycleClass::G0)],
+        &[realtime(G0)],
     ),
     row(
         "strong-read-committed",
         &["strong-session-read-committed", "strong-read-uncommitted"],
-        &[realtime(CycleClass::G1c)],
+        &[realtime(G1c)],
     ),
     row(
         "strong-snapshot-isolation",
         &["strong-session-snapshot-isolation", "strong-read-committed"],
-        &[realtime(CycleClass::GNonadjacent)],
+        &[realtime(GNonadjacent)],
     ),
     row(
         "strict-serializable",
         &["strong-session-serializable", "strong-snapshot-isolation"],
-        &[realtime(CycleClass::G2Item)],
+        &[realtime(G2Item)],
     ),
 ];
 

@@ -16,7 +16,7 @@ use harness_core::history::Outcome;
 
 use super::{
     anomaly::{Anomaly, Order},
-    findings::{Findings, describe_txn, edge, equals, name, shown, witness},
+    findings::{Findings, describe_txn, edge, equals, name, shown, story_witness, witness},
     graph::node,
     input::NONE,
     registers::Registers,
@@ -57,21 +57,19 @@ fn internal(registers: &Registers, txn: u32, findings: &mut Findings) {
         if txns.step(before).atom() == step.atom() {
             continue;
         }
-        findings.add(Anomaly::Internal, || {
-            witness(Anomaly::Internal, txns, &[txn], |operations, clock| {
-                format!(
-                    "{} read {}. Just before, it had itself {} {}.",
-                    describe_txn(operations[0], clock),
-                    value_of(registers, position),
-                    if txns.step(before).write {
-                        "written"
-                    } else {
-                        "read"
-                    },
-                    value_of(registers, before),
-                )
-            })
-        });
+        let story = |culprit: &str, _: &str| {
+            format!(
+                "{culprit} read {}. Just before, it had itself {} {}.",
+                value_of(registers, position),
+                if txns.step(before).write {
+                    "written"
+                } else {
+                    "read"
+                },
+                value_of(registers, before)
+            )
+        };
+        findings.add_story(Anomaly::Internal, txns, &[txn], story);
         return;
     }
 }
@@ -94,19 +92,17 @@ pub(super) fn two_versions(registers: &Registers, findings: &mut Findings) -> bo
         found = true;
         let anomaly = Anomaly::NoViewOrder(Order::Plain);
         let [a, b] = [first, second].map(|read| registers.writer(read.saw));
-        findings.add(anomaly, || {
-            let txns = &registers.txns;
-            witness(anomaly, txns, &[first.txn, a, b], |operations, clock| {
-                format!(
-                    "{} read {}, which {} wrote, and then {}, which {} wrote. Whichever write came last, it both saw and missed that write.",
-                    describe_txn(operations[0], clock),
-                    value_of(registers, first.step as usize),
-                    name(&txns.operation(a)),
-                    value_of(registers, second.step as usize),
-                    name(&txns.operation(b)),
-                )
-            })
-        });
+        let txns = &registers.txns;
+        let story = |culprit: &str, _: &str| {
+            format!(
+                "{culprit} read {}, which {} wrote, and then {}, which {} wrote. Whichever write came last, it both saw and missed that write.",
+                value_of(registers, first.step as usize),
+                name(&txns.operation(a)),
+                value_of(registers, second.step as usize),
+                name(&txns.operation(b))
+            )
+        };
+        findings.add_story(anomaly, txns, &[first.txn, a, b], story);
     }
     found
 }
@@ -156,17 +152,15 @@ fn dirty_reads(registers: &Registers, txn: u32, position: usize, findings: &mut 
             },
         );
         if writer != txn {
-            shown_one.edges.push(edge(
-                &registers.txns,
-                writer,
-                txn,
-                format!(
-                    "{} read {}, which {} had written",
-                    name(&registers.txns.operation(txn)),
-                    value_of(registers, position),
-                    name(&registers.txns.operation(writer)),
-                ),
-            ));
+            let why = format!(
+                "{} read {}, which {} had written",
+                name(&registers.txns.operation(txn)),
+                value_of(registers, position),
+                name(&registers.txns.operation(writer)),
+            );
+            shown_one
+                .edges
+                .push(edge(&registers.txns, writer, txn, why));
         }
         shown_one
     });
@@ -183,17 +177,14 @@ fn lost_updates(registers: &Registers, findings: &mut Findings) {
         let (Some(first), Some(second)) = (updates.next(), updates.next()) else {
             continue;
         };
-        findings.add(Anomaly::LostUpdate, || {
-            let numbers = [first.txn, second.txn];
-            witness(Anomaly::LostUpdate, &registers.txns, &numbers, |operations, clock| {
-                format!(
-                    "{} read {} and wrote over it; so did {}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
-                    describe_txn(operations[0], clock),
-                    value_of(registers, first.step as usize),
-                    operations.get(1).map_or_else(String::new, |other| describe_txn(other, clock)),
-                )
-            })
-        });
+        let numbers = [first.txn, second.txn];
+        let story = |culprit: &str, other: &str| {
+            format!(
+                "{culprit} read {} and wrote over it; so did {other}, which read the same. Neither saw the other's change, so one of them updated a stale value.",
+                value_of(registers, first.step as usize)
+            )
+        };
+        findings.add_story(Anomaly::LostUpdate, &registers.txns, &numbers, story);
     }
 }
 
@@ -230,14 +221,13 @@ fn cyclic_versions(registers: &Registers, findings: &mut Findings) {
                 .iter()
                 .map(|version| value_of(registers, write(*version).step as usize))
                 .collect();
-            witness(Anomaly::CyclicVersions, &registers.txns, &numbers, |operations, clock| {
+            let story = |culprit: &str, other: &str| {
                 format!(
-                    "{} and {} read each other's values before writing their own: {} each replaced the one before, and the first replaced the last.",
-                    describe_txn(operations[0], clock),
-                    operations.get(1).map_or_else(String::new, |other| describe_txn(other, clock)),
-                    values.join(", "),
+                    "{culprit} and {other} read each other's values before writing their own: {} each replaced the one before, and the first replaced the last.",
+                    values.join(", ")
                 )
-            })
+            };
+            story_witness(Anomaly::CyclicVersions, &registers.txns, &numbers, story)
         });
     }
 }
@@ -246,15 +236,13 @@ fn cyclic_versions(registers: &Registers, findings: &mut Findings) {
 fn unwritten(registers: &Registers, findings: &mut Findings) {
     for read in registers.reads.iter().filter(|read| read.saw == NONE) {
         let first = registers.initial.of(read.key);
-        findings.add(Anomaly::UnwrittenRead, || {
-            witness(Anomaly::UnwrittenRead, &registers.txns, &[read.txn], |operations, clock| {
-                format!(
-                    "{} read {}. No transaction ever wrote that, and it is not the initial value, which was {}.",
-                    describe_txn(operations[0], clock),
-                    value_of(registers, read.step as usize),
-                    shown(&registers.txns.atoms.value(first)),
-                )
-            })
-        });
+        let story = |culprit: &str, _: &str| {
+            format!(
+                "{culprit} read {}. No transaction ever wrote that, and it is not the initial value, which was {}.",
+                value_of(registers, read.step as usize),
+                shown(&registers.txns.atoms.value(first))
+            )
+        };
+        findings.add_story(Anomaly::UnwrittenRead, &registers.txns, &[read.txn], story);
     }
 }

@@ -16,7 +16,7 @@ use harness_core::{
     sync::Lock,
     verdict::{
         Budget, CheckInput, CheckResult, Checker, Exhausted, FORMAT_VERSION, HistoryBytes,
-        NOTE_LIMIT, Note, Severity, Verdict, VerdictFile, WITNESS_LIMIT,
+        NOTE_LIMIT, Severity, Verdict, VerdictFile, WITNESS_LIMIT,
     },
 };
 
@@ -164,12 +164,8 @@ fn run_checker<Declined>(
 fn crashed(name: &str, panic: &(dyn Any + Send)) -> CheckResult {
     let text = panic_text(panic);
     let summary = format!("the checker crashed: {text}");
-    let mut result = CheckResult::new(name, Verdict::Unknown, summary.clone());
-    result.notes.push(Note {
-        kind: "checker-crashed".to_owned(),
-        severity: Severity::Error,
-        text: summary,
-    });
+    let mut result = CheckResult::unknown(name, summary.clone());
+    result.note("checker-crashed", Severity::Error, summary);
     result
 }
 
@@ -185,11 +181,11 @@ fn finish(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
     if result.notes.len() > NOTE_LIMIT {
         let more = result.notes.len() - (NOTE_LIMIT - 1);
         result.notes.truncate(NOTE_LIMIT - 1);
-        result.notes.push(Note {
-            kind: "more-notes".to_owned(),
-            severity: Severity::Info,
-            text: format!("There were {more} more notes."),
-        });
+        result.note(
+            "more-notes",
+            Severity::Info,
+            format!("There were {more} more notes."),
+        );
     }
     result.witnesses.truncate(WITNESS_LIMIT);
     result

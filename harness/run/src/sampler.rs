@@ -420,14 +420,13 @@ impl SourceReadTask {
         };
         let end_ns = self.clock.now_ns();
         let readings = read.unwrap_or_else(|message| {
-            vec![StoreReading {
-                label: self.store.label,
-                reading: Reading::Unread {
+            vec![StoreReading::new(
+                self.store.label,
+                Reading::Unread {
                     kind: UnreadKind::Timeout,
                     message,
                 },
-                raft: None,
-            }]
+            )]
         });
         for reading in readings {
             let view = View {

@@ -63,7 +63,7 @@ impl KernelFeature {
     /// Whether the agent's relay provides it here, because the kernel does not.
     #[must_use]
     pub fn is_relayed(self) -> bool {
-        self == Self::Netem && kernel_netem().status != CheckStatus::Pass && relay().is_ok()
+        self == Self::Netem && in_namespace(&NETEM).status != CheckStatus::Pass && relay().is_ok()
     }
 }
 
@@ -102,7 +102,7 @@ pub(super) fn all(subject: &Subject<'_>) -> Vec<Check> {
 
 /// Packet delay, duplication, reordering and corruption, by the kernel or the agent's relay.
 fn netem() -> Check {
-    let kernel = kernel_netem();
+    let kernel = in_namespace(&NETEM);
     if kernel.status == CheckStatus::Pass {
         return kernel;
     }
@@ -124,10 +124,6 @@ fn netem() -> Check {
     }
 }
 
-fn kernel_netem() -> Check {
-    in_namespace(&NETEM)
-}
-
 /// Checks that the agent's relay can replace netem.
 fn relay() -> Result<(), String> {
     let agent = agent_in_memory()?;
@@ -135,13 +131,7 @@ fn relay() -> Result<(), String> {
         "nft 'add table ip harness_trial; add chain ip harness_trial held' && exec /proc/self/fd/{} netem-check harness_trial",
         agent.as_raw_fd()
     );
-    host::run(
-        "unshare",
-        &["--net", "--", "/bin/sh", "-c", &script],
-        QUICK_TIMEOUT,
-    )
-    .map(drop)
-    .map_err(|error| error.to_string())
+    in_own_network(&script)
 }
 
 /// Partitions.
@@ -185,36 +175,36 @@ pub(super) const NUMGEN: NamespaceCheck = NamespaceCheck {
 
 /// Size-limited data folders are loop mounts.
 fn loop_devices() -> Check {
-    const NAME: &str = KernelFeature::LoopDevices.name();
-    let devices = fs::read_to_string("/proc/devices").unwrap_or_default();
-    let there = devices
-        .lines()
-        .any(|line| line.split_whitespace().nth(1) == Some("loop"));
-    if there || is_loadable("loop") {
-        return Check::pass(NAME, "run --data-size");
-    }
-    Check::warn(
-        NAME,
-        "this kernel has none",
-        "run --data-size does not work; use a kernel with loop devices",
+    driver(
+        KernelFeature::LoopDevices,
+        ("/proc/devices", "loop"),
+        "run --data-size",
     )
 }
 
 /// The data layer is a FUSE file system.
 fn fuse() -> Check {
-    const NAME: &str = KernelFeature::Fuse.name();
-    let known = fs::read_to_string("/proc/filesystems").unwrap_or_default();
-    let there = known
-        .lines()
-        .any(|line| line.split_whitespace().last() == Some("fuse"));
-    if there || is_loadable("fuse") {
-        return Check::pass(NAME, "run --data-layer");
-    }
-    Check::warn(
-        NAME,
-        "this kernel has none",
-        "run --data-layer does not work; use a kernel with FUSE",
+    driver(
+        KernelFeature::Fuse,
+        ("/proc/filesystems", "fuse"),
+        "run --data-layer",
     )
+}
+
+/// A module that the kernel has in this list, or can load.
+fn driver(feature: KernelFeature, (list, module): (&str, &str), used_by: &str) -> Check {
+    let (name, listed) = (feature.name(), fs::read_to_string(list).unwrap_or_default());
+    if listed.split_whitespace().any(|word| word == module) || is_loadable(module) {
+        return Check::pass(name, used_by);
+    }
+    let remedy = format!("{used_by} does not work; use a kernel with {name}");
+    Check::warn(name, "this kernel has none", remedy)
+}
+
+fn in_own_network(script: &str) -> Result<(), String> {
+    let arguments = ["--net", "--", "/bin/sh", "-c", script];
+    let ran = host::run("unshare", &arguments, QUICK_TIMEOUT);
+    ran.map(drop).map_err(|error| error.to_string())
 }
 
 pub(super) struct NamespaceCheck {
@@ -238,16 +228,9 @@ fn in_namespace(trial: &NamespaceCheck) -> Check {
     if !rustix::process::geteuid().is_root() {
         return Check::warn(trial.name, "only root can try", "sudo harness doctor");
     }
-    match host::run(
-        "unshare",
-        &["--net", "--", "/bin/sh", "-c", trial.script],
-        QUICK_TIMEOUT,
-    ) {
-        Ok(_) => Check::pass(trial.name, trial.detail),
-        Err(error) if trial.failure_status == CheckStatus::Fail => {
-            Check::fail(trial.name, error.to_string(), trial.remedy)
-        }
-        Err(error) => Check::warn(trial.name, error.to_string(), trial.remedy),
+    match in_own_network(trial.script) {
+        Ok(()) => Check::pass(trial.name, trial.detail),
+        Err(why) => Check::problem(trial.name, trial.failure_status, why, trial.remedy),
     }
 }
 
@@ -312,15 +295,7 @@ fn try_overlay(beneath: &Path) -> Result<(), host::HostError> {
     let path = folder.to_string_lossy();
     host::run(
         "unshare",
-        &[
-            "--mount",
-            "--",
-            "/bin/sh",
-            "-c",
-            script,
-            "sh",
-            path.as_ref(),
-        ],
+        &["--mount", "--", "/bin/sh", "-c", script, "sh", &path],
         QUICK_TIMEOUT,
     )
     .map(drop)

@@ -64,20 +64,23 @@ impl Check {
     }
 
     pub fn warn(name: &str, detail: impl Into<String>, mend: impl Into<String>) -> Self {
-        let mend = Some(mend.into());
-        Self {
-            name: name.to_owned(),
-            status: CheckStatus::Warn,
-            detail: detail.into(),
-            mend,
-            nodes: Vec::new(),
-        }
+        Self::problem(name, CheckStatus::Warn, detail, mend)
     }
 
     fn fail(name: &str, detail: impl Into<String>, mend: impl Into<String>) -> Self {
+        Self::problem(name, CheckStatus::Fail, detail, mend)
+    }
+
+    fn problem(
+        name: &str,
+        status: CheckStatus,
+        detail: impl Into<String>,
+        mend: impl Into<String>,
+    ) -> Self {
         Self {
-            status: CheckStatus::Fail,
-            ..Self::warn(name, detail, mend)
+            status,
+            mend: Some(mend.into()),
+            ..Self::pass(name, detail)
         }
     }
 }

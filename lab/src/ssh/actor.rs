@@ -252,15 +252,12 @@ impl SessionActor {
         } else {
             PING_EVERY.saturating_sub(self.pinged.elapsed())
         };
-        let timeout = Timespec {
-            tv_sec: i64::try_from(timeout.as_secs()).unwrap_or(i64::MAX),
-            tv_nsec: i64::from(timeout.subsec_nanos()),
-        };
+        let timeout = Timespec::try_from(timeout).ok();
         let mut fds = [
             PollFd::new(&self.socket, flags),
             PollFd::from_borrowed_fd(self.link.wake_fd(), PollFlags::IN),
         ];
-        match poll(&mut fds, Some(&timeout)) {
+        match poll(&mut fds, timeout.as_ref()) {
             Ok(_) | Err(Errno::INTR) => Ok(()),
             Err(error) => Err(format!("waiting failed: {error}")),
         }

@@ -210,11 +210,8 @@ impl JumpRelay {
         } else {
             BUSY_POLL
         };
-        let timeout = Timespec {
-            tv_sec: i64::try_from(interval.as_secs()).unwrap_or(i64::MAX),
-            tv_nsec: i64::from(interval.subsec_nanos()),
-        };
-        match poll(&mut fds, Some(&timeout)) {
+        let timeout = Timespec::try_from(interval).ok();
+        match poll(&mut fds, timeout.as_ref()) {
             Ok(0) => {
                 if self.may_send() {
                     // Does nothing unless a keepalive is due. Reads detect a broken connection.
@@ -231,10 +228,7 @@ impl JumpRelay {
     /// blocks all other output.
     fn may_send(&self) -> bool {
         let mut fds = [PollFd::new(&self.socket, PollFlags::OUT)];
-        let at_once = Timespec {
-            tv_sec: 0,
-            tv_nsec: 0,
-        };
+        let at_once = Timespec::default();
         // A writable socket has room for far more than a keepalive.
         self.up.is_empty() && poll(&mut fds, Some(&at_once)) == Ok(1)
     }

@@ -68,6 +68,20 @@ pub struct Scripted {
 }
 
 impl Scripted {
+    /// Without a `recheck`.
+    pub const fn new(
+        check: fn(&ScriptEnv) -> String,
+        render: fn(&FaultOptions, u32, &ScriptEnv) -> Scripts,
+    ) -> Self {
+        Self {
+            check,
+            render,
+            recheck: None,
+        }
+    }
+}
+
+impl Scripted {
     pub fn check_script(&self, env: &ScriptEnv) -> String {
         format!("{SETUP}{}", (self.check)(env))
     }

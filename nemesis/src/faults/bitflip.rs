@@ -20,11 +20,7 @@ pub static FAULT: Fault = Fault {
     ..damage::fault("bitflip", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: damage::check,
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(damage::check, render);
 
 fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let script = format!(

@@ -25,11 +25,7 @@ pub static FAULT: Fault = Fault {
     ..Fault::of_scripts("cpu", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: |_| cgroup::check(&CONTROLLER),
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(|_| cgroup::check(&CONTROLLER), render);
 
 /// The period of the CPU quota.
 const PERIOD_US: i64 = 100_000;

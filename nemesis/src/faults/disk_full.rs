@@ -33,11 +33,7 @@ pub static FAULT: Fault = Fault {
     ..Fault::of_scripts("disk-full", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: check_own,
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(check_own, render);
 
 /// The file that fills the disk; its name matches no data file.
 const BALLOON: &str = ".harness-balloon";

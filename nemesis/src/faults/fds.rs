@@ -27,11 +27,7 @@ pub static FAULT: Fault = Fault {
     ..Fault::of_scripts("fds", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check,
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(check, render);
 
 /// Prints the lowest unused file descriptor. With that as the limit, the next open fails.
 const LOWEST_FREE: &str = "free() { n=0; while [ -e \"/proc/$1/fd/$n\" ] || [ -L \"/proc/$1/fd/$n\" ]; do n=$((n+1)); done; echo $n; }\n";

@@ -41,11 +41,7 @@ pub static FAULT: Fault = Fault {
     ..Fault::of_scripts("io-error", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: layer::check,
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(layer::check, render);
 
 /// The file for test reads and writes. The layer counts its failures separately.
 const TRIAL: &str = ".harness-trial";

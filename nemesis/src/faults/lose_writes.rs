@@ -43,11 +43,7 @@ pub static FAULT: Fault = Fault {
     ..Fault::of_scripts("lose-writes", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: layer::check,
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(layer::check, render);
 
 /// How many files the evidence lists by name.
 const LISTED_MAX: u32 = 12;

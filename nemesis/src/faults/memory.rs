@@ -26,11 +26,7 @@ pub static FAULT: Fault = Fault {
     ..Fault::of_scripts("memory", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: |_| cgroup::check(&CONTROLLER),
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(|_| cgroup::check(&CONTROLLER), render);
 
 const CONTROLLER: Controller = Controller {
     name: "memory",

@@ -15,11 +15,7 @@ pub static FAULT: Fault = Fault {
     ..damage::fault("remove", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: damage::check,
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(damage::check, render);
 
 fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let script = "rm -f \"$file\" || fail 'it cannot be removed'\necho \"$name of $size bytes is removed\" >\"$notes/done\"\n";

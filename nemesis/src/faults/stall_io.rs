@@ -32,11 +32,7 @@ pub static FAULT: Fault = Fault {
     ..Fault::of_scripts("stall-io", &SCRIPTS)
 };
 
-static SCRIPTS: Scripted = Scripted {
-    check: layer::check,
-    render,
-    recheck: None,
-};
+static SCRIPTS: Scripted = Scripted::new(layer::check, render);
 
 /// The layer holds writes to this file under every pattern, and counts them separately.
 const TRIAL: &str = "\"$folder/.harness-stalled\"";

@@ -102,6 +102,16 @@ pub enum CapabilityError {
     },
 }
 
+impl CapabilityError {
+    pub fn failed(what: impl Into<String>, node: &Node, detail: impl Into<String>) -> Self {
+        Self::Failed {
+            what: what.into(),
+            node: node.name.to_string(),
+            detail: detail.into(),
+        }
+    }
+}
+
 /// The observed state of a process after an action: the evidence of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessEvidence {
@@ -243,10 +253,10 @@ pub enum ChangeError {
 pub const NOT_OFFERED: &str = "not-offered";
 
 fn not_offered(what: &str) -> ChangeError {
-    ChangeError::Refused(OpError {
-        kind: NOT_OFFERED.to_owned(),
-        message: format!("this system offers no {what}"),
-    })
+    ChangeError::Refused(OpError::new(
+        NOT_OFFERED,
+        format!("this system offers no {what}"),
+    ))
 }
 
 /// Permission for one node to join. The token is secret: histories record only its digest.
@@ -309,13 +319,13 @@ pub trait Membership: Send + Sync {
         deadline: Duration,
     ) -> Result<(), ChangeError> {
         let _ = (via, deadline, obstacle);
-        Err(ChangeError::Refused(OpError {
-            kind: NOT_OFFERED.to_owned(),
-            message: format!(
+        Err(ChangeError::Refused(OpError::new(
+            NOT_OFFERED,
+            format!(
                 "{} cannot be made to fail against {}: this system offers no join that fails",
                 member.name, other.name
             ),
-        }))
+        )))
     }
 
     /// Removes `member` through `via`. With `force`, the member itself is not contacted.
@@ -387,6 +397,17 @@ pub struct StoreReading {
     pub reading: Reading,
     /// Position in the Raft log, if known.
     pub raft: Option<RaftPosition>,
+}
+
+impl StoreReading {
+    /// Without a position in raft's log.
+    pub fn new(label: Option<&'static str>, reading: Reading) -> Self {
+        Self {
+            label,
+            reading,
+            raft: None,
+        }
+    }
 }
 
 /// Reads the sources of membership.

@@ -149,17 +149,12 @@ impl Release {
             {
                 continue;
             }
-            let archive =
-                match &packed {
-                    Some(archive) => archive,
-                    None => packed.insert(pack(rootfs).await.map_err(|error| {
-                        CapabilityError::Failed {
-                            what: what.clone(),
-                            node: node.name.to_string(),
-                            detail: error.to_string(),
-                        }
-                    })?),
-                };
+            let archive = match &packed {
+                Some(archive) => archive,
+                None => packed.insert(pack(rootfs).await.map_err(|error| {
+                    CapabilityError::failed(what.clone(), node, error.to_string())
+                })?),
+            };
             let root = format!("{UPLOADED}/{name}");
             let prepare = format!("rm -rf {root}.part && mkdir -p {root}.part");
             supervised::script(node, &what, prepare, SCRIPT_TIMEOUT).await?;

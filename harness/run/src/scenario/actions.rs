@@ -481,10 +481,7 @@ pub(super) async fn invoke(
     invocation: Invocation<'_>,
 ) -> Completion {
     let deadline = Instant::now() + invocation.deadline + clients.start_limit(invocation.f);
-    let error = |kind: &str, message| OpError {
-        kind: kind.to_owned(),
-        message,
-    };
+    let error = |kind: &str, message| OpError::new(kind, message);
     let late = format!("no answer within {:?}", invocation.deadline);
     match timeout_at(deadline, clients.open(thread, invocation.process)).await {
         Ok(Ok(mut client)) => timeout_at(deadline, client.invoke(invocation))

@@ -67,40 +67,6 @@ impl VersionCheck {
     }
 }
 
-/// The result of one check on one machine.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct MachineFinding {
-    name: String,
-    status: CheckStatus,
-    detail: String,
-    remedy: Option<String>,
-}
-
-impl MachineFinding {
-    fn pass(name: &str, detail: impl Into<String>) -> Self {
-        Self {
-            name: name.to_owned(),
-            status: CheckStatus::Pass,
-            detail: detail.into(),
-            remedy: None,
-        }
-    }
-
-    fn problem(
-        name: &str,
-        status: CheckStatus,
-        detail: impl Into<String>,
-        remedy: impl Into<String>,
-    ) -> Self {
-        Self {
-            name: name.to_owned(),
-            status,
-            detail: detail.into(),
-            remedy: Some(remedy.into()),
-        }
-    }
-}
-
 /// A machine with an open SSH session.
 struct ConnectedMachine {
     node: NodeRecord,
@@ -156,16 +122,15 @@ pub(super) fn versions(lab: &LabRecord, needs: &SystemNeeds) -> Vec<Check> {
 }
 
 /// Warns if the jump host is a node: a partition would cut the control connection.
-fn check_jump_host(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<MachineFinding> {
+fn check_jump_host(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<Check> {
     let hop = &node.access.jump.as_ref()?.host;
     let is_it = |other: &&NodeRecord| {
         let names = [Some(&other.access.host), other.access.known_as.as_ref()];
         names.contains(&Some(hop)) || other.address.to_string() == *hop
     };
     let over = nodes.iter().find(is_it)?;
-    Some(MachineFinding::problem(
+    Some(Check::warn(
         "jump",
-        CheckStatus::Warn,
         format!(
             "is reached over {}, a node: a partition between them cuts the harness off too",
             over.name
@@ -174,10 +139,9 @@ fn check_jump_host(node: &NodeRecord, nodes: &[NodeRecord]) -> Option<MachineFin
     ))
 }
 
-fn silent() -> MachineFinding {
-    MachineFinding::problem(
+fn silent() -> Check {
+    Check::fail(
         "ssh",
-        CheckStatus::Fail,
         format!("no answer within {} s", scaled(CHECK_TIMEOUT).as_secs()),
         "check its load and that its name resolves, then try again with --timeout-scale 4",
     )
@@ -187,7 +151,7 @@ fn check_machine(
     node: NodeRecord,
     checks: &[ShellCheck],
     lab: Option<&str>,
-) -> (Option<ConnectedMachine>, Vec<MachineFinding>) {
+) -> (Option<ConnectedMachine>, Vec<Check>) {
     let deadline = Instant::now() + scaled(CHECK_TIMEOUT);
     let target = node.access.target(node.name.as_str());
     let mut findings = Vec::new();
@@ -196,12 +160,7 @@ fn check_machine(
     {
         let (detail, remedy) = remedy::split(&error);
         let remedy = remedy.unwrap_or_else(|| "name another by `key` in lab.yaml".to_owned());
-        findings.push(MachineFinding::problem(
-            "key",
-            CheckStatus::Fail,
-            detail,
-            remedy,
-        ));
+        findings.push(Check::fail("key", detail, remedy));
     }
     let session = match PlainSession::open(&target, deadline) {
         Ok(session) => session,
@@ -214,7 +173,7 @@ fn check_machine(
             return (None, findings);
         }
     };
-    findings.push(MachineFinding::pass("ssh", "login works"));
+    findings.push(Check::pass("ssh", "login works"));
     match run_checks(&node, &session, checks, lab, deadline) {
         Ok((identity, is_ours, inside)) => {
             findings.extend(inside);
@@ -239,7 +198,7 @@ fn run_checks(
     checks: &[ShellCheck],
     lab: Option<&str>,
     deadline: Instant,
-) -> Result<(String, bool, Vec<MachineFinding>), TransportError> {
+) -> Result<(String, bool, Vec<Check>), TransportError> {
     let mut findings = Vec::new();
     let user = &node.access.user;
     let mut as_root = node.access.sudo;
@@ -248,9 +207,8 @@ fn run_checks(
         if tried.code != 0 {
             as_root = false;
             let output = last_line(&tried.text);
-            findings.push(MachineFinding::problem(
+            findings.push(Check::fail(
                 "sudo",
-                CheckStatus::Fail,
                 format!("does not make {user} root: {output}"),
                 sudo_remedy(user, output),
             ));
@@ -271,9 +229,7 @@ fn run_checks(
         .as_ref()
         .is_some_and(|it| Some(it.lab.as_str()) == lab);
     if let Some(marker) = marker.filter(|_| !is_ours) {
-        findings.push(MachineFinding::problem(
-            "marker",
-            CheckStatus::Fail,
+        findings.push(Check::fail("marker",
             format!("belongs to lab {} as {}", marker.lab, marker.node),
             format!("harness lab down where that lab is in use; if it is in use nowhere, rm {MARKER} there"),
         ));
@@ -283,10 +239,7 @@ fn run_checks(
 }
 
 /// How far its wall clock is from ours.
-fn clock(
-    session: &PlainSession,
-    deadline: Instant,
-) -> Result<Option<MachineFinding>, TransportError> {
+fn clock(session: &PlainSession, deadline: Instant) -> Result<Option<Check>, TransportError> {
     let now = || {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         since.unwrap_or_default()
@@ -303,14 +256,13 @@ fn clock(
         _ => (Duration::ZERO, "as"),
     };
     Ok(Some(if off > CLOCK_LIMIT {
-        MachineFinding::problem(
+        Check::warn(
             "clock",
-            CheckStatus::Warn,
             format!("is {:.0} s {how} this machine's", off.as_secs_f64()),
             "timedatectl set-ntp true there, and here if this one is wrong",
         )
     } else {
-        MachineFinding::pass("clock", "matches this machine's")
+        Check::pass("clock", "matches this machine's")
     }))
 }
 
@@ -322,7 +274,7 @@ fn last_line(text: &str) -> &str {
 }
 
 /// Converts a connection or login error into a finding.
-fn connection_finding(error: &TransportError) -> MachineFinding {
+fn connection_finding(error: &TransportError) -> Check {
     let (name, usual) = match error {
         TransportError::HostKey { .. } => ("host key", "name the right one in lab.yaml"),
         TransportError::Authentication { .. } => {
@@ -346,18 +298,17 @@ fn connection_finding(error: &TransportError) -> MachineFinding {
         other => remedy::split(other).0,
     };
     let remedy = remedy.unwrap_or_else(|| usual.to_owned());
-    MachineFinding::problem(name, CheckStatus::Fail, detail, remedy)
+    Check::fail(name, detail, remedy)
 }
 
 /// Machines that are one and the same.
-fn listed_twice(machines: &[ConnectedMachine]) -> Vec<(String, MachineFinding)> {
+fn listed_twice(machines: &[ConnectedMachine]) -> Vec<(String, Check)> {
     let mut findings = Vec::new();
     for (later, second) in machines.iter().enumerate() {
         let same = |first: &&ConnectedMachine| first.identity == second.identity;
         if let Some(first) = machines[..later].iter().find(same) {
-            let finding = MachineFinding::problem(
+            let finding = Check::fail(
                 "machine",
-                CheckStatus::Fail,
                 format!("is the same machine as {}", first.node.name),
                 "list each machine once in lab.yaml",
             );
@@ -368,21 +319,15 @@ fn listed_twice(machines: &[ConnectedMachine]) -> Vec<(String, MachineFinding)> 
 }
 
 /// Merges equal findings into one check that lists their machines.
-fn merge_findings(findings: Vec<(String, MachineFinding)>) -> Vec<Check> {
-    let mut checks: Vec<(MachineFinding, Vec<String>)> = Vec::new();
+fn merge_findings(findings: Vec<(String, Check)>) -> Vec<Check> {
+    let mut checks: Vec<(Check, Vec<String>)> = Vec::new();
     for (node, finding) in findings {
         match checks.iter_mut().find(|(known, _)| *known == finding) {
             Some((_, nodes)) => nodes.push(node),
             None => checks.push((finding, vec![node])),
         }
     }
-    let check = |(finding, nodes): (MachineFinding, Vec<String>)| Check {
-        name: finding.name,
-        status: finding.status,
-        detail: finding.detail,
-        mend: finding.remedy,
-        nodes,
-    };
+    let check = |(finding, nodes): (Check, Vec<String>)| Check { nodes, ..finding };
     checks.into_iter().map(check).collect()
 }
 
@@ -408,9 +353,7 @@ mod tests {
 
     #[test]
     fn equal_findings_are_one_line_that_names_the_machines() {
-        let lacks = |what: &str| {
-            MachineFinding::problem(what, CheckStatus::Fail, "not there", "install it")
-        };
+        let lacks = |what: &str| Check::fail(what, "not there", "install it");
         let one = |node: &str, finding| (node.to_owned(), finding);
         let checks = merge_findings(vec![
             one("n1", lacks("nft")),

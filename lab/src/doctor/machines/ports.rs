@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{CheckStatus, ConnectedMachine, GRACE, MachineFinding, SystemNeeds};
+use super::{Check, ConnectedMachine, GRACE, SystemNeeds};
 use crate::{host::in_parallel, patience::scaled, shell::quote};
 
 /// Time for a machine to start listening.
@@ -55,10 +55,7 @@ fn perl(program: &str, arguments: &[String]) -> String {
     format!("exec env LC_ALL=C perl -e '{program}' {}", words.join(" "))
 }
 
-pub(super) fn all(
-    machines: Vec<ConnectedMachine>,
-    needs: &SystemNeeds,
-) -> Vec<(String, MachineFinding)> {
+pub(super) fn all(machines: Vec<ConnectedMachine>, needs: &SystemNeeds) -> Vec<(String, Check)> {
     if machines.len() < 2 || needs.ports.is_empty() {
         return Vec::new();
     }
@@ -131,13 +128,13 @@ pub(super) fn all(
 }
 
 /// Passes only if every attempt reported an open port. A script that failed reports none.
-fn all_open(text: &str, attempts: usize) -> MachineFinding {
+fn all_open(text: &str, attempts: usize) -> Check {
     let open = text.lines().filter(|line| line.ends_with(" open")).count();
     if open == attempts {
-        return MachineFinding::pass("ports", "reaches the others");
+        return Check::pass("ports", "reaches the others");
     }
     let detail = format!("only {open} of {attempts} connections to the others could be tried");
-    MachineFinding::problem("ports", CheckStatus::Warn, detail, "run this command again")
+    Check::warn("ports", detail, "run this command again")
 }
 
 fn open_ports(ports: &[String]) -> String {
@@ -148,12 +145,10 @@ fn open_ports(ports: &[String]) -> String {
 }
 
 /// Parses the listener's output: whether it listens, and any findings.
-fn listens(output: &str, is_ours: bool) -> (bool, Vec<MachineFinding>) {
+fn listens(output: &str, is_ours: bool) -> (bool, Vec<Check>) {
     let mut findings = Vec::new();
     for part in output.split(';') {
-        let warn = |detail: String, remedy: &str| {
-            MachineFinding::problem("ports", CheckStatus::Warn, detail, remedy)
-        };
+        let warn = |detail: String, remedy: &str| Check::warn("ports", detail, remedy);
         match part.split_once('=') {
             Some((_, "open")) => {}
             // An earlier run left its system running.
@@ -165,7 +160,7 @@ fn listens(output: &str, is_ours: bool) -> (bool, Vec<MachineFinding>) {
             Some((_, why)) => {
                 let detail = format!("does not have the address that lab.yaml gives it: {why}");
                 let remedy = "write as `address` one that `ip address` shows there; `host` is for where this machine reaches it";
-                let finding = MachineFinding::problem("address", CheckStatus::Fail, detail, remedy);
+                let finding = Check::fail("address", detail, remedy);
                 return (false, vec![finding]);
             }
             None => {
@@ -178,7 +173,7 @@ fn listens(output: &str, is_ours: bool) -> (bool, Vec<MachineFinding>) {
 }
 
 /// Machines that could not be reached, with the ports and the reason.
-fn closed(text: &str, targets: &[(String, String)], remedy: &str) -> Vec<MachineFinding> {
+fn closed(text: &str, targets: &[(String, String)], remedy: &str) -> Vec<Check> {
     let mut closed: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
     for line in text.lines() {
         let mut words = line.splitn(3, ' ');
@@ -193,7 +188,7 @@ fn closed(text: &str, targets: &[(String, String)], remedy: &str) -> Vec<Machine
     }
     let finding = |((name, how), ports): ((&str, &str), Vec<&str>)| {
         let detail = format!("cannot reach {name} at TCP {}: {how}", ports.join(" and "));
-        MachineFinding::problem("ports", CheckStatus::Fail, detail, remedy)
+        Check::fail("ports", detail, remedy)
     };
     closed.into_iter().map(finding).collect()
 }
@@ -206,7 +201,7 @@ mod tests {
         process::{Command, Stdio},
     };
 
-    use super::*;
+    use super::{super::CheckStatus, *};
 
     #[test]
     fn connections_that_were_not_tried_do_not_pass() {

@@ -5,7 +5,7 @@ use super::{
         CORE_DUMPS, HTB, NETEM, NFTABLES, NUMGEN, NamespaceCheck, PROBE_ARCHITECTURE,
         judge_core_settings,
     },
-    Check, CheckStatus, MachineFinding, SystemNeeds, VersionCheck,
+    Check, CheckStatus, SystemNeeds, VersionCheck,
 };
 use crate::{cores, provider::ssh::NEEDS, shell::quote};
 
@@ -242,28 +242,20 @@ pub(super) fn script(checks: &[(usize, &ShellCheck)]) -> String {
 }
 
 /// Parses the script's output.
-pub(super) fn read(checks: &[(usize, &ShellCheck)], text: &str) -> Vec<MachineFinding> {
+pub(super) fn read(checks: &[(usize, &ShellCheck)], text: &str) -> Vec<Check> {
     let lines: Vec<(usize, i32, &str)> = text.lines().filter_map(line).collect();
-    let mut findings: Vec<MachineFinding> = Vec::new();
+    let mut findings: Vec<Check> = Vec::new();
     for (number, check) in checks {
         let output = lines.iter().find(|(of, ..)| of == number);
         let finding = match output {
             Some((_, 0, output)) => match &check.pass_detail {
-                PassDetail::Output => MachineFinding::pass(&check.name, *output),
-                PassDetail::Fixed(detail) => MachineFinding::pass(&check.name, *detail),
-                PassDetail::Judged(judge) => {
-                    let judged = judge(output);
-                    MachineFinding {
-                        name: judged.name,
-                        status: judged.status,
-                        detail: judged.detail,
-                        remedy: judged.mend,
-                    }
-                }
+                PassDetail::Output => Check::pass(&check.name, *output),
+                PassDetail::Fixed(detail) => Check::pass(&check.name, *detail),
+                PassDetail::Judged(judge) => judge(output),
                 PassDetail::Generation(_) if output.is_empty() => continue,
                 PassDetail::Generation(version) => {
                     let generation = version.describe(output);
-                    MachineFinding::pass(&check.name, format!("{output}, generation {generation}"))
+                    Check::pass(&check.name, format!("{output}, generation {generation}"))
                 }
             },
             Some((_, _, output)) => {
@@ -276,11 +268,10 @@ pub(super) fn read(checks: &[(usize, &ShellCheck)], text: &str) -> Vec<MachineFi
                     Some(lacks) => format!("not offered: {lacks}; {output}"),
                     None => (*output).to_owned(),
                 };
-                MachineFinding::problem(&check.name, check.failure_status, detail, &check.remedy)
+                Check::problem(&check.name, check.failure_status, detail, &check.remedy)
             }
-            None => MachineFinding::problem(
+            None => Check::warn(
                 &check.name,
-                CheckStatus::Warn,
                 "was not checked: the shell exited early",
                 "check that /bin/sh works there for this user",
             ),
@@ -398,7 +389,7 @@ mod tests {
         let here = judge_core_settings(&run(cores::SETTINGS_SCRIPT));
         assert_eq!(of(CORE_DUMPS).detail, here.detail);
         assert_eq!(of("shell version").detail, "6.9, generation new");
-        assert_eq!(of("shell").remedy.as_deref(), Some("apt-get install it"));
+        assert_eq!(of("shell").mend.as_deref(), Some("apt-get install it"));
         assert!(
             ["has room", "MiB are free"]
                 .iter()

@@ -138,11 +138,7 @@ impl Transfer for Dqlite {
             Ok(address) => format!("{address} became the leader instead"),
             Err(error) => error.to_string(),
         };
-        Err(CapabilityError::Failed {
-            what: "hand leadership over".to_owned(),
-            node: to.name.to_string(),
-            detail,
-        })
+        Err(CapabilityError::failed("hand leadership over", to, detail))
     }
 }
 

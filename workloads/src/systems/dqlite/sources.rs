@@ -135,22 +135,17 @@ impl Dqlite {
             let message = format!("no {} runs on {}", paths::PROGRAM, node.name);
             reading = unread(UnreadKind::Stopped, message);
         }
-        StoreReading {
-            label,
-            reading,
-            raft: None,
-        }
+        StoreReading::new(label, reading)
     }
 
     async fn read_yaml(&self, node: &Node) -> StoreReading {
-        StoreReading {
-            label: Some(CLUSTER_YAML),
-            reading: match cluster_yaml_of(node).await {
+        StoreReading::new(
+            Some(CLUSTER_YAML),
+            match cluster_yaml_of(node).await {
                 Ok(members) => Reading::Members(members),
                 Err(message) => unread(UnreadKind::Error, message),
             },
-            raft: None,
-        }
+        )
     }
 }
 
@@ -185,14 +180,13 @@ impl Sources for Dqlite {
         };
         match tokio::time::timeout(deadline, reading).await {
             Ok(readings) => readings,
-            Err(_) => vec![StoreReading {
-                label: store.label,
-                reading: unread(
+            Err(_) => vec![StoreReading::new(
+                store.label,
+                unread(
                     UnreadKind::Timeout,
                     format!("no answer within {} ms", deadline.as_millis()),
                 ),
-                raft: None,
-            }],
+            )],
         }
     }
 }

@@ -319,11 +319,8 @@ impl Transfer for FileSystem {
         to: &Node,
     ) -> Result<ProcessEvidence, CapabilityError> {
         let until = Instant::now() + scaled(TRANSFER_TIMEOUT);
-        let failed = |detail: String| CapabilityError::Failed {
-            what: "transfer the leadership".to_owned(),
-            node: to.name.to_string(),
-            detail,
-        };
+        let failed =
+            |detail: String| CapabilityError::failed("transfer the leadership", to, detail);
         let from = self
             .leader(nodes)
             .await

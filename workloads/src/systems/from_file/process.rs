@@ -141,11 +141,8 @@ impl FileSystem {
         values: &Variables,
     ) -> Result<(), CapabilityError> {
         for text in self.file.config.values().chain([&self.file.start]) {
-            limits::check_filled(text, values).map_err(|detail| CapabilityError::Failed {
-                what: "start".to_owned(),
-                node: node.name.to_string(),
-                detail,
-            })?;
+            limits::check_filled(text, values)
+                .map_err(|detail| CapabilityError::failed("start", node, detail))?;
         }
         let script = self.start_text(&self.file.start, values);
         node.transport
@@ -295,11 +292,7 @@ impl Stop for FileSystem {
         values.insert("pid".to_owned(), pid.to_string());
         self.complete(node, command, &mut values)
             .await
-            .map_err(|error| CapabilityError::Failed {
-                what: "stop".to_owned(),
-                node: node.name.to_string(),
-                detail: error.message,
-            })?;
+            .map_err(|error| CapabilityError::failed("stop", node, error.message))?;
         let script = template::shell(command, &values);
         self.record("stop", node, &script, String::new);
         let script = format!("sh -c {} >&2", quote(&script));

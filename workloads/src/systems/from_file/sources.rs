@@ -215,11 +215,7 @@ impl Sources for FileSystem {
                 Err(error) => unread(UnreadKind::Error, &error.message),
             },
         };
-        vec![StoreReading {
-            label: store.label,
-            reading,
-            raft: None,
-        }]
+        vec![StoreReading::new(store.label, reading)]
     }
 }
 

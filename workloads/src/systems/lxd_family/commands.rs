@@ -128,11 +128,7 @@ pub(super) fn succeeded(
         }
         status => format!("{status:?}: {}", output.stderr_text().trim()),
     };
-    Err(CapabilityError::Failed {
-        what: what.to_owned(),
-        node: node.name.to_string(),
-        detail,
-    })
+    Err(CapabilityError::failed(what, node, detail))
 }
 
 /// The first column of a table drawn with `|`, without its header.

@@ -169,11 +169,11 @@ impl<P: Product> RestDaemon<P> {
         let seen = self.start(node).await?;
         let ready = P::wait_ready(self, node).await;
         if ready.is_err() && P::PROCESS.running(node).await?.is_none() {
-            return Err(CapabilityError::Failed {
-                what: format!("start {}", P::PROCESS.program),
-                node: node.name.to_string(),
-                detail: P::PROCESS.log_tail(node).await,
-            });
+            return Err(CapabilityError::failed(
+                format!("start {}", P::PROCESS.program),
+                node,
+                P::PROCESS.log_tail(node).await,
+            ));
         }
         ready.map(|()| seen)
     }

@@ -229,11 +229,7 @@ impl<P: Product> RestDaemon<P> {
         to: &Node,
     ) -> Result<(), CapabilityError> {
         let address = self.address(to);
-        let failed = |detail: String| CapabilityError::Failed {
-            what: "hand leadership over".to_owned(),
-            node: to.name.to_string(),
-            detail,
-        };
+        let failed = |detail: String| CapabilityError::failed("hand leadership over", to, detail);
         let mut leader = self
             .leading_dqlite(to, nodes, FIND_TIMEOUT)
             .await

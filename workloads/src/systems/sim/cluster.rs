@@ -361,11 +361,7 @@ impl Sources for SimCluster {
                 message: "SIMULATION: it does not run".to_owned(),
             }
         };
-        vec![StoreReading {
-            label: place.label,
-            reading,
-            raft: None,
-        }]
+        vec![StoreReading::new(place.label, reading)]
     }
 }
 
