@@ -1,132 +1,276 @@
-# Failures that do not fail a campaign under --fail-on new. results/findings describes them.
+# Failures that do not fail a campaign under --fail-on new. results/findings describes them, results/runs.md the fields.
+# An entry names the cause that its defect needs, so the same symptom without that cause is new.
 # A link leads to an upstream description of the same state; its cause there may be another.
-# A signature that many defects share is listed only with the log line of its defect.
 known:
-  - id: 5ae53999
-    title: A joiner that dies in cluster.Join stays pending
-    link: https://github.com/canonical/lxd/issues/6313
-  # The same state, from a fault that was timed or aimed at another function.
-  - words: member left pending in database+truststore
-    system: lxd
-    version: lxd 5.0
-    title: &pending An interrupted join leaves the member pending
-    link: https://github.com/canonical/lxd/issues/6313
-  - { id: d7d0cad6, version: [incus 6.0, incus 7.0], title: *pending }
-  - { id: bff3694c, title: *pending, link: "https://github.com/lxc/incus/issues/2063" }
-  - { id: 0c69be9b, title: *pending }
-  - { words: "member left pending in database+truststore, at ", version: [incus 6.0, incus 7.0], title: *pending }
-  - { id: 9818c9e1, log: &unregistered No node registered with address, title: &stuck A joiner that dies in cluster.Join no longer starts }
-  - { id: a94bff74, log: *unregistered, title: *stuck }
-  - { id: 9818c9e1, log: failed to find any PEM data, title: After a power cut a new Incus member does not start }
-  - { id: 9818c9e1, log: "Failed to fix JSON columns: database is locked", title: An Incus member exits at the end of a rolling upgrade }
-  - { id: 30e7a55e, log: 'Config\)\.MaxVoters', title: A leader that waits for an upgrade panics in a handover }
-  - { id: 7b79bcb6, scenario: incus-renamed-stays-trusted, title: A member that was renamed is still trusted after its removal }
-  - id: ee659cbf
-    scenario: incus-edit-diverges
-    title: &edited After cluster edit the members' logs differ
+  # LXD and Incus
+  - title: A joiner that dies in cluster.Join stays pending
+    link: &6313 https://github.com/canonical/lxd/issues/6313
+    ids: { 5ae53999: "lxd three-source-agreement: member left pending in database+truststore, at cluster.Join" }
+    needs: &interrupted { operations: [{ f: join, outcome: info }], fault: any, only-in: [database, truststore] }
+  - title: &pending An interrupted join leaves the member pending
+    link: *6313
+    words: &half "three-source-agreement: member left pending in database+truststore"
+    version: lxd 5.0 and later
+    needs: *interrupted
+  - { title: *pending, link: "https://github.com/lxc/incus/issues/2063", words: *half, version: incus 6.0 and later, needs: *interrupted }
+  - title: A leader that dies while it connects raft to the joiner leaves it pending
+    words: "three-source-agreement: member left pending in database+truststore+raft"
+    version: &family [lxd 5.0 and later, incus 6.0 and later]
+    needs: { operations: [{ f: join, outcome: info }], at: raftDial }
+  - title: A joiner that dies in cluster.Join no longer starts
+    ids:
+      9818c9e1: "incus crashes: process exited with code 1"
+      a94bff74: "lxd crashes: process exited with code 1"
+    needs: { log: No node registered with address, operations: [&unsure { f: join, of: member, outcome: info }], fault: any }
+  - title: After a power cut a new Incus member does not start
+    ids: { 9818c9e1: "incus crashes: process exited with code 1" }
+    needs: &pem { log: failed to find any PEM data, fault: [power-cut, lose-writes], within: 10m }
+  - title: An Incus member exits at the end of a rolling upgrade
+    ids: { 9818c9e1: "incus crashes: process exited with code 1" }
+    needs: { log: "Failed to fix JSON columns: database is locked", operations: [&upgrade { f: upgrade, of: run }] }
+  - title: A leader that waits for an upgrade panics in a handover
+    ids: { 30e7a55e: "incus logs: panic: runtime error: invalid memory address or nil pointer dereference" }
+    needs: { log: 'Config\)\.MaxVoters', operations: [*upgrade] }
+  - title: A member that was renamed is still trusted after its removal
+    ids: { 7b79bcb6: "incus three-source-agreement: member left in truststore after a remove" }
+    needs: { operations: [{ f: rename, of: member, outcome: ok }] }
+
+  - title: &edited After cluster edit the members' logs differ
     link: https://github.com/canonical/lxd/issues/13524
-  - { id: e930ed8f, version: incus 7.0, title: *edited }
-  - { id: e6397576, version: [incus 6.0, incus 7.0], title: &locked A member that dies while it replaces the cluster's certificate is locked out }
-  - { id: e8560e39, log: &refused "tls: bad certificate", title: *locked }
-  - { id: a710223c, log: &untrusted Invalid client certificate, title: &forced A running member that is forced out keeps its connection to the database }
-  - { id: 6fd8b3d9, log: *untrusted, title: *forced }
+    ids: { ee659cbf: "incus set-full: lost" }
+    scenario: incus-edit-diverges
+  # A patch that is not applied would leave the address in the database.
+  - title: *edited
+    ids: { e930ed8f: "incus procedures: a member still has its old address" }
+    version: incus 7.0 and later
+    needs: { only-in: [raft, cache] }
 
-  - id: b8c3824f
-    scenario: mallory-segment-truncate
-    title: &truncation A follower's truncation of its log is lost during a snapshot
+  - title: &locked A member that dies while it replaces the cluster's certificate is locked out
+    ids: { e6397576: "incus procedures: the rotate-certificate of a member cannot be finished" }
+    version: incus 6.0 and later
+    needs:
+      operations: [{ f: rotate-certificate, of: run, error: "EOF|connection (reset|refused|closed)|broken pipe" }]
+      fault: &deaths [kill, stop, restart, reboot, power-cut, lose-writes]
+  - title: *locked
+    ids:
+      e8560e39: "incus availability: not-recovered"
+      bbb48e06: "incus progress-after-heal: no-progress"
+    needs: &afterwards { consequence: true, any-node: true }
+  - title: A running member that is forced out keeps its connection to the database
+    ids:
+      a710223c: "incus removed-is-out: still-inside"
+      6fd8b3d9: "lxd removed-is-out: still-inside"
+    needs:
+      operations: [{ f: [remove, retry-remove], value: { force: true } }]
+      log: Invalid client certificate .* from {address}
+      any-node: true
+      within: 60s
+
+  # These errors precede the acceptance, so there is no revert that could have failed.
+  - title: &trusted A failed join leaves its server certificate trusted
+    link: &18617 https://github.com/canonical/lxd/issues/18617
+    ids:
+      2b5d4163: "lxd three-source-agreement: member left in truststore after a join"
+      75172de6: "incus three-source-agreement: member left in truststore after a join"
+    version: *family
+    needs:
+      operations:
+        - error: "cluster trust|initializ(e|ing) member|request(ing)? to add member|^Failed to join cluster: context deadline exceeded"
+  - title: *trusted
+    link: *18617
+    words: "three-source-agreement: member left in truststore after a join"
+    version: *family
+    needs: *interrupted
+  - title: A member keeps trusting one that joined and left between two heartbeats
+    ids: { 139c1a50: "lxd three-source-agreement: member left in truststore after a remove" }
+    version: lxd 5.0
+    needs: { operations: [{ f: [join, canary-join, retry-join], of: member, outcome: ok, within: 20s }], missing-from: truststore }
+
+  # A removal that never calls raft logs the same line, but its member does not leave and return.
+  - title: &again A leader that is removed is added to raft again
+    ids:
+      d8d8bc78: "lxd no-resurrection: resurrected"
+      4f1387d8: "incus no-resurrection: resurrected"
+    needs:
+      operations: [{ f: remove, leader: true }]
+      log: &unaccounted Unaccounted raft node.*Address:{address}
+      any-node: true
+  - title: *again
+    ids:
+      d3f41e7b: "lxd three-source-agreement: member left in raft after a remove"
+      17f1b9fe: "incus three-source-agreement: member left in raft after a remove"
+      92a00b64: "incus three-source-agreement: member left in raft after a remove, at cluster.Purge"
+    needs: { consequence: true, operations: [{ f: remove, leader: true }], log: *unaccounted }
+  # If it joins again at once, no reading shows that it had left.
+  - title: *again
+    ids:
+      c1a9ea58: "lxd no-pending: member left pending in database"
+      7083cb9d: "incus no-pending: member left pending in database"
+      c4485cd7: "incus three-source-agreement: member left in truststore+raft after a join"
+    needs:
+      operations:
+        - &leader-left { f: remove, of: member, outcome: ok, leader: true }
+        - { error: server address already in use }
+      log: *unaccounted
+  - title: *again
+    ids:
+      f42958d5: "lxd no-hang: hung"
+      d3d56916: "incus no-hang: hung"
+    needs: { operations: [{ f: retry-unwiped }, *leader-left, { of: member, error: server address already in use }] }
+  - title: *again
+    ids: &blocked
+      b6863ca4: "lxd identity-agreement: mixed-identity"
+      6bb4e503: "incus identity-agreement: mixed-identity"
+      214dde9f: "lxd membership-progress: change-refused"
+      e4e7ce4b: "incus membership-progress: change-refused"
+      e0c3c680: "lxd membership-progress: way-out-refused"
+      d8851888: "incus membership-progress: way-out-refused"
+    needs: &same-member { consequence: true }
+  # As a voter, it costs the quorum.
+  - title: *again
+    ids:
+      f663bc59: "lxd availability: not-recovered"
+      e8560e39: "incus availability: not-recovered"
+    needs: { consequence: true, any-node: true, log: Unaccounted raft node.*Role:voter, within: 60s }
+
+  - title: &hangs A removed leader that joins again at once stops all heartbeats
+    ids:
+      c1a9ea58: "lxd no-pending: member left pending in database"
+      7083cb9d: "incus no-pending: member left pending in database"
+      81de84f3: "lxd three-source-agreement: member left in database+truststore+raft after a join"
+    needs:
+      operations: [{ f: join, outcome: info }, { f: remove, of: member, outcome: ok, leader: true, within: 30s }]
+      log: &minutes 'heartbeat (interval|took too long)" duration=\d+m\d'
+      within: 5m
+  - { title: *hangs, ids: *blocked, needs: *same-member }
+  # The line is logged when the round ends.
+  - title: *hangs
+    ids:
+      214dde9f: "lxd membership-progress: change-refused"
+      e4e7ce4b: "incus membership-progress: change-refused"
+      44f6bb74: "lxd members-online: shown-offline"
+      a9ceb677: "incus members-online: shown-offline"
+      ae37947e: "lxd role-agreement: roles-differ"
+      bc26007d: "lxd voter-target: voter-count"
+    needs: { consequence: true, any-node: true, log: *minutes, within: 5m }
+
+  - title: A member that has joined ignores cluster.offline_threshold until it restarts
+    ids: { 214dde9f: "lxd membership-progress: change-refused" }
+    version: lxd 5.0
+    needs: { log: Excluding offline member from operations, any-node: true, operations: [{ f: [canary-join, retry-join] }] }
+
+  # dqlite
+  - title: &truncation A follower's truncation of its log is lost during a snapshot
     link: https://github.com/canonical/raft/issues/372
-  - { id: 9a610f07, scenario: mallory-segment-truncate, title: *truncation }
-  - { words: is past last snapshot, scenario: mallory-segment-truncate, title: *truncation }
-  - id: c994673c
-    log: &repeated "join cluster: server ID already in use"
-    title: &unready A joiner that misses that it was added never becomes ready
-  - { id: 2e45d660, log: *repeated, title: *unready }
-  - { id: a8717223, log: *repeated, title: *unready }
-  - { id: 372e3ca2, log: *repeated, title: *unready }
-  - { words: member left in raft after a join, system: dqlite, log: *repeated, title: *unready }
-  - { id: 59f31112, log: inconsistent info.yaml and cluster.yaml, title: &first A node that dies in its first start never starts again }
-  - id: 874419b3
-    title: Reads are not linearizable, by design
+    ids:
+      b8c3824f: "dqlite set-full: lost"
+      9a610f07: "dqlite replica-divergence: diverged-table"
+    scenario: mallory-segment-truncate
+  - { title: *truncation, words: is past last snapshot, scenario: mallory-segment-truncate }
+  - title: &unready A joiner that misses that it was added never becomes ready
+    words: member left in raft after a join
+    system: dqlite
+    needs: &repeated { log: "join cluster: server ID already in use", within: 60s, operations: [*unsure], fault: any }
+  - title: *unready
+    ids:
+      a8717223: "dqlite no-ghost: member left in cache after a remove"
+      372e3ca2: "dqlite no-lost: member missing from cache after a join"
+    needs: *repeated
+  - title: A node that dies in its first start never starts again
+    ids:
+      59f31112: "dqlite crashes: process exited with code 1"
+      3aaa3270: "microcluster crashes: process exited with code 1"
+    needs: { log: inconsistent info.yaml and cluster.yaml, fault: *deaths, within: 10m }
+  - title: Of members of dqlite-demo that start at once, some exit
+    ids: { 59f31112: "dqlite crashes: process exited with code 1" }
+    needs: { log: "^Error: database is locked", fault: *deaths }
+  # A leader that is cut off commits nothing, and steps down within two election timeouts.
+  - title: &stale Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model
+    ids: &read { 874419b3: "dqlite linearizable: stale-read" }
+    needs: { options: { reads: leader }, fault: partition, stalled: { write: 2s }, within: 7s }
+  - { title: *stale, ids: *read, needs: { options: { reads: leader }, fault: [pause, freeze], within: 2s } }
 
-  - id: 2b5d4163
-    version: lxd 5.0
-    title: &trusted A failed join leaves its server certificate trusted
-    link: https://github.com/canonical/lxd/issues/18617
-  - { id: 75172de6, version: [incus 6.0, incus 7.0], title: *trusted }
-  - { words: "member left in truststore after a join, at", system: incus, version: [incus 6.0, incus 7.0], title: *trusted }
-
-  - { id: 139c1a50, version: lxd 5.0, title: A member keeps trusting one that joined and left between two heartbeats }
-
-  - id: d3f41e7b
-    log: &unaccounted "Unaccounted raft node\\(s\\) not found in 'nodes' table"
-    title: &again A leader that is removed is added to raft again
-  - { id: d8d8bc78, log: *unaccounted, title: *again }
-  - { id: 17f1b9fe, log: *unaccounted, title: *again }
-  - { id: 4f1387d8, log: *unaccounted, title: *again }
-  - { id: 7083cb9d, log: *unaccounted, title: *again }
-  - { id: 92a00b64, log: *unaccounted, title: *again }
-  - { id: c4485cd7, log: *unaccounted, title: *again }
-  - { id: 6bb4e503, log: *unaccounted, title: *again }
-
-  - id: c1a9ea58
-    log: &minutes 'Heartbeat round duration greater than heartbeat interval" duration=\d+m\d'
-    title: &hangs A removed leader that joins again at once stops all heartbeats
-  - { id: 214dde9f, log: *minutes, title: *hangs }
-  - { id: 44f6bb74, log: *minutes, title: *hangs }
-  - { id: 81de84f3, log: *minutes, title: *hangs }
-  - { id: ae37947e, log: *minutes, title: *hangs }
-  - { id: b6863ca4, log: *minutes, title: *hangs }
-  - { id: bc26007d, log: *minutes, title: *hangs }
-
-  - id: 214dde9f
-    version: lxd 5.0
-    log: Excluding offline member from operations
-    title: A member that has joined ignores cluster.offline_threshold until it restarts
-
-  - id: ff02a9c8
-    title: A joiner that dies in the revert of its failed join stays pending
+  # microcluster
+  - title: &revert A joiner that dies in the revert of its failed join stays pending
     link: https://github.com/canonical/microcluster/pull/515
-
-  - id: f5323f5d
-    log: No dqlite record exists for
-    title: Every join is refused while a member is stuck pending
-  - id: 47eed0a5
-    scenario: microcluster-774-ghost
-    title: A removal that is cut short leaves a ghost in raft
+    ids: { ff02a9c8: "microcluster three-source-agreement: member left pending in database+truststore, at resources.controlPost.func1" }
+    needs: *interrupted
+  - title: &alone A cluster of one cannot grow after a failed join
+    ids: { edb6416a: "microcluster three-source-agreement: member left pending in database+truststore" }
+    needs: { log: Cannot leave a cluster with 1 members }
+  - { title: *pending, words: *half, version: &v2 microcluster v2.2 and later, needs: *interrupted }
+  - title: &ghost A removal that is cut short leaves a ghost in raft
     link: https://github.com/canonical/microcluster/pull/774
-  - { id: "87942187", log: No dqlite record exists for, title: A joiner whose join failed before raft added it needs a wipe }
-  - { id: edb6416a, log: Cannot leave a cluster with 1 members, title: A cluster of one cannot grow after a failed join }
-  - { words: member left pending in database+truststore, version: [microcluster v2.2, microcluster v3.1], title: *pending }
-  - { id: 3aaa3270, log: &pem failed to find any PEM data, title: &empty After a power cut a new member does not start }
-  - { id: b3db920f, log: *pem, title: *empty }
-  - { id: 3aaa3270, log: &moved in info.yaml does not match, title: &unpacked A member that dies while it takes its new address never starts again }
-  - { id: b3db920f, log: *moved, title: *unpacked }
-  - { id: 3aaa3270, log: inconsistent info.yaml and cluster.yaml, title: *first }
-  - { id: 3aaa3270, log: "joining cluster: Updated 0 rows instead of 1", title: A member that dies while it is removed does not start }
-  - { id: 3aaa3270, log: &leaderless "re-establish cluster connection: .*no available dqlite leader", title: &exits A daemon that loses the leader while it starts exits }
-  - { id: 64e939c2, log: *leaderless, title: *exits }
-  - { id: 1077d393, log: *refused, title: &split A change of the certificate that fails on one member splits the cluster }
-  - { id: 59af89c6, log: *refused, title: *split }
-  - { id: 64e939c2, log: *refused, title: *split }
-  - { id: 3aaa3270, log: *refused, title: *split }
+    ids:
+      47eed0a5: "microcluster three-source-agreement: member left in raft after a join"
+      057b9635: "microcluster three-source-agreement: member left in truststore+raft after a join"
+    needs: { operations: [{ f: join, outcome: info }], at: 'Client\)\.Remove' }
+  - title: &row A removal that fails in raft has deleted the member's row
+    ids: &in-raft
+      d9c50589: "microcluster three-source-agreement: member left in raft after a remove"
+      0a939001: "microcluster three-source-agreement: member left in truststore+raft after a remove"
+    version: *v2
+    needs: { operations: [{ outcome: info, error: a configuration change is already in progress }] }
+  - { title: *ghost, ids: *in-raft, version: *v2, needs: { operations: [{ f: remove, outcome: info }], fault: any } }
+  # While the sources disagree about one member, changes of all others are refused.
+  - title: *row
+    ids: &refused
+      f5323f5d: "microcluster membership-progress: change-refused"
+      "87942187": "microcluster membership-progress: way-out-refused"
+    needs: *afterwards
+  - { title: *ghost, ids: *refused, needs: *afterwards }
+  - { title: *revert, ids: *refused, needs: *afterwards }
+  - { title: *alone, ids: *refused, needs: *afterwards }
+  - { title: *pending, ids: *refused, needs: *afterwards }
+  - title: A joiner whose join failed before raft added it needs a wipe
+    ids: { "87942187": "microcluster membership-progress: way-out-refused" }
+    needs: { operations: [*unsure], log: "No dqlite record exists for.*{member}", any-node: true, within: 10m }
 
-  - id: d9c50589
-    version: [microcluster v2.2, microcluster v3.1]
-    title: &row A removal that fails in raft has deleted the member's row
-  - { id: 0a939001, version: [microcluster v2.2, microcluster v3.1], title: *row }
-
-  - { id: 590be045, title: &hangup A daemon panics when a client of dqlite hangs up }
-  - { id: 3500dbbb, title: *hangup }
-  - { id: "65720693", log: &header "panic: failed to write connection header", title: *hangup }
+  - title: After a power cut a new member does not start
+    ids: &no-start
+      3aaa3270: "microcluster crashes: process exited with code 1"
+      b3db920f: "microcluster procedures: the readdress of a member cannot be finished"
+    needs: *pem
+  - title: A member that dies while it takes its new address never starts again
+    ids: *no-start
+    needs: { log: in info.yaml does not match, any-node: true, within: 60s, operations: [{ f: readdress, of: run }], fault: *deaths }
+  - title: A member that dies while it is removed does not start
+    ids: { 3aaa3270: "microcluster crashes: process exited with code 1" }
+    needs: { log: "joining cluster: Updated 0 rows instead of 1", operations: [{ f: remove, of: member }] }
+  - title: A daemon that loses the leader while it starts exits
+    ids:
+      3aaa3270: "microcluster crashes: process exited with code 1"
+      64e939c2: "microcluster availability: not-recovered"
+    needs: { log: "re-establish cluster connection: .*no available dqlite leader" }
+  - title: A change of the certificate that fails on one member splits the cluster
+    ids:
+      1077d393: "microcluster procedures: the rotate-certificate of a member cannot be finished"
+      59af89c6: "microcluster progress-after-heal: no-progress"
+      64e939c2: "microcluster availability: not-recovered"
+      3aaa3270: "microcluster crashes: process exited with code 1"
+    needs:
+      operations: [{ f: rotate-certificate, of: run, error: "on peers|EOF|connection closed" }]
+      fault: any
+      log: "tls: bad certificate"
+  - title: &hangup A daemon panics when a client of dqlite hangs up
+    ids:
+      590be045: "microcluster logs: fatal panic: failed to write connection header: write tcp … write: broken pipe"
+      3500dbbb: "microcluster logs: fatal panic: failed to write connection header: write tcp … write: connection reset by peer"
   # If it was needed for a majority, the others cannot write.
-  - { id: 64e939c2, log: *header, title: *hangup }
-  - { id: eb878fe7, log: *header, title: *hangup }
-  - id: 2e2ed17a
-    title: One connection to dqlite that fails ends the whole daemon
+  - title: *hangup
+    ids:
+      "65720693": "microcluster three-source-agreement: member left in truststore after a remove"
+      64e939c2: "microcluster availability: not-recovered"
+    needs: { consequence: true, any-node: true, log: "panic: failed to write connection header", within: 60s }
+  - title: One connection to dqlite that fails ends the whole daemon
     link: https://github.com/canonical/microcluster/issues/544
+    ids: { 2e2ed17a: "microcluster logs: fatal panic: failed to connect to bind address … dial unix … connect: connection refused" }
 
-  - { id: 39b66341, log: server does not belong to cluster, title: An OVSDB joiner that dies after its snapshot never starts again }
-  - id: ea0c91ec
-    title: An etcd member panics if it is asked for its status just after its removal
+  # Systems from files
+  - title: An OVSDB joiner that dies after its snapshot never starts again
+    ids: { 39b66341: "ovsdb crashes: process exited with code 1" }
+    needs: { log: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }
+  - title: An etcd member panics if it is asked for its status just after its removal
     link: https://github.com/etcd-io/etcd/issues/21966
+    ids: { ea0c91ec: "etcd logs: fatal panic: failed to find local ID in cluster members" }

@@ -270,7 +270,10 @@ fn old_identities(
                 describe_copies(analysis, &wrong)
             ),
         );
-        let finding = finding.of(name).subject(what).about(&[attempt.operation]);
+        let finding = finding
+            .listing(analysis, id, &wrong)
+            .subject(what)
+            .about(&[attempt.operation]);
         let finding = finding.between(attempt.end_ns(), settled.until_ns);
         Some(finding.on(nodes_of(analysis, &wrong)))
     });

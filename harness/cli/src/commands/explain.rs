@@ -180,13 +180,15 @@ fn signature(id: &str, results: &Path) -> Option<Topic> {
     let stored = runs.iter().flat_map(|run| &run.signatures);
     let seen: Vec<_> = stored.filter(|signature| signature.id == id).collect();
     let known = || KnownSignatures::built_in().with_id(&id);
-    let titles: Vec<String> = known().map(KnownSignature::name).collect();
+    let mut titles: Vec<String> = known().map(KnownSignature::name).collect();
+    titles.dedup();
+    let words = known().find_map(|entry| entry.meaning(&id)).unwrap_or("");
     let meaning = match seen.first() {
         Some(signature) => glossary::find(&signature.kind).map_or(&*signature.words, |it| it.help),
         None => titles.first()?,
     };
     let topic = Topic::new("signature", &id, meaning)
-        .with("words", seen.first().map_or("", |it| &it.words))
+        .with("words", seen.first().map_or(words, |one| &one.words))
         .with("known_as", titles.join("; or: "))
         .with(
             "link",

@@ -3,7 +3,7 @@
 //! The types that they belong to cannot grow, so a result keeps its facts in the figure [`FIGURE`], and a fault in
 //! evidence whose text is `{"facts":{…}}`. For a run that was stored without them, `stored` recovers them.
 
-mod stored;
+pub(crate) mod stored;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -18,6 +18,8 @@ use crate::{
 
 /// Holds `witnesses`, in the order of the result's, and `cause`.
 pub const FIGURE: &str = "facts";
+/// In an operation's error, separates the message from a quoted log.
+pub const LOG_FOLLOWS: &str = "its log ends with ";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -65,6 +67,8 @@ pub enum UnknownCause {
     SystemMemory,
     /// An earlier release could not judge without core dumps.
     CoresLost,
+    /// An earlier release had no checker for the workload.
+    NoChecker,
     FaultNotObserved,
     TriggerNeverFired,
     NeverOk,

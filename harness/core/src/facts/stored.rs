@@ -4,7 +4,7 @@
 use super::{FaultFacts, UnknownCause, WitnessFacts};
 use crate::{
     fault::{Evidence, FaultRecord},
-    membership::{self, invariants::Invariant},
+    membership::{self, invariants::Invariant, known::describe_crashes},
     meta::Meta,
     text::{before, mentions, signal_in, tokens},
     verdict::{CheckResult, Witness},
@@ -15,13 +15,19 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
     Some(before(text.split_once(start)?.1, end))
 }
 
+fn sources(text: &str) -> Vec<Source> {
+    let all = Source::ALL.into_iter();
+    all.filter(|source| mentions(text, source.as_str()))
+        .collect()
+}
+
 pub(super) fn witness(checker: &str, witness: &Witness, meta: &Meta) -> WitnessFacts {
     let (title, story) = (witness.title.trim_end_matches('.'), witness.story.as_str());
     let is_node = |word: &&str| meta.nodes.iter().any(|node| node.name == *word);
     let owned = |text, start, end| between(text, start, end).map(str::to_owned);
     let mut facts = WitnessFacts::default();
     match checker {
-        "logs" => {
+        _ if story.contains(". It is an error because ") || checker == "logs" => {
             facts.file = owned(story, ":", " line ");
             facts.line_number = between(story, " line ", " ").and_then(|line| line.parse().ok());
             facts.line = owned(before(story, " ⏎ "), " says: ", ". It is an error");
@@ -36,6 +42,8 @@ pub(super) fn witness(checker: &str, witness: &Witness, meta: &Meta) -> WitnessF
             facts.signal = signal_in(story);
         }
         "procedures" => {
+            facts.member = tokens(title).find(is_node).map(str::to_owned);
+            facts.listed_in = sources(between(story, " is in ", "\n").unwrap_or_default());
             let words = tokens(title).map(|word| if is_node(&word) { "a member" } else { word });
             facts.detail = Some(Vec::from_iter(words).join(" ").to_lowercase());
         }
@@ -63,19 +71,28 @@ pub(super) fn witness(checker: &str, witness: &Witness, meta: &Meta) -> WitnessF
                 "lost" => ("", sentence),
                 _ => sentence.split_once(" not in ").unwrap_or((sentence, "")),
             };
-            [facts.listed_in, facts.missing_from] = [inside, outside].map(|text| {
-                Vec::from_iter(
-                    Source::ALL
-                        .into_iter()
-                        .filter(|source| mentions(text, source.as_str())),
-                )
-            });
+            [facts.listed_in, facts.missing_from] = [inside, outside].map(sources);
             let f = between(story, "Operation ", ")").and_then(|rest| tokens(rest).nth(1));
             facts.change = f.and_then(membership::change).map(|(kind, _)| kind);
         }
         _ => {}
     }
     facts
+}
+
+/// Rewrites an explanation from an older `verdict.json`, which lists crashes by id. Other text is unchanged.
+pub fn without_crash_ids(explanation: &str) -> String {
+    let rewritten = || {
+        let list =
+            explanation.strip_prefix("Crash points known to leave this, by who dies when: ")?;
+        let crashes: Option<Vec<&str>> = list
+            .strip_suffix(").")?
+            .split("); ")
+            .map(|crash| Some(crash.split_once(" (")?.1))
+            .collect();
+        describe_crashes(crashes?.into_iter())
+    };
+    rewritten().unwrap_or_else(|| explanation.to_owned())
 }
 
 pub(super) fn cause(result: &CheckResult) -> UnknownCause {
@@ -101,6 +118,7 @@ pub(super) fn cause(result: &CheckResult) -> UnknownCause {
         ("never quiet|still under way at the end", Cause::NotQuiet),
         ("exit status", Cause::NodeUnread),
         ("could not be read|was not read", Cause::SourceUnread),
+        ("not judged yet", Cause::NoChecker),
     ];
     let is_said = |phrases: &str| phrases.split('|').any(|phrase| text.contains(phrase));
     let found = phrases.iter().find(|(phrases, _)| is_said(phrases));

@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::ChangeKind;
+pub use crate::facts::stored::without_crash_ids;
 
 /// What is known about how a system's membership fails.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,23 +85,8 @@ impl KnownBehaviour {
     }
 }
 
-/// Rewrites an explanation from an older `verdict.json`, which lists crashes by id. Other text is unchanged.
-pub fn without_crash_ids(explanation: &str) -> String {
-    let rewritten = || {
-        let list =
-            explanation.strip_prefix("Crash points known to leave this, by who dies when: ")?;
-        let crashes: Option<Vec<&str>> = list
-            .strip_suffix(").")?
-            .split("); ")
-            .map(|crash| Some(crash.split_once(" (")?.1))
-            .collect();
-        describe_crashes(crashes?.into_iter())
-    };
-    rewritten().unwrap_or_else(|| explanation.to_owned())
-}
-
 /// Joins the `dies` texts of crashes into one sentence that names each node once.
-fn describe_crashes<'a>(crashes: impl Iterator<Item = &'a str>) -> Option<String> {
+pub(crate) fn describe_crashes<'a>(crashes: impl Iterator<Item = &'a str>) -> Option<String> {
     let mut by_node: Vec<(&str, Vec<&str>)> = Vec::new();
     for dies in crashes {
         let (node, when) = dies.split_once(", ").unwrap_or((dies, ""));

@@ -81,7 +81,7 @@ pub fn applied(values: &Values) -> Option<String> {
 
 /// Prefixes a message that starts with an option's name with the variable or file position that set it.
 pub fn with_origin(values: &Values, mut failure: Failure) -> Failure {
-    let name = failure.message.split(':').next().unwrap_or_default();
+    let name = failure.option().map_or("", |(option, _)| option);
     let origin = match values.origin(name) {
         Some(OptionOrigin::File(file, at)) => {
             format!("{}:{}:{}", file.display(), at.line, at.column)

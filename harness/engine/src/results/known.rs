@@ -3,14 +3,29 @@
 //! An entry is compared with a run's record, not with its folder, so the answer survives `prune` and a copy of
 //! the campaign alone. [`KnownSignatures::observe`] puts into the record what the entries need.
 
-use std::{fmt, path::Path, sync::LazyLock};
+mod needs;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    path::Path,
+    sync::LazyLock,
+    time::Duration,
+};
 
 use harness_config::yaml::{Document, YamlError};
-use harness_core::suggest::nearest;
+use harness_core::{
+    signature::{ID_DIGITS, grouped},
+    suggest::nearest,
+};
 use harness_lab::image::Suite;
-use harness_report::{campaign::CampaignRun, signature::ID_DIGITS, text};
+use harness_report::{campaign::CampaignRun, text};
 use harness_run::{
+    check::{LimitedBudget, Limits},
     load::LoadedRun,
+    memory::MIB,
     scenario::{pattern, unknown},
     store::RunFolder,
 };
@@ -21,9 +36,17 @@ use serde::{
 };
 
 use super::signatures::Signature;
-use crate::{failure::Failure, options::scenario::BUILT_IN};
+use crate::{
+    failure::Failure,
+    options::{CHECK_MEMORY_MIB, scenario::BUILT_IN},
+};
+use needs::{Needs, Symptom};
 
 const BUILT_IN_FILE: &str = include_str!("../../../../workloads/campaigns/known.yaml");
+const AND_LATER: &str = " and later";
+/// Keys in a record's `logged`. A pattern cannot start with `*`.
+const VERSION_KEY: &str = "*version ";
+const NEEDS_KEY: &str = "*needs ";
 const MAX_LOG_PATTERNS: usize = 1_000;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -41,6 +64,9 @@ pub struct KnownSignatures {
 #[serde(default, deny_unknown_fields)]
 pub struct KnownSignature {
     id: Option<String>,
+    /// Several ids, each with what it stands for.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    ids: BTreeMap<String, String>,
     words: Option<String>,
     system: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -50,6 +76,8 @@ pub struct KnownSignature {
     /// A regular expression.
     #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    needs: Option<Needs>,
     pub title: Option<String>,
     /// An `http` or `https` address, so it is safe as the target of a link.
     pub link: Option<String>,
@@ -79,22 +107,34 @@ impl KnownSignatures {
     /// The entries that name this id, whatever else they ask of a run.
     pub fn with_id<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a KnownSignature> {
         let entries = self.known.iter();
-        entries.filter(move |entry| entry.id.as_deref() == Some(id))
+        entries.filter(move |entry| entry.all_ids().any(|own| own == id))
     }
 
     fn parse(document: &Document) -> Result<Self, YamlError> {
         let mut file: Self = document.parse()?;
-        let logs = file.known.iter().filter(|entry| entry.log.is_some());
+        let logs = file.known.iter().filter(|entry| {
+            entry.log.is_some() || entry.needs.iter().any(|needs| needs.log.is_some())
+        });
         if logs.count() > MAX_LOG_PATTERNS {
             let reason = format!("at most {MAX_LOG_PATTERNS} entries may have log; remove some");
             return Err(document.error(&["known".into()], reason));
         }
+        let defects = file
+            .known
+            .iter()
+            .filter(|entry| entry.title.is_some() && !entry.is_consequence());
+        let titles = BTreeSet::from_iter(defects.map(|entry| entry.title.as_ref()));
         for (index, entry) in file.known.iter().enumerate() {
             let at = |(field, text): (&str, String)| {
                 document.error(&["known".into(), index.into(), field.into()], text)
             };
             if let Some(problem) = entry.problem() {
                 return Err(at(problem));
+            }
+            if entry.is_consequence() && !titles.contains(&entry.title.as_ref()) {
+                let remedy =
+                    "a consequence needs the title of its defect's entry; copy it from there";
+                return Err(at(("needs", remedy.to_owned())));
             }
             file.warnings
                 .extend(entry.doubt().map(|doubt| at(doubt).to_string()));
@@ -105,67 +145,116 @@ impl KnownSignatures {
     /// The first entry that applies to this signature of the run.
     pub fn find(&self, run: &CampaignRun, signature: &Signature) -> Option<&KnownSignature> {
         self.known.iter().find(|entry| {
-            entry.names(signature)
-                && accepts(&entry.scenario, |wanted| is_scenario(run, wanted))
-                && accepts(&entry.version, |wanted| has_version(run, wanted))
-                && entry.log.iter().all(|log| run.logged.contains(log))
+            entry.fits(run, signature)
+                && entry
+                    .key(signature)
+                    .is_none_or(|key| run.logged.contains(&key))
         })
     }
 
     /// As [`Self::find`], for a run that was loaded with its logs.
     pub fn find_in(&self, stored: &LoadedRun, signature: &Signature) -> Option<&KnownSignature> {
         let mut run = CampaignRun {
-            versions: versions_of(stored),
+            signatures: super::signatures::of_run(stored),
             ..CampaignRun::default()
         };
-        let entries = self.known.iter().filter(|entry| entry.names(signature));
-        record(entries, stored, &mut run);
+        run.signatures.push(signature.clone());
+        self.record(stored, &mut run);
         self.find(&run, signature)
     }
 
-    /// Records the scenario and the log patterns that the entries for the run's signatures ask about. A run whose
-    /// folder is gone keeps its record.
+    /// Records what the entries for the run's signatures ask about. A run whose folder is gone keeps its record.
     pub fn observe(&self, run: &mut CampaignRun, results: &Path) {
-        let is_needed = |entry: &&KnownSignature| {
-            (entry.scenario.is_some() || entry.log.is_some())
-                && run.signatures.iter().any(|it| entry.names(it))
-        };
-        let entries: Vec<_> = self.known.iter().filter(is_needed).collect();
-        let Some(folder) = run.folder.as_ref().filter(|_| !entries.is_empty()) else {
-            return;
-        };
-        let Ok(stored) = LoadedRun::load_with_logs(RunFolder::at(&results.join(folder))) else {
-            return;
-        };
-        record(entries.into_iter(), &stored, run);
+        if let Some(folder) = &run.folder
+            && !self.naming(run).is_empty()
+            && let Ok(stored) = LoadedRun::load_with_logs(RunFolder::at(&results.join(folder)))
+        {
+            self.record(&stored, run);
+        }
+    }
+
+    fn naming(&self, run: &CampaignRun) -> Vec<&KnownSignature> {
+        let names = |entry: &&KnownSignature| run.signatures.iter().any(|one| entry.names(one));
+        self.known.iter().filter(names).collect()
+    }
+
+    fn record(&self, stored: &LoadedRun, run: &mut CampaignRun) {
+        let entries = self.naming(run);
+        run.scenario = scenario_of(stored);
+        run.logged.retain(|key| !key.starts_with(NEEDS_KEY));
+        run.logged
+            .extend(versions(stored).map(|version| format!("{VERSION_KEY}{version}")));
+        for text in entries.iter().filter_map(|entry| entry.log.as_ref()) {
+            let in_logs = |wanted: regex::bytes::Regex| {
+                stored.logs.iter().any(|log| wanted.is_match(&log.bytes))
+            };
+            if !run.logged.contains(text) && pattern(text).is_ok_and(in_logs) {
+                run.logged.insert(text.clone());
+            }
+        }
+        let mut needs = entries.iter().filter_map(|entry| entry.needs.as_ref());
+        let whole = (!stored.history_fits && needs.any(Needs::reads_history)).then(|| {
+            let limits = Limits {
+                time: Duration::MAX,
+                memory_bytes: CHECK_MEMORY_MIB * MIB,
+                memory_set_by: "the harness",
+            };
+            LoadedRun::load_within(stored.folder.clone(), &LimitedBudget::start(limits)).ok()
+        });
+        record_needs(&entries, whole.flatten().as_ref().unwrap_or(stored), run);
     }
 }
 
-fn record<'a>(
-    entries: impl Iterator<Item = &'a KnownSignature>,
-    stored: &LoadedRun,
-    run: &mut CampaignRun,
-) {
-    run.scenario = scenario_of(stored);
-    for text in entries.filter_map(|entry| entry.log.as_ref()) {
-        let in_logs =
-            |wanted: regex::bytes::Regex| stored.logs.iter().any(|log| wanted.is_match(&log.bytes));
-        if !run.logged.contains(text) && pattern(text).is_ok_and(in_logs) {
-            run.logged.insert(text.clone());
+/// Records the entries that explain a signature. Each of its witnesses needs one, since each may have another cause.
+fn record_needs(entries: &[&KnownSignature], stored: &LoadedRun, run: &mut CampaignRun) {
+    let Some(verdict) = &stored.verdict else {
+        return;
+    };
+    let groups = grouped(&stored.meta, verdict, &stored.faults);
+    // The first pass finds the defects, by title, and the second also their consequences.
+    let mut defects: BTreeMap<_, Vec<Symptom<'_>>> = BTreeMap::new();
+    for group in groups.iter().chain(&groups) {
+        let (mut keys, mut is_explained) = (Vec::new(), true);
+        for (witness, facts) in &group.own {
+            let symptom = Symptom {
+                run: stored,
+                witness,
+                facts,
+            };
+            let before = keys.len();
+            for entry in entries
+                .iter()
+                .filter(|entry| entry.fits(run, &group.signature))
+            {
+                let defects = defects.entry(&entry.title).or_default();
+                if entry
+                    .needs
+                    .iter()
+                    .all(|needs| needs.are_met(symptom, defects))
+                {
+                    defects.extend((!entry.is_consequence()).then_some(symptom));
+                    keys.push(entry.key(&group.signature));
+                }
+            }
+            is_explained &= keys.len() > before;
+        }
+        if is_explained {
+            run.logged.extend(keys.into_iter().flatten());
         }
     }
 }
 
-/// The suite and each package with its version, separated by commas.
-pub fn versions_of(stored: &LoadedRun) -> String {
+/// The suite, and each package with its version.
+fn versions(stored: &LoadedRun) -> impl Iterator<Item = String> {
     let packages = stored.meta.system_versions.iter();
     let packages = packages.map(|(name, version)| format!("{name} {version}"));
     let suite = Some(stored.meta.suite.clone()).filter(|suite| !suite.is_empty());
-    suite
-        .into_iter()
-        .chain(packages)
-        .collect::<Vec<_>>()
-        .join(", ")
+    suite.into_iter().chain(packages)
+}
+
+/// The suite and each package with its version, separated by commas.
+pub fn versions_of(stored: &LoadedRun) -> String {
+    Vec::from_iter(versions(stored)).join(", ")
 }
 
 /// As `--scenario` names it, with its variant.
@@ -199,10 +288,41 @@ fn is_scenario(run: &CampaignRun, wanted: &str) -> bool {
 /// Whether the run has that suite, or that package in a version that starts with these whole parts.
 fn has_version(run: &CampaignRun, wanted: &str) -> bool {
     let wanted = wanted.replacen('@', " ", 1);
-    run.versions.split(", ").any(|own| {
-        own.strip_prefix(&wanted)
-            .is_some_and(|rest| !rest.starts_with(char::is_alphanumeric))
-    })
+    let mut all = Vec::from_iter(
+        run.logged
+            .iter()
+            .filter_map(|key| key.strip_prefix(VERSION_KEY)),
+    );
+    if all.is_empty() {
+        // The run's folder was gone before an entry named it.
+        all.extend(run.versions.split(", "));
+    }
+    all.into_iter()
+        .any(|own| match wanted.strip_suffix(AND_LATER) {
+            Some(first) => release(first)
+                .zip(release(own))
+                .is_some_and(|(first, own)| first.0 == own.0 && first.1 <= own.1),
+            None => own
+                .strip_prefix(&wanted)
+                .is_some_and(|rest| !rest.starts_with(char::is_alphanumeric)),
+        })
+}
+
+/// The package and the numbers of its upstream release: `lxd` and 5, 0, 2 for `lxd 1:5.0.2-5`.
+fn release(text: &str) -> Option<(&str, Vec<u64>)> {
+    let (package, version) = text.split_once([' ', '@'])?;
+    let version = version.rsplit(':').next()?.trim_start_matches('v');
+    let dotted = version
+        .split(|letter: char| letter != '.' && !letter.is_ascii_digit())
+        .next()?;
+    let numbers = dotted
+        .split_terminator('.')
+        .map(|number| number.parse().ok());
+    let mut numbers: Vec<u64> = numbers
+        .collect::<Option<_>>()
+        .filter(|_| !dotted.is_empty())?;
+    while numbers.pop_if(|last| *last == 0).is_some() {}
+    Some((package, numbers))
 }
 
 impl KnownSignature {
@@ -211,11 +331,46 @@ impl KnownSignature {
         text::clip(title, text::VALUE_CHARS)
     }
 
+    /// What the entry says that this id stands for.
+    pub fn meaning(&self, id: &str) -> Option<&str> {
+        self.ids.get(id).map(String::as_str)
+    }
+
+    fn all_ids(&self) -> impl Iterator<Item = &String> {
+        self.id.iter().chain(self.ids.keys())
+    }
+
+    fn is_consequence(&self) -> bool {
+        self.needs.iter().any(|needs| needs.consequence)
+    }
+
+    /// Stands in a run's record if the signature has what this entry needs.
+    fn key(&self, signature: &Signature) -> Option<String> {
+        let mut needs = serde_json::to_value(self.needs.as_ref()?).unwrap_or_default();
+        needs["title"] = self
+            .title
+            .as_deref()
+            .filter(|_| self.is_consequence())
+            .into();
+        needs.as_object_mut()?.retain(|_, value| !value.is_null());
+        Some(format!("{NEEDS_KEY}{} {needs}", signature.id))
+    }
+
+    /// Whether every field but `needs` matches.
+    fn fits(&self, run: &CampaignRun, signature: &Signature) -> bool {
+        self.names(signature)
+            && accepts(&self.scenario, |wanted| is_scenario(run, wanted))
+            && accepts(&self.version, |wanted| has_version(run, wanted))
+            && self.log.iter().all(|log| run.logged.contains(log))
+    }
+
     fn names(&self, signature: &Signature) -> bool {
-        self.id
-            .iter()
-            .all(|id| id.eq_ignore_ascii_case(&signature.id))
-            && self.words.iter().all(|it| signature.words.contains(it))
+        let mut ids = self.all_ids().peekable();
+        (ids.peek().is_none() || ids.any(|id| id.eq_ignore_ascii_case(&signature.id)))
+            && self
+                .words
+                .iter()
+                .all(|words| signature.words.contains(words))
             && self.system.iter().all(|it| *it == signature.system)
     }
 
@@ -225,18 +380,19 @@ impl KnownSignature {
             |id: &String| id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
         let is_link = |link: &String| link.starts_with("https://") || link.starts_with("http://");
         let is_version = |text: &String| match text.trim().split_once([' ', '@']) {
+            _ if text.ends_with(AND_LATER) => release(text.trim()).is_some(),
             Some((package, version)) => {
                 !package.is_empty() && !version.is_empty() && !version.contains([' ', ','])
             }
             None => Suite::ALL.iter().any(|suite| suite.name() == text.trim()),
         };
         let is_blank = |words: &String| words.trim().is_empty();
-        let (field, remedy) = if self.id.is_none() && self.words.iter().all(is_blank) {
+        let (field, remedy) = if self.all_ids().count() == 0 && self.words.iter().all(is_blank) {
             (
                 "id",
                 "this entry would match every failure; give id or words, as harness show RUN prints them",
             )
-        } else if !self.id.iter().all(is_id) {
+        } else if !self.all_ids().all(is_id) {
             (
                 "id",
                 "an id has 8 hexadecimal digits; copy it from harness show RUN",
@@ -249,8 +405,10 @@ impl KnownSignature {
         } else if !self.version.iter().flat_map(|it| &it.0).all(is_version) {
             (
                 "version",
-                "write a suite such as trixie, or a package and its version such as lxd 5.0, or a list of those",
+                "write a suite such as trixie, or a package and its version such as lxd 5.0 or lxd 5.0 and later, or a list of those",
             )
+        } else if let Some(problem) = self.needs.as_ref().and_then(Needs::problem) {
+            return Some(("needs", problem));
         } else {
             match pattern(self.log.as_ref()?) {
                 Err(reason) => return Some(("log", reason)),
@@ -266,6 +424,12 @@ impl KnownSignature {
 
     /// A field that seems mistyped. It is no error, because a file may serve several versions of the harness.
     fn doubt(&self) -> Option<(&'static str, String)> {
+        if let Some(kind) = self.needs.as_ref().and_then(Needs::unknown_fault) {
+            return Some((
+                "needs",
+                format!("{kind:?} is no fault; harness faults lists them"),
+            ));
+        }
         let systems = systems::SYSTEMS.all().iter().map(|system| system.name);
         if let Some(system) = &self.system
             && systems.clone().all(|name| name != system)
@@ -320,93 +484,5 @@ impl<'de> Visitor<'de> for AlternativesVisitor {
         } else {
             Ok(Alternatives(all))
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(fields: &str) -> Result<KnownSignatures, YamlError> {
-        let text = format!("known: [{{words: SIGSEGV, {fields}}}]");
-        KnownSignatures::parse(&Document::from_text("k.yaml", &text).unwrap())
-    }
-
-    #[test]
-    fn an_entry_applies_only_to_the_runs_that_all_its_fields_match() {
-        let signature = Signature {
-            words: "crashes: SIGSEGV".to_owned(),
-            system: "lxd".to_owned(),
-            ..Signature::default()
-        };
-        let run = CampaignRun {
-            versions: "trixie, libraft0 0.15.0-1, lxd 5.21.3, microcluster v2.2.4".to_owned(),
-            scenario: Some("/a:b/mine.yaml:fast".to_owned()),
-            logged: ["short write".to_owned()].into(),
-            ..CampaignRun::default()
-        };
-        for (fields, expected) in [
-            ("system: lxd", true),
-            ("system: incus", false),
-            ("version: trixie", true),
-            ("version: bookworm", false),
-            ("version: lxd 5.21", true),
-            ("version: lxd 5.2", false),
-            ("version: lxd 0.15", false),
-            ("version: microcluster@v2.2.4", true),
-            ("version: [forky, libraft0 0.15.0-1]", true),
-            ("scenario: mine", true),
-            ("scenario: [other, 'mine.yaml:fast']", true),
-            ("scenario: 'mine:slow'", false),
-            ("scenario: min", false),
-            ("log: short write", true),
-            ("log: long write", false),
-            ("log: short write, scenario: mine, version: forky", false),
-        ] {
-            let known = parse(fields).unwrap();
-            assert_eq!(known.find(&run, &signature).is_some(), expected, "{fields}");
-            let copy = serde_yaml::to_string(&known).unwrap();
-            let copy: KnownSignatures = serde_yaml::from_str(&copy).unwrap();
-            assert_eq!(copy.find(&run, &signature).is_some(), expected, "{fields}");
-        }
-        let plain = CampaignRun::default();
-        let narrow = parse("scenario: mine").unwrap();
-        assert!(narrow.find(&plain, &signature).is_none());
-    }
-
-    #[test]
-    fn fields_that_cannot_work_are_errors_and_unknown_names_are_warnings() {
-        for (fields, expected) in [
-            ("version: 5.20", "known[0].version: expected"),
-            ("version: v2.2.4", "known[0].version: write a suite"),
-            ("version: 'lxd 5, lxd 6'", "known[0].version: write a suite"),
-            ("scenario: []", "is empty"),
-            ("log: '('", "known[0].log: \"(\" is not a regular"),
-            ("log: 'x*'", "matches any log"),
-        ] {
-            let error = parse(fields).unwrap_err().to_string();
-            assert!(error.contains(expected), "{fields}: {error}");
-        }
-        for (fields, expected) in [
-            ("system: lxdd", "did you mean \"lxd\""),
-            (
-                "system: microcluster@v2.2.4",
-                "version: microcluster v2.2.4",
-            ),
-            ("scenario: lxd-join-gost", "did you mean \"lxd-join-ghost\""),
-        ] {
-            let warnings = parse(fields).unwrap().warnings.concat();
-            assert!(warnings.starts_with("k.yaml:1:26: known[0]."), "{warnings}");
-            assert!(warnings.contains(expected), "{warnings}");
-        }
-        let fine = parse("system: lxd, scenario: [lxd-join-ghost, mine]");
-        assert!(fine.unwrap().warnings.is_empty());
-    }
-
-    #[test]
-    fn the_shipped_file_has_no_mistakes() {
-        let text = include_str!("../../../../workloads/campaigns/known.yaml");
-        let known = KnownSignatures::parse(&Document::from_text("known.yaml", text).unwrap());
-        assert_eq!(known.unwrap().warnings, [""; 0]);
     }
 }

@@ -92,7 +92,7 @@ impl PreparedRun {
                         .map_err(|failure| {
                             Failure::usage(format!(
                                 "upgrade-to: {}",
-                                failure.message.trim_start_matches("with-file: ")
+                                failure.problem_of("with-file")
                             ))
                         })?,
                 ),

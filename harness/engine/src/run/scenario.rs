@@ -51,7 +51,7 @@ impl PreparedRun {
             let checked = fault
                 .check_workload(workload)
                 .and_then(|()| fault.check_options(&self.config));
-            checked.map_err(|failure| failure.message.trim_start_matches("nemesis: ").to_owned())
+            checked.map_err(|failure| failure.problem_of("nemesis").to_owned())
         };
         let recipe = self.lab.as_ref().and_then(LabSpec::recipe);
         let target = ScriptTarget {

@@ -299,9 +299,9 @@ pub(super) async fn attempt(
     let struck = fault.is_some_and(|fault| fault.observed_ns.is_some());
     let evidence = fault.map_or_else(
         || "the fault is not in the ledger".to_owned(),
-        |fault| match fault.evidence.first() {
+        |fault| match fault.sentences().next() {
             Some(seen) if struck && request.head.fault.is_simulated_cut() => {
-                let all = Vec::from_iter(fault.evidence.iter().map(|said| &*said.text));
+                let all = Vec::from_iter(fault.sentences().map(|said| &*said.text));
                 format!("{}: {}", seen.node, all.join("; "))
             }
             Some(seen) if struck => format!("{}: {}", seen.node, seen.text),

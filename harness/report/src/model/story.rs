@@ -172,6 +172,9 @@ fn remedy_for(check: &CheckView, scene: &StoryInput<'_>) -> String {
         ),
         Cause::SystemMemory => judge("where more memory is free"),
         Cause::Limit => judge("with a larger limit, --timeout or --memory"),
+        Cause::NoChecker => {
+            format!("It is recorded: once there is a checker, harness check {folder} judges it.")
+        }
         Cause::CoresLost => judge("again, by exit statuses"),
         Cause::FaultNotObserved => {
             repeat("; harness doctor shows what a node lacks to inject that fault")

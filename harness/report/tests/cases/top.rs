@@ -50,10 +50,10 @@ fn a_stack_trace_stays_out_of_the_headline() {
     let mut run = synthetic::invalid();
     let results = run.verdict.results.iter_mut();
     let witness = results.flat_map(|result| &mut result.witnesses).next();
-    witness.unwrap().story = "n1:lxd.log line 39 says: panic: nil map ⏎ goroutine 199 [running]:. It is an error because a panic is an unhandled failure.".to_owned();
+    witness.unwrap().story = "n2:lxd.log line 39 says: panic: nil map ⏎ goroutine 199 [running]:. It is an error because a panic is an unhandled failure.".to_owned();
     assert_eq!(
         model(&run).findings[0].steps.last().unwrap().text,
-        "n1:lxd.log line 39 says: panic: nil map."
+        "n2:lxd.log line 39 says: panic: nil map."
     );
 }
 

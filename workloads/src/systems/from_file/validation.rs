@@ -114,6 +114,16 @@ impl<'a> Validation<'a> {
     }
 
     fn template(&self, field: &Field<'_>, text: &str, known: &Names<'_>) -> Result<(), YamlError> {
+        self.template_in("here", field, text, known)
+    }
+
+    fn template_in(
+        &self,
+        place: &str,
+        field: &Field<'_>,
+        text: &str,
+        known: &Names<'_>,
+    ) -> Result<(), YamlError> {
         let Some(name) = template::names(text).find(|name| !known.contains(name)) else {
             return Ok(());
         };
@@ -126,7 +136,7 @@ impl<'a> Validation<'a> {
         };
         Err(self
             .document
-            .error(field, format!("{{{name}}} has no value here; {remedy}")))
+            .error(field, format!("{{{name}}} has no value {place}; {remedy}")))
     }
 
     fn pattern(
@@ -373,15 +383,8 @@ impl<'a> Validation<'a> {
             .iter()
             .map(|(name, text)| (vec!["config".into(), name.as_str().into()], text));
         for (field, text) in config.chain([(vec!["start".into()], &self.file.start)]) {
-            self.template(&field, text, known)
-                .map_err(|error| YamlError {
-                    message: error.message.replacen(
-                        "here",
-                        &format!("in {operation}, unless a step sets it"),
-                        1,
-                    ),
-                    ..error
-                })?;
+            let place = format!("in {operation}, unless a step sets it");
+            self.template_in(&place, &field, text, known)?;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use std::{
 };
 
 use harness_capabilities::{CapabilityError, ProcessEvidence};
+use harness_core::facts::LOG_FOLLOWS;
 use harness_lab::{
     Daemon, Exec, Node, TransportError, patience::scaled, provider::ssh::kill_systems,
 };
@@ -378,7 +379,7 @@ impl Supervised {
                 let text = output.stdout_text();
                 let lines = Vec::from_iter(text.trim().lines().map(|line| format!("{line:?}")));
                 format!(
-                    "its log ends with {}",
+                    "{LOG_FOLLOWS}{}",
                     if lines.is_empty() {
                         "\"\"".to_owned()
                     } else {

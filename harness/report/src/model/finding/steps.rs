@@ -2,6 +2,7 @@
 
 use harness_core::{
     event::ANSWERED_ERROR,
+    facts::LOG_FOLLOWS,
     fault::FaultRecord,
     history::Outcome,
     membership::{ChangeKind, FailBy, JoinValue, Purpose, RETRY_UNWIPED, procedure::Procedure},
@@ -402,7 +403,7 @@ impl<'a> Evidence<'a> {
             _ => "is refused",
         };
         let message = error.map_or("", |error| error.message.trim());
-        let before_log = message.split("its log ends with ").next();
+        let before_log = message.split(LOG_FOLLOWS).next();
         let own = before_log
             .unwrap_or(message)
             .trim_end_matches([' ', ':', ';']);

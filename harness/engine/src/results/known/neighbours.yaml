@@ -1,0 +1,112 @@
+# Small runs with a known defect. Each pair under `new` replaces a text in the run, which keeps
+# the symptom and takes away the cause. Times are in seconds; node n4 has the address 10.0.0.4.
+#   witness: checker, kind, start, end, facts, operations     operation: f, value, start, end, error
+#   fault: kind, start, end, function                         log: node, time, text
+- run: |
+    version: microcluster v3.1.0
+    witnesses:
+      - [three-source-agreement, half-a-member, 9, 105, {member: n4, listed_in: [raft], change: remove}, [0]]
+      - [membership-progress, way-out-refused, 110, 111, {member: n2}, []]
+    operations: [[remove, {member: n4}, 7, 8, a configuration change is already in progress]]
+  new:
+    - [a configuration change is already in progress, null]
+    - [a configuration change is already in progress, no such member]
+    - [v3.1.0, v2.1.0]
+    - ["110, 111", "2, 3"]
+    - ["membership-progress, way-out-refused", "no-hang, hung"]
+    - ["membership-progress, way-out-refused, 110, 111, {", "three-source-agreement, half-a-member, 20, 105, {listed_in: [raft], change: remove, "]
+- run: |
+    version: microcluster v2.2.4
+    witnesses: [[three-source-agreement, half-a-member, 9, 60, {member: n4, listed_in: [truststore, raft], change: remove}, [0]]]
+    operations: [[remove, {member: n4}, 7, 8, EOF]]
+    faults: [[kill, 7, 10, null]]
+  new: [[EOF, null], ["7, 10", "30, 33"]]
+- run: |
+    version: microcluster v3.1.0
+    witnesses: [[three-source-agreement, half-a-member, 9, 60, {member: n4, listed_in: [raft], change: join}, [0]]]
+    operations: [[join, {member: n4}, 7, 8, hook]]
+    faults: [[kill, 8, 10, client.(*Client).Remove]]
+  new: [[.Remove, .Add]]
+- also: [lxd 5.0.2, microcluster v3.1.0]
+  run: |
+    version: incus 7.0.2
+    witnesses:
+      - [three-source-agreement, half-a-member, 2, 40, {member: n4, listed_in: [database, truststore]}, [0]]
+      - [no-pending, pending, 2, 40, {member: n4}, [0]]
+    operations: [[join, {member: n4}, 1, 3, EOF]]
+    faults: [[kill, 2, 5, null]]
+  new: [[EOF, null], ["[kill, 2, 5, null]", ""], ["2, 5", "20, 25"], [truststore, "truststore, raft"]]
+- run: |
+    version: dqlite 1.18.7
+    options: {reads: leader}
+    witnesses: [[linearizable, stale-read, 3, 4, {}, []]]
+    operations: [[write, 1, 0, 1, timeout], [write, 2, 1, 2, timeout], [write, 3, 2, 3, null]]
+    faults: [[partition, 0, 40, null]]
+  new: [[leader, log], ["3, 4", "30, 31"], [partition, kill], [timeout, null]]
+- run: |
+    version: incus 7.0.2
+    witnesses:
+      - [procedures, unfinished, 122, 167, {subject: rotate-certificate}, []]
+      - [availability, not-recovered, 227, 232, {}, []]
+    operations: [[rotate-certificate, {member: n4}, 1, 2, EOF]]
+    faults: [[kill, 1, 2, null]]
+  new: [["[kill, 1, 2, null]", ""], [EOF, invalid key]]
+- run: |
+    version: incus 7.0.2
+    witnesses: [[procedures, old-identity, 9, 40, {subject: address, listed_in: [raft]}, []]]
+  new: [[raft, database], [raft, "database, raft"]]
+- also: [lxd 5.0.2]
+  run: |
+    version: incus 7.0.2
+    witnesses: [[three-source-agreement, half-a-member, 2, 29, {member: n4, listed_in: [truststore], change: join}, [0]]]
+    operations: [[join, {member: n4}, 2, 3, Failed to initialize member]]
+  new: [[Failed to initialize member, null], [initialize member, start raft]]
+- run: |
+    version: lxd 5.0.2
+    witnesses: [[three-source-agreement, half-a-member, 55, 90, {member: n4, listed_in: [truststore], missing_from: [truststore, raft], change: remove}, []]]
+    operations: [[join, {member: n4}, 50, 52, null]]
+  new: [["50, 52", "1, 3"], ["truststore, raft", raft], ["n4}", "n2}"]]
+- also: [lxd 5.0.2]
+  run: |
+    version: incus 7.0.2
+    leader: 4
+    witnesses:
+      - [three-source-agreement, half-a-member, 18, 30, {member: n4, listed_in: [raft], change: remove}, [0]]
+      - [no-resurrection, resurrected, 10, 18, {member: n4}, [0]]
+      - [identity-agreement, mixed-identity, 40, 50, {member: n4}, []]
+    operations: [[remove, {member: n4}, 8, 16, null]]
+    logs: [[n1, 15, "Unaccounted raft node(s): Address:10.0.0.4:8443 Role:spare"]]
+  new:
+    - ["leader: 4", "leader: 1"]
+    - ["- [no-resurrection", "# "]
+    - [10.0.0.4, 10.0.0.41]
+    - ["n1, 15", "n1, 59"]
+    - ["n1, 15", "n2, 15"]
+    - ["50, {member: n4", "50, {member: n2"]
+    - ["identity-agreement, mixed-identity", "availability, not-recovered"]
+- also: [lxd 5.0.2]
+  run: |
+    version: incus 7.0.2
+    witnesses: [[removed-is-out, still-inside, 16, 16, {member: n4}, [0]]]
+    operations: [[remove, {member: n4, force: true}, 0, 1, null]]
+    logs: [[n1, 12, "Invalid client certificate CN=root from 10.0.0.4:59160"]]
+  new: [["true", "false"], [10.0.0.4, 10.0.0.2]]
+- run: |
+    version: microcluster v3.1.0
+    witnesses: [[progress-after-heal, no-progress, 56, 57, {member: n4}, []]]
+    operations: [[rotate-certificate, {member: n1}, 1, 2, EOF]]
+    faults: [[kill, 1, 2, null]]
+    logs: [[n4, 55, "tls: bad certificate"]]
+  new: [[rotate-certificate, join], ["n4, 55", "n4, 5"], ["[kill, 1, 2, null]", ""]]
+- run: |
+    version: dqlite 1.18.7
+    witnesses: [[crashes, exit, 45, 45, {exit_code: 1}, []]]
+    faults: [[kill, 38, 41, null]]
+    logs: [[n4, 5, "started\nError: database is locked"], [n4, 50, started]]
+  new: [["n4, 50", "n4, 6"], [locked, corrupt]]
+- entry: "{words: lost, needs: {step: cluster edit}}"
+  run: |
+    version: mine 1
+    witnesses: [[set-full, lost, 10, 20, {}, []]]
+    steps: [{line: 1, step: shell cluster edit, start_ns: 5, end_ns: 6, outcome: ok, answer: ""}]
+  new: [[edit, list], ["start_ns: 5", "start_ns: 50000000000"], [ok, null]]
