@@ -48,14 +48,16 @@ use crate::{
     campaign::{absolute, stored::StoredCampaign},
     failure::Failure,
     options::declared,
+    pool::{Labs, MAX_JOBS},
     request::RunRequest,
     run::PreparedRun,
 };
 
 pub const STATE: &str = "search.json";
 pub const MAX_EPISODES: usize = 100_000;
-/// A light load: the fewest clients that the workload takes.
-const LOAD: [(&str, &str); 3] = [
+/// A light load: the fewest clients that the workload takes. Service past its bound is a finding.
+const LOAD: [(&str, &str); 4] = [
+    ("strict-service", "true"),
     ("workload", "membership"),
     ("rate", "5"),
     ("concurrency", "4"),
@@ -123,6 +125,28 @@ pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<Campaign
         SearchState::read(&file, system.name)?;
     }
     Ok(plan)
+}
+
+/// How many runs of this plan the machine takes at once. An exploration of a system that is cheap to sample mostly
+/// waits for elections.
+pub fn default_jobs(plan: &CampaignPlan, labs: Labs) -> usize {
+    let is_cheap = |(_, vocabulary): (_, Vocabulary)| {
+        vocabulary
+            .plain_run
+            .config
+            .system
+            .sample_interval_per_node
+            .is_zero()
+    };
+    if labs
+        == (Labs::PerSlot {
+            are_machines: false,
+        })
+        && open(plan).is_ok_and(is_cheap)
+    {
+        return (labs.default_jobs() * 8 / 5).min(MAX_JOBS);
+    }
+    labs.default_jobs()
 }
 
 fn open(plan: &CampaignPlan) -> Result<(Exploration, Vocabulary), Failure> {

@@ -174,8 +174,8 @@ fn allot(args: &Allotment<'_>, plan: &mut CampaignPlan) -> Result<Labs, Failure>
     let labs = providers.fold(labs, Labs::with_provider);
     let jobs = match (args.jobs, plan.jobs) {
         (Some(jobs), _) => jobs,
-        (None, 0) => labs.default_jobs(),
-        (None, before) => before.min(labs.default_jobs()),
+        (None, 0) => harness_engine::explore::default_jobs(plan, labs),
+        (None, before) => before.min(harness_engine::explore::default_jobs(plan, labs)),
     };
     let runs = match &plan.exploration {
         Some(exploration) => exploration.max_episodes.unwrap_or(usize::MAX),

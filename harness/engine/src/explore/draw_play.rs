@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use harness_core::view::Role;
-use harness_workloads::workload::set;
+use harness_workloads::{systems::from_file, workload::set};
 use rand::{
     Rng, RngCore,
     seq::{IndexedRandom as _, SliceRandom as _},
@@ -14,7 +14,7 @@ use rand::{
 
 use super::{
     episode::{Change, Victim},
-    play::{Lasting, MANY_WRITES, Move, Play, Request, ends_stall},
+    play::{Lasting, Move, Play, Request, ends_stall},
     vocabulary::{CUT, STALL, Vocabulary, fault_of},
 };
 
@@ -97,7 +97,7 @@ impl<'a> PlayDrawing<'a> {
     pub fn play(mut self) -> Play {
         let workload =
             Some(set::DESCRIPTOR.name).filter(|name| self.vocabulary.workloads.contains(name));
-        let has_changes = self.rng.random_bool(0.2);
+        let has_changes = self.rng.random_bool(0.15);
         self.draw_cluster(workload, has_changes);
         // The lists of members are part of the load.
         if self.play.has_changes || self.rng.random_bool(0.3) {
@@ -107,15 +107,15 @@ impl<'a> PlayDrawing<'a> {
         let mut draws: Vec<(Draw<Self>, u32)> = vec![
             (Self::write, 3),
             (Self::fault, 4),
-            (Self::stall, 2),
+            (Self::stall, 1),
             (Self::heal, 2),
             (Self::transfer, 1),
             (Self::assign, 2),
-            (Self::change, 3),
         ];
         if self.rng.random_bool(0.5) {
             draws.retain(|_| self.rng.random_bool(0.5));
         }
+        draws.push((Self::change, 6));
         draws.push((
             if self.offers(CUT) {
                 Self::cut
@@ -124,11 +124,7 @@ impl<'a> PlayDrawing<'a> {
             },
             6,
         ));
-        // What only sets the scene is of most use at the start.
-        for draw in [Self::stall, Self::assign, Self::write] {
-            let drawn = self.rng.random_bool(0.5).then(|| draw(&mut self));
-            self.play.moves.extend(drawn.flatten());
-        }
+        self.open();
         for _ in 0..ATTEMPTS {
             if self.play.moves.len() == MOVES {
                 break;
@@ -142,6 +138,28 @@ impl<'a> PlayDrawing<'a> {
             self.play.moves.extend(drawn);
         }
         self.play
+    }
+
+    /// What only sets the scene is of most use at the start.
+    fn open(&mut self) {
+        // Each has then connected to the others. A first connection may wait behind those that a cut blocks.
+        if self.vocabulary.capabilities.transfer.is_some() && self.rng.random_bool(0.8) {
+            let voters = (0..self.voters.min(self.members.len())).rev();
+            self.play
+                .moves
+                .push(Move::Request(Request::Transfer(voters.collect())));
+        }
+        let stall = self.rng.random_bool(0.7).then(|| self.stall());
+        let grow =
+            (self.voters == FIRST_VOTERS && self.rng.random_bool(0.5)).then(|| self.assign());
+        self.play
+            .moves
+            .extend([stall, grow].into_iter().flatten().flatten());
+        if self.play.workload.is_some() && self.has_quorum() {
+            self.play
+                .moves
+                .push(Move::Request(Request::Write(self.many_writes())));
+        }
     }
 
     fn draw_cluster(&mut self, workload: Option<&str>, has_changes: bool) {
@@ -234,6 +252,13 @@ impl<'a> PlayDrawing<'a> {
             Victim::Leader if self.vocabulary.capabilities.leader.is_none() => Victim::Node(0),
             _ => *node,
         });
+        if side[0] != Victim::Leader
+            && side
+                .iter()
+                .all(|node| self.active.contains(&(Lasting::Cut, *node)))
+        {
+            return None;
+        }
         let request = match self.rng.random_range(0..10) {
             _ if side[0] != Victim::Leader => None,
             0..6 => self.play.workload.as_ref().map(|_| Request::Write(1)),
@@ -300,11 +325,16 @@ impl<'a> PlayDrawing<'a> {
         Some(Move::Heal(lasting))
     }
 
+    /// Enough for a frequent snapshot, unless each write has to start a client program.
+    fn many_writes(&self) -> usize {
+        from_file::of(self.vocabulary.plain_run.config.system).map_or(10, |_| 2)
+    }
+
     fn write(&mut self) -> Option<Move> {
         self.play.workload.as_ref()?;
         let is_many = self.has_quorum() && self.rng.random_bool(0.6);
         Some(Move::Request(Request::Write(if is_many {
-            MANY_WRITES
+            self.many_writes()
         } else {
             1
         })))
@@ -313,7 +343,7 @@ impl<'a> PlayDrawing<'a> {
     fn transfer(&mut self) -> Option<Move> {
         self.vocabulary.capabilities.transfer.as_ref()?;
         self.has_quorum()
-            .then(|| Move::Request(Request::Transfer(self.member())))
+            .then(|| Move::Request(Request::Transfer(vec![self.member()])))
     }
 
     fn lower_role(&mut self) -> Role {
@@ -339,11 +369,13 @@ impl<'a> PlayDrawing<'a> {
         )))
     }
 
-    /// One of the first members, since a join may have failed. At most one of them leaves.
+    /// One of the first members, since a join may have failed. At most one of them leaves, and late: two voters
+    /// stand no fault.
     fn leaver(&mut self) -> Option<usize> {
         let is_whole = self.vocabulary.settings[0].initial == FIRST_VOTERS
             && self.members.starts_with(&[0, 1, 2]);
-        is_whole.then(|| self.members.remove(self.rng.random_range(0..FIRST_VOTERS)))
+        (is_whole && self.play.moves.len() >= MOVES * 2 / 3)
+            .then(|| self.members.remove(self.rng.random_range(0..FIRST_VOTERS)))
     }
 
     /// No node joins twice, since only one that is certainly out may be wiped.

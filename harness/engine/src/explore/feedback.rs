@@ -265,7 +265,7 @@ fn file_classes(coverage: &Coverage) -> BTreeSet<String> {
             .next()
             .filter(|name| !name.starts_with('.'))?;
         name.split(|letter: char| !letter.is_ascii_lowercase())
-            .filter(|word| word.len() > 1)
+            .filter(|word| word.len() > 1 && *word != "tmp")
             .max_by_key(|word| word.len())
     });
     classes.map(str::to_owned).collect()

@@ -20,7 +20,6 @@ const ELECTION: &str = "12s";
 const BRIEF: &str = "500ms";
 const ROLE_CHANGE: &str = "3s";
 const LANES_TIME: &str = "24s";
-pub const MANY_WRITES: usize = 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Play {
@@ -71,7 +70,8 @@ pub enum Move {
 #[serde(rename_all = "kebab-case")]
 pub enum Request {
     Write(usize),
-    Transfer(usize),
+    /// To each in turn.
+    Transfer(Vec<usize>),
     Assign(Vec<usize>, Role),
     Change(Change),
     RemoveDirectly(usize),
@@ -214,9 +214,9 @@ impl Writer<'_> {
                 }
                 self.heal(Lasting::Cut, earlier);
                 self.find_leader(elects.then(|| format!("not {names}")), *elects);
-                // Where no election was waited for, the other side needs time to try one.
-                self.wait(if *elects && side.contains(&Victim::Leader) {
-                    "200ms..1200ms"
+                // A follower that is cut off needs time to try an election.
+                self.wait(if *elects && *side == [Victim::Leader] {
+                    "500ms..1200ms"
                 } else {
                     "1s..4s"
                 });
@@ -287,24 +287,25 @@ impl Writer<'_> {
             within: Some(within.into()),
             ..WrittenStep::default()
         };
+        let names = |members: &[usize]| {
+            Option::<Vec<_>>::from_iter(members.iter().map(|node| nodes.get(*node).cloned()))
+        };
         let steps = &mut self.file.steps;
         Some(match request {
             Request::Write(count) => {
                 self.send("add", *count, BRIEF);
                 format!("write {count}")
             }
-            Request::Transfer(node) => {
-                steps.push(WrittenStep {
-                    transfer: Some(nodes.get(*node)?.clone()),
-                    ..timed
-                });
-                format!("transfer to {}", nodes[*node])
+            Request::Transfer(members) => {
+                let names = names(members)?;
+                steps.extend(names.iter().map(|name| WrittenStep {
+                    transfer: Some(name.clone()),
+                    ..timed.clone()
+                }));
+                format!("transfer to {}", names.join(", "))
             }
             Request::Assign(members, role) => {
-                let names: Vec<_> = members
-                    .iter()
-                    .map(|node| nodes.get(*node).cloned())
-                    .collect::<Option<_>>()?;
+                let names = names(members)?;
                 steps.extend(names.iter().map(|name| WrittenStep {
                     assign: Some(name.clone()),
                     role: Some(*role),

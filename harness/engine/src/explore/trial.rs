@@ -11,6 +11,9 @@ use super::{episode::Episode, play::Play, vocabulary::Vocabulary};
 /// Assumed for a run until one of its kind has ended.
 const USUAL_MS: u64 = 30_000;
 
+/// Charged for a run at least, so that a kind whose runs fail at once does not get every turn.
+const SHORTEST_MS: u64 = 10_000;
+
 /// What one run does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
@@ -59,7 +62,10 @@ pub fn next_kind(
         let own = spent.get(kind).copied().unwrap_or_default();
         let usual_ms = own.spent_ms.checked_div(own.runs).unwrap_or(USUAL_MS);
         let count = running.iter().filter(|other| *other == kind).count() as u64;
-        own.spent_ms.saturating_add(usual_ms.saturating_mul(count)) / percent
+        own.spent_ms
+            .max(own.runs.saturating_mul(SHORTEST_MS))
+            .saturating_add(usual_ms.saturating_mul(count))
+            / percent
     };
     let shares = shares
         .into_iter()
