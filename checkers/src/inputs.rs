@@ -2,7 +2,9 @@
 
 use harness_core::verdict::COMPLETENESS;
 
-use crate::{availability, crashes, faults, final_reads, logs, membership, registry, replicas};
+use crate::{
+    availability, crashes, faults, final_reads, logs, membership, raft, registry, replicas,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunPart {
@@ -33,10 +35,13 @@ impl RunPart {
                 logs::CHECKER.name,
                 replicas::NAME,
             ]),
-            Self::Ledger => {
-                is_one_of(&[crate::service::NAME, membership::NAME, faults::CHECKER.name])
-            }
-            Self::Views => is_one_of(&[membership::NAME, membership::procedures::NAME]),
+            Self::Ledger => is_one_of(&[
+                raft::NAME,
+                crate::service::NAME,
+                membership::NAME,
+                faults::CHECKER.name,
+            ]),
+            Self::Views => is_one_of(&[raft::NAME, membership::NAME, membership::procedures::NAME]),
             Self::Logs => name == logs::CHECKER.name,
             Self::Phases => is_one_of(&[
                 membership::NAME,

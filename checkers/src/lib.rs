@@ -30,6 +30,7 @@ pub mod long_fork;
 pub mod lost_writes;
 pub mod membership;
 mod parallel;
+pub mod raft;
 mod reach;
 pub mod registry;
 pub mod replicas;
@@ -75,6 +76,7 @@ const ALL: &[descriptor::CheckerInfo] = &[
     crashes::CHECKER,
     logs::CHECKER,
     replicas::CHECKER,
+    raft::CHECKER,
     faults::CHECKER,
     membership::descriptor::CHECKER,
     membership::procedures::CHECKER,

@@ -1,7 +1,7 @@
 //! Selects a run's checkers from `meta.json` alone, so that a stored run is judged the same way.
 
 use harness_checkers::{
-    growth, membership,
+    growth, membership, raft,
     registry::{RegistryError, checker},
     replicas, service,
 };
@@ -63,6 +63,7 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     if !procedure::planned(meta).is_empty() {
         all.push((membership::procedures::NAME, Value::Null));
     }
+    let raft = (meta.workload_options[raft::OBSERVED] == true).then_some((raft::NAME, Value::Null));
     if SingleChange::is_of(meta) {
         let invariants = membership::INVARIANTS.iter().map(|it| it.name);
         let names = invariants.filter(|name| !OF_PROBES.contains(name));
@@ -74,6 +75,7 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         if meta.nemesis.iter().any(|kind| CUTS.contains(&&**kind)) {
             all.push(("crashes", Value::Null));
         }
+        all.extend(raft);
         return all;
     }
     if let Ok(workload) = workload::named(&meta.workload) {
@@ -100,6 +102,7 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     if let Some(bounds) = meta.workload_options.get(service::NAME) {
         all.extend([(service::NAME, bounds.clone()), (growth::NAME, Value::Null)]);
     }
+    all.extend(raft);
     if !meta.replicas.is_empty() {
         all.push((replicas::NAME, Value::Null));
     }

@@ -12,6 +12,7 @@ pub(crate) mod membership;
 pub(crate) mod nodes;
 mod order;
 pub(crate) mod procedures;
+pub(crate) mod raft;
 pub(crate) mod txn;
 
 use harness_core::facts::WitnessFacts;

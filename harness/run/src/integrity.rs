@@ -8,7 +8,7 @@ mod inferred;
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
-use harness_checkers::inputs::RunPart;
+use harness_checkers::{inputs::RunPart, raft};
 use harness_core::{
     meta::Meta,
     verdict::{CheckResult, Verdict},
@@ -48,7 +48,7 @@ impl Damage {
 fn part_of(name: &str) -> Option<RunPart> {
     match name {
         HISTORY => Some(RunPart::History),
-        VIEWS => Some(RunPart::Views),
+        VIEWS | raft::FILE => Some(RunPart::Views),
         LEDGER => Some(RunPart::Ledger),
         _ => Path::new(name).starts_with(LOGS).then_some(RunPart::Logs),
     }

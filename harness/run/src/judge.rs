@@ -14,6 +14,7 @@ use std::{
 
 use harness_checkers::{
     inputs::RunPart,
+    raft,
     registry::{self, RegistryError},
     verify::Finding,
 };
@@ -24,8 +25,8 @@ use harness_core::{
     lazy::{Bytes, HistoryText},
     meta::{Meta, RecordedChecker},
     verdict::{
-        COMPLETENESS, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, NOTE_LIMIT, Note,
-        Severity, Verdict, VerdictFile,
+        COMPLETENESS, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, LogText,
+        NOTE_LIMIT, Note, Severity, Verdict, VerdictFile,
     },
 };
 use harness_workloads::judges;
@@ -150,7 +151,14 @@ impl Judging<'_> {
         }
         let (mut results, mut findings) = (Vec::new(), Vec::new());
         for one in selected {
-            let logs = run.log_texts();
+            let is_raft = one.checker.name() == raft::NAME;
+            let folders = is_raft.then(|| Mapped::open(&run.folder.path(raft::FILE)));
+            let mut logs = run.log_texts();
+            logs.extend(folders.iter().flatten().map(|bytes| LogText {
+                node: raft::FILE,
+                path: raft::FILE,
+                bytes,
+            }));
             let input = run.input(&logs);
             let judge = || match exhausted {
                 None => judge_one(&*one.checker, &input, self.limits),

@@ -204,6 +204,11 @@ pub trait System: Send + Sync {
         None
     }
 
+    /// The folder of raft's files, if the system embeds dqlite or cowsql. `raft-rules` then judges its runs.
+    fn raft_folder(&self, _node: &Node) -> Option<PathBuf> {
+        None
+    }
+
     /// `None` if the system's membership is not checked.
     fn timing(&self) -> Option<SystemTiming> {
         None

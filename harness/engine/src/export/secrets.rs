@@ -42,7 +42,7 @@ const PROSE_FIELDS: [&str; 12] = [
     "harness_failures",
 ];
 /// Files of observations. A `token` there is a digest or a lock's counter, which checkers compare.
-const OBSERVATIONS: [&str; 3] = ["history.jsonl", "views.jsonl", "verdict.json"];
+const OBSERVATIONS: [&str; 4] = ["history.jsonl", "raft.jsonl", "views.jsonl", "verdict.json"];
 /// Shorter values are removed only by name.
 const WORD_BYTES_MIN: usize = 3;
 /// From this length, a value that is not just lower-case letters cannot be mistaken for data.

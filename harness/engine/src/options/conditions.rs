@@ -99,6 +99,7 @@ pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(),
     let mut judging: Vec<&str> = checkers.map(|(name, _)| name).collect();
     // Only the end of a run shows whether there are replicas to compare.
     judging.extend((!simulated).then_some(harness_checkers::replicas::NAME));
+    judging.extend((!simulated).then_some(harness_checkers::raft::NAME));
     // A scenario's steps may be procedures.
     judging.extend(
         config

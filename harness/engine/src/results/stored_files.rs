@@ -9,11 +9,12 @@ use harness_workloads::systems;
 use super::PAGE;
 use crate::failure::Failure;
 
-const RUN_FILES: [&str; 13] = [
+const RUN_FILES: [&str; 14] = [
     "meta.json",
     "plan.json",
     "history.jsonl",
     "views.jsonl",
+    harness_checkers::raft::FILE,
     "ledger.jsonl",
     "verdict.json",
     "steps.json",

@@ -42,6 +42,14 @@ findings! {
     "core-dump", ["crashes"], "A process left a core dump on a node.";
     "diverged-table", ["replica-divergence"], "A table differs between nodes that applied the same log.";
     "corrupt-database", ["replica-divergence"], "A node's copy of the database fails SQLite's integrity check.";
+    "malformed-log", ["raft-rules"], "A node's raft files overlap, have a gap, contradict each other or cannot be loaded.";
+    "logs-differ", ["raft-rules"], "Two raft logs have an entry with the same index and term, but are not equal up to it.";
+    "committed-entry-lost", ["raft-rules"], "A committed entry left a raft log, or the log of a later term lacks it.";
+    "term-forgotten", ["raft-rules"], "The term in a node's raft files went back.";
+    "vote-forgotten", ["raft-rules"], "The vote in a node's raft files changed or vanished within one term.";
+    "minority-commit", ["raft-rules"], "A write was acknowledged although no majority of voters can have stored it.";
+    "minority-election", ["raft-rules"], "A term has a leader although no majority of voters can have voted for it.";
+    "unlogged-configuration", ["raft-rules"], "A node keeps using other members or roles than the newest ones in its raft log.";
     "half-a-member", ["three-source-agreement"], "Some sources list a member and others do not.";
     "ghost", ["no-ghost"], "A source lists a member that was removed or never joined.";
     "joined-and-gone", ["ok-join-durable"], "A source lacks a member whose join succeeded.";

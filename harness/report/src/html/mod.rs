@@ -8,6 +8,7 @@
 //! - no style attribute anywhere, so that the policy can be that strict.
 
 pub mod data;
+mod raft;
 
 use askama::Template;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -147,6 +148,16 @@ impl Page<'_> {
 
     fn verdict_term(&self, verdict: &Verdict) -> String {
         self.term(&verdict.as_str().replace('-', " "))
+    }
+
+    fn raft_logs(&self, check: &crate::model::check::CheckView, witness: &WitnessView) -> String {
+        let position = check
+            .witnesses
+            .iter()
+            .position(|one| one.number == witness.number);
+        position
+            .and_then(|position| raft::table(check, position))
+            .unwrap_or_default()
     }
 
     fn timeline(&self, witness: &WitnessView) -> String {

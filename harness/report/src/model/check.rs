@@ -82,6 +82,9 @@ impl CheckView {
 /// This kind of note only counts operations; the summary has the reason why nothing was judged.
 const NOTHING_JUDGED: &str = "nothing-judged";
 
+/// This figure stays JSON: the page draws it beside the witnesses.
+pub(crate) const RAFT_LOGS: &str = "raft_logs";
+
 /// Sort key: worst first.
 pub(super) fn rank(verdict: Verdict) -> u8 {
     match verdict {
@@ -164,6 +167,9 @@ fn figures(result: &CheckResult) -> Vec<(String, String)> {
         .filter(|_| result.checker != "stats")
         .take(FIGURE_LIMIT)
         .map(|(name, value)| {
+            if name == RAFT_LOGS {
+                return (name.clone(), value.to_string());
+            }
             let (words, shown) = figure(name, value);
             (
                 text::clip(&words, 60),

@@ -68,6 +68,7 @@ mod load;
 mod membership;
 mod point;
 mod procedures;
+mod raft;
 mod settle;
 mod skip;
 mod steps;
@@ -251,6 +252,7 @@ struct ActiveRun<'a> {
     /// Set if the workload changes membership.
     membership: Option<MembershipRun>,
     sampler: Option<Sampler>,
+    raft: Option<raft::RaftObserver>,
     coverage: Option<CoverageProbes>,
     daemons: Option<daemons::DaemonWatchers>,
     observed: SharedObserved,
@@ -272,6 +274,7 @@ impl<'a> ActiveRun<'a> {
             executor: None,
             membership: None,
             sampler: None,
+            raft: None,
             coverage: None,
             daemons: None,
             observed: Arc::default(),
@@ -401,6 +404,9 @@ impl<'a> ActiveRun<'a> {
         }
         self.prepare_nemesis(&recorder, clock).await?;
         self.watch_daemons(&recorder);
+        if !self.load_forms() {
+            self.start_raft_observer(clock).await;
+        }
         self.load(&recorder).await?;
         self.begin_phase("heal", None)?;
         let heal = match &self.executor {
@@ -454,6 +460,7 @@ impl<'a> ActiveRun<'a> {
             .map_err(|error| ConductError::Panicked(error.to_string()))??;
         tracing::debug!(events = recorded.events, "the history is written");
         self.dump_replicas().await;
+        self.end_raft_observer().await;
         let ended_wall_ns = clock::wall_ns();
         if !self.setup.leave_running {
             self.end_system().await;

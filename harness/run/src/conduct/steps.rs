@@ -76,7 +76,7 @@ impl ActiveRun<'_> {
             self.meta.time_limit_s = began.elapsed().as_secs_f64().ceil();
         }
         let shell_steps = script.shell_steps_ns(&log);
-        if self.membership.is_some() && !shell_steps.is_empty() {
+        if !shell_steps.is_empty() {
             self.record_fact(shell::OPTION, serde_json::json!(shell_steps));
         }
         log.write(&self.setup.folder)?;

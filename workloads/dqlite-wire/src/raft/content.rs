@@ -82,7 +82,7 @@ impl<'a> Content<'a> {
     pub(super) fn crc(&self, crc: u32, at: usize, length: usize) -> u32 {
         let given = self.given(at, length);
         let zeros = length - given.len();
-        let crc = crc::continued(crc, given.iter().copied());
+        let crc = crc::continued_by_words(crc, given);
         crc::continued(crc, std::iter::repeat_n(0, zeros))
     }
 

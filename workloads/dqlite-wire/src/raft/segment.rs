@@ -266,6 +266,27 @@ pub fn reach(bytes: &[u8], from: usize) -> (usize, bool) {
     (at, false)
 }
 
+/// A digest of each entry's type and payload, and the offset of the last batch with the number of entries before it.
+/// `segment` was decoded from `bytes`. Raft's own checksums cover batches, which differ between nodes.
+pub fn digests(segment: &Segment, bytes: &[u8]) -> (Vec<u32>, (usize, usize)) {
+    let content = Content::whole(bytes);
+    let (mut digests, mut at, mut last_batch) = (Vec::new(), WORD_BYTES, (WORD_BYTES, 0));
+    for _ in 0..segment.batches {
+        last_batch = (at, digests.len());
+        let count = content
+            .u64(at + CHECKSUM_BYTES)
+            .min(segment.entries.len() as u64) as usize;
+        let headers = at + CHECKSUM_BYTES + WORD_BYTES;
+        at = headers + count * ENTRY_BYTES;
+        for header in (headers..at).step_by(ENTRY_BYTES) {
+            let (code, length) = (content.u8(header + 8), content.u32(header + 12) as usize);
+            digests.push(content.crc(code.into(), at, length));
+            at += length;
+        }
+    }
+    (digests, last_batch)
+}
+
 /// Appends the entries of the batch at `at` and returns its end. An error appends nothing, and includes the
 /// batch's offset as raft reports it.
 fn batch(

@@ -238,6 +238,10 @@ impl System for Dqlite {
         name.starts_with("github.com/canonical/go-dqlite") && is_own && !name.contains(".With")
     }
 
+    fn raft_folder(&self, node: &Node) -> Option<std::path::PathBuf> {
+        Some(paths::data_folder(node))
+    }
+
     fn procedures(&self) -> Option<Arc<dyn Procedures>> {
         Some(Arc::new(self.clone()))
     }

@@ -174,6 +174,11 @@ impl System for FileSystem {
         self.matches(self.file.crash_points.as_deref(), &Variables::new(), name)
     }
 
+    fn raft_folder(&self, _node: &Node) -> Option<std::path::PathBuf> {
+        let folder = self.settings.options.get("raft-folder")?;
+        Some(std::path::Path::new(&self.path("data")).join(folder))
+    }
+
     fn procedures(&self) -> Option<Arc<dyn Procedures>> {
         Some(Arc::new(self.clone()))
     }

@@ -81,6 +81,10 @@ impl<F: Flavor> System for Cluster<F> {
         is_crash_point::<F>(name, file)
     }
 
+    fn raft_folder(&self, _node: &Node) -> Option<std::path::PathBuf> {
+        Some(self.options().raft_folder())
+    }
+
     fn procedures(&self) -> Option<Arc<dyn Procedures>> {
         Some(Arc::new(self.clone()))
     }

@@ -263,6 +263,10 @@ impl System for Microcluster {
         is_crash_point(name)
     }
 
+    fn raft_folder(&self, _node: &Node) -> Option<std::path::PathBuf> {
+        Some(self.options.raft_folder())
+    }
+
     fn procedures(&self) -> Option<Arc<dyn Procedures>> {
         Some(Arc::new(self.clone()))
     }

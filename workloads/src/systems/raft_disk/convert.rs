@@ -67,7 +67,7 @@ pub(super) fn readings(folder: &Folder) -> Vec<StoreReading> {
     readings
 }
 
-fn members(at: &ConfigurationAt<'_>) -> Vec<Member> {
+pub(super) fn members(at: &ConfigurationAt<'_>) -> Vec<Member> {
     let servers = at.configuration.servers.iter();
     servers
         .map(|server| member(server.id, &server.address, Some(server.role)))
@@ -76,7 +76,7 @@ fn members(at: &ConfigurationAt<'_>) -> Vec<Member> {
 
 /// The last index that the newest snapshot proves committed in this log; `None` if the log has another entry
 /// there, as it can for a moment while a snapshot is installed.
-fn covered_index(folder: &Folder) -> Option<u64> {
+pub(super) fn covered_index(folder: &Folder) -> Option<u64> {
     let id = folder.snapshots.last()?.id;
     let mut entries = folder.entries();
     let agrees = entries

@@ -3,16 +3,23 @@
 use std::{
     collections::{BTreeMap, HashMap},
     path::Path,
+    time::Duration,
 };
 
 use dqlite_wire::raft::{
-    File, FileName, Folder, Segment, SegmentRange, Severity, segment, snapshot::DATA_HEADER_BYTES,
+    DISK_FORMAT, File, FileName, Folder, Segment, SegmentRange, segment,
+    snapshot::DATA_HEADER_BYTES,
 };
 use harness_core::view::UnreadKind;
 use harness_lab::{Exec, Node, TransportError, shell::quote};
 
 /// Size of the first read of an open segment; its first word shows whether it is unused.
 const FIRST_BYTES: usize = 16 * 1024;
+/// A segment's format comes before its batches.
+const FORMAT_BYTES: usize = 8;
+/// Attempts to read a folder that keeps changing.
+const TRIES: usize = 5;
+const RETRY_PAUSE: Duration = Duration::from_millis(30);
 /// Maximum size of one read.
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// The longest file that is read, in bytes: raft's segments have 8 MiB.
@@ -20,8 +27,63 @@ const FILE_LIMIT_BYTES: u64 = 64 * 1024 * 1024;
 /// Limit for one attempt. Decoded segments are cached, so the next attempt gets further.
 const FETCH_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 
-/// Decoded closed segments by name.
-pub(super) type SegmentCache = HashMap<String, (FileStamp, Segment)>;
+/// The segments of the last read, by name.
+pub(super) type SegmentCache = HashMap<String, CachedSegment>;
+
+pub(super) struct CachedSegment {
+    stamp: FileStamp,
+    segment: Segment,
+    /// One for each entry.
+    pub digests: Vec<u32>,
+    last_batch: LastBatch,
+}
+
+/// Where the next read of an open segment begins. If that batch has changed, the file was not just appended to.
+#[derive(Default)]
+struct LastBatch {
+    /// The length of the batches before it.
+    skipped_bytes: usize,
+    skipped_entries: usize,
+    bytes: Vec<u8>,
+}
+
+impl CachedSegment {
+    /// `bytes` lacks the batches that `earlier` skips.
+    fn decode(
+        name: &str,
+        range: SegmentRange,
+        stamp: FileStamp,
+        bytes: &[u8],
+        earlier: Option<Self>,
+    ) -> Self {
+        let skipped_bytes = earlier
+            .as_ref()
+            .map_or(0, |old| old.last_batch.skipped_bytes);
+        let size_bytes = stamp.size_bytes.saturating_sub(skipped_bytes as u64);
+        let mut segment = Segment::decode(name, range, bytes, size_bytes);
+        let (mut digests, (at, mut skipped_entries)) = segment::digests(&segment, bytes);
+        if let Some(old) = earlier {
+            let count = old.last_batch.skipped_entries;
+            segment.entries = [&old.segment.entries[..count], &segment.entries].concat();
+            digests = [&old.digests[..count], &digests].concat();
+            skipped_entries += count;
+        }
+        let last_batch = match (range, bytes.get(at..segment.used_bytes)) {
+            (SegmentRange::Open { .. }, Some(bytes)) => LastBatch {
+                skipped_bytes: skipped_bytes + at - FORMAT_BYTES,
+                skipped_entries,
+                bytes: bytes.to_vec(),
+            },
+            _ => LastBatch::default(),
+        };
+        Self {
+            stamp,
+            segment,
+            digests,
+            last_batch,
+        }
+    }
+}
 
 /// Distinguishes a file from an earlier one of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +96,7 @@ pub(super) struct FileStamp {
 
 type Listing = BTreeMap<String, FileStamp>;
 
-pub(super) enum FetchError {
+enum FetchError {
     /// The folder changed: try again.
     Changed(String),
     /// Retrying will not help.
@@ -59,9 +121,7 @@ fn transport(error: &TransportError) -> FetchError {
 /// Prints `INODE SIZE MODIFIED CHANGED NAME` for each file; nothing if the folder does not exist.
 fn list_script(folder: &Path) -> String {
     let folder = quote(&folder.display().to_string());
-    format!(
-        "cd {folder} 2>/dev/null || exit 0; stat -c '%i %s %.9Y %.9Z %n' -- * 2>/dev/null; true"
-    )
+    format!("cd {folder} 2>/dev/null || exit 0; exec stat -c '%i %s %.9Y %.9Z %n' -- * 2>/dev/null")
 }
 
 fn parse_listing(text: &str) -> Listing {
@@ -81,16 +141,11 @@ fn parse_listing(text: &str) -> Listing {
         .collect()
 }
 
-/// Whether raft loads the file, or the file is evidence of corruption.
+/// Whether raft loads the file, or the file is evidence of corruption or of a snapshot under way.
 fn is_relevant(name: &str) -> bool {
     !matches!(
         FileName::parse(name),
-        FileName::Info
-            | FileName::Cluster
-            | FileName::Join
-            | FileName::Lock
-            | FileName::Temporary
-            | FileName::Other
+        FileName::Info | FileName::Cluster | FileName::Join | FileName::Lock | FileName::Other
     )
 }
 
@@ -117,48 +172,84 @@ fn is_same(before: &Listing, after: &Listing) -> bool {
         })
 }
 
+/// Reads a folder until it has held still, and `unfit` has no objection.
+pub(super) async fn retried(
+    node: &Node,
+    path: &Path,
+    cache: &mut SegmentCache,
+    unfit: fn(&Folder) -> Option<String>,
+) -> Result<Folder, (UnreadKind, String)> {
+    let mut last = String::new();
+    for attempt in 0..TRIES {
+        if attempt > 0 {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        last = match folder(node, path, cache)
+            .await
+            .map(|read| (unfit(&read), read))
+        {
+            Ok((None, read)) => return Ok(read),
+            Ok((Some(why), _)) | Err(FetchError::Changed(why)) => why,
+            Err(FetchError::Final(kind, message)) => return Err((kind, message)),
+        };
+    }
+    Err((
+        UnreadKind::Error,
+        format!("{} in {TRIES} tries: {last}", path.display()),
+    ))
+}
+
 /// Tries once to read a folder. Evicts stale segments from the cache and adds newly decoded ones.
-pub(super) async fn folder(
+async fn folder(
     node: &Node,
     folder: &Path,
     cache: &mut SegmentCache,
 ) -> Result<Folder, FetchError> {
     let listing = list(node, folder).await?;
-    cache.retain(|name, (stamp, _)| listing.get(name) == Some(stamp));
+    cache.retain(|name, cached| {
+        listing
+            .get(name)
+            .is_some_and(|stamp| match cached.segment.range {
+                SegmentRange::Closed { .. } => {
+                    *stamp == cached.stamp && cached.segment.fault().is_none()
+                }
+                SegmentRange::Open { .. } => {
+                    stamp.inode == cached.stamp.inode && cached.last_batch.skipped_bytes > 0
+                }
+            })
+    });
     let mut fetched = Fetched::default();
-    // Segments before metadata: else an entry could seem to come from a future term.
-    let segments_first = |name: &&String| {
-        !matches!(
-            FileName::parse(name),
-            FileName::Closed { .. } | FileName::Open { .. }
-        )
-    };
+    // The newest open segment first: once it has an entry, the one before it is complete. Segments before metadata:
+    // else an entry could seem to come from a future term.
     let mut names: Vec<&String> = listing.keys().collect();
-    names.sort_by_key(segments_first);
+    names.sort_unstable_by_key(|name| match FileName::parse(name) {
+        FileName::Closed { .. } => (0, 0),
+        FileName::Open { counter } => (1, u64::MAX - counter),
+        _ => (2, 0),
+    });
     for name in names {
         let stamp = &listing[name];
+        let decode = |range, bytes: Vec<u8>, earlier| {
+            let (name, stamp) = (name.clone(), stamp.clone());
+            blocking(move || CachedSegment::decode(&name, range, stamp, &bytes, earlier))
+        };
         match FileName::parse(name) {
+            FileName::Closed { .. } if cache.contains_key(name) => {}
             FileName::Closed { first, end } => {
-                if cache.contains_key(name) {
-                    continue;
-                }
                 let bytes = fetched.whole(node, folder, name, stamp.size_bytes).await?;
-                let range = SegmentRange::Closed { first, end };
-                let (file, size_bytes) = (name.clone(), stamp.size_bytes);
-                let (decoded, bytes) = blocking(move || {
-                    let decoded = Segment::decode(&file, range, &bytes, size_bytes);
-                    (decoded, bytes)
-                })
-                .await?;
-                if decoded.fault().is_none() {
-                    cache.insert(name.clone(), (stamp.clone(), decoded));
-                } else {
-                    fetched.add(name, bytes, stamp.size_bytes);
-                }
+                let decoded = decode(SegmentRange::Closed { first, end }, bytes, None).await?;
+                cache.insert(name.clone(), decoded);
             }
-            FileName::Open { .. } => {
-                let bytes = fetched.used(node, folder, name).await?;
-                fetched.add(name, bytes, stamp.size_bytes);
+            FileName::Open { counter } => {
+                let earlier = cache.remove(name);
+                let last = earlier.as_ref().map(|old| &old.last_batch);
+                let skipped_bytes = last.map_or(0, |last| last.skipped_bytes);
+                let bytes = fetched.used(node, folder, name, skipped_bytes).await?;
+                if last.is_some_and(|last| !bytes[FORMAT_BYTES..].starts_with(&last.bytes)) {
+                    return Err(FetchError::Changed(format!("{name} was rewritten")));
+                }
+                let decoded = decode(SegmentRange::Open { counter }, bytes, earlier).await?;
+                cache.insert(name.clone(), decoded);
             }
             FileName::SnapshotData(_) => {
                 let bytes = fetched
@@ -166,7 +257,7 @@ pub(super) async fn folder(
                     .await?;
                 fetched.add(name, bytes, stamp.size_bytes);
             }
-            FileName::Corrupt { .. } => fetched.add(name, Vec::new(), 0),
+            FileName::Corrupt { .. } | FileName::Temporary => fetched.add(name, Vec::new(), 0),
             _ => {
                 let bytes = fetched.whole(node, folder, name, stamp.size_bytes).await?;
                 let size_bytes = bytes.len() as u64;
@@ -179,20 +270,11 @@ pub(super) async fn folder(
             "its files changed while they were read".to_owned(),
         ));
     }
-    let decoded = cache.values().map(|(_, segment)| segment.clone()).collect();
-    let read = blocking(move || fetched.decode(decoded)).await?;
-    // On a live node these problems can be transient. Auto-recovery counts too: without the affected segment,
-    // the folder shows an older configuration than the node's active one.
-    let unfit = read.problems.iter().find(|problem| {
-        matches!(
-            problem.severity,
-            Severity::Refusal | Severity::AutoRecovery | Severity::Unread
-        )
-    });
-    match unfit {
-        Some(problem) => Err(FetchError::Changed(problem.to_string())),
-        None => Ok(read),
-    }
+    let decoded = cache
+        .values()
+        .map(|cached| cached.segment.clone())
+        .collect();
+    blocking(move || fetched.decode(decoded)).await
 }
 
 /// Keeps the checksumming of large segments off the async worker threads.
@@ -212,13 +294,13 @@ struct Fetched {
 }
 
 impl Fetched {
-    fn decode(&self, closed: Vec<Segment>) -> Folder {
+    fn decode(&self, segments: Vec<Segment>) -> Folder {
         let files: Vec<File<'_>> = self
             .files
             .iter()
             .map(|(name, bytes, size_bytes)| File::prefix(name, bytes, *size_bytes))
             .collect();
-        Folder::with_segments(&files, closed)
+        Folder::with_segments(&files, segments)
     }
 
     fn add(&mut self, name: &str, bytes: Vec<u8>, size_bytes: u64) {
@@ -274,17 +356,21 @@ impl Fetched {
     }
 
     /// Fetches the used part of an open segment: up to the zeros after its last batch, or the end of the
-    /// file.
+    /// file. Leaves out `skipped_bytes` after the format.
     async fn used(
         &mut self,
         node: &Node,
         folder: &Path,
         name: &str,
+        skipped_bytes: usize,
     ) -> Result<Vec<u8>, FetchError> {
         let mut bytes = Vec::new();
+        if skipped_bytes > 0 {
+            bytes.extend(DISK_FORMAT.to_le_bytes());
+        }
         let (mut want, mut reached) = (FIRST_BYTES, 0);
         loop {
-            let from = bytes.len() as u64;
+            let from = (skipped_bytes + bytes.len()) as u64;
             let part = self.part(node, folder, name, from, want).await?;
             let is_end = part.len() < want;
             bytes.extend(part);

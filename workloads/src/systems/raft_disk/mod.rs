@@ -2,14 +2,14 @@
 //!
 //! A read covers a listing, `metadata1|2`, each snapshot's `.meta` and data header, all closed segments, and
 //! the used part of open ones (8 MiB each, mostly zeros). A listing spawns one process; the agent reads the
-//! files. A [`FolderReader`] caches only decoded closed segments, which are immutable, by name, inode, size and
-//! times.
+//! files. Closed segments are cached by name, inode, size and times. An open one is read on from its last batch.
 //!
 //! Contract:
 //! - nothing on the node is modified, and raft's clean-up at startup is not anticipated;
 //! - a folder that changes during a read is retried a bounded number of times, then reported as unread;
 //! - a missing folder, or one without a configuration, is a successful read with no members;
-//! - if raft would refuse to start or would set entries aside, the folder is unread, with raft's message;
+//! - if raft would refuse to start or would set entries aside, its members are unread, with raft's message, and a
+//!   [`FolderWatch`] reports the flaw;
 //! - only a configuration from the log gets an index, **never one from a snapshot**. Raft 0.15 (bookworm)
 //!   snapshots the newest configuration, committed or not, under the index of the last committed one, which
 //!   is undetectable once the log is trimmed (`dqlite_wire`'s fixture `bookworm-mispaired`). Comparing by
@@ -20,6 +20,7 @@
 
 mod convert;
 mod fetch;
+mod state;
 #[cfg(test)]
 mod tests;
 
@@ -30,21 +31,21 @@ use std::{
     time::Duration,
 };
 
-use dqlite_wire::raft::Folder;
+use dqlite_wire::raft::{Folder, Severity};
 use harness_capabilities::StoreReading;
 use harness_core::view::{Reading, UnreadKind};
 use harness_lab::Node;
 use tokio::sync::Mutex;
 
-use self::fetch::{FetchError, SegmentCache};
+use self::fetch::SegmentCache;
 
-pub use self::convert::{OLDER_LIMIT, member};
+pub use self::{
+    convert::{OLDER_LIMIT, member},
+    state::FolderWatch,
+};
 
 /// The label of the node's active configuration.
 pub const LABEL: &str = "disk";
-/// Attempts to read a folder that keeps changing.
-const TRIES: usize = 5;
-const RETRY_PAUSE: Duration = Duration::from_millis(30);
 /// Maximum number of folders whose closed segments are cached.
 const CACHED_FOLDERS: usize = 256;
 
@@ -88,25 +89,15 @@ impl FolderReader {
         let cache = self.cache_for(node, folder).await;
         // Decoded segments stay cached even if the deadline cancels this read.
         let mut cache = cache.lock().await;
-        let mut last = String::new();
-        for attempt in 0..TRIES {
-            if attempt > 0 {
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            let tried = fetch::folder(node, folder, &mut cache).await;
-            return match tried {
-                Ok(read) => Ok(read),
-                Err(FetchError::Final(kind, message)) => Err((kind, message)),
-                Err(FetchError::Changed(why)) => {
-                    last = why;
-                    continue;
-                }
-            };
-        }
-        Err((
-            UnreadKind::Error,
-            format!("{} in {TRIES} tries: {last}", folder.display()),
-        ))
+        // On a live node these problems can be transient. Auto-recovery counts too: without the affected segment,
+        // the folder shows an older configuration than the node's active one.
+        let unfit = |read: &Folder| {
+            let mut problems = read.problems.iter();
+            problems
+                .find(|problem| problem.severity >= Severity::AutoRecovery)
+                .map(ToString::to_string)
+        };
+        fetch::retried(node, folder, &mut cache, unfit).await
     }
 
     async fn cache_for(&self, node: &Node, folder: &Path) -> Arc<Mutex<SegmentCache>> {

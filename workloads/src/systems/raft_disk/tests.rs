@@ -249,6 +249,50 @@ async fn closed_segments_are_cached_until_they_change() {
 }
 
 #[tokio::test]
+async fn a_watch_follows_an_open_segment_that_grows_or_loses_its_end() {
+    let fixture = Fixture::new("bookworm-live");
+    let new_watch = || FolderWatch::new(fixture.folder.path().to_owned());
+    let path = fixture.folder.path().join("open-1");
+    let bytes = fs::read(&path).unwrap();
+    let used = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
+    let (mut watch, mut known, mut counts) = (new_watch(), 0, Vec::new());
+    for eighths in [1, 3, 5, 7, 8, 8, 1, 8] {
+        let mut part = bytes[..used * eighths / 8].to_vec();
+        part.resize(bytes.len(), 0);
+        fs::write(&path, part).unwrap();
+        let state = watch.read(&fixture.node).await.unwrap();
+        let whole = new_watch().read(&fixture.node).await.unwrap();
+        assert_eq!((&state.log, state.flaws), (&whole.log, Vec::new()));
+        assert_eq!(state.digests, whole.digests.get(known..).unwrap_or(&[]));
+        known = whole.digests.len();
+        counts.push(known);
+    }
+    assert!(counts[0] < counts[2] && counts[2] < counts[4], "{counts:?}");
+}
+
+#[tokio::test]
+async fn a_watch_reports_a_folder_that_raft_would_refuse() {
+    let flaws = async |fixture: &Fixture| {
+        let mut watch = FolderWatch::new(fixture.folder.path().to_owned());
+        let state = watch.read(&fixture.node).await.unwrap();
+        Vec::from_iter(state.flaws.into_iter().map(|flaw| flaw.kind))
+    };
+    for name in ALL {
+        assert_eq!(flaws(&Fixture::new(name)).await, [""; 0], "{name}");
+    }
+    for (first, end, kind) in [
+        (11_270, 11_275, "segments overlap"),
+        (11_272, 11_277, "a gap"),
+        (11_271, 11_279, "a bad segment"),
+    ] {
+        let fixture = Fixture::new("bookworm-stopped");
+        let path = |first, end| fixture.folder.path().join(format!("{first:016}-{end:016}"));
+        fs::copy(path(11_265, 11_270), path(first, end)).unwrap();
+        assert_eq!(flaws(&fixture).await[0], kind);
+    }
+}
+
+#[tokio::test]
 async fn empty_folder_differs_from_unreadable_folder() {
     // Nothing there, as on a node that stands by.
     let empty = Fixture::at(TempDir::new().unwrap(), Box::new(|_| {}));

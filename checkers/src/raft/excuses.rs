@@ -1,0 +1,229 @@
+//! The times in which something other than raft may have changed a node's folder.
+
+use harness_core::{
+    fault::FaultRecord,
+    history::{Operation, Outcome},
+    membership::{
+        CANARY_JOIN, CANARY_REMOVE, JOIN, REMOVE, RETRY_JOIN, RETRY_REMOVE, RETRY_UNWIPED,
+        procedure::{Attempt, Procedure},
+        shell,
+    },
+    verdict::CheckInput,
+};
+
+use super::FolderState;
+use crate::words;
+
+/// A write can be read this long before its sync has returned.
+const SYNC_NS: u64 = 1_000_000_000;
+const JOINS: [&str; 4] = [JOIN, CANARY_JOIN, RETRY_JOIN, RETRY_UNWIPED];
+const REMOVALS: [&str; 3] = [REMOVE, CANARY_REMOVE, RETRY_REMOVE];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// The node is no member for certain, so its folder may be emptied.
+    Outside,
+    /// A member's folder was emptied.
+    Wiped,
+    /// A power cut follows, so what is read need not last.
+    Unsynced,
+    Damaged,
+    /// An operator rewrote the logs. Nothing before is compared with anything after.
+    Recovered,
+    /// A recovery left the node in the old cluster.
+    Dropped,
+}
+
+pub(super) struct Excuse {
+    pub change: Change,
+    /// `None` for all nodes.
+    pub node: Option<String>,
+    pub from_ns: u64,
+    pub until_ns: u64,
+    /// Entries up to this index may stay as the change left them.
+    pub last_index: u64,
+    pub cause: String,
+}
+
+impl Excuse {
+    pub fn is_of(&self, node: &str) -> bool {
+        self.node.as_ref().is_none_or(|own| own == node)
+    }
+
+    pub fn covers(&self, node: &str, from_ns: u64, until_ns: u64) -> bool {
+        self.from_ns <= until_ns && from_ns <= self.until_ns && self.is_of(node)
+    }
+
+    pub fn hides(&self, state: &FolderState) -> bool {
+        !matches!(self.change, Change::Outside | Change::Wiped)
+            && self.covers(&state.node, state.start_ns, state.end_ns)
+    }
+
+    pub fn describe(&self) -> Option<String> {
+        let (node, cause) = (self.node.as_deref().unwrap_or("each node"), &self.cause);
+        let what = match self.change {
+            Change::Outside => return None,
+            Change::Wiped => "may start again with an empty folder",
+            Change::Unsynced => "may lose its last second of writes, unless they were acknowledged",
+            Change::Damaged | Change::Recovered => "is judged by what it writes afterwards",
+            Change::Dropped => "is not judged until it joins again",
+        };
+        Some(format!("{node} {what}, because of {cause}"))
+    }
+}
+
+fn excuse(change: Change, node: Option<&str>, span_ns: (u64, u64), cause: &str) -> Excuse {
+    Excuse {
+        change,
+        node: node.map(str::to_owned),
+        from_ns: span_ns.0,
+        until_ns: span_ns.1,
+        last_index: 0,
+        cause: cause.to_owned(),
+    }
+}
+
+pub(super) fn all(input: &CheckInput<'_>, states: &[FolderState]) -> Vec<Excuse> {
+    let mut all = of_operations(input);
+    for fault in input.faults {
+        all.extend(
+            fault
+                .nodes
+                .iter()
+                .filter_map(|node| of_fault(input, fault, node)),
+        );
+    }
+    let read = || states.iter().filter(|state| state.unread.is_none());
+    let after = |node: &str, ns| read().find(|state| state.node == node && state.start_ns > ns);
+    let nodes = || input.meta.nodes.iter().map(|node| node.name.as_str());
+    for (start_ns, end_ns) in shell::steps_ns(input.meta) {
+        let is_rewritten = |node| {
+            let old = read().rfind(|state| state.node == node && state.end_ns < start_ns);
+            old.zip(after(node, end_ns)).is_some_and(|(old, new)| {
+                old.configurations.last() != new.configurations.last()
+                    || new.term < old.term
+                    || new.last_index() < old.last_index()
+                    || new.flaws.len() > old.flaws.len()
+            })
+        };
+        if nodes().any(is_rewritten) {
+            all.push(excuse(
+                Change::Recovered,
+                None,
+                (start_ns, end_ns),
+                "a shell step",
+            ));
+        }
+    }
+    for at in 0..all.len() {
+        if matches!(all[at].change, Change::Damaged | Change::Recovered) {
+            let own = nodes().filter(|node| all[at].is_of(node));
+            let left = own.filter_map(|node| after(node, all[at].until_ns));
+            all[at].last_index = left.map(FolderState::last_index).max().unwrap_or(0);
+        }
+    }
+    all
+}
+
+fn of_fault(input: &CheckInput<'_>, fault: &FaultRecord, node: &str) -> Option<Excuse> {
+    let (from_ns, healed_ns) = (fault.intended_ns, fault.healed_ns.unwrap_or(u64::MAX));
+    let (change, span_ns) = match fault.kind.as_str() {
+        "wipe" => (Change::Wiped, (from_ns, healed_ns)),
+        "lose-writes" | "power-cut" | "reboot" => {
+            let fired_ns = fault.triggered.as_ref().map(|trigger| trigger.fired_ns);
+            let from_ns = fired_ns.or(fault.asked_ns)?.saturating_sub(SYNC_NS);
+            (
+                Change::Unsynced,
+                (from_ns, fault.observed_ns.unwrap_or(healed_ns)),
+            )
+        }
+        // Its heal may wipe the node even if no damage was observed.
+        "bitflip" | "truncate" | "remove" => {
+            // A process that runs on meets the damage only at its next start.
+            let meta = input.meta.nodes.iter().find(|meta| meta.name == node)?;
+            let offset_ns = meta.clock_offset_ns.unwrap_or(0);
+            let zero_ns = input.meta.started_wall_ns.saturating_add_signed(offset_ns);
+            let exits_ns = meta
+                .exits
+                .iter()
+                .map(|exit| exit.wall_ns.saturating_sub(zero_ns));
+            let exit_ns = exits_ns.filter(|ns| *ns >= from_ns).min();
+            (
+                Change::Damaged,
+                (from_ns, healed_ns.max(exit_ns.unwrap_or(u64::MAX))),
+            )
+        }
+        _ => return None,
+    };
+    let cause = format!("fault {} ({})", fault.id, fault.label);
+    Some(excuse(change, Some(node), span_ns, &cause))
+}
+
+fn of_operations(input: &CheckInput<'_>) -> Vec<Excuse> {
+    let operations = &input.history.operations;
+    let is_join =
+        |one: &Operation| JOINS.contains(&&*one.f) || &*one.f == Procedure::Rebuild.as_str();
+    let joins = Vec::from_iter(
+        operations
+            .iter()
+            .filter(|one| is_join(one) && one.outcome == Outcome::Ok),
+    );
+    let until_joined = |node: &str, from_ns| {
+        let next = joins
+            .iter()
+            .find(|join| join.invoked_ns >= from_ns && join.input["member"] == node);
+        (from_ns, next.map_or(u64::MAX, |join| words::end_ns(join)))
+    };
+    let mut all = Vec::new();
+    let initial = input.meta.workload_options["initial_members"].as_array();
+    for node in input.meta.nodes.iter().map(|node| node.name.as_str()) {
+        if initial.is_some_and(|names| names.iter().all(|name| name != node)) {
+            all.push(excuse(
+                Change::Outside,
+                Some(node),
+                until_joined(node, 0),
+                "",
+            ));
+        }
+    }
+    for change in operations
+        .iter()
+        .filter(|one| is_join(one) || REMOVALS.contains(&&*one.f))
+    {
+        let node = change.input["member"].as_str().unwrap_or_default();
+        let span_ns = match change.outcome {
+            Outcome::Fail => (change.invoked_ns, words::end_ns(change)),
+            _ => until_joined(node, change.invoked_ns),
+        };
+        all.push(excuse(Change::Outside, Some(node), span_ns, ""));
+    }
+    let attempts = Vec::from_iter(operations.iter().filter_map(Attempt::of));
+    for (at, attempt) in attempts.iter().enumerate() {
+        let (procedure, from_ns) = (attempt.procedure, attempt.operation.invoked_ns);
+        let cause = format!(
+            "operation {} ({})",
+            attempt.operation.index, attempt.operation.f
+        );
+        let of_node =
+            |change, node: &str| excuse(change, Some(node), until_joined(node, from_ns), &cause);
+        if procedure.reconfigures() {
+            let done = attempts[at..].iter().find(|later| later.is_ok(procedure));
+            let span_ns = (from_ns, done.map_or(u64::MAX, Attempt::end_ns));
+            all.push(excuse(Change::Recovered, None, span_ns, &cause));
+            all.extend(
+                attempt
+                    .removed()
+                    .iter()
+                    .map(|node| of_node(Change::Dropped, node)),
+            );
+        } else if matches!(procedure, Procedure::Lose | Procedure::Rebuild) {
+            all.extend(
+                attempt
+                    .value
+                    .nodes()
+                    .map(|node| of_node(Change::Wiped, node)),
+            );
+        }
+    }
+    all
+}

@@ -1,0 +1,175 @@
+//! A broken rule, its witness, and the logs around it for the report.
+
+use harness_core::{history::Operation, verdict::Witness};
+use serde_json::{Value, json};
+
+use super::{FolderState, epoch::Epoch};
+use crate::words;
+
+/// Entries that are shown on each side of the first difference.
+const CONTEXT_ENTRIES: u64 = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rule {
+    Term,
+    Vote,
+    Election,
+    Commit,
+    WellFormed,
+    Matching,
+    Durable,
+    Configuration,
+}
+
+impl Rule {
+    /// The witness's kind and title.
+    pub fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Term => ("term-forgotten", "A node's term went back."),
+            Self::Vote => ("vote-forgotten", "A node's vote changed within a term."),
+            Self::Election => (
+                "minority-election",
+                "A leader was elected without a majority.",
+            ),
+            Self::Commit => (
+                "minority-commit",
+                "A write was acknowledged without a majority.",
+            ),
+            Self::WellFormed => ("malformed-log", "A node's raft log is malformed."),
+            Self::Matching => (
+                "logs-differ",
+                "Raft logs differ up to an entry that they share.",
+            ),
+            Self::Durable => ("committed-entry-lost", "A committed entry is lost."),
+            Self::Configuration => (
+                "unlogged-configuration",
+                "A node uses another configuration than its log has.",
+            ),
+        }
+    }
+}
+
+pub(super) struct Violation<'a> {
+    pub rule: Rule,
+    /// Fixed words, for the signature.
+    pub details: Vec<&'a str>,
+    pub story: String,
+    /// The state that is wrong.
+    pub state: &'a FolderState,
+    /// The state that shows it.
+    pub other: &'a FolderState,
+    /// Later violations on these nodes may follow from this one.
+    pub blamed: Vec<&'a str>,
+    pub since_ns: u64,
+    pub index: Option<u64>,
+    pub operation: Option<&'a Operation>,
+}
+
+impl<'a> Violation<'a> {
+    pub fn new(rule: Rule, state: &'a FolderState, other: &'a FolderState, story: String) -> Self {
+        Self {
+            rule,
+            details: Vec::new(),
+            story,
+            state,
+            other,
+            blamed: vec![&state.node],
+            since_ns: state.end_ns,
+            index: None,
+            operation: None,
+        }
+    }
+
+    pub fn at(mut self, index: u64) -> Self {
+        self.index = Some(index);
+        self
+    }
+
+    pub fn because(mut self, detail: &'a str) -> Self {
+        self.details.push(detail);
+        self
+    }
+
+    /// Says so if the term of this entry reached the node during a snapshot.
+    pub fn in_snapshot(mut self, epoch: &Epoch<'_>, index: u64) -> Self {
+        let node = &self.state.node;
+        if let Some(term) = self
+            .state
+            .term_at(index)
+            .filter(|term| epoch.was_taking_snapshot(node, *term))
+        {
+            self.story += &format!(" Term {term} reached {node} while it was taking a snapshot.");
+            self.details.push("during a snapshot");
+        }
+        self
+    }
+
+    pub fn witness(&self) -> Witness {
+        let ((kind, title), (state, other)) = (self.rule.words(), (self.state, self.other));
+        let mut nodes = vec![state.node.clone(), other.node.clone()];
+        nodes.dedup();
+        Witness {
+            nodes,
+            start_ns: state.start_ns.min(other.start_ns),
+            end_ns: state.end_ns.max(other.end_ns),
+            operations: Vec::from_iter(self.operation.map(|operation| operation.index)),
+            ..words::witness(kind, title, self.story.clone(), &[], &[])
+        }
+    }
+
+    /// Each node's log at the time, and the state that it is compared with.
+    pub fn excerpt(&self, epoch: &Epoch<'a>) -> Option<Value> {
+        let (state, other) = (self.state, self.other);
+        let differs = |index: &u64| {
+            other
+                .term_at(*index)
+                .is_some_and(|term| !state.holds(*index, term))
+        };
+        // Two logs part where a term begins or ends.
+        let edges = state
+            .log
+            .iter()
+            .chain(&other.log)
+            .flat_map(|(range, _)| [*range.start(), range.end().saturating_add(1)]);
+        let index = edges.filter(differs).fold(self.index?, u64::min);
+        let first = index.saturating_sub(CONTEXT_ENTRIES).max(1);
+        let mut logs = Vec::new();
+        for (node, all) in &epoch.states {
+            let mut shown =
+                Vec::from_iter([other, state].into_iter().filter(|one| one.node == *node));
+            shown.dedup_by_key(|one| &one.log);
+            if shown.is_empty() {
+                shown.extend(
+                    all.iter()
+                        .min_by_key(|one| one.end_ns.abs_diff(state.end_ns)),
+                );
+            }
+            for one in shown
+                .into_iter()
+                .filter(|one| one.term > 0 || one.node == state.node)
+            {
+                let entry = |index: u64| {
+                    let terms = one.log.iter().filter(|(range, _)| range.contains(&index));
+                    let mut earlier = all
+                        .iter()
+                        .rev()
+                        .filter(|old| old.end_ns <= one.end_ns && one.has_whole_log());
+                    let digest =
+                        earlier.find_map(|old| old.new_entries().find(|(at, _)| *at == index));
+                    json!({
+                        "terms": Vec::from_iter(terms.map(|(_, term)| *term)),
+                        "digest": digest.map(|(_, digest)| digest),
+                        "in_snapshot": index <= one.snapshot.0,
+                    })
+                };
+                logs.push(json!({
+                    "node": node,
+                    "at_ns": one.end_ns,
+                    "is_wrong": one.node == state.node && one.log == state.log,
+                    "entries": Vec::from_iter((first..=index.saturating_add(CONTEXT_ENTRIES)).map(entry)),
+                }));
+            }
+        }
+        Some(json!({ "first": first, "index": index, "logs": logs }))
+    }
+}
