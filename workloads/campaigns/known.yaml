@@ -167,6 +167,19 @@ known:
       9a610f07: "dqlite replica-divergence: diverged-table"
     scenario: mallory-segment-truncate
   - { title: *truncation, words: is past last snapshot, scenario: mallory-segment-truncate }
+  - { title: *truncation, words: "raft-rules: logs-differ, an older entry stays during a snapshot" }
+  - { title: *truncation, words: "raft-rules: malformed-log, segments overlap during a snapshot" }
+  - { title: *truncation, words: is past last snapshot, needs: { consequence: true } }
+  - { title: *truncation, words: "replica-divergence: ", needs: *afterwards }
+  - { title: *truncation, words: "set-full: lost", needs: *afterwards }
+  - title: An entry of an earlier term is committed, and then overwritten
+    link: https://github.com/canonical/raft/issues/220
+    ids: { "7ef0a642": "dqlite raft-rules: committed-entry-lost, committed in a later term" }
+    version: libraft2 0.15
+  - title: A candidate that has not stored the newest configuration is elected by a minority
+    link: https://github.com/canonical/raft/issues/386
+    ids: { "7cc6524e": "dqlite raft-rules: minority-election, with an outdated configuration" }
+    version: libraft2 0.15
   - title: &unready A joiner that misses that it was added never becomes ready
     words: member left in raft after a join
     system: dqlite

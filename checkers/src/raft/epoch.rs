@@ -122,7 +122,10 @@ impl<'a> Epoch<'a> {
             .excuses
             .iter()
             .filter(|one| one.until_ns < state.start_ns && one.is_of(&state.node));
-        earlier.map(|one| one.last_index).max().unwrap_or(0)
+        let latest = earlier
+            .filter(|one| one.last_index > 0)
+            .max_by_key(|one| one.until_ns);
+        latest.map_or(0, |one| one.last_index)
     }
 
     /// Successive states of a node, between which only raft changed its folder.

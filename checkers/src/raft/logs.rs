@@ -16,6 +16,8 @@ const WRITE_NS: u64 = 5_000_000_000;
 /// The same for a configuration, if the disk is seen to work, or the run ends.
 const SHORT_WRITE_NS: u64 = 2_000_000_000;
 
+const STALE: &str = "an older entry stays";
+
 /// Whether a fault may have held back the node's writes.
 fn is_held(epoch: &Epoch<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
     epoch.input.faults.iter().any(|fault| {
@@ -99,7 +101,7 @@ pub(super) fn mismatches<'a>(epoch: &Epoch<'a>) -> Vec<Violation<'a>> {
                     let story = format!("{both}, but the entry before it has term {ours} on {} and term {theirs} on {}.", state.node, other.node);
                     let (stale, other) = if ours < theirs { (state, other) } else { (other, state) };
                     let violation = Violation::new(Rule::Matching, stale, other, story);
-                    Some(violation.because("an older entry stays").at(index - 1).in_snapshot(epoch, index))
+                    Some(violation.because(STALE).at(index - 1).in_snapshot(epoch, index))
                 }
                 _ => (known != digest).then(|| {
                     let story = format!("{both}, with different contents.");
@@ -109,6 +111,35 @@ pub(super) fn mismatches<'a>(epoch: &Epoch<'a>) -> Vec<Violation<'a>> {
         })
     };
     epoch.in_order.iter().filter_map(mismatch).collect()
+}
+
+/// All entries of a term come from one log, so the first has one index. This needs no entry that two logs share.
+pub(super) fn shifted_terms<'a>(epoch: &Epoch<'a>) -> Vec<Violation<'a>> {
+    let (mut seen, mut found) = (HashMap::new(), Vec::new());
+    for &state in &epoch.in_order {
+        let excused = epoch.excused_index(state).saturating_add(1);
+        let starts = state.log.windows(2).filter(|pair| pair[0].1 < pair[1].1);
+        for (start, term) in starts
+            .map(|pair| (*pair[1].0.start(), pair[1].1))
+            .filter(|(start, _)| *start > excused)
+        {
+            let (own, known) = ((start, state), *seen.entry(term).or_insert((start, state)));
+            let ((early, other), (late, stale)) = if start < known.0 {
+                (own, known)
+            } else {
+                (known, own)
+            };
+            if early < late {
+                let story = format!(
+                    "Term {term} begins at index {early} on {}, but at {late} on {}, which keeps an older entry before it.",
+                    other.node, stale.node
+                );
+                let violation = Violation::new(Rule::Matching, stale, other, story);
+                found.push(violation.because(STALE).at(early).in_snapshot(epoch, late));
+            }
+        }
+    }
+    found
 }
 
 pub(super) fn forgotten<'a>(

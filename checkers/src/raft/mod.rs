@@ -179,7 +179,8 @@ fn violations<'a>(
     {
         *sum += count;
     }
-    let mut found = logs::mismatches(epoch);
+    let mut found = logs::shifted_terms(epoch);
+    found.extend(logs::mismatches(epoch));
     for (node, states) in &epoch.states {
         found.extend(logs::malformed(epoch, states));
         found.extend(logs::unlogged_configuration(epoch, node));
@@ -233,7 +234,7 @@ fn report<'a>(
                 .notes
                 .push(words::note(rule.words().0, Severity::Info, text));
         } else {
-            let mut facts = WitnessFacts::default();
+            let mut facts = WitnessFacts::of_member(violation.state.node.as_str());
             facts.detail = (!detail.is_empty()).then(|| format!("{}, {detail}", rule.words().0));
             result.add_witness(violation.witness(), facts);
             excerpts.push(violation.excerpt(epoch).into());

@@ -77,7 +77,7 @@ fn reached_cut_off_leader(epoch: &Epoch<'_>, write: &Operation) -> bool {
         let Some([old, .., new]) = epoch.around(node, from_ns, until_ns) else {
             return false;
         };
-        let side = epoch.side(node, from_ns, from_ns);
+        let side = epoch.side(node, until_ns, until_ns);
         new.term_at(old.last_index().saturating_add(1)) == Some(old.term)
             && !is_majority(old.members(), &|voter| {
                 epoch

@@ -36,10 +36,7 @@ impl Rule {
                 "A write was acknowledged without a majority.",
             ),
             Self::WellFormed => ("malformed-log", "A node's raft log is malformed."),
-            Self::Matching => (
-                "logs-differ",
-                "Raft logs differ up to an entry that they share.",
-            ),
+            Self::Matching => ("logs-differ", "Raft logs that follow one leader differ."),
             Self::Durable => ("committed-entry-lost", "A committed entry is lost."),
             Self::Configuration => (
                 "unlogged-configuration",

@@ -122,14 +122,19 @@ fn differ(one: &FolderState, other: &FolderState) -> bool {
         Vec::from_iter(indexes.rev().zip(state.digests.iter().rev().copied()))
     };
     let theirs = digests(other);
-    digests(one).into_iter().any(|(index, digest)| {
-        let before = index.saturating_sub(1);
-        term(one, index) == term(other, index)
-            && (term(one, before)
-                .zip(term(other, before))
-                .is_some_and(|(ours, theirs)| ours != theirs)
-                || theirs
-                    .iter()
-                    .any(|entry| entry.0 == index && entry.1 != digest))
-    })
+    let is_shifted = other.log.iter().any(|(range, new)| {
+        term(one, *range.start()).is_some_and(|old| old < *new)
+            && one.log.iter().any(|(_, later)| later == new)
+    });
+    is_shifted
+        || digests(one).into_iter().any(|(index, digest)| {
+            let before = index.saturating_sub(1);
+            term(one, index) == term(other, index)
+                && (term(one, before)
+                    .zip(term(other, before))
+                    .is_some_and(|(ours, theirs)| ours != theirs)
+                    || theirs
+                        .iter()
+                        .any(|entry| entry.0 == index && entry.1 != digest))
+        })
 }

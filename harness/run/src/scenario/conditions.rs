@@ -12,6 +12,7 @@ const KINDS: &FieldTable = &[
     ("invariant", &["witness", "matches"]),
     ("checker", &["witness", "matches"]),
     ("signature", &[]),
+    ("verdict", &[]),
     ("log", &[]),
     ("step", &["outcome", "matches"]),
     ("all", &[]),
@@ -102,6 +103,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), YamlError> {
     let invariants = BTreeSet::from(INVARIANTS.map(|invariant| invariant.name));
     let mut checkers = invariants.clone();
     checkers.extend(registry::names());
+    let verdicts = BTreeSet::from(["valid", "invalid", "unknown"]);
     for (condition, path) in scenario.conditions() {
         let kind = scenario.kind_of(condition, KINDS, &path)?;
         let error = |field, reason: String| scenario.document.error(&below(&path, field), reason);
@@ -109,6 +111,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), YamlError> {
             (&condition.invariant, &invariants),
             (&condition.checker, &checkers),
             (&condition.step, &steps),
+            (&condition.verdict, &verdicts),
         ] {
             if let Some(name) = name.as_deref().filter(|name| !known.contains(name)) {
                 return Err(error(kind, unknown(kind, name, known.iter().copied())));

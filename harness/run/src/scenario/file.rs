@@ -144,6 +144,7 @@ mapping! {
         invariant: Option<String>,
         checker: Option<String>,
         signature: Option<String>,
+        verdict: Option<String>,
         log: Option<String>,
         step: Option<String>,
         all: Vec<Condition>,

@@ -300,6 +300,14 @@ impl StoredTry<'_> {
                 Some(own) => (Truth::True, format!("signature {own}")),
                 None => (Truth::False, format!("no signature {id}")),
             }
+        } else if let Some(wanted) = &condition.verdict {
+            let verdict = self.verdict.map_or(Verdict::Unknown, |file| file.verdict);
+            let truth = match verdict {
+                _ if verdict.as_str() == wanted => Truth::True,
+                Verdict::Unknown => Truth::Undecided,
+                _ => Truth::False,
+            };
+            (truth, format!("the run is {}", verdict.as_str()))
         } else if let Some(inner) = &condition.not {
             match self.evaluate(inner) {
                 (Truth::True, why) => (Truth::False, why),
