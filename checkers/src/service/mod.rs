@@ -40,6 +40,8 @@ const CUT_OFF_LEADER: &str = "cut-off-leader";
 const MS: u64 = 1_000_000;
 /// After this long without an operation the load is taken to be off.
 const IDLE_NS: u64 = 3_000 * MS;
+/// An operation counts for this long at most: its client may be waiting for a leader that has been replaced.
+const WAIT_NS: u64 = 5_000 * MS;
 /// A fault can cause an election this long after its heal.
 const AFTERMATH_NS: u64 = 5_000 * MS;
 const MINUTE_NS: u64 = 60_000 * MS;
@@ -134,8 +136,8 @@ fn longest_outage(timeline: &Timeline<'_>, operations: &[&Operation]) -> Option<
             continue;
         }
         for (from_ns, until_ns, nodes) in timeline.healthy_spans(gap[0], gap[1]) {
-            let [first, last] =
-                [from_ns, until_ns].map(|ns| operations.partition_point(|one| one.invoked_ns < ns));
+            let [first, last] = [from_ns.saturating_sub(WAIT_NS), until_ns]
+                .map(|ns| operations.partition_point(|one| one.invoked_ns < ns));
             let (mut first_write, mut busy_until_ns) = (None, 0_u64);
             for &operation in operations[first..last]
                 .iter()
@@ -145,26 +147,30 @@ fn longest_outage(timeline: &Timeline<'_>, operations: &[&Operation]) -> Option<
                     first_write = None;
                 }
                 busy_until_ns = busy_until_ns.max(end_ns(operation));
-                if !needs_commit(operation) {
+                // A client that hangs in a read cannot try its next write.
+                if end_ns(operation) <= from_ns
+                    || !(needs_commit(operation) || operation.outcome == Outcome::Info)
+                {
                     continue;
                 }
                 let first = *first_write.get_or_insert(operation);
-                // A client with a long timeout may wait for a leader that has been replaced.
+                let start_ns = first.invoked_ns.max(from_ns);
                 let end_ns = end_ns(operation)
                     .min(until_ns)
-                    .min(operation.invoked_ns.saturating_add(AFTERMATH_NS));
-                if end_ns.saturating_sub(first.invoked_ns) > known_ns {
-                    known_ns = end_ns - first.invoked_ns;
+                    .min(operation.invoked_ns.saturating_add(WAIT_NS));
+                if end_ns.saturating_sub(start_ns) > known_ns && needs_commit(operation) {
+                    known_ns = end_ns - start_ns;
                     let story = format!(
                         "No write was acknowledged for {} from {} on, although a majority of the voters among {} was connected and untouched.",
                         seconds(known_ns),
-                        seconds(first.invoked_ns),
+                        seconds(start_ns),
                         nodes.join(", ")
                     );
                     let mut shown = vec![first, operation];
                     shown.dedup_by_key(|write| write.index);
                     let title = "A healthy majority accepted no write.";
                     longest = Some(Witness {
+                        start_ns,
                         end_ns,
                         ..words::witness(NO_WRITE, title, story, &shown, &[operation.index])
                     });
@@ -314,7 +320,8 @@ impl Checker for ServiceBounds {
                             fault.asked_ns.unwrap_or(u64::MAX)..fault.healed_ns.unwrap_or(u64::MAX);
                         active.contains(&middle_ns) && fault.nodes.iter().any(|node| node == leader)
                     });
-                    facts.detail = fault.map(|fault| format!("{} of the leader", fault.kind));
+                    facts.detail =
+                        fault.map(|fault| format!("no write during {} of the leader", fault.kind));
                     witness.nodes = vec![leader.to_owned()];
                 }
                 result.add_witness(witness, facts);

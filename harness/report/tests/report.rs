@@ -448,6 +448,19 @@ fn an_empty_run_is_unknown_and_still_a_report() -> Result<(), RenderError> {
 }
 
 #[test]
+fn usage_has_a_line_for_each_process_and_a_panel_only_if_it_was_measured() {
+    let mut run = synthetic::valid();
+    let samples = [(1, 7), (2, 7), (3, 8)].map(
+        |(at_ns, pid)| serde_json::json!({"at_ns": at_ns, "pid": pid, "descriptors": 10 * at_ns}),
+    );
+    run.meta.workload_options["observed"] = serde_json::json!({"usage": {"<n1>": samples}});
+    let page = page(&run);
+    // The third is in the legend.
+    assert_eq!(page.matches("class=\"usage hue-0\"").count(), 3);
+    assert!(page.contains("&lt;n1&gt;: 10 to 30") && !page.contains("panel-memory"));
+}
+
+#[test]
 #[ignore = "needs --full"]
 fn a_million_operations_are_under_five_megabytes_and_witnesses_stay_exact() {
     let run = synthetic::large();

@@ -40,6 +40,8 @@ fn invalid_values_are_rejected_with_their_field() {
         "rate: -1",
         "rate: .inf",
         "interval: 1/",
+        "service-bounds: no-write=soon",
+        "service-bounds: elections=3",
         "plant: stale-read",
         "reads: log",
         "allow-negative: true",

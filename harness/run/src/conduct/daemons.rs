@@ -98,13 +98,15 @@ impl DaemonWatcher {
         let Some(program) = self.system.capabilities().program else {
             return;
         };
-        let (mut kept_one_in, mut tries, mut last_try_ns, mut left_down) = (1, 0, 0, None);
+        let (mut kept_one_in, mut tries, mut last_try_ns, mut left_down) = (2, 0, 0, None);
         for round in 0_u64.. {
             let is_last = timeout(INTERVAL, stop.reached(CancelLevel::Stop))
                 .await
                 .is_ok();
             let pid = program.newest_process(&self.node).await.ok().flatten();
-            match self.measure(pid.filter(|_| pid != left_down)).await {
+            let is_due = is_last || round % kept_one_in == 0;
+            let is_skipped = pid == left_down || !is_due && self.exists(pid).await;
+            match self.measure(pid.filter(|_| !is_skipped)).await {
                 Some(usage) if usage.memory_kib == Some(0) => {
                     if usage.at_ns - last_try_ns > length::ns(STABLE) {
                         tries = 0;
@@ -115,7 +117,7 @@ impl DaemonWatcher {
                         (tries, last_try_ns) = (tries + 1, usage.at_ns);
                     }
                 }
-                Some(usage) if is_last || round % kept_one_in == 0 => {
+                Some(usage) if is_due => {
                     let mut observed = self.observed.locked();
                     let samples = observed
                         .usage
@@ -148,6 +150,16 @@ impl DaemonWatcher {
         active.any(|fault| {
             !fault.kind.needs.traffic && fault.nodes.contains(&self.node.name.to_string())
         })
+    }
+
+    /// Far cheaper than a measurement.
+    async fn exists(&self, pid: Option<u32>) -> bool {
+        let path = format!("/proc/{}/stat", pid.unwrap_or(0));
+        self.node
+            .transport
+            .read_file(path.as_ref(), 0, 1)
+            .await
+            .is_ok()
     }
 
     /// A process that has ended has no memory.

@@ -32,10 +32,12 @@ impl ActiveRun<'_> {
         tasks.spawn(async move {
             loop {
                 let asked_ns = clock.now_ns();
-                let leader = cluster
-                    .leader(&nodes)
-                    .await
-                    .map(|node| node.name.to_string());
+                let mut named = cluster.leader(&nodes).await;
+                // A follower names a leader that has stepped down until its own timer ends.
+                if let Some(node) = &named {
+                    named = cluster.leader(std::slice::from_ref(node)).await;
+                }
+                let leader = named.map(|node| node.name.to_string());
                 shown.locked().clone_from(&leader);
                 if leader.is_some() || clock.now_ns() - asked_ns < length::ns(PROMPT) {
                     let leaders = &mut observed.locked().leaders;

@@ -66,6 +66,28 @@ fn a_member_that_lacks_data_for_good_is_named() {
 }
 
 #[test]
+#[ignore = "needs --full"]
+fn a_daemon_that_exits_is_reported_and_started_again_up_to_a_limit() {
+    const ABORTS: &str = r#"
+title: n2 aborts once, and n3 twice
+options: {nodes: 3, workload: bank, rate: 10, restarts: 1, recovery-timeout: 10s}
+steps:
+  - {shell: &abort "read -r pid _ </srv/harness/dqlite/pid; kill -ABRT $pid", via: n2+n3}
+  - wait: 1s
+  - {check: write, via: n3, within: 60s}
+  - {shell: *abort, via: n3}
+reproduced: [checker: crashes]
+"#;
+    let folder = Folder::new();
+    expect_code(&run_scenario(&folder, ABORTS, &[]), 1);
+    let verdict = folder.json("verdict.json");
+    assert_eq!(checker(&verdict, "crashes")["figures"]["crash_count"], 3);
+    assert_eq!(checker(&verdict, "lost-writes")["verdict"], "valid");
+    let options = &folder.json("meta.json")["workload_options"];
+    assert_eq!(options["not_running_at_end"], serde_json::json!(["n3"]));
+}
+
+#[test]
 fn without_the_ledger_a_kill_is_no_crash() {
     let folder = Folder::new();
     let options =
