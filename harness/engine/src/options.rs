@@ -153,7 +153,7 @@ impl RunConfig {
 
     /// Appends how to add nodes to an error about too few of them.
     fn with_remedy(&self, problem: String, lab: Option<&LabSpec>) -> String {
-        if !problem.starts_with("nodes:") {
+        if !matches!(Failure::usage(&problem).option(), Some(("nodes", _))) {
             return problem;
         }
         let more = match (&self.lab, lab) {
