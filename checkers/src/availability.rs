@@ -41,6 +41,9 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 /// The `f` of the write attempts.
 pub const F: &str = "availability";
+/// The field of `workload_options` with start and end of each step that may interrupt the service without a fault,
+/// such as a transfer of leadership.
+pub const INTERVENTIONS: &str = "interventions_ns";
 /// Default of the option `recovery_timeout_ms`.
 pub const RECOVERY_TIMEOUT_MS: u64 = 60_000;
 

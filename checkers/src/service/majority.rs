@@ -54,7 +54,9 @@ fn has_group(touched: &[Touched<'_>], node: &str, nodes: &[&str], count: usize) 
 impl<'a> Timeline<'a> {
     pub fn of(input: &CheckInput<'a>) -> Self {
         let (meta, observed) = (input.meta, Observed::of(&input.meta.workload_options));
-        let steps = shell::steps_ns(meta).into_iter();
+        let asked = meta.workload_options[crate::availability::INTERVENTIONS].clone();
+        let asked: Vec<(u64, u64)> = serde_json::from_value(asked).unwrap_or_default();
+        let steps = shell::steps_ns(meta).into_iter().chain(asked);
         let mut touches =
             Vec::from_iter(steps.map(|(start_ns, end_ns)| (start_ns, end_ns, Touched::All)));
         for fault in input.faults {

@@ -77,7 +77,7 @@ fn simulate(seed: u64, bug: Option<usize>) -> SimulatedRun {
     let cut = fault("n1", &["n2", "n3"]);
     let is_idle = (symptom, excuse) == (0, Some(0));
     run.faults = match (symptom, excuse) {
-        (_, None) | (0, Some(0)) => vec![cut],
+        (_, None) | (0 | 1, Some(0)) => vec![cut],
         (2, _) => vec![fault("n1", &["n2"])],
         (_, Some(1)) => vec![cut, fault("n3", &["n2"])],
         _ => vec![cut, fault("n3", &[])],
@@ -104,6 +104,13 @@ fn simulate(seed: u64, bug: Option<usize>) -> SimulatedRun {
         }
     }
     run.meta.workload_options = json!({ observed::OPTION: {"leaders": leaders} });
+    if (symptom, excuse) == (1, Some(0)) {
+        let transfers = leaders[1..]
+            .iter()
+            .map(|(at_ns, _)| [at_ns - SECOND, *at_ns]);
+        run.meta.workload_options[crate::availability::INTERVENTIONS] =
+            json!(Vec::from_iter(transfers));
+    }
     run
 }
 

@@ -4,6 +4,7 @@ mod settings;
 
 use std::sync::Arc;
 
+use harness_checkers::availability::INTERVENTIONS;
 use harness_core::{generator::Combine, length, membership::shell};
 use harness_workloads::workload::membership::data;
 use tokio::time::{Instant, timeout};
@@ -78,6 +79,13 @@ impl ActiveRun<'_> {
         let shell_steps = script.shell_steps_ns(&log);
         if !shell_steps.is_empty() {
             self.record_fact(shell::OPTION, serde_json::json!(shell_steps));
+        }
+        if !log.interventions.is_empty() {
+            let times = log
+                .interventions
+                .iter()
+                .map(|step| vec![step.start_ns, step.end_ns]);
+            self.record_fact(INTERVENTIONS, times.collect());
         }
         log.write(&self.setup.folder)?;
         loaded
