@@ -44,9 +44,9 @@ pub struct Reached {
     /// Only counted: nearly every run has a new one.
     pub states: BTreeMap<String, u64>,
     pub functions: BTreeMap<String, u64>,
-    /// Only in older files, whose states have other digests.
+    /// Only in older files.
     #[serde(default, skip_serializing)]
-    pub lines: Option<IgnoredAny>,
+    _lines: IgnoredAny,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -79,9 +79,6 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
         state = SearchState::carried(SearchState::read(file, &state.knowledge.system)?.knowledge);
         state.knowledge.carry_over();
     }
-    if state.knowledge.reached.lines.take().is_some() {
-        state.knowledge.reached.states.clear();
-    }
     vocabulary
         .settings
         .retain(|it| !state.broken_settings.contains(&it.label));

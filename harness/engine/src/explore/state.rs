@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
+use harness_checkers::raft::SITUATIONS;
 use harness_core::verdict::VerdictFile;
 use harness_report::campaign::exploration::{
     Curve, ExplorationResult, FindingSummary, RunKind, Situation, Spending,
@@ -21,19 +22,6 @@ use crate::{
     failure::Failure,
 };
 
-const SITUATIONS: [(&str, &str); 5] = [
-    ("cut_off_write_count", "a write to a cut-off leader"),
-    ("truncation_count", "a truncation"),
-    (
-        "truncation_during_snapshot_count",
-        "a truncation during a snapshot",
-    ),
-    ("installed_snapshot_count", "an installed snapshot"),
-    (
-        "election_with_uncommitted_configuration_count",
-        "an election with an uncommitted configuration",
-    ),
-];
 const MAX_FINDINGS: usize = 200;
 const MAX_NOTES: usize = 20;
 const MAX_FILE_BYTES: u64 = 64 << 20;
