@@ -428,9 +428,8 @@ fn witness(violation: &BadBalances<'_>, title: &str, operations: &[Operation]) -
     let read = violation.read;
     let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
     let story = format!(
-        "Process {}{} read the accounts from {} to {}: {}.",
-        read.process,
-        words::on_node(read),
+        "Process {} read the accounts from {} to {}: {}.",
+        words::process(read),
         clock.at(read.invoked_ns),
         clock.at(end_ns(read)),
         violation.text

@@ -92,116 +92,109 @@ impl Checker for Counter {
             ("decrement", ValueRole::Argument(ValueShape::Amount)),
             ("read", ValueRole::Returns(ValueShape::Integer)),
         ];
-        keyed::judge(self.name(), input, budget, &roles, |input, budget| {
-            self.check_one(input, budget)
-        })
+        keyed::judge(self.name(), input, budget, &roles, check_one)
     }
 }
 
-impl Counter {
-    fn check_one(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let operations = &input.history.operations;
-        let mut steps: Vec<(u64, CounterEvent<'_>)> = Vec::new();
-        let (mut reads, mut adds, mut read_attempted) = (0, 0_u64, false);
-        let mut malformed: Vec<&Operation> = Vec::new();
-        for operation in operations {
-            let begin = operation.index;
-            let ok = operation.outcome == Outcome::Ok;
-            if &*operation.f == "read" {
-                read_attempted = true;
-                let seen = words::whole(&operation.output.read());
-                match (seen, operation.completed_index) {
-                    _ if !ok => {}
-                    (Some(seen), Some(end)) => {
-                        steps.push((begin, CounterEvent::ReadBegins(reads)));
-                        steps.push((end, CounterEvent::ReadEnds(reads, operation, seen)));
-                        reads += 1;
-                    }
-                    _ => malformed.push(operation),
+fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+    let operations = &input.history.operations;
+    let mut steps: Vec<(u64, CounterEvent<'_>)> = Vec::new();
+    let (mut reads, mut adds, mut read_attempted) = (0, 0_u64, false);
+    let mut malformed: Vec<&Operation> = Vec::new();
+    for operation in operations {
+        let begin = operation.index;
+        let ok = operation.outcome == Outcome::Ok;
+        if &*operation.f == "read" {
+            read_attempted = true;
+            let seen = words::whole(&operation.output.read());
+            match (seen, operation.completed_index) {
+                _ if !ok => {}
+                (Some(seen), Some(end)) => {
+                    steps.push((begin, CounterEvent::ReadBegins(reads)));
+                    steps.push((end, CounterEvent::ReadEnds(reads, operation, seen)));
+                    reads += 1;
                 }
-            } else if let Some(amount) = amount(operation) {
-                let Some(amount) = amount else {
-                    if operation.outcome == Outcome::Fail {
-                        continue;
-                    }
-                    let why = format!(
-                        "operation {} changes the counter by {}, which is not a whole number: any sum may be right",
-                        operation.index,
-                        words::show(&operation.input)
-                    );
-                    let mut result = CheckResult::unknown(self.name(), &*why);
-                    result.note("unreadable", Severity::Error, why);
-                    return result;
-                };
-                adds += u64::from(ok);
-                if operation.outcome != Outcome::Fail {
-                    steps.push((begin, CounterEvent::AddInvoked(amount)));
+                _ => malformed.push(operation),
+            }
+        } else if let Some(amount) = amount(operation) {
+            let Some(amount) = amount else {
+                if operation.outcome == Outcome::Fail {
+                    continue;
                 }
-                if let Some(end) = operation.completed_index.filter(|_| ok) {
-                    steps.push((end, CounterEvent::AddAcknowledged(amount)));
-                }
+                let why = format!(
+                    "operation {} changes the counter by {}, which is not a whole number: any sum may be right",
+                    operation.index,
+                    words::show(&operation.input)
+                );
+                let mut result = CheckResult::unknown(CHECKER.name, &*why);
+                result.note("unreadable", Severity::Error, why);
+                return result;
+            };
+            adds += u64::from(ok);
+            if operation.outcome != Outcome::Fail {
+                steps.push((begin, CounterEvent::AddInvoked(amount)));
+            }
+            if let Some(end) = operation.completed_index.filter(|_| ok) {
+                steps.push((end, CounterEvent::AddAcknowledged(amount)));
             }
         }
-        if let Err(limit) =
-            budget.spend((steps.len() * size_of::<(u64, CounterEvent<'_>)>()) as u64)
-        {
-            return CheckResult::unknown(self.name(), format!("{limit} while collecting reads"));
-        }
-        steps.sort_by_key(|(index, _)| *index);
-        let (violations, largest) = walk(steps, reads);
-        let shown = words::plural(reads, "read", "reads");
-        let (verdict, summary) = if !violations.is_empty() {
-            (
-                Verdict::Invalid,
-                format!(
-                    "{} of {shown} out of bounds",
-                    words::count(violations.len() as u64)
-                ),
-            )
-        } else if reads == 0 && adds > 0 && !read_attempted {
-            (
-                Verdict::Valid,
-                "no read was attempted, so the adds were not checked".to_owned(),
-            )
-        } else if reads == 0 {
-            (Verdict::Unknown, "no read succeeded".to_owned())
-        } else {
-            (Verdict::Valid, format!("{shown} within bounds"))
-        };
-        let mut result = CheckResult::new(self.name(), verdict, summary);
-        result.looked_at = reads as u64 + adds;
-        for (read, seen, bounds) in &violations {
-            let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
-            let story = format!(
-                "Process {}{} read {seen} between {} and {}; what was added allows {} to {}.",
-                read.process,
-                words::on_node(read),
-                clock.at(read.invoked_ns),
-                clock.at(end_ns(read)),
-                bounds.low,
-                bounds.high
-            );
-            let title = "A read of the counter is out of bounds.";
-            words::add_anomaly(&mut result, "out-of-bounds", title, story, &[read]);
-        }
-        if !read_attempted {
-            result.note(
-                "no-read",
-                Severity::Warning,
-                "no read was attempted, so a wrong sum could not be detected",
-            );
-        }
-        if let Some(first) = malformed.first() {
-            words::unreadable(&mut result, malformed.len(), first, "a whole number");
-        } else if result.verdict == Verdict::Unknown {
-            words::nothing_judged(&mut result, input.history);
-        }
-        result.set_figure("read_count", reads);
-        result.set_figure("add_count", adds);
-        result.set_figure("out_of_bounds_count", violations.len());
-        result.set_figure("largest_span", u64::try_from(largest).unwrap_or(u64::MAX));
-        words::finish(result)
     }
+    if let Err(limit) = budget.spend((steps.len() * size_of::<(u64, CounterEvent<'_>)>()) as u64) {
+        return CheckResult::unknown(CHECKER.name, format!("{limit} while collecting reads"));
+    }
+    steps.sort_by_key(|(index, _)| *index);
+    let (violations, largest) = walk(steps, reads);
+    let shown = words::plural(reads, "read", "reads");
+    let (verdict, summary) = if !violations.is_empty() {
+        (
+            Verdict::Invalid,
+            format!(
+                "{} of {shown} out of bounds",
+                words::count(violations.len() as u64)
+            ),
+        )
+    } else if reads == 0 && adds > 0 && !read_attempted {
+        (
+            Verdict::Valid,
+            "no read was attempted, so the adds were not checked".to_owned(),
+        )
+    } else if reads == 0 {
+        (Verdict::Unknown, "no read succeeded".to_owned())
+    } else {
+        (Verdict::Valid, format!("{shown} within bounds"))
+    };
+    let mut result = CheckResult::new(CHECKER.name, verdict, summary);
+    result.looked_at = reads as u64 + adds;
+    for (read, seen, bounds) in &violations {
+        let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
+        let story = format!(
+            "Process {} read {seen} between {} and {}; what was added allows {} to {}.",
+            words::process(read),
+            clock.at(read.invoked_ns),
+            clock.at(end_ns(read)),
+            bounds.low,
+            bounds.high
+        );
+        let title = "A read of the counter is out of bounds.";
+        words::add_anomaly(&mut result, "out-of-bounds", title, story, &[read]);
+    }
+    if !read_attempted {
+        result.note(
+            "no-read",
+            Severity::Warning,
+            "no read was attempted, so a wrong sum could not be detected",
+        );
+    }
+    if let Some(first) = malformed.first() {
+        words::unreadable(&mut result, malformed.len(), first, "a whole number");
+    } else if result.verdict == Verdict::Unknown {
+        words::nothing_judged(&mut result, input.history);
+    }
+    result.set_figure("read_count", reads);
+    result.set_figure("add_count", adds);
+    result.set_figure("out_of_bounds_count", violations.len());
+    result.set_figure("largest_span", u64::try_from(largest).unwrap_or(u64::MAX));
+    words::finish(result)
 }
 
 /// Reads out of bounds, and the largest distance between bounds.

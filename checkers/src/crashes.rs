@@ -212,9 +212,7 @@ impl Checker for Crashes {
                     let text = format!(
                         "{name} exited with code {code} after {cause}; a system may refuse such a file"
                     );
-                    result
-                        .notes
-                        .push(words::note(damage::REFUSED, Severity::Warning, text));
+                    result.note(damage::REFUSED, Severity::Warning, text);
                 } else if let Some((kind, text)) = crash(&node.name, exit) {
                     let mut facts = WitnessFacts::default();
                     facts.pid = Some(exit.pid);
@@ -232,14 +230,14 @@ impl Checker for Crashes {
                         facts,
                     });
                 } else if !exit.expected {
-                    result.notes.push(words::note(
+                    result.note(
                         "left",
                         Severity::Warning,
                         format!(
                             "process {} on {} exited unexpectedly with code 0",
                             exit.pid, node.name
                         ),
-                    ));
+                    );
                 }
             }
             for path in &node.core_dumps {
@@ -271,7 +269,7 @@ impl Checker for Crashes {
                 "the exit status of processes on {node} was not read: {}",
                 words::excerpt(why.as_bytes())
             );
-            result.notes.push(words::note("not-read", severity, text));
+            result.note("not-read", severity, text);
         }
         let lost = cores_lost(input, &unread);
         for (why, nodes) in &lost {
@@ -279,9 +277,7 @@ impl Checker for Crashes {
                 "a core dump on {} would have been lost: {why}",
                 nodes.join(", ")
             );
-            result
-                .notes
-                .push(words::note(CORES_LOST, Severity::Warning, text));
+            result.note(CORES_LOST, Severity::Warning, text);
         }
         let blind: usize = lost.values().map(Vec::len).sum();
         (result.verdict, result.summary) = if let Some(CrashEvidence { text, .. }) = found.first() {
@@ -326,9 +322,7 @@ impl Checker for Crashes {
             let CrashEvidence {
                 node, kind, text, ..
             } = found;
-            result
-                .notes
-                .push(words::note(kind, Severity::Error, text.clone()));
+            result.note(kind, Severity::Error, text.clone());
             let title = if kind == CORE_DUMP {
                 format!("{node} left a core dump.")
             } else {
@@ -351,19 +345,13 @@ impl Checker for Crashes {
                 "{node} had exited, and was started again at {}",
                 words::seconds(at_ns)
             );
-            result
-                .notes
-                .push(words::note("started-again", Severity::Info, text));
+            result.note("started-again", Severity::Info, text);
         }
         result.looked_at = exits as u64;
-        for (name, value) in [
-            ("exit_count", json!(exits)),
-            ("crash_count", json!(crashes)),
-            ("core_dump_count", json!(cores)),
-            ("nodes_where_cores_are_lost", json!(blind)),
-        ] {
-            result.figures.insert(name.to_owned(), value);
-        }
+        result.set_figure("exit_count", exits);
+        result.set_figure("crash_count", crashes);
+        result.set_figure("core_dump_count", cores);
+        result.set_figure("nodes_where_cores_are_lost", blind);
         words::finish(result)
     }
 }

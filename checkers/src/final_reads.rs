@@ -73,15 +73,11 @@ impl Checker for MembersAgree {
             return CheckResult::new(NAME, Verdict::NotApplicable, summary);
         };
         let requests = last_tries(input);
-        let mut result = CheckResult::new(NAME, Verdict::Unknown, "");
+        let mut result = CheckResult::unknown(NAME, "");
         let (mut unread, mut differing) = (BTreeSet::new(), 0);
         for tries in requests.values() {
             if let Err(limit) = budget.spend(0) {
-                return CheckResult::new(
-                    NAME,
-                    Verdict::Unknown,
-                    format!("{limit} while comparing"),
-                );
+                return CheckResult::unknown(NAME, format!("{limit} while comparing"));
             }
             let mut answered = Vec::new();
             for member in &members {
@@ -93,9 +89,7 @@ impl Checker for MembersAgree {
                 if let Some(error) = last.and_then(|read| read.error.as_ref()) {
                     let why = words::excerpt(error.message.as_bytes());
                     let text = format!("the last read through {member} failed: {why}");
-                    result
-                        .notes
-                        .push(words::note(NOT_READ, Severity::Error, text));
+                    result.note(NOT_READ, Severity::Error, text);
                 }
             }
             result.looked_at += answered.len() as u64;
@@ -130,9 +124,7 @@ impl Checker for MembersAgree {
                 format!("{} agree in {reads}", members.join(", ")),
             )
         };
-        result
-            .figures
-            .insert("differing_count".to_owned(), json!(differing));
+        result.set_figure("differing_count", differing);
         result.set_cause(UnknownCause::NodeUnread);
         words::finish(result)
     }
@@ -203,10 +195,7 @@ fn planted_bugs() -> Family {
         let read = |number: u64| {
             let is_odd = number % 3 == seed % 3 && (number < 3 || bug.is_some());
             let fails = is_odd && number >= 3 && bug == Some(1);
-            let error = harness_core::event::OpError {
-                kind: "no-leader".to_owned(),
-                message: "it knows no leader".to_owned(),
-            };
+            let error = harness_core::event::OpError::new("no-leader", "it knows no leader");
             let moved = u64::from(is_odd);
             Operation {
                 index: 2 * number,

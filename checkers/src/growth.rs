@@ -123,9 +123,7 @@ impl Checker for Growth {
                         words::plural(changes, "join or removal", "joins and removals"),
                         words::plural(writes, "write", "writes"),
                     );
-                    result
-                        .notes
-                        .push(words::note(NAME, Severity::Warning, text));
+                    result.note(NAME, Severity::Warning, text);
                 }
             }
             most.extend(highest.map(|grown| format!("{grown} {unit}")));

@@ -46,7 +46,6 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
 };
 
-const WITNESS_LIMIT: usize = 3;
 /// Estimated memory per hold.
 const HOLD_BYTES: usize = 64;
 
@@ -146,43 +145,28 @@ impl Checker for Lock {
                 None => "had not released it".to_owned(),
             };
             let story = format!(
-                "Process {}{} got the lock at {} and {until}; process {}{} got it at {}.",
-                one.process,
-                words::on_node(one),
+                "Process {} got the lock at {} and {until}; process {} got it at {}.",
+                words::process(one),
                 clock.at(end_ns(one)),
-                other.process,
-                words::on_node(other),
+                words::process(other),
                 clock.at(end_ns(other))
             );
             let involved: Vec<&Operation> = [Some(one), first.release, Some(other)]
                 .into_iter()
                 .flatten()
                 .collect();
-            report_violation(
-                &mut result,
-                "two-owners",
-                "Two processes held the lock at once.",
-                story,
-                &involved,
-                other,
-            );
+            let title = "Two processes held the lock at once.";
+            words::add_anomaly(&mut result, "two-owners", title, story, &involved);
         }
         for release in not_held {
             let clock = TimeFormatter::spanning([release.invoked_ns, end_ns(release)]);
             let story = format!(
-                "Process {}{} released the lock at {} successfully, although it did not hold it.",
-                release.process,
-                words::on_node(release),
+                "Process {} released the lock at {} successfully, although it did not hold it.",
+                words::process(release),
                 clock.at(end_ns(release))
             );
-            report_violation(
-                &mut result,
-                "not-owner",
-                "A process released a lock that it did not hold.",
-                story,
-                &[release],
-                release,
-            );
+            let title = "A process released a lock that it did not hold.";
+            words::add_anomaly(&mut result, "not-owner", title, story, &[release]);
         }
         result.set_figure("acquired_count", acquired);
         result.set_figure("two_owners_count", overlaps.len());
@@ -208,26 +192,6 @@ fn overlaps<'a, 'b>(
         }
     }
     found
-}
-
-fn report_violation(
-    result: &mut CheckResult,
-    kind: &str,
-    title: &str,
-    story: String,
-    operations: &[&Operation],
-    culprit: &Operation,
-) {
-    result.note(kind, Severity::Error, story.clone());
-    if result.witnesses.len() < WITNESS_LIMIT {
-        result.witnesses.push(words::witness(
-            kind,
-            title,
-            story,
-            operations,
-            &[culprit.index],
-        ));
-    }
 }
 
 fn planted_bugs() -> Family {

@@ -325,12 +325,10 @@ impl Checker for LongFork {
         {
             let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
             let story = format!(
-                "Process {}{} read by {} that key {missed} was written and key {had} not; process {}{} read by {} that key {had} was written and key {missed} not. So neither write was first.",
-                one.process,
-                words::on_node(one),
+                "Process {} read by {} that key {missed} was written and key {had} not; process {} read by {} that key {had} was written and key {missed} not. So neither write was first.",
+                words::process(one),
                 clock.at(end_ns(one)),
-                other.process,
-                words::on_node(other),
+                words::process(other),
                 clock.at(end_ns(other))
             );
             result.note("long-fork", Severity::Error, story.clone());

@@ -212,16 +212,11 @@ impl Checker for Stats {
             })
             .collect::<serde_json::Map<_, _>>()
             .into();
-        result.figures = [
-            ("total", total.json()),
-            ("by_f", kinds),
-            ("errors", rows.into()),
-            ("latency", latencies(operations.iter())),
-            ("latency_by_f", latency_by_f),
-        ]
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect();
+        result.set_figure("total", total.json());
+        result.set_figure("by_f", kinds);
+        result.set_figure("errors", rows);
+        result.set_figure("latency", latencies(operations.iter()));
+        result.set_figure("latency_by_f", latency_by_f);
         result.set_cause(cause);
         words::finish(result)
     }

@@ -246,44 +246,24 @@ impl TotalQueue {
             0
         };
         let broken = lost + duplicated.len() + unexpected.len() > 0;
+        let elements = words::plural(
+            acknowledged,
+            "acknowledged element",
+            "acknowledged elements",
+        );
         let (verdict, summary) = if broken {
-            let parts: Vec<String> = [
+            let found = words::tally(&[
                 (lost, "lost"),
                 (duplicated.len(), "duplicated"),
                 (unexpected.len(), "unexpected"),
-            ]
-            .into_iter()
-            .filter(|(number, _)| *number > 0)
-            .map(|(number, word)| format!("{} {word}", words::count(number as u64)))
-            .collect();
-            (
-                Verdict::Invalid,
-                format!(
-                    "{} of {}",
-                    parts.join(", "),
-                    words::plural(
-                        acknowledged,
-                        "acknowledged element",
-                        "acknowledged elements"
-                    )
-                ),
-            )
+            ]);
+            (Verdict::Invalid, format!("{found} of {elements}"))
         } else if acknowledged == 0 {
             (Verdict::Unknown, "no enqueue was acknowledged".to_owned())
         } else if !drained {
             (Verdict::Unknown, "no operation found the queue empty after the last acknowledged enqueue: a loss could not be seen".to_owned())
         } else {
-            (
-                Verdict::Valid,
-                format!(
-                    "{} came out",
-                    words::plural(
-                        acknowledged,
-                        "acknowledged element",
-                        "acknowledged elements"
-                    )
-                ),
-            )
+            (Verdict::Valid, format!("{elements} came out"))
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = (acknowledged + analysis.dequeues) as u64;
@@ -365,21 +345,16 @@ fn report_violation(
 ) {
     let clock = TimeFormatter::spanning([culprit.invoked_ns, end_ns(culprit)]);
     let story = format!(
-        "Between {} and {} process {}{} {action}.",
+        "Between {} and {} process {} {action}.",
         clock.at(culprit.invoked_ns),
         clock.at(end_ns(culprit)),
-        culprit.process,
-        words::on_node(culprit)
+        words::process(culprit)
     );
     result.note(kind, Severity::Error, story.clone());
     let operations: Vec<&Operation> = others.iter().copied().chain([culprit]).collect();
-    result.witnesses.push(words::witness(
-        kind,
-        title,
-        story,
-        &operations,
-        &[culprit.index],
-    ));
+    result
+        .witnesses
+        .push(words::blame_last(kind, title, story, &operations));
 }
 
 fn planted_bugs() -> Family {

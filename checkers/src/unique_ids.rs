@@ -82,13 +82,9 @@ impl Checker for UniqueIds {
         }
         let acknowledged = given.len();
         for operation in given {
-            match first.entry(&operation.output) {
-                std::collections::hash_map::Entry::Occupied(known) => {
-                    twice.push((known.get(), operation))
-                }
-                std::collections::hash_map::Entry::Vacant(free) => {
-                    free.insert(operation);
-                }
+            let known = *first.entry(&operation.output).or_insert(operation);
+            if !std::ptr::eq(known, operation) {
+                twice.push((known, operation));
             }
         }
         let shown = words::plural(acknowledged, "identifier", "identifiers");
@@ -116,13 +112,11 @@ impl Checker for UniqueIds {
         for (one, other) in &twice {
             let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
             let story = format!(
-                "Process {}{} was given {} at {}; process {}{} was given it again at {}.",
-                one.process,
-                words::on_node(one),
+                "Process {} was given {} at {}; process {} was given it again at {}.",
+                words::process(one),
                 words::show(&one.output),
                 clock.at(end_ns(one)),
-                other.process,
-                words::on_node(other),
+                words::process(other),
                 clock.at(end_ns(other))
             );
             let title = "An identifier was handed out twice.";

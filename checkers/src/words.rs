@@ -103,12 +103,23 @@ pub(crate) fn plural(number: usize, one: &str, many: &str) -> String {
     }
 }
 
+/// `2 lost, 1 stale`, without the kinds that did not occur.
+pub(crate) fn tally(kinds: &[(usize, &str)]) -> String {
+    let found = kinds.iter().filter(|(number, _)| *number > 0);
+    list(found.map(|(number, kind)| format!("{} {kind}", count(*number))))
+}
+
 /// The first few items, with commas between them.
 pub(crate) fn list(mut items: impl Iterator<Item = String>) -> String {
     const LISTED: usize = 10;
     let mut listed: Vec<String> = items.by_ref().take(LISTED).collect();
     listed.extend(items.next().map(|_| "…".to_owned()));
     listed.join(", ")
+}
+
+/// `3 on n1`, or `3` for a process without a node.
+pub(crate) fn process(operation: &Operation) -> String {
+    format!("{}{}", operation.process, on_node(operation))
 }
 
 /// ` on n3` or nothing.
@@ -253,7 +264,7 @@ pub(crate) fn finish(mut result: CheckResult) -> CheckResult {
 /// Witnesses that [`add_anomaly`] keeps.
 const ANOMALIES_SHOWN: usize = 3;
 
-/// Notes an anomaly, and gives the first few a witness. The last of the operations is the culprit.
+/// Notes an anomaly, and gives the first few a witness.
 pub(crate) fn add_anomaly(
     result: &mut CheckResult,
     kind: &str,
@@ -263,10 +274,15 @@ pub(crate) fn add_anomaly(
 ) {
     result.note(kind, Severity::Error, &*story);
     if result.witnesses.len() < ANOMALIES_SHOWN {
-        let culprit = operations.last().map(|last| last.index);
-        let shown = witness(kind, title, story, operations, culprit.as_slice());
+        let shown = blame_last(kind, title, story, operations);
         result.witnesses.push(shown);
     }
+}
+
+/// A [`witness`] whose culprit is the last of the operations.
+pub(crate) fn blame_last(kind: &str, title: &str, story: String, all: &[&Operation]) -> Witness {
+    let culprit = all.last().map(|last| last.index);
+    witness(kind, title, story, all, culprit.as_slice())
 }
 
 /// Builds a witness whose nodes and time span are those of the operations.

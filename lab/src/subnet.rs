@@ -158,10 +158,8 @@ pub(crate) struct Route {
     /// Such as `10.0.0.0/8` or `default`.
     pub dst: String,
     /// The interface, if it has one.
-    #[serde(default)]
     pub dev: Option<String>,
     /// The routing protocol, which identifies the route's owner.
-    #[serde(default)]
     pub protocol: Option<String>,
     /// `blackhole`, `local`, …; nothing for an ordinary one.
     #[serde(default, rename = "type")]

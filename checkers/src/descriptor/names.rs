@@ -7,10 +7,7 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::{History, Outcome},
-    membership::{
-        self,
-        procedure::{INSPECT, Procedure},
-    },
+    membership::{self, procedure::INSPECT},
     meta::Meta,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -22,16 +19,9 @@ use crate::{
     words,
 };
 
-/// What a run records beside its data operations and procedures.
-const OF_THE_HARNESS: [&str; 14] = [
-    membership::JOIN,
-    membership::REMOVE,
+/// What a run records beside its data operations, joins, removes and procedures.
+const OF_THE_HARNESS: [&str; 6] = [
     membership::LIST,
-    membership::CANARY_JOIN,
-    membership::CANARY_REMOVE,
-    membership::RETRY_JOIN,
-    membership::RETRY_UNWIPED,
-    membership::RETRY_REMOVE,
     membership::REMOVED_PROBE,
     membership::WRITE_PROBE,
     INSPECT,
@@ -67,7 +57,7 @@ impl UnknownNames {
         // A run's history may be checked as a file. In other histories, `remove` or `list` concern the data.
         let marks = [membership::WRITE_PROBE, membership::JOIN];
         let is_ours = is_run || marks.iter().any(|f| self.0.contains_key(*f));
-        let is_own = |f: &str| OF_THE_HARNESS.contains(&f) || Procedure::from_word(f).is_some();
+        let is_own = |f: &str| OF_THE_HARNESS.contains(&f) || membership::is_change_or_procedure(f);
         self.0
             .retain(|f, count| *count > 0 && !(is_ours && is_own(f)));
         let quoted = |f: &str| words::show(&f.into());
@@ -173,7 +163,7 @@ impl Checker for Renamed {
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         if let Err(limit) = budget.spend(size_of_val(&input.history.operations[..]) as u64) {
             let summary = format!("{limit} while renaming operations");
-            return CheckResult::new(self.name(), Verdict::Unknown, summary);
+            return CheckResult::unknown(self.name(), summary);
         }
         let history = &self.renaming.apply(input.history);
         self.checker

@@ -142,20 +142,12 @@ impl Checker for Faults {
         result.notes.extend(met::warnings(input));
         result.looked_at = faults.len() as u64;
         let of = |what: fn(&FaultRecord) -> bool| faults.iter().filter(|fault| what(fault)).count();
-        result.figures = [
-            ("fault_count", json!(faults.len())),
-            ("counted", json!(counted)),
-            (
-                "observed_count",
-                json!(of(|fault| fault.observed_ns.is_some())),
-            ),
-            ("healed_count", json!(of(|fault| fault.healed_ns.is_some()))),
-            ("self_healed_count", json!(of(|fault| fault.self_healed))),
-            ("open_count", json!(of(FaultRecord::needs_heal))),
-        ]
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect();
+        result.set_figure("fault_count", faults.len());
+        result.set_figure("counted", counted);
+        result.set_figure("observed_count", of(|fault| fault.observed_ns.is_some()));
+        result.set_figure("healed_count", of(|fault| fault.healed_ns.is_some()));
+        result.set_figure("self_healed_count", of(|fault| fault.self_healed));
+        result.set_figure("open_count", of(FaultRecord::needs_heal));
         if of(FaultRecord::never_fired) > 0 {
             result.set_cause(UnknownCause::TriggerNeverFired);
         } else if of(|fault| fault.asked_ns.is_some() && fault.observed_ns.is_none()) > 0 {

@@ -176,9 +176,8 @@ impl LinearExplainer<'_> {
             .collect();
         let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns(operation)]);
         let action = format!(
-            "Process {}{} {} at {}",
-            operation.process,
-            words::on_node(operation),
+            "Process {} {} at {}",
+            words::process(operation),
             self.describe(culprit),
             clock.at(end_ns(operation))
         );
@@ -197,7 +196,7 @@ impl LinearExplainer<'_> {
             let why = writer.error.as_ref().map_or_else(String::new, |error| {
                 format!(" ({})", words::cut(&error.kind, words::VALUE_LIMIT_CHARS))
             });
-            return Some(words::witness(
+            return Some(words::blame_last(
                 "failed-write-read",
                 "A write that had failed was read.",
                 format!(
@@ -205,7 +204,6 @@ impl LinearExplainer<'_> {
                     writer.process
                 ),
                 &[writer, operation],
-                &[operation.index],
             ));
         }
         if let Some(later) = possible
@@ -226,12 +224,11 @@ impl LinearExplainer<'_> {
                 &[operation.index],
             ));
         }
-        Some(words::witness(
+        Some(words::blame_last(
             "unwritten-read",
             "A value was read that was never written.",
             format!("{action}; no operation ever wrote it."),
             &[operation],
-            &[operation.index],
         ))
     }
 
@@ -320,15 +317,14 @@ impl LinearExplainer<'_> {
             ("stale-read", "A read missed a write that had ended.")
         };
         let mut story = format!(
-            "Process {}{} {} at {}; process {} had {}, and that {} had ended at {}.",
-            operation.process,
-            words::on_node(operation),
+            "Process {} {} at {}; process {} had {}, and that {} had ended at {}.",
+            words::process(operation),
             self.describe(culprit),
             clock.at(end_ns(operation)),
             newer.process,
             past_participle(&self.describe(evidence)),
             if was_read { "read" } else { "write" },
-            clock.at(end_ns(newer)),
+            clock.at(end_ns(newer))
         );
         if never_seen {
             story.push_str(" Its value was never read.");
@@ -365,12 +361,11 @@ impl LinearExplainer<'_> {
         let operation = culprit.operation;
         let clock = TimeFormatter::spanning([operation.invoked_ns, end_ns(operation)]);
         let story = format!(
-            "Process {}{} {} between {} and {}, but {because}.",
-            operation.process,
-            words::on_node(operation),
+            "Process {} {} between {} and {}, but {because}.",
+            words::process(operation),
             self.describe(culprit),
             clock.at(operation.invoked_ns),
-            clock.at(end_ns(operation)),
+            clock.at(end_ns(operation))
         );
         let mut operations: Vec<&Operation> = self
             .stuck
@@ -402,12 +397,11 @@ impl LinearExplainer<'_> {
             return self.ruled_out(culprit, because);
         }
         let story = format!(
-            "Process {}{} {} between {} and {}, but in every order of the operations before it the state was {states}, and no concurrent operation explains its result.",
-            operation.process,
-            words::on_node(operation),
+            "Process {} {} between {} and {}, but in every order of the operations before it the state was {states}, and no concurrent operation explains its result.",
+            words::process(operation),
             self.describe(culprit),
             clock.at(operation.invoked_ns),
-            clock.at(end_ns(operation)),
+            clock.at(end_ns(operation))
         );
         let order: Vec<KeyOp<'_>> = self
             .stuck

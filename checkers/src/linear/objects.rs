@@ -211,11 +211,11 @@ impl Object {
     fn transaction(&self, call: &ModelCall<'_>) -> Result<Vec<(bool, String, Value)>, ModelError> {
         let ok = call.outcome == Outcome::Ok;
         if ok && reply::compare(call.argument, call.result).is_some() {
-            return Err(ModelError::Shape {
-                f: call.f.to_owned(),
-                expected: "a reply with the steps of the request",
-                found: words::show(call.result),
-            });
+            return Err(ModelError::shape(
+                call.f,
+                "a reply with the steps of the request",
+                call.result,
+            ));
         }
         let steps = if ok && call.result.is_array() {
             call.result
@@ -257,11 +257,7 @@ fn amount(call: &ModelCall<'_>) -> Result<i64, ModelError> {
 }
 
 fn shape(call: &ModelCall<'_>, expected: &'static str) -> ModelError {
-    ModelError::Shape {
-        f: call.f.to_owned(),
-        expected,
-        found: words::show(call.argument),
-    }
+    ModelError::shape(call.f, expected, call.argument)
 }
 
 /// The list that a read returned; null counts as empty.
@@ -269,11 +265,7 @@ fn elements(call: &ModelCall<'_>) -> Result<Value, ModelError> {
     match call.result {
         Value::Null => Ok(json!([])),
         Value::Array(_) => Ok(call.result.clone()),
-        other => Err(ModelError::Shape {
-            f: call.f.to_owned(),
-            expected: "a list",
-            found: words::show(other),
-        }),
+        other => Err(ModelError::shape(call.f, "a list", other)),
     }
 }
 

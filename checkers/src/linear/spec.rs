@@ -46,6 +46,13 @@ pub enum ModelError {
     },
 }
 
+impl ModelError {
+    pub(super) fn shape(f: &str, expected: &'static str, found: &Value) -> Self {
+        let (f, found) = (f.to_owned(), crate::words::show(found));
+        Self::Shape { f, expected, found }
+    }
+}
+
 /// A sequential specification.
 ///
 /// Laws:
@@ -101,10 +108,6 @@ pub(crate) fn pair<'a>(
 ) -> Result<(&'a Value, &'a Value), ModelError> {
     match value.as_array().map(Vec::as_slice) {
         Some([old, new]) => Ok((old, new)),
-        _ => Err(ModelError::Shape {
-            f: f.to_owned(),
-            expected,
-            found: crate::words::show(value),
-        }),
+        _ => Err(ModelError::shape(f, expected, value)),
     }
 }

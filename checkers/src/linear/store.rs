@@ -80,11 +80,7 @@ impl SequentialSpec for TextStore {
 
     fn classify(&mut self, call: &ModelCall<'_>) -> Result<Placement<StoreOp>, ModelError> {
         let [key, argument] = call.argument.as_array().map_or(&[][..], Vec::as_slice) else {
-            return Err(ModelError::Shape {
-                f: call.f.to_owned(),
-                expected: "[key, value]",
-                found: words::show(call.argument),
-            });
+            return Err(ModelError::shape(call.f, "[key, value]", call.argument));
         };
         let result = match call.result.as_array().map(Vec::as_slice) {
             Some([other, result]) if other == key => result,

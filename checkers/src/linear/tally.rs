@@ -103,41 +103,27 @@ impl KeyTally {
         };
         let mut result = CheckResult::new(name, verdict, summary);
         let shown = self.witnesses.len();
-        let left_out = (shown < self.invalid).then(|| {
-            words::note(
-                "witnesses",
-                Severity::Info,
-                format!("{shown} of {} keys have a witness here", self.invalid),
-            )
-        });
-        result.notes = self
-            .exhausted
-            .iter()
-            .map(|text| words::note("exhausted", Severity::Error, text.clone()))
-            .chain(left_out)
-            .chain(self.witnesses.iter().map(|witness| {
-                words::note(
-                    &witness.kind,
-                    Severity::Error,
-                    format!("{} {}", witness.title, witness.story),
-                )
-            }))
-            .collect();
+        for text in &self.exhausted {
+            result.note("exhausted", Severity::Error, text);
+        }
+        if shown < self.invalid {
+            let text = format!("{shown} of {} keys have a witness here", self.invalid);
+            result.note("witnesses", Severity::Info, text);
+        }
+        for witness in &self.witnesses {
+            let text = format!("{} {}", witness.title, witness.story);
+            result.note(&witness.kind, Severity::Error, text);
+        }
         result.witnesses = self.witnesses;
         result.looked_at = self.looked_at as u64;
         result.memory_bytes = Some(self.figures.bytes_max);
-        result.figures = [
-            ("model", json!(model)),
-            ("key_count", json!(self.keys)),
-            ("invalid_key_count", json!(self.invalid)),
-            ("undecided_key_count", json!(self.exhausted.len())),
-            ("configurations_explored", json!(self.figures.explored)),
-            ("frontier_max", json!(self.figures.frontier_max)),
-            ("keys_by_zones", json!(self.figures.by_zones)),
-        ]
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect();
+        result.set_figure("model", model);
+        result.set_figure("key_count", self.keys);
+        result.set_figure("invalid_key_count", self.invalid);
+        result.set_figure("undecided_key_count", self.exhausted.len());
+        result.set_figure("configurations_explored", self.figures.explored);
+        result.set_figure("frontier_max", self.figures.frontier_max);
+        result.set_figure("keys_by_zones", self.figures.by_zones);
         words::finish(result)
     }
 }

@@ -26,43 +26,36 @@ const HEALTHY: [&str; 11] = [
     "level=info msg=\"Assertions of joining members are asserted\" count=#",
 ];
 
-/// Bug name, expected witness kinds and the log line to insert.
-const BROKEN: [(&str, &[&str], &str); 9] = [
+/// The kind of witness, which names the bug, and the log line to insert.
+static BROKEN: [(&str, &str); 9] = [
     (
         "assertion",
-        &["assertion"],
         "lxd: src/membership.c:#: f: Assertion `i < n' failed.",
     ),
-    ("data-race", &["data-race"], "WARNING: DATA RACE"),
+    ("data-race", "WARNING: DATA RACE"),
     (
         "sanitizer",
-        &["sanitizer"],
         "==#==ERROR: AddressSanitizer: heap-use-after-free on address 0x602000000010",
     ),
     (
         "fatal-signal",
-        &["fatal-signal"],
         "SIGSEGV: segmentation violation code=0x1 addr=0x# pc=0x7f",
     ),
     (
         "go-runtime",
-        &["go-runtime"],
         "fatal error: all goroutines are asleep - deadlock!",
     ),
     (
         "panic",
-        &["panic"],
         "panic: runtime error: index out of range [#] with length #",
     ),
-    ("heap", &["heap"], "free(): invalid pointer"),
+    ("heap", "free(): invalid pointer"),
     (
         "restart-failure",
-        &["restart-failure"],
         "raft_start(): io: closed segment 0000000000000#-0000000000000# is past last snapshot snapshot-1-#-5",
     ),
     (
         "committed-conflict",
-        &["committed-conflict"],
         "ERROR: raft: entry # conflicts with committed entry",
     ),
 ];
@@ -80,9 +73,8 @@ fn fill_in(rng: &mut ChaCha8Rng, template: &str) -> String {
 
 /// Logs of healthy processes. Bugs: a line of a broken one, as in [`BROKEN`].
 pub(super) fn family() -> Family {
-    let bug = |(name, kinds, _): &(&'static str, &'static [&'static str], &str)| Bug {
-        name,
-        found_by: vec![("logs".to_owned(), *kinds)],
+    let bug = |(kind, _): &'static (&str, &str)| {
+        Bug::new(kind).found_by("logs", std::slice::from_ref(kind))
     };
     Family {
         name: "logs",
@@ -103,7 +95,7 @@ pub(super) fn family() -> Family {
             if let Some(bug) = bug {
                 let (_, lines) = &mut logs[rng.random_range(0..NODES)];
                 let at = rng.random_range(0..=lines.len());
-                lines.insert(at, fill_in(&mut rng, BROKEN[bug].2));
+                lines.insert(at, fill_in(&mut rng, BROKEN[bug].1));
             }
             let log = |(node, lines): (String, Vec<String>)| (node, lines.join("\n"));
             Some(SimulatedRun {

@@ -140,5 +140,5 @@ pub(super) fn judge(
         .clone_into(&mut result.summary);
     result
         .witnesses
-        .push(words::witness(LOST, TITLE, story, &[read], &[read.index]));
+        .push(words::blame_last(LOST, TITLE, story, &[read]));
 }

@@ -290,9 +290,7 @@ impl Checker for LostWrites {
             let mut witness = words::witness(LOST, TITLE, story, &[first, read], &[first.index]);
             witness.end_ns = end_ns(last);
             result.witnesses.push(witness);
-            result
-                .figures
-                .insert("lost_count".to_owned(), json!(lost.len()));
+            result.set_figure("lost_count", lost.len());
         } else if losses.unread > 0 {
             let text = format!(
                 "no final read covers {} of {writes}",

@@ -4,7 +4,7 @@ use harness_core::{
     fault::FaultRecord,
     membership::{
         Purpose, change,
-        procedure::{Agenda, Attempt},
+        procedure::{Agenda, was_begun},
         standing::Change,
     },
     meta::observed::Observed,
@@ -76,7 +76,7 @@ fn of_procedures(input: &CheckInput<'_>) -> Vec<Disturbance> {
     let mut agenda = Agenda::new(input.meta.nodes.iter().map(|node| &node.name));
     let mut all: Vec<Disturbance> = Vec::new();
     for operation in &input.history.operations {
-        let is_procedure = Attempt::of(operation).is_some();
+        let is_procedure = was_begun(operation);
         if !is_procedure && !matches!(change(&operation.f), Some((_, Purpose::Load))) {
             continue;
         }

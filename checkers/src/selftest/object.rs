@@ -28,6 +28,17 @@ pub(crate) struct ObjectRequest {
 }
 
 impl ObjectRequest {
+    fn invocation(&self) -> Step {
+        (EventType::Invoke, self.f, self.input.clone(), None)
+    }
+
+    fn answer(&self, applied: Result<Value, &'static str>) -> Step {
+        match applied {
+            Ok(value) => (EventType::Ok, self.f, value, None),
+            Err(kind) => (EventType::Fail, self.f, self.input.clone(), Some(kind)),
+        }
+    }
+
     pub fn reliable(f: &'static str, input: Value) -> Self {
         Self {
             f,
@@ -97,16 +108,19 @@ pub(crate) fn histories<T: SimulatedObject + Default>() -> Simulate {
     })
 }
 
-struct InFlightRequest {
-    request: ObjectRequest,
-    answer: Option<(EventType, Value, Option<&'static str>)>,
+/// An event's type, `f`, value, and kind of error.
+type Step = (EventType, &'static str, Value, Option<&'static str>);
+
+enum InFlight {
+    Invoked(ObjectRequest),
+    Answered(Step),
 }
 
 fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> Vec<Event> {
     let mut rng = Seed(seed).stream("selftest").draw(0);
     let mut events: Vec<Event> = Vec::new();
     let mut names: Vec<u64> = (0..PROCESSES as u64).collect();
-    let mut in_flight: Vec<Option<InFlightRequest>> = (0..PROCESSES).map(|_| None).collect();
+    let mut in_flight: Vec<Option<InFlight>> = (0..PROCESSES).map(|_| None).collect();
     let (mut invoked, mut time_ns, mut idle) = (0, 0_u64, 0);
     let mut next_name = PROCESSES as u64;
     // The history also ends when the object has no more requests.
@@ -122,45 +136,32 @@ fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> 
                     continue;
                 };
                 invoked += 1;
-                let event = (EventType::Invoke, request.f, request.input.clone(), None);
-                in_flight[at] = Some(InFlightRequest {
-                    request,
-                    answer: None,
-                });
+                let event = request.invocation();
+                in_flight[at] = Some(InFlight::Invoked(request));
                 event
             }
-            Some(InFlightRequest {
-                request,
-                answer: None,
-            }) => {
+            Some(InFlight::Invoked(request)) => {
                 let draw: f64 = rng.random();
+                let off = &mut BugSwitch::default();
                 let answer = if request.may_fail && draw < FAILED_SHARE {
-                    (EventType::Fail, request.input.clone(), Some("busy"))
+                    request.answer(Err("busy"))
                 } else if request.may_fail && draw < FAILED_SHARE + LOST_SHARE {
                     if rng.random() {
-                        drop(object.apply(&mut rng, at, &request, &mut BugSwitch::default()));
+                        drop(object.apply(&mut rng, at, &request, off));
                     }
-                    (EventType::Info, request.input.clone(), Some("timeout"))
+                    (EventType::Info, request.f, request.input, Some("timeout"))
                 } else {
-                    let off = &mut BugSwitch::default();
-                    match object.apply(&mut rng, at, &request, if late { bug } else { off }) {
-                        Ok(value) => (EventType::Ok, value, None),
-                        Err(kind) => (EventType::Fail, request.input.clone(), Some(kind)),
-                    }
+                    let bug = if late { &mut *bug } else { off };
+                    request.answer(object.apply(&mut rng, at, &request, bug))
                 };
-                in_flight[at] = Some(InFlightRequest {
-                    request,
-                    answer: Some(answer),
-                });
+                in_flight[at] = Some(InFlight::Answered(answer));
                 continue;
             }
-            Some(InFlightRequest {
-                request,
-                answer: Some((kind, value, error)),
-            }) => (kind, request.f, value, error),
+            Some(InFlight::Answered(answer)) => answer,
         };
+        let is_lost = event.0 == EventType::Info;
         push(&mut events, names[at], time_ns, event);
-        if event_is_lost(&events) {
+        if is_lost {
             names[at] = next_name;
             next_name += 1;
         }
@@ -170,40 +171,15 @@ fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> 
             break;
         };
         time_ns += 10_000;
-        push(
-            &mut events,
-            names[0],
-            time_ns,
-            (EventType::Invoke, request.f, request.input.clone(), None),
-        );
+        push(&mut events, names[0], time_ns, request.invocation());
         time_ns += 10_000;
-        let (kind, value, error) =
-            match object.apply(&mut rng, 0, &request, &mut BugSwitch::default()) {
-                Ok(value) => (EventType::Ok, value, None),
-                Err(kind) => (EventType::Fail, request.input.clone(), Some(kind)),
-            };
-        push(
-            &mut events,
-            names[0],
-            time_ns,
-            (kind, request.f, value, error),
-        );
+        let applied = object.apply(&mut rng, 0, &request, &mut BugSwitch::default());
+        push(&mut events, names[0], time_ns, request.answer(applied));
     }
     events
 }
 
-fn event_is_lost(events: &[Event]) -> bool {
-    events
-        .last()
-        .is_some_and(|event| event.event_type == EventType::Info)
-}
-
-fn push(
-    events: &mut Vec<Event>,
-    process: u64,
-    time_ns: u64,
-    (event_type, f, value, error): (EventType, &str, Value, Option<&str>),
-) {
+fn push(events: &mut Vec<Event>, process: u64, time_ns: u64, (event_type, f, value, error): Step) {
     events.push(Event {
         index: events.len() as u64,
         time_ns,

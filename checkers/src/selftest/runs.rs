@@ -291,13 +291,11 @@ pub(crate) fn crashes() -> Family {
                 Some(_) => broken.core_dumps.push("/var/crash/core.dqlite".to_owned()),
                 None => {}
             }
-            Some(SimulatedRun::of_history(
-                pair(Vec::new()).ok()?,
-                Meta {
-                    nodes,
-                    ..Meta::default()
-                },
-            ))
+            let meta = Meta {
+                nodes,
+                ..Meta::default()
+            };
+            Some(SimulatedRun::of_history(History::default(), meta))
         }),
     }
 }

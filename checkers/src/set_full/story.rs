@@ -25,9 +25,8 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
             ]);
             let known = match add {
                 Some(add) if element.acknowledged => format!(
-                    "Process {}{} added {value}, acknowledged at {}",
-                    add.process,
-                    words::on_node(add),
+                    "Process {} added {value}, acknowledged at {}",
+                    words::process(add),
                     clock.at(end_ns(add))
                 ),
                 _ => format!("{value} was read"),
@@ -49,9 +48,8 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
                 Some(_) => " Later reads have it again.".to_owned(),
             };
             let story = format!(
-                "{known}; process {}{} read the set from {} to {} without it.{seen}",
-                missing.process,
-                words::on_node(missing),
+                "{known}; process {} read the set from {} to {} without it.{seen}",
+                words::process(missing),
                 clock.at(missing.invoked_ns),
                 clock.at(end_ns(missing))
             );
@@ -65,31 +63,23 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
                 ("lost", _) => "An element vanished.",
                 _ => "A read missed an element that was there.",
             };
-            Some(words::witness(
-                kind,
-                title,
-                story,
-                &operations,
-                &[missing.index],
-            ))
+            Some(words::blame_last(kind, title, story, &operations))
         }
         "duplicated" => {
             let twice = read(element.duplicated_in)?;
             let clock = TimeFormatter::spanning([twice.invoked_ns, end_ns(twice)]);
             let story = format!(
-                "Process {}{} read {value} more than once in the read that ended at {}.",
-                twice.process,
-                words::on_node(twice),
+                "Process {} read {value} more than once in the read that ended at {}.",
+                words::process(twice),
                 clock.at(end_ns(twice))
             );
             let mut operations: Vec<&Operation> = add.into_iter().collect();
             operations.push(twice);
-            Some(words::witness(
+            Some(words::blame_last(
                 kind,
                 "An element is there twice.",
                 story,
                 &operations,
-                &[twice.index],
             ))
         }
         _ => {
@@ -108,9 +98,8 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
                 None => "no process ever tried to add it".to_owned(),
             };
             let story = format!(
-                "Process {}{} read {value} at {}, but {why}.",
-                seen.process,
-                words::on_node(seen),
+                "Process {} read {value} at {}, but {why}.",
+                words::process(seen),
                 clock.at(end_ns(seen))
             );
             let title = if element.all_failed {
@@ -120,13 +109,7 @@ pub(super) fn witness(kind: &str, analysis: &SetAnalysis<'_>, at: usize) -> Opti
             };
             let mut operations: Vec<&Operation> = add.into_iter().collect();
             operations.push(seen);
-            Some(words::witness(
-                kind,
-                title,
-                story,
-                &operations,
-                &[seen.index],
-            ))
+            Some(words::blame_last(kind, title, story, &operations))
         }
     }
 }

@@ -71,24 +71,20 @@ impl SetFull {
             .iter()
             .filter(|element| element.acknowledged)
             .count();
+        let elements = words::plural(
+            acknowledged,
+            "acknowledged element",
+            "acknowledged elements",
+        );
         let (verdict, summary) = if broken {
-            let parts: Vec<String> = [
+            let found = words::tally(&[
                 (lost.len(), "lost"),
                 (failed.len(), "present although their add failed"),
                 (unexpected.len(), "never added"),
                 (duplicated.len(), "duplicated"),
                 (if stale_counts { stale.len() } else { 0 }, "stale"),
-            ]
-            .into_iter()
-            .filter(|(number, _)| *number > 0)
-            .map(|(number, word)| format!("{} {word}", words::count(number as u64)))
-            .collect();
-            let of = words::plural(
-                acknowledged,
-                "acknowledged element",
-                "acknowledged elements",
-            );
-            (Verdict::Invalid, format!("{} of {of}", parts.join(", ")))
+            ]);
+            (Verdict::Invalid, format!("{found} of {elements}"))
         } else if is_cost_unread {
             let gone = words::plural(cost, "element is", "elements are");
             let why = "whose survivor's data could not be read first";
@@ -105,25 +101,15 @@ impl SetFull {
                     .to_owned(),
             )
         } else if cost > 0 {
-            let of = words::plural(
-                acknowledged,
-                "acknowledged element",
-                "acknowledged elements",
-            );
             let text = format!(
-                "recovery cost {cost} of {of}, which no survivor had; the others are still there"
+                "recovery cost {cost} of {elements}, which no survivor had; the others are still there"
             );
             (Verdict::Valid, text)
         } else {
             (
                 Verdict::Valid,
                 format!(
-                    "all {} are still there in {}",
-                    words::plural(
-                        acknowledged,
-                        "acknowledged element",
-                        "acknowledged elements"
-                    ),
+                    "all {elements} are still there in {}",
                     words::plural(analysis.reads.len(), "read", "reads")
                 ),
             )
@@ -136,31 +122,18 @@ impl SetFull {
             [&lost, &failed, &unexpected, &duplicated, &stale, &never],
         );
         let latencies = stale_latencies_ms(analysis, &stale);
-        result.figures = [
-            (
-                "attempt_count",
-                json!(
-                    analysis
-                        .elements
-                        .iter()
-                        .filter(|element| element.add.is_some())
-                        .count()
-                ),
-            ),
-            ("acknowledged_count", json!(acknowledged)),
-            ("stable_count", json!(stable.len())),
-            ("lost_count", json!(lost.len())),
-            ("stale_count", json!(stale.len())),
-            ("never_read_count", json!(never.len())),
-            ("duplicated_count", json!(duplicated.len())),
-            ("failed_present_count", json!(failed.len())),
-            ("unexpected_count", json!(unexpected.len())),
-            ("read_count", json!(analysis.reads.len())),
-            ("stale_max_ms", json!(latencies)),
-        ]
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect();
+        let attempts = analysis.elements.iter().filter_map(|element| element.add);
+        result.set_figure("attempt_count", attempts.count());
+        result.set_figure("acknowledged_count", acknowledged);
+        result.set_figure("stable_count", stable.len());
+        result.set_figure("lost_count", lost.len());
+        result.set_figure("stale_count", stale.len());
+        result.set_figure("never_read_count", never.len());
+        result.set_figure("duplicated_count", duplicated.len());
+        result.set_figure("failed_present_count", failed.len());
+        result.set_figure("unexpected_count", unexpected.len());
+        result.set_figure("read_count", analysis.reads.len());
+        result.set_figure("stale_max_ms", latencies);
         if cost > 0 {
             let text = format!(
                 "{} that no survivor had went with a recovery",
@@ -184,47 +157,9 @@ impl SetFull {
         } else {
             Severity::Warning
         };
-        let table: [(&str, &Vec<usize>, Severity, &str); 6] = [
-            (
-                "lost",
-                lost,
-                Severity::Error,
-                "acknowledged or read, then lost",
-            ),
-            (
-                "failed-present",
-                failed,
-                Severity::Error,
-                "present although the add failed",
-            ),
-            (
-                "unexpected",
-                unexpected,
-                Severity::Error,
-                "present without a preceding add",
-            ),
-            (
-                "duplicated",
-                duplicated,
-                Severity::Error,
-                "more than once in one read",
-            ),
-            (
-                "stale",
-                stale,
-                stale_severity,
-                "missing from a read after being acknowledged or read, but present later",
-            ),
-            (
-                "never-read",
-                never,
-                Severity::Info,
-                "acknowledged, but not covered by a later read",
-            ),
-        ];
-        for (kind, elements, severity, words) in table {
+        let mut report = |kind, elements: &[usize], severity, words| {
             if elements.is_empty() {
-                continue;
+                return;
             }
             result.note(
                 kind,
@@ -242,7 +177,19 @@ impl SetFull {
                     .filter_map(|at| witness(kind, analysis, *at));
                 result.witnesses.extend(witnesses);
             }
-        }
+        };
+        let words = "acknowledged or read, then lost";
+        report("lost", lost, Severity::Error, words);
+        let words = "present although the add failed";
+        report("failed-present", failed, Severity::Error, words);
+        let words = "present without a preceding add";
+        report("unexpected", unexpected, Severity::Error, words);
+        let words = "more than once in one read";
+        report("duplicated", duplicated, Severity::Error, words);
+        let words = "missing from a read after being acknowledged or read, but present later";
+        report("stale", stale, stale_severity, words);
+        let words = "acknowledged, but not covered by a later read";
+        report("never-read", never, Severity::Info, words);
     }
 }
 
@@ -287,19 +234,12 @@ fn fate(element: &SetElement<'_>, analysis: &SetAnalysis<'_>) -> ElementOutcome 
 
 /// The longest time from the completion of an add to the invocation of a read that lacks its element.
 fn stale_latencies_ms(analysis: &SetAnalysis<'_>, stale: &[usize]) -> f64 {
-    let longest = stale
-        .iter()
-        .filter_map(|at| {
-            let element = &analysis.elements[*at];
-            let from = element.add?.completed_ns?;
-            Some(
-                analysis.reads[element.last_stale as usize]
-                    .invoked_ns
-                    .saturating_sub(from),
-            )
-        })
-        .max()
-        .unwrap_or(0);
+    let latency_ns = |at: &usize| {
+        let element = &analysis.elements[*at];
+        let read = analysis.reads[element.last_stale as usize];
+        Some(read.invoked_ns.saturating_sub(element.add?.completed_ns?))
+    };
+    let longest = stale.iter().filter_map(latency_ns).max().unwrap_or(0);
     #[expect(clippy::cast_precision_loss, reason = "shown with few digits")]
     let ms = longest as f64 / 1e6;
     ms

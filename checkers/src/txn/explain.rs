@@ -115,10 +115,9 @@ impl TxnNames {
         match first {
             true if Some(operation.index) == self.timed => describe_txn(operation, self.clock),
             true => format!(
-                "{} (process {}{})",
+                "{} (process {})",
                 name(operation),
-                operation.process,
-                words::on_node(operation)
+                words::process(operation)
             ),
             false => name(operation),
         }

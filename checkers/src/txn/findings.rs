@@ -86,10 +86,9 @@ pub(super) fn name(operation: &Operation) -> String {
 /// `T48 (process 3 on n1, 12.40 s)`.
 pub(super) fn describe_txn(operation: &Operation, clock: TimeFormatter) -> String {
     format!(
-        "{} (process {}{}, {})",
+        "{} (process {}, {})",
         name(operation),
-        operation.process,
-        words::on_node(operation),
+        words::process(operation),
         clock.at(operation.invoked_ns)
     )
 }
@@ -180,12 +179,8 @@ pub(super) fn witness_of(
     let operations: Vec<&Operation> = different.iter().collect();
     let clock = clock(&operations);
     let text = story(&operations, clock);
-    let culprits: Vec<u64> = operations
-        .iter()
-        .take(1)
-        .map(|culprit| culprit.index)
-        .collect();
-    words::witness(kind, title, text, &operations, &culprits)
+    let culprit = operations.first().map(|first| first.index);
+    words::witness(kind, title, text, &operations, culprit.as_slice())
 }
 
 /// Explains a commit order edge: `reader` read from `from` although the writer `known` was visible to it.

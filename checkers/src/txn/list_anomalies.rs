@@ -27,6 +27,7 @@ use super::{
 };
 
 /// Positions in a key's version order whose elements are aborted or were never appended.
+#[derive(Default)]
 struct BadPositions {
     failed: Vec<u32>,
     unwritten: Vec<u32>,
@@ -70,10 +71,7 @@ fn readers(lists: &Lists) -> Vec<u32> {
 }
 
 fn bad_positions(lists: &Lists, key: u32) -> BadPositions {
-    let mut bad = BadPositions {
-        failed: Vec::new(),
-        unwritten: Vec::new(),
-    };
+    let mut bad = BadPositions::default();
     for (step_index, write) in (0_u32..).zip(lists.order_of(key)) {
         match lists.txns.writes.get(*write as usize) {
             None => bad.unwritten.push(step_index),

@@ -135,22 +135,14 @@ fn dirty_reads(registers: &Registers, txn: u32, position: usize, findings: &mut 
         return;
     };
     findings.add(anomaly, || {
-        let mut shown_one = witness(
-            anomaly,
-            &registers.txns,
-            &[txn, writer],
-            |operations, clock| {
-                let reader = describe_txn(operations[0], clock);
-                let read = value_of(registers, position);
-                match operations.get(1) {
-                    Some(writer) => format!(
-                        "{reader} read {read}. That was written by {}, {detail}.",
-                        describe_txn(writer, clock)
-                    ),
-                    None => format!("{reader} read {read}; {detail}."),
-                }
-            },
-        );
+        let story = |reader: &str, other: &str| {
+            let read = value_of(registers, position);
+            match other {
+                "" => format!("{reader} read {read}; {detail}."),
+                _ => format!("{reader} read {read}. That was written by {other}, {detail}."),
+            }
+        };
+        let mut shown_one = story_witness(anomaly, &registers.txns, &[txn, writer], story);
         if writer != txn {
             let why = format!(
                 "{} read {}, which {} had written",

@@ -1,12 +1,13 @@
 //! The error type of the engine and the command line: a message and an exit code.
 
-use std::{error::Error, fmt, io};
+use std::{error::Error, io};
 
 use harness_config::{options::OptionError, yaml::YamlError};
 use harness_core::exit::Exit;
 pub use harness_lab::remedy::chain;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 pub struct Failure {
     pub exit: Exit,
     /// The problem, followed by the remedy if there is one.
@@ -86,14 +87,6 @@ pub fn is_unwritable(error: &io::Error) -> bool {
             | io::ErrorKind::PermissionDenied
     )
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for Failure {}
 
 impl From<YamlError> for Failure {
     fn from(error: YamlError) -> Self {

@@ -29,10 +29,8 @@ const ALIAS: &str = "harness";
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct IpLink {
     pub ifname: String,
-    #[serde(default)]
     pub ifalias: Option<String>,
     /// The bridge that it is attached to.
-    #[serde(default)]
     pub master: Option<String>,
 }
 
@@ -210,16 +208,12 @@ pub(super) fn add_blackhole(subnet: Subnet, routes: &[Route]) -> Result<(), Host
     {
         return Ok(());
     }
-    ip(&[
-        "route",
-        "add",
-        "blackhole",
-        &subnet,
-        "metric",
-        BLACKHOLE_METRIC,
-        "proto",
-        PROTOCOL,
-    ])
+    blackhole("add", &subnet)
+}
+
+fn blackhole(verb: &str, subnet: &str) -> Result<(), HostError> {
+    let ours = ["metric", BLACKHOLE_METRIC, "proto", PROTOCOL];
+    ip(&[["route", verb, "blackhole", subnet], ours].concat())
 }
 
 /// Removes the subnet's blackhole, unless another lab's bridge uses the subnet.
@@ -228,16 +222,7 @@ pub(super) fn remove_blackhole(subnet: Subnet) -> Result<Option<String>, LabErro
     if !stray_blackholes(&routes()?).contains(&subnet) {
         return Ok(None);
     }
-    ip(&[
-        "route",
-        "delete",
-        "blackhole",
-        &subnet,
-        "metric",
-        BLACKHOLE_METRIC,
-        "proto",
-        PROTOCOL,
-    ])?;
+    blackhole("delete", &subnet)?;
     Ok(Some(format!("blackhole route {subnet}")))
 }
 

@@ -9,16 +9,18 @@ use std::time::{Duration, Instant};
 
 use dqlite_wire::Value;
 use dqlite_wire::client::{
-    BeginMode, ClientError, Connection, DiscoverOptions, Limits, TcpConnector, TransactionStep,
-    connect, connect_leader,
+    BeginMode, ClientError, Connection, DiscoverOptions, ExecResult, Limits, ResultSet,
+    TcpConnector, TransactionStep, connect, connect_leader,
 };
 use dqlite_wire::outcome::Sent;
 use tokio::net::TcpStream;
 
 const DEADLINE: Duration = Duration::from_secs(5);
 const DATABASE: &str = "probe";
+const COUNT: &str = "SELECT count(*) FROM kinds";
 const MANY_ROWS: i64 = 3_000;
 
+type Node = Connection<TcpStream>;
 type Failure = Box<dyn Error>;
 
 #[tokio::main]
@@ -34,7 +36,7 @@ async fn main() -> Result<(), Failure> {
     }
     let mut leader =
         connect_leader(&TcpConnector, &seeds, DiscoverOptions::default(), DEADLINE).await?;
-    println!("leader: {:?}", leader.node);
+    show("leader", leader.node);
     values(&mut leader.connection).await?;
     statements(&mut leader.connection).await?;
     transactions(&mut leader.connection).await?;
@@ -62,25 +64,17 @@ async fn every_node(seed: &str) -> Result<(), Failure> {
         "{seed}: prepare {:?}",
         node.prepare("SELECT 1", DEADLINE).await
     );
-    println!(
-        "{seed}: query {:?}",
-        node.query_sql("SELECT 1", &[], DEADLINE).await
-    );
-    println!(
-        "{seed}: exec {:?}",
-        node.exec_sql("SELECT 1", &[], DEADLINE).await
-    );
+    println!("{seed}: query {:?}", query(&mut node, "SELECT 1").await);
+    println!("{seed}: exec {:?}", exec(&mut node, "SELECT 1").await);
     println!("{seed}: interrupt {:?}", node.interrupt(DEADLINE).await);
     Ok(())
 }
 
-async fn values(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
+async fn values(leader: &mut Node) -> Result<(), Failure> {
     leader.open(DATABASE, DEADLINE).await?;
-    leader
-        .exec_sql("DROP TABLE IF EXISTS kinds", &[], DEADLINE)
-        .await?;
+    exec(leader, "DROP TABLE IF EXISTS kinds").await?;
     let sql = "CREATE TABLE kinds (i INT, f FLOAT, t TEXT, b BLOB, n TEXT, d DATETIME, s DATETIME, z DATETIME, o BOOLEAN, y BOOLEAN)";
-    println!("create: {:?}", leader.exec_sql(sql, &[], DEADLINE).await?);
+    show("create", exec(leader, sql).await?);
     let params = [
         Value::Integer(i64::MIN),
         Value::Float(2.5),
@@ -94,16 +88,8 @@ async fn values(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
         Value::Null,
     ];
     let sql = "INSERT INTO kinds VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
-    println!(
-        "insert: {:?}",
-        leader.exec_sql(sql, &params, DEADLINE).await?
-    );
-    println!(
-        "select: {:?}",
-        leader
-            .query_sql("SELECT * FROM kinds", &[], DEADLINE)
-            .await?
-    );
+    show("insert", leader.exec_sql(sql, &params, DEADLINE).await?);
+    show("select", query(leader, "SELECT * FROM kinds").await?);
     let sql = "SELECT ?";
     for param in [
         Value::UnixTime(1),
@@ -118,23 +104,17 @@ async fn values(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn statements(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
+async fn statements(leader: &mut Node) -> Result<(), Failure> {
     let insert = leader
         .prepare("INSERT INTO kinds (i) VALUES (?)", DEADLINE)
         .await?;
     println!("prepared: {insert:?}");
-    println!(
-        "exec: {:?}",
-        leader.exec(insert, &[Value::Integer(2)], DEADLINE).await?
-    );
-    println!(
-        "exec: {:?}",
-        leader.exec(insert, &[Value::Integer(3)], DEADLINE).await?
-    );
+    show("exec", leader.exec(insert, &[2.into()], DEADLINE).await?);
+    show("exec", leader.exec(insert, &[3.into()], DEADLINE).await?);
     leader.finalize(insert, DEADLINE).await?;
-    println!(
-        "exec after finalize: {:?}",
-        leader.exec(insert, &[], DEADLINE).await
+    show(
+        "exec after finalize",
+        leader.exec(insert, &[], DEADLINE).await,
     );
     let sql = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < ?) SELECT x, 'row ' || x AS name FROM n";
     let many = leader.prepare(sql, DEADLINE).await?;
@@ -148,22 +128,22 @@ async fn statements(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
         rows.columns,
         start.elapsed()
     );
-    println!("interrupt: {:?}", leader.interrupt(DEADLINE).await);
+    show("interrupt", leader.interrupt(DEADLINE).await);
     leader.finalize(many, DEADLINE).await?;
     Ok(())
 }
 
-async fn transactions(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
+async fn transactions(leader: &mut Node) -> Result<(), Failure> {
     let steps = [
         TransactionStep::exec("DELETE FROM kinds", []),
-        TransactionStep::exec("INSERT INTO kinds (i) VALUES (?)", [Value::Integer(1)]),
-        TransactionStep::query("SELECT count(*) FROM kinds", []),
+        TransactionStep::exec("INSERT INTO kinds (i) VALUES (?)", [1.into()]),
+        TransactionStep::query(COUNT, []),
     ];
-    println!(
-        "run: {:?}",
+    show(
+        "run",
         leader
             .run_transaction(BeginMode::Immediate, &steps, DEADLINE)
-            .await?
+            .await?,
     );
     let steps = [
         TransactionStep::exec("DELETE FROM kinds", []),
@@ -172,42 +152,23 @@ async fn transactions(leader: &mut Connection<TcpStream>) -> Result<(), Failure>
     let failed = leader
         .run_transaction(BeginMode::Deferred, &steps, DEADLINE)
         .await;
-    println!(
-        "run: {:?}",
-        failed.map_err(|error| (error.outcome(), error))
-    );
+    show("run", failed.map_err(|error| (error.outcome(), error)));
     println!("usable afterwards: {}", !leader.is_poisoned());
-    println!(
-        "count: {:?}",
-        leader
-            .query_sql("SELECT count(*) FROM kinds", &[], DEADLINE)
-            .await?
-            .rows
-    );
+    show("count", query(leader, COUNT).await?.rows);
     let script =
         "BEGIN; INSERT INTO kinds (i) VALUES (5); INSERT INTO kinds (i) VALUES (6); COMMIT";
-    println!("script: {:?}", leader.exec_sql(script, &[], DEADLINE).await);
-    println!(
-        "count: {:?}",
-        leader
-            .query_sql("SELECT count(*) FROM kinds", &[], DEADLINE)
-            .await?
-            .rows
-    );
+    show("script", exec(leader, script).await);
+    show("count", query(leader, COUNT).await?.rows);
     Ok(())
 }
 
-async fn rejections(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
-    leader
-        .exec_sql(
-            "CREATE TABLE IF NOT EXISTS u (k INTEGER PRIMARY KEY, v UNIQUE)",
-            &[],
-            DEADLINE,
-        )
-        .await?;
-    leader
-        .exec_sql("INSERT OR REPLACE INTO u VALUES (1, 1)", &[], DEADLINE)
-        .await?;
+async fn rejections(leader: &mut Node) -> Result<(), Failure> {
+    exec(
+        leader,
+        "CREATE TABLE IF NOT EXISTS u (k INTEGER PRIMARY KEY, v UNIQUE)",
+    )
+    .await?;
+    exec(leader, "INSERT OR REPLACE INTO u VALUES (1, 1)").await?;
     let texts = [
         "INSERT INTO u VALUES (1, 2)",
         "INSERT INTO u VALUES (2, 1)",
@@ -218,13 +179,7 @@ async fn rejections(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
         "INSERT INTO u VALUES (99, 99) RETURNING k",
     ];
     for sql in texts {
-        explain(
-            sql,
-            leader
-                .exec_sql(sql, &[], DEADLINE)
-                .await
-                .map(|done| format!("{done:?}")),
-        );
+        explain(sql, exec(leader, sql).await);
     }
     for sql in [
         "SELECT k FROM u WHERE k = 99",
@@ -234,36 +189,36 @@ async fn rejections(leader: &mut Connection<TcpStream>) -> Result<(), Failure> {
         "INSERT INTO u VALUES (98, 98) RETURNING k",
         "SELECT k FROM u",
     ] {
-        explain(
-            sql,
-            leader
-                .query_sql(sql, &[], DEADLINE)
-                .await
-                .map(|done| format!("{done:?}")),
-        );
+        explain(sql, query(leader, sql).await);
     }
     let params = vec![Value::Integer(1); 300];
     explain(
         "300 parameters",
-        leader
-            .query_sql("SELECT 1", &params, DEADLINE)
-            .await
-            .map(|done| format!("{done:?}")),
+        leader.query_sql("SELECT 1", &params, DEADLINE).await,
     );
     if leader.is_poisoned() {
         println!("the connection is poisoned; skipping the remaining requests");
         return Ok(());
     }
-    explain(
-        "remove 0",
-        leader.remove(0, DEADLINE).await.map(|()| "done".to_owned()),
-    );
+    explain("remove 0", leader.remove(0, DEADLINE).await);
     Ok(())
 }
 
-fn explain(what: &str, result: Result<String, ClientError>) {
+fn explain(what: &str, result: Result<impl std::fmt::Debug, ClientError>) {
     match result {
-        Ok(done) => println!("{what:?}: {done}"),
+        Ok(done) => println!("{what:?}: {done:?}"),
         Err(error) => println!("{what:?}: {error:?}: {:?}", error.classify(Sent::Write)),
     }
+}
+
+fn show(what: &str, answer: impl std::fmt::Debug) {
+    println!("{what}: {answer:?}");
+}
+
+async fn exec(node: &mut Node, sql: &str) -> Result<ExecResult, ClientError> {
+    node.exec_sql(sql, &[], DEADLINE).await
+}
+
+async fn query(node: &mut Node, sql: &str) -> Result<ResultSet, ClientError> {
+    node.query_sql(sql, &[], DEADLINE).await
 }

@@ -176,15 +176,16 @@ impl ModelCluster {
         }
     }
 
+    fn voters(&self) -> Vec<usize> {
+        let members = self.config().members.iter();
+        let voters = members.filter(|(.., role)| *role == Role::Voter);
+        voters.map(|(node, ..)| *node).collect()
+    }
+
     /// Elects a new leader unless the current one is a running voter.
     fn elect(&mut self) {
-        let voters: Vec<usize> = self
-            .config()
-            .members
-            .iter()
-            .filter(|member| member.2 == Role::Voter && !self.down.contains(&member.0))
-            .map(|member| member.0)
-            .collect();
+        let mut voters = self.voters();
+        voters.retain(|node| !self.down.contains(node));
         if !voters.contains(&self.leader) {
             self.leader = voters[self.rng.random_range(0..voters.len())];
             self.term += 1;
@@ -384,13 +385,7 @@ impl ModelCluster {
 
     /// Joins a node while one of the three voters is down.
     pub fn kill_during_join(&mut self, joiner: usize) {
-        let voters: Vec<usize> = self
-            .config()
-            .members
-            .iter()
-            .filter(|member| member.2 == Role::Voter)
-            .map(|member| member.0)
-            .collect();
+        let voters = self.voters();
         let node = voters[self.rng.random_range(0..voters.len())];
         let fault = self.inject_kill(node);
         self.elect();

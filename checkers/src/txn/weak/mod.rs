@@ -177,10 +177,9 @@ impl WeakIsolation {
         let mut result = match unusable(&txns, &initial) {
             Some((summary, notes)) => {
                 let mut result = CheckResult::unknown(self.name(), summary);
-                result.notes = notes
-                    .into_iter()
-                    .map(|(kind, text)| words::note(kind, Severity::Error, text))
-                    .collect();
+                for (kind, text) in notes {
+                    result.note(kind, Severity::Error, text);
+                }
                 result
             }
             None => match self.analyze(
@@ -212,12 +211,7 @@ impl WeakIsolation {
             .iter()
             .map(|(kind, count)| format!("{} {kind}", words::count(*count)))
             .collect();
-        let mut seen = json!(
-            counts
-                .iter()
-                .map(|(kind, count)| ((*kind).to_owned(), json!(count)))
-                .collect::<serde_json::Map<_, _>>()
-        );
+        let mut seen: Value = counts.iter().map(|(kind, count)| (*kind, *count)).collect();
         if let Some(broken) = &broken {
             let kind = broken.kind();
             kinds.push(format!("a {kind}"));

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, value_parser};
 use harness_engine::tries::TryOptions;
 
-use super::ResultsFolder;
+use super::{ResultsFolder, SharedFlag};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -82,13 +82,7 @@ pub struct TryArgs {
     /// Debian suites: a comma list of bookworm, trixie, forky [default: the scenario's; for the matrix, all]
     #[arg(long, env = "HARNESS_SUITE", value_delimiter = ',')]
     pub suite: Vec<String>,
-    /// Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable
-    #[arg(
-        long,
-        env = "HARNESS_WITH_FILE",
-        value_delimiter = ',',
-        value_name = "DEB-OR-FOLDER"
-    )]
+    #[arg(of_run_with_env(), value_delimiter = ',')]
     pub with_file: Vec<String>,
     /// A lab.yaml that describes the nodes [default: the built-in containers]
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]

@@ -22,7 +22,10 @@ use harness_nemesis::{
 };
 use harness_workloads::{
     systems::SystemDescriptor,
-    workload::{Workload, membership::MembershipParameters, membership::data},
+    workload::{
+        Workload,
+        membership::{MembershipParameters, data},
+    },
 };
 
 use super::{

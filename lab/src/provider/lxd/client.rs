@@ -69,6 +69,18 @@ struct ApiCall<'a> {
     timeout: Duration,
 }
 
+impl<'a> ApiCall<'a> {
+    fn new(method: Method, path: &'a str) -> Self {
+        Self {
+            method,
+            path,
+            headers: &[],
+            content: JSON,
+            timeout: CALL_TIMEOUT,
+        }
+    }
+}
+
 const JSON: &str = "application/json";
 /// Without this type, Go parses an uploaded file as a form.
 const BYTES: &str = "application/octet-stream";
@@ -148,11 +160,9 @@ impl ApiClient {
         }
         let path = format!("/1.0/instances/{instance}/files?path={path}");
         let call = ApiCall {
-            method: Method::POST,
-            path: &path,
             headers: &headers,
             content: BYTES,
-            timeout: CALL_TIMEOUT,
+            ..ApiCall::new(Method::POST, &path)
         };
         self.send(call, full(text.unwrap_or_default().as_bytes()))
             .await?;
@@ -162,11 +172,9 @@ impl ApiClient {
     /// Sends something long, such as an image.
     pub(super) async fn upload(&self, path: &str, body: Body) -> Result<Value, ServerError> {
         let call = ApiCall {
-            method: Method::POST,
-            path,
-            headers: &[],
             content: BYTES,
             timeout: UPLOAD_TIMEOUT,
+            ..ApiCall::new(Method::POST, path)
         };
         self.send(call, body).await
     }
@@ -178,13 +186,7 @@ impl ApiClient {
         value: Option<&Value>,
     ) -> Result<Value, ServerError> {
         let text = value.map(Value::to_string).unwrap_or_default();
-        let call = ApiCall {
-            method,
-            path,
-            headers: &[],
-            content: JSON,
-            timeout: CALL_TIMEOUT,
-        };
+        let call = ApiCall::new(method, path);
         self.send(call, full(text.as_bytes())).await
     }
 
@@ -199,11 +201,8 @@ impl ApiClient {
         let operation = envelope.operation.split('?').next().unwrap_or_default();
         let path = format!("{operation}/wait?timeout={}", OPERATION_TIMEOUT.as_secs());
         let waiting = ApiCall {
-            method: Method::GET,
-            path: &path,
-            headers: &[],
-            content: JSON,
             timeout: OPERATION_TIMEOUT + CALL_TIMEOUT,
+            ..ApiCall::new(Method::GET, &path)
         };
         let ended = self.bounded(&name, waiting, full(&[])).await?;
         let ended: ApiOperation =
@@ -231,8 +230,8 @@ impl ApiClient {
         body: Body,
     ) -> Result<Envelope, ServerError> {
         let timeout = call.timeout;
-        match tokio::time::timeout(timeout, self.exchange(name, call, body)).await {
-            Ok(answer) => answer,
+        match tokio::time::timeout(timeout, self.request(name, call, body)).await {
+            Ok(answer) => answer.and_then(|(status, bytes)| envelope(name, status, &bytes)),
             Err(_) => Err(ServerError::TimedOut {
                 call: name.to_owned(),
                 timeout,
@@ -240,26 +239,10 @@ impl ApiClient {
         }
     }
 
-    async fn exchange(
-        &self,
-        name: &str,
-        call: ApiCall<'_>,
-        body: Body,
-    ) -> Result<Envelope, ServerError> {
-        let (status, bytes) = self.request(name, call, body).await?;
-        envelope(name, status, &bytes)
-    }
-
     /// The liblxc log of the instance's last start, if available.
     pub(super) async fn start_log(&self, instance: &str) -> Option<String> {
         let path = format!("/1.0/instances/{instance}/logs/lxc.log");
-        let call = ApiCall {
-            method: Method::GET,
-            path: &path,
-            headers: &[],
-            content: JSON,
-            timeout: CALL_TIMEOUT,
-        };
+        let call = ApiCall::new(Method::GET, &path);
         let asked = tokio::time::timeout(CALL_TIMEOUT, self.request(&path, call, full(&[])));
         let (status, bytes) = asked.await.ok()?.ok()?;
         let text = || String::from_utf8_lossy(&bytes).into_owned();
@@ -291,20 +274,12 @@ impl ApiClient {
         }
         let request = request.body(body).map_err(|error| broken(&error))?;
         let answer = sender.send_request(request).await;
-        let (status, bytes) = match answer {
-            Ok(response) => {
-                let status = response.status();
-                let body = Limited::new(response.into_body(), ANSWER_LIMIT_BYTES);
-                let bytes = body
-                    .collect()
-                    .await
-                    .map_err(|error| broken(error.as_ref()))?;
-                (status, bytes.to_bytes())
-            }
-            Err(error) => return Err(broken(&error)),
-        };
+        let response = answer.map_err(|error| broken(&error))?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), ANSWER_LIMIT_BYTES);
+        let bytes = body.collect().await.map_err(|error| broken(&*error))?;
         driver.abort();
-        Ok((status, bytes))
+        Ok((status, bytes.to_bytes()))
     }
 
     fn with_project(&self, path: &str) -> String {

@@ -22,7 +22,6 @@ type ByStatus = BTreeMap<String, Option<Vec<ListedOperation>>>;
 /// An operation as the server lists it (only the fields in use).
 #[derive(Debug, Deserialize)]
 struct ListedOperation {
-    #[serde(default)]
     resources: Option<BTreeMap<String, Option<Vec<Value>>>>,
 }
 

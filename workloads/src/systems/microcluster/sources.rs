@@ -55,7 +55,6 @@ struct MemberRecord {
     certificate: String,
     role: Option<String>,
     /// Only in the list.
-    #[serde(default)]
     status: Option<String>,
 }
 

@@ -130,7 +130,6 @@ struct SqlAnswer {
 #[derive(Deserialize)]
 struct SqlResult {
     // `null` if there are none.
-    #[serde(default)]
     rows: Option<Vec<Vec<Value>>>,
 }
 

@@ -12,9 +12,7 @@ use crate::systems::CoreDump;
 #[derive(Debug, Deserialize)]
 pub(super) struct ExitFile {
     pub(super) pid: u32,
-    #[serde(default)]
     code: Option<i32>,
-    #[serde(default)]
     signal: Option<i32>,
     #[serde(default)]
     core: bool,

@@ -26,25 +26,23 @@ pub(super) fn member_gone(run: &mut ModelRun) -> bool {
     lose(run, 4, |_| true)
 }
 
+/// Lists a node in some views from its last change on.
+fn stays(run: &mut ModelRun, node: usize, which: impl Fn(&View) -> bool) -> bool {
+    gain(run, node, began(run, node), MemberState::Active, which)
+}
+
 pub(super) fn removed_certificate(run: &mut ModelRun) -> bool {
-    let from = began(run, 7);
-    gain(run, 7, from, MemberState::Active, |view| {
-        view.source == Source::Truststore
-    })
+    stays(run, 7, |view| view.source == Source::Truststore)
 }
 
 pub(super) fn removed_in_cache(run: &mut ModelRun) -> bool {
-    let from = began(run, 7);
-    gain(run, 7, from, MemberState::Active, |view| {
+    stays(run, 7, |view| {
         view.label.as_deref() == Some("list") && &*view.node == "n1"
     })
 }
 
 pub(super) fn removed_in_raft(run: &mut ModelRun) -> bool {
-    let from = began(run, 7);
-    gain(run, 7, from, MemberState::Active, |view| {
-        view.label.as_deref() == Some("socket")
-    })
+    stays(run, 7, |view| view.label.as_deref() == Some("socket"))
 }
 
 pub(super) fn stranger(run: &mut ModelRun) -> bool {
@@ -57,10 +55,7 @@ pub(super) fn stranger(run: &mut ModelRun) -> bool {
 }
 
 pub(super) fn refused_join_certificate(run: &mut ModelRun) -> bool {
-    let from = began(run, 9);
-    gain(run, 9, from, MemberState::Active, |view| {
-        view.source == Source::Truststore
-    })
+    stays(run, 9, |view| view.source == Source::Truststore)
 }
 
 pub(super) fn refused_remove_row(run: &mut ModelRun) -> bool {
