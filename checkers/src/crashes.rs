@@ -21,7 +21,6 @@ use harness_core::{
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
-use serde_json::json;
 
 use crate::{
     damage::{self, NodeDamage},

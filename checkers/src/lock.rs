@@ -19,7 +19,7 @@ use std::collections::HashMap;
 use harness_core::{
     event::Process,
     history::{Operation, Outcome},
-    verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
 };
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;

@@ -60,7 +60,7 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         |key: &str, symptom| explain(symptom).map_or(Value::Null, |why| json!({ key: why }));
     // Gaps in the record come first: they qualify every other verdict.
     let mut all = vec![(COMPLETENESS, Value::Null)];
-    if !procedure::planned(meta).is_empty() {
+    if procedure::planned_names(meta).next().is_some() {
         all.push((membership::procedures::NAME, Value::Null));
     }
     let raft = (meta.workload_options[raft::OBSERVED] == true).then_some((raft::NAME, Value::Null));

@@ -3,11 +3,14 @@
 //! Such an operation may hide a violation or explain one, so the verdict is unknown. One that failed had no
 //! effect, and the harness's own probes and changes of membership have other checkers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
     history::{History, Outcome},
-    membership::{self, procedure::INSPECT},
+    membership::{
+        self,
+        procedure::{INSPECT, NAMES, Procedure},
+    },
     meta::Meta,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -20,7 +23,7 @@ use crate::{
 };
 
 /// What a run records beside its data operations, joins, removes and procedures.
-const OF_THE_HARNESS: [&str; 6] = [
+const OF_THE_HARNESS: [&str; 7] = [
     membership::LIST,
     membership::REMOVED_PROBE,
     membership::WRITE_PROBE,
@@ -34,8 +37,11 @@ const IGNORE: &str = "ignore";
 
 /// The names of all that a run records beside its data operations.
 pub fn operations_of_the_harness() -> Vec<&'static str> {
-    let procedures = Procedure::ALL.iter().map(|procedure| procedure.as_str());
-    OF_THE_HARNESS.into_iter().chain(procedures).collect()
+    let mut all = BTreeSet::from(OF_THE_HARNESS);
+    all.extend(membership::CHANGES.iter().map(|(f, ..)| *f));
+    all.extend(Procedure::ALL.iter().map(|known| known.as_str()));
+    all.extend(NAMES.all().iter().map(|name| **name));
+    Vec::from_iter(all)
 }
 
 /// Whether the history comes from a run of the harness.

@@ -13,7 +13,6 @@ use harness_core::{
     fault::FaultRecord,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
-use serde_json::json;
 
 use crate::{descriptor::CheckerInfo, verify::Verifier, words};
 

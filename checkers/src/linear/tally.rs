@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use harness_core::verdict::{CheckResult, Severity, Verdict, WITNESS_LIMIT, Witness};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     KeyResult,

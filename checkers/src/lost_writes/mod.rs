@@ -20,7 +20,7 @@ use harness_core::{
     meta::Meta,
     verdict::{Budget, CheckInput, CheckResult, Checker, HistoryBytes, Verdict, Witness},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
     descriptor::CheckerInfo,

@@ -70,7 +70,7 @@ impl Checker for Procedures {
 
     fn check(&self, input: &CheckInput<'_>, _: &dyn Budget) -> CheckResult {
         let analysis = quiet::analyse(input);
-        let planned = procedure::planned(input.meta);
+        let planned = Vec::from_iter(procedure::planned_names(input.meta));
         if planned.is_empty() && analysis.procedures.is_empty() {
             return Judgement::not_applicable("the run had no procedure").result(NAME);
         }
@@ -83,26 +83,35 @@ impl Checker for Procedures {
         inspections(&analysis, &mut judgement);
         evidence::require(&analysis, &mut judgement);
         judgement.findings.extend(two_clusters(&analysis));
+        let mut done = summary(&analysis.procedures);
+        judgement.looked_at = analysis.procedures.len();
         for procedure in planned {
-            if analysis
-                .procedures
-                .iter()
-                .all(|it| it.procedure != procedure)
-            {
+            let all = input.history.operations.iter();
+            let own = all.filter(|own| &*own.f == procedure);
+            let begun = own.filter(|own| procedure::was_begun(own)).count();
+            if Procedure::from_word(procedure).is_none() {
+                judgement.looked_at += begun;
+                done.push(format!("{begun} × {procedure}"));
+            }
+            if procedure::named(procedure).is_none() {
+                let why = format!(
+                    "this program has no procedure {procedure:?}; use the one that made the run"
+                );
+                judgement.gaps.push(("not-read", why));
+            } else if begun == 0 {
                 let why = format!(
                     "no {procedure} was begun: the cluster was never in a state for it; raise time-limit, or inject fewer faults"
                 );
                 judgement.gaps.push(("not-tried", why));
             }
         }
-        judgement.looked_at = analysis.procedures.len();
-        judgement.valid = summary(&analysis.procedures);
+        judgement.valid = done.join(", ");
         judgement.result(NAME)
     }
 }
 
-/// `5 × upgrade (etcd 3.5.16 → 3.5.30), 1 × lose`.
-fn summary(attempts: &[Attempt<'_>]) -> String {
+/// `5 × upgrade (etcd 3.5.16 → 3.5.30)` and `1 × lose`.
+fn summary(attempts: &[Attempt<'_>]) -> Vec<String> {
     let parts = Procedure::ALL.iter().filter_map(|procedure| {
         let own = || attempts.iter().filter(|it| it.procedure == *procedure);
         let mut steps: Vec<String> = own()
@@ -117,7 +126,7 @@ fn summary(attempts: &[Attempt<'_>]) -> String {
         own().next()?;
         Some(format!("{} × {procedure}{steps}", own().count()))
     });
-    Vec::from_iter(parts).join(", ")
+    parts.collect()
 }
 
 fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {

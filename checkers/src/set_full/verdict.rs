@@ -4,7 +4,6 @@ use harness_core::{
     history::Operation,
     verdict::{CheckResult, Checker, Severity, Verdict},
 };
-use serde_json::json;
 
 use super::{NONE, SetAnalysis, SetElement, SetFull, story::witness};
 use crate::words;

@@ -16,7 +16,7 @@ use harness_core::history::Outcome;
 
 use super::{
     anomaly::{Anomaly, Order},
-    findings::{Findings, describe_txn, edge, equals, name, shown, story_witness, witness},
+    findings::{Findings, edge, equals, name, shown, story_witness},
     graph::node,
     input::NONE,
     registers::Registers,

@@ -11,16 +11,9 @@ use super::{Finding, collections::number};
 const NO_OPERATIONS: &str = "it names no operations of the history that could prove it";
 
 /// The operations that a witness names.
-fn named<'a>(input: &CheckInput<'a>, witness: &Witness) -> Vec<&'a Operation> {
+fn named<'a>(input: &CheckInput<'a>, indices: &[u64]) -> Vec<&'a Operation> {
     let all = input.history.operations.iter();
-    all.filter(|operation| witness.operations.contains(&operation.index))
-        .collect()
-}
-
-fn culprits<'a>(input: &CheckInput<'a>, witness: &Witness) -> Vec<&'a Operation> {
-    let all = input.history.operations.iter();
-    all.filter(|operation| witness.culprits.contains(&operation.index))
-        .collect()
+    all.filter(|one| indices.contains(&one.index)).collect()
 }
 
 fn is(operation: &Operation, f: &str, outcome: Outcome) -> bool {
@@ -45,7 +38,7 @@ fn pairs<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a Operation)
 
 /// Verifies `out-of-bounds` against the smallest and largest sum of the certain and possible adds.
 pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
-    let bad = culprits(input, witness);
+    let bad = named(input, &witness.culprits);
     let [read] = bad.as_slice() else {
         return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
@@ -77,7 +70,7 @@ pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
 
 /// Identifiers: `duplicated`.
 pub(crate) fn ids(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
-    let given = named(input, witness);
+    let given = named(input, &witness.operations);
     let twice = pairs(&given).into_iter().any(|(one, other)| {
         let both = [one, other];
         let handed_out = both.iter().all(|one| is(one, "generate", Outcome::Ok));
@@ -102,7 +95,7 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
     };
     match witness.kind.as_str() {
         "two-owners" => {
-            let owners = named(input, witness);
+            let owners = named(input, &witness.operations);
             let overlap = pairs(&owners).into_iter().any(|(one, other)| {
                 let both = [one, other];
                 let acquired = both.iter().all(|one| is(one, "acquire", Outcome::Ok));
@@ -121,7 +114,7 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
             )
         }
         "not-owner" => {
-            let bad = culprits(input, witness);
+            let bad = named(input, &witness.culprits);
             let [release] = bad.as_slice() else {
                 return Finding::Refuted(NO_OPERATIONS.to_owned());
             };
@@ -156,7 +149,7 @@ fn reads(operation: &Operation) -> Vec<(&Value, bool)> {
 
 /// Long forks: `long-fork`.
 pub(crate) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
-    let readers = named(input, witness);
+    let readers = named(input, &witness.operations);
     // Keys that the first found written and the second not.
     let ahead = |one: &Operation, other: &Operation| {
         let others = reads(other);
@@ -173,7 +166,7 @@ pub(crate) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
 
 /// Causal reversals: `causal-reverse`.
 pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
-    let bad = culprits(input, witness);
+    let bad = named(input, &witness.culprits);
     let [read] = bad.as_slice() else {
         return Finding::Refuted(NO_OPERATIONS.to_owned());
     };
@@ -182,7 +175,7 @@ pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
         .as_array()
         .map(Vec::as_slice)
         .unwrap_or_default();
-    let operations = named(input, witness);
+    let operations = named(input, &witness.operations);
     let reversed = pairs(&operations).into_iter().any(|(earlier, later)| {
         is(earlier, "write", Outcome::Ok)
             && &*later.f == "write"

@@ -181,17 +181,21 @@ pub enum Purpose {
     Retry,
 }
 
+/// Every `f` of a join or remove.
+pub const CHANGES: &[(&str, ChangeKind, Purpose)] = &[
+    (JOIN, ChangeKind::Join, Purpose::Load),
+    (REMOVE, ChangeKind::Remove, Purpose::Load),
+    (CANARY_JOIN, ChangeKind::Join, Purpose::Canary),
+    (CANARY_REMOVE, ChangeKind::Remove, Purpose::Canary),
+    (RETRY_JOIN, ChangeKind::Join, Purpose::Retry),
+    (RETRY_UNWIPED, ChangeKind::Join, Purpose::Retry),
+    (RETRY_REMOVE, ChangeKind::Remove, Purpose::Retry),
+];
+
 /// Classifies an operation by its `f`; `None` if it is not a join or remove.
 pub fn change(f: &str) -> Option<(ChangeKind, Purpose)> {
-    Some(match f {
-        JOIN => (ChangeKind::Join, Purpose::Load),
-        REMOVE => (ChangeKind::Remove, Purpose::Load),
-        CANARY_JOIN => (ChangeKind::Join, Purpose::Canary),
-        CANARY_REMOVE => (ChangeKind::Remove, Purpose::Canary),
-        RETRY_JOIN | RETRY_UNWIPED => (ChangeKind::Join, Purpose::Retry),
-        RETRY_REMOVE => (ChangeKind::Remove, Purpose::Retry),
-        _ => return None,
-    })
+    let (_, kind, purpose) = CHANGES.iter().find(|(name, ..)| *name == f)?;
+    Some((*kind, *purpose))
 }
 
 /// Whether operations of this kind change the cluster: joins, removes and procedures.

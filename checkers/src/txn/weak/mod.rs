@@ -99,10 +99,7 @@ impl WeakLevel {
     }
 
     fn name(self) -> &'static str {
-        Self::ALL
-            .iter()
-            .find(|(level, _)| *level == self)
-            .map_or("unknown", |(_, name)| name)
+        Self::ALL[self as usize].1
     }
 }
 

@@ -36,7 +36,7 @@ const EXITS: [(Exit, &str, &str); 7] = [
     (
         Exit::Invalid,
         "Invalid: a checker found a violation. For a scenario: reproduced.",
-        "harness show prints the findings, the path of the report and the command that repeats the run",
+        "harness show prints the anomalies, the path of the report and the command that repeats the run",
     ),
     (
         Exit::Unknown,

@@ -1,6 +1,7 @@
 //! The tests of the command line, as one program.
 #![expect(clippy::unwrap_used, reason = "a panic in a helper fails its test")]
 
+mod added_procedure;
 mod campaign;
 mod configuration;
 mod dry_labs;

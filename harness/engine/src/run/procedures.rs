@@ -5,7 +5,10 @@ use harness_lab::{
     image::{ImageStore, Recipe, Suite},
     provider::LabProgress,
 };
-use harness_workloads::systems::alterations::{Release, ReleaseSource};
+use harness_workloads::{
+    procedures::named,
+    systems::alterations::{Release, ReleaseSource},
+};
 
 use super::PreparedRun;
 use crate::{
@@ -22,7 +25,7 @@ impl PreparedRun {
             return Ok(());
         };
         let (planned, system) = (
-            self.script.procedures_with(parameters),
+            self.script.planned_with(parameters),
             self.config.system.name,
         );
         let option = if parameters.only.is_some() {
@@ -30,28 +33,23 @@ impl PreparedRun {
         } else {
             "changes"
         };
-        let offered = self.config.configured.on(&[]).procedures();
+        let configured = self.config.configured.on(&[]);
         for procedure in &planned {
-            let lacking = offered
-                .as_ref()
-                .map_or(Some("it has no procedures".to_owned()), |it| {
-                    it.lacks(*procedure)
-                });
-            if let Some(why) = lacking {
+            if let Some(why) = named(procedure).and_then(|known| (known.lacks)(&*configured)) {
                 return Err(Failure::usage(format!(
                     "{option}: {system} offers no {procedure}: {why}; leave it out, or choose another --system"
                 )));
             }
         }
         let built_in = self.lab.as_ref().and_then(|lab| lab.built_in());
-        if planned.contains(&Procedure::Readdress)
+        if planned.contains(&Procedure::Readdress.as_str())
             && built_in.is_none_or(|lab| lab.subnet.prefix_bits() > PREFIX_BITS_MAX)
         {
             return Err(Failure::usage(format!(
                 "{option}: readdress needs free addresses, which only a built-in lab with a subnet of /{PREFIX_BITS_MAX} or more has; use one, or leave it out"
             )));
         }
-        if planned.contains(&Procedure::Upgrade) && parameters.upgrade_to.is_empty() {
+        if planned.contains(&Procedure::Upgrade.as_str()) && parameters.upgrade_to.is_empty() {
             return Err(Failure::usage(
                 "changes: upgrade needs a release; add --upgrade-to with a suite, a version or your own build, or --upgrade-command",
             ));
@@ -60,7 +58,7 @@ impl PreparedRun {
             let awaited = lane
                 .trigger
                 .as_ref()
-                .and_then(|it| Procedure::from_word(&it.phase()?.f));
+                .and_then(|trigger| Some(named(&trigger.phase()?.f)?.name));
             if let Some(procedure) = awaited.filter(|it| !planned.contains(it)) {
                 return Err(Failure::usage(format!(
                     "nemesis: {lane}: the run has no {procedure}; add it to --changes"

@@ -29,13 +29,11 @@ const ANSWER_LIMIT_BYTES: usize = 16 * 1024 * 1024;
 pub(super) type Body = BoxBody<Bytes, io::Error>;
 
 /// The wrapper of every response.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
 struct Envelope {
-    #[serde(default)]
     error: String,
-    #[serde(default)]
     operation: String,
-    #[serde(default)]
     metadata: Value,
 }
 

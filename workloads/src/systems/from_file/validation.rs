@@ -113,6 +113,12 @@ impl<'a> Validation<'a> {
         given.map(String::as_str).chain(self.fixed()).collect()
     }
 
+    /// These values, and those that only steps have.
+    fn in_steps(&self, mut names: Names<'a>) -> Names<'a> {
+        names.extend(OF_VIA.into_iter().chain(self.lists(ListOf::Members)));
+        names
+    }
+
     fn template(&self, field: &Field<'_>, text: &str, known: &Names<'_>) -> Result<(), YamlError> {
         self.template_in("here", field, text, known)
     }
@@ -280,58 +286,23 @@ impl<'a> Validation<'a> {
     pub fn operations(&self) -> Result<(), YamlError> {
         let file = self.file;
         let has_list = file.list.is_some() || !file.sources.is_empty();
-        for (field, is_there, has_need, message) in [
-            (
-                "bootstrap",
-                file.bootstrap.is_some(),
-                file.form.is_none(),
-                "stands beside form; keep one of them",
-            ),
-            (
-                "bootstrap",
-                file.bootstrap.is_some(),
-                file.join.is_some(),
-                "needs join for the other members; add that, or write form",
-            ),
-            (
-                "join",
-                file.join.is_some(),
-                file.remove.is_some(),
-                "needs remove too; add that",
-            ),
-            (
-                "remove",
-                file.remove.is_some(),
-                file.join.is_some(),
-                "needs join too; add that",
-            ),
-            (
-                "force-remove",
-                file.force_remove.is_some(),
-                file.remove.is_some(),
-                "needs remove too; add that",
-            ),
-            (
-                "join",
-                file.join.is_some(),
-                has_list,
-                "needs a way to see the members; add sources",
-            ),
-            (
-                "transfer",
-                file.transfer.is_some(),
-                file.leader.is_some() && has_list,
-                "needs leader and sources; add those",
-            ),
-            (
-                "rotate-certificate",
-                file.rotate_certificate.is_some(),
-                file.certificate.is_some(),
-                "needs a way to see the certificate; add certificate",
-            ),
-        ] {
-            self.require(!is_there || has_need, &[field.into()], message)?;
-        }
+        let has = |field: &str| file.operations().any(|(name, _)| name == field);
+        let needs = |field: &str, has_need: bool, message: &str| {
+            self.require(!has(field) || has_need, &[field.into()], message)
+        };
+        let message = "stands beside form; keep one of them";
+        needs("bootstrap", !has("form"), message)?;
+        let message = "needs join for the other members; add that, or write form";
+        needs("bootstrap", has("join"), message)?;
+        needs("join", has("remove"), "needs remove too; add that")?;
+        needs("remove", has("join"), "needs join too; add that")?;
+        needs("force-remove", has("remove"), "needs remove too; add that")?;
+        let message = "needs a way to see the members; add sources";
+        needs("join", has_list, message)?;
+        let message = "needs leader and sources; add those";
+        needs("transfer", file.leader.is_some() && has_list, message)?;
+        let message = "needs a way to see the certificate; add certificate";
+        needs("rotate-certificate", file.certificate.is_some(), message)?;
         let before_steps = |operation| -> Names<'_> {
             let own = match makes_a_member(operation) {
                 true => self.fixed(),
@@ -341,10 +312,7 @@ impl<'a> Validation<'a> {
                     .chain(values_of(operation).iter().copied())
                     .collect(),
             };
-            own.into_iter()
-                .chain(OF_VIA)
-                .chain(self.lists(ListOf::Members))
-                .collect()
+            self.in_steps(own)
         };
         if file.form.is_none() && file.bootstrap.is_none() {
             self.start("form", &before_steps("form"))?;
@@ -453,12 +421,7 @@ impl<'a> Validation<'a> {
         if step.start {
             self.start(operation, known)?;
         }
-        let taken = self
-            .fixed()
-            .into_iter()
-            .chain(OF_VIA)
-            .chain(self.lists(ListOf::Members))
-            .collect();
+        let taken = self.in_steps(self.fixed());
         for (name, text) in &step.set {
             let field = below(&below(&field, "set"), name.as_str());
             self.new_name(&field, name, &taken)?;

@@ -73,11 +73,11 @@ pub(super) async fn script(
     if output.status.success() {
         return Ok(output.stdout_text());
     }
-    Err(CapabilityError::Failed {
-        what: what.to_owned(),
-        node: node.name.to_string(),
-        detail: format!("{:?}; {}", output.status, output.stderr_text().trim()),
-    })
+    Err(CapabilityError::failed(
+        what,
+        node,
+        format!("{:?}; {}", output.status, output.stderr_text().trim()),
+    ))
 }
 
 /// Kills what earlier runs left running, which may hold the system's ports and would disturb the test.
@@ -91,11 +91,7 @@ pub(super) async fn kill_other_systems(node: &Node) -> Result<(), CapabilityErro
 }
 
 fn unexpected_output(what: &str, node: &Node, text: &str) -> CapabilityError {
-    CapabilityError::Failed {
-        what: what.to_owned(),
-        node: node.name.to_string(),
-        detail: format!("its script printed {text:?}"),
-    }
+    CapabilityError::failed(what, node, format!("its script printed {text:?}"))
 }
 
 /// The name and files of a system's supervised process.
@@ -334,11 +330,11 @@ impl Supervised {
                 detail: format!("process {pid} runs"),
             });
         }
-        Err(CapabilityError::Failed {
-            what: format!("start {}", self.program),
-            node: node.name.to_string(),
-            detail: self.log_tail(node).await,
-        })
+        Err(CapabilityError::failed(
+            format!("start {}", self.program),
+            node,
+            self.log_tail(node).await,
+        ))
     }
 
     /// Kills the process and those of other systems, runs the shell command `release`, and empties the base folder.

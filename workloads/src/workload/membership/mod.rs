@@ -18,8 +18,8 @@ use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
     length,
     membership::{
-        DATA_WRITE, FailBy, JOIN, LIST, REMOVE, REMOVED_PROBE, WRITE_PROBE, change,
-        procedure::{self, INSPECT, Procedure},
+        DATA_WRITE, FailBy, JOIN, LIST, REMOVE,
+        procedure::{self, Procedure},
     },
 };
 use serde::{Serialize, Serializer};
@@ -191,8 +191,7 @@ fn without_threads(load: &Load, reserved: usize) -> Load {
 pub fn has_meaning(word: &str) -> bool {
     let mut workloads = super::WORKLOADS.all().iter();
     workloads.any(|workload| workload.operations.contains(&word))
-        || [FORM, RETRY_FORM, INSPECT, REMOVED_PROBE, WRITE_PROBE].contains(&word)
-        || change(word).is_some()
+        || operations_of_the_harness().contains(&word)
         || AllowedChange::parse_list(word).is_ok()
 }
 
