@@ -6,7 +6,7 @@
 use harness_core::{
     fault::FaultRecord,
     history::Outcome,
-    membership::{self, procedure::Procedure, shell},
+    membership::{self, procedure, shell},
     meta::observed::Observed,
     verdict::CheckInput,
 };
@@ -107,7 +107,7 @@ impl<'a> Timeline<'a> {
         }));
         for (at, change) in changes.iter().enumerate() {
             let member =
-                membership::member_of(change).filter(|_| Procedure::from_word(&change.f).is_none());
+                membership::member_of(change).filter(|_| procedure::named(&change.f).is_none());
             // It lasts until a change of that member has succeeded, and the voters have been read again.
             let done = changes[at..]
                 .iter()
