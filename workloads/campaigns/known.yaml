@@ -172,6 +172,8 @@ known:
   - { title: *truncation, words: is past last snapshot, needs: { consequence: true } }
   - { title: *truncation, words: "replica-divergence: ", needs: *afterwards }
   - { title: *truncation, words: "set-full: lost", needs: *afterwards }
+  - { title: &unclosed A segment that could not be closed moves to the end of the log, words: "raft-rules: logs-differ, after an I/O error" }
+  - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error" }
   - title: An entry of an earlier term is committed, and then overwritten
     link: https://github.com/canonical/raft/issues/220
     ids: { "7ef0a642": "dqlite raft-rules: committed-entry-lost, committed in a later term" }

@@ -46,6 +46,7 @@ steps:
   - {send: add, via: $b, within: 3s, expect: any}
 skip: [recover, final-reads]
 reproduced:
+  - {checker: raft-rules, witness: committed-entry-lost}
   - log: conflicts with committed entry|conflicting terms [0-9]+ and [0-9]+ for entry .* shutdown
 false-alarm:
   summary: Both single writes time out, so either may be missing. Only a conflict with a committed entry counts.

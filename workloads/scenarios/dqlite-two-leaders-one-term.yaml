@@ -50,6 +50,7 @@ steps:
 skip: [recover, settle, probes, final-reads]
 reproduced:
   - invariant: one-leader-per-term
+  - {checker: raft-rules, witness: minority-election}
   - log: "recvAppendEntries: Assertion .r->state == RAFT_FOLLOWER"
 false-alarm:
   summary: A leader that was cut off leads on for an election timeout, in an older term. Only equal terms count.

@@ -64,6 +64,7 @@ reproduced:
   - log: closed segment [0-9-]+ is past last snapshot
   - log: uv_truncate\.c.*Assertion|Assertion .uv->truncate_work
   - checker: replica-divergence
+  - {checker: raft-rules, matches: while it was taking a snapshot}
 false-alarm:
   summary: >-
     "log mismatch -> truncate" alone is raft's normal repair, and a server may exit while its disk is full. Neither counts.

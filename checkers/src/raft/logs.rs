@@ -105,7 +105,12 @@ pub(super) fn mismatches<'a>(epoch: &Epoch<'a>) -> Vec<Violation<'a>> {
                 }
                 _ => (known != digest).then(|| {
                     let story = format!("{both}, with different contents.");
-                    Violation::new(Rule::Matching, state, other, story).at(index)
+                    let holders = |digest| {
+                        let nodes = epoch.logs.values();
+                        nodes.filter(|all| all.iter().any(|one| one.digest_at(index) == Some(digest))).count()
+                    };
+                    let (rarer, other) = if holders(known) < holders(digest) { (other, state) } else { (state, other) };
+                    Violation::new(Rule::Matching, rarer, other, story).at(index)
                 }),
             }
         })

@@ -211,7 +211,7 @@ fn report<'a>(
     for violation in found {
         in_order
             .entry((violation.since_ns, violation.rule))
-            .or_insert(violation);
+            .or_insert(violation.with_io_errors(epoch));
     }
     let (mut blamed, mut reported) = (Vec::new(), BTreeSet::new());
     for violation in in_order.values() {

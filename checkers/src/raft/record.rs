@@ -93,6 +93,12 @@ impl FolderState {
         (before..=last).skip(1).zip(self.digests.iter().copied())
     }
 
+    /// The digest of an entry, if it is new.
+    pub(super) fn digest_at(&self, index: u64) -> Option<u32> {
+        let from_end = self.log.last()?.0.end().checked_sub(index)?;
+        self.digests.iter().nth_back(from_end as usize).copied()
+    }
+
     pub(super) fn members(&self) -> &[Member] {
         self.configurations.last().map_or(&[], |(_, all)| all)
     }

@@ -1,6 +1,6 @@
 //! A broken rule, its witness, and the logs around it for the report.
 
-use harness_core::{history::Operation, verdict::Witness};
+use harness_core::{fault::FaultRecord, history::Operation, verdict::Witness};
 use serde_json::{Value, json};
 
 use super::{FolderState, epoch::Epoch};
@@ -101,6 +101,30 @@ impl<'a> Violation<'a> {
         self
     }
 
+    /// A wrong log on a node whose writes failed is another failure than on a sound disk, whatever its shape.
+    pub fn with_io_errors(mut self, epoch: &Epoch<'_>) -> Self {
+        let is_cause = |fault: &&FaultRecord| {
+            fault.kind == "io-error"
+                && fault.asked_ns.is_some_and(|ns| ns < self.state.end_ns)
+                && (fault.nodes.contains(&self.state.node)
+                    || self.rule == Rule::Matching
+                        && self.details.is_empty()
+                        && fault.nodes.contains(&self.other.node))
+        };
+        let is_of_log = (Rule::WellFormed..=Rule::Durable).contains(&self.rule);
+        if let Some(fault) = epoch
+            .input
+            .faults
+            .iter()
+            .rfind(is_cause)
+            .filter(|_| is_of_log)
+        {
+            self.story += &format!(" Fault {} ({}) came before.", fault.id, fault.label);
+            self.details = vec!["after an I/O error"];
+        }
+        self
+    }
+
     pub fn witness(&self) -> Witness {
         let ((kind, title), (state, other)) = (self.rule.words(), (self.state, self.other));
         let mut nodes = vec![state.node.clone(), other.node.clone()];
@@ -151,11 +175,10 @@ impl<'a> Violation<'a> {
                         .iter()
                         .rev()
                         .filter(|old| old.end_ns <= one.end_ns && one.has_whole_log());
-                    let digest =
-                        earlier.find_map(|old| old.new_entries().find(|(at, _)| *at == index));
+                    let digest = earlier.find_map(|old| old.digest_at(index));
                     json!({
                         "terms": Vec::from_iter(terms.map(|(_, term)| *term)),
-                        "digest": digest.map(|(_, digest)| digest),
+                        "digest": digest,
                         "in_snapshot": index <= one.snapshot.0,
                     })
                 };

@@ -33,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Elections and truncations follow a step of a fault, so this many pauses after one are half as long.
 const SHORT_PAUSES: u32 = 6;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Shorter than the injection of a fault.
+const ABORT_INTERVAL: Duration = Duration::from_millis(5);
 /// Reads at the end, while the folder is unread or has a flaw that may pass.
 const FINAL_READS: usize = 5;
 const FINAL_PAUSE: Duration = Duration::from_millis(300);
@@ -171,8 +173,15 @@ impl Shared {
         self.record_state(&node, &mut watch).await;
         drop(unread);
         while self.pause(&mut faults, &mut short_pauses).await {
-            if !self.fails_reads(&node) {
-                self.record_state(&node, &mut watch).await;
+            let must_end = async {
+                while !self.fails_reads(&node) {
+                    sleep(ABORT_INTERVAL).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = must_end => {}
+                _ = self.record_state(&node, &mut watch) => {}
             }
         }
         for _ in 0..FINAL_READS {

@@ -267,7 +267,7 @@ async fn a_watch_follows_an_open_segment_that_grows_or_loses_its_end() {
         known = whole.digests.len();
         counts.push(known);
     }
-    assert!(counts[0] < counts[2] && counts[2] < counts[4], "{counts:?}");
+    assert_eq!(counts, [0, 0, 0, 4, 5, 5, 0, 5]);
 }
 
 #[tokio::test]

@@ -14,6 +14,11 @@ pub const LONELY_RESTART: Defect = &["availability:  @ no known leader"];
 pub const CHANGE_TIMES_OUT: Defect = &["no-hang: "];
 /// dqlite on bookworm: a leader that cannot write an entry sends a snapshot that it does not have.
 pub const CRASH_ON_IO_ERROR: Defect = &["crashes: process died of SIGSEGV"];
+/// dqlite: a segment that could not be closed stays open, behind those that follow it.
+pub const SEGMENT_LEFT_OPEN: Defect = &[
+    "raft-rules: logs-differ, after an I/O error",
+    "raft-rules: malformed-log, after an I/O error",
+];
 /// dqlite on bookworm: a member can die of SIGSEGV while it stops under load.
 pub const CRASH_ON_STOP: Defect = &["crashes: process died of SIGSEGV"];
 /// go-dqlite: a joiner that misses the answer to its ADD repeats it forever.

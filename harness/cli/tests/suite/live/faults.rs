@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    defects::{CRASH_ON_IO_ERROR, Defect, LONELY_RESTART, assert_only},
+    defects::{CRASH_ON_IO_ERROR, Defect, LONELY_RESTART, SEGMENT_LEFT_OPEN, assert_only},
     lab::{LIGHT_BANK, holds_on, lab, lines, run, run_until_observed},
     process::{signal, worker},
 };
@@ -202,7 +202,7 @@ test_each! {
     corrupt "corrupt": [],
     disk_full "disk-full": [LONELY_RESTART],
     slow_io "slow-io": [],
-    io_error "io-error": [LONELY_RESTART, CRASH_ON_IO_ERROR],
+    io_error "io-error": [LONELY_RESTART, CRASH_ON_IO_ERROR, SEGMENT_LEFT_OPEN],
     lose_writes "lose-writes": [LONELY_RESTART],
     stall_io "stall-io": [],
     fds "fds": [],
