@@ -199,6 +199,11 @@ known:
   - title: Of members of dqlite-demo that start at once, some exit
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
     needs: { log: "^Error: database is locked", fault: *deaths }
+  - title: A leader whose disk stalls keeps leading, and no write succeeds
+    link: https://github.com/canonical/dqlite/issues/589
+    ids: { ff674e64: "dqlite service: no write during stall-io of the leader" }
+    version: dqlite 1.11
+    needs: { fault: stall-io }
   # A leader that is cut off commits nothing, and steps down within two election timeouts.
   - title: &stale Reads are not linearizable, by design
     link: https://canonical.com/dqlite/docs/explanation/consistency-model
