@@ -174,6 +174,11 @@ known:
   - { title: *truncation, words: "set-full: lost", needs: *afterwards }
   - { title: &unclosed A segment that could not be closed moves to the end of the log, words: "raft-rules: logs-differ, after an I/O error" }
   - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error" }
+  - title: A node that restarts never rolls back an uncommitted configuration
+    link: https://github.com/canonical/raft/issues/250
+    ids: { 8e2dc40a: "dqlite raft-rules: unlogged-configuration" }
+    version: libraft2 0.15
+    needs: { fault: [kill, stop, restart] }
   - title: An entry of an earlier term is committed, and then overwritten
     link: https://github.com/canonical/raft/issues/220
     ids: { "7ef0a642": "dqlite raft-rules: committed-entry-lost, committed in a later term" }
