@@ -423,7 +423,7 @@ options: {system: sim, workload: set, nodes: 2, plant: lost-write, seed: 1}
 steps:
   - load: off
   - phase: names a node
-  - {pick: member, via: not n1+n2, as: any, within: 1ms, expect: fail}
+  - {pick: member, via: not sim1+sim2, as: any, within: 1ms, expect: fail}
   - phase: needless
   - wait: 1ms
   - phase: loses a write

@@ -217,6 +217,9 @@ impl Writer<'_> {
                 // A follower that is cut off needs time to try an election.
                 self.wait(if *elects && *side == [Victim::Leader] {
                     "500ms..1200ms"
+                } else if side.len() > 1 && earlier <= 2 {
+                    // A pair may need several rounds. Only early cuts get them, which keeps a play short.
+                    "4s..12s"
                 } else {
                     "1s..4s"
                 });

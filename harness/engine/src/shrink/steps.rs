@@ -101,9 +101,10 @@ impl RecordedSteps {
 
     /// Whether steps are left, and none uses a name that a dropped one gave.
     pub fn is_runnable(&self, parts: &BTreeSet<String>, recorded: &RecordedRun) -> bool {
+        let nodes = Vec::from_iter(recorded.run.meta.nodes.iter().map(|node| node.name.clone()));
         let target = ScriptTarget {
             suite: "",
-            nodes: &recorded.nodes,
+            nodes: &nodes,
             system: recorded.config.system,
             workload: &*recorded.config.workload,
             check_fault: &|_| Ok(()),
