@@ -92,6 +92,9 @@ impl Registry {
 
     /// Makes everything known to this process. It can be repeated, and fails if something else has one of the names.
     pub fn install(&self) -> Result<(), Failure> {
+        // Another thread must not add a value between the checks of its name.
+        static TURN: Mutex<()> = Mutex::new(());
+        let _turn = TURN.locked();
         for &workload in &self.workloads {
             let holder = workload::named(workload.name).ok();
             require_free("workload", workload.name, workload, holder)?;
