@@ -279,13 +279,30 @@ impl LinearExplainer<'_> {
         };
         // One old read may come from a lagging node. Two, and none of the new value, mean a lost write.
         let never_seen = !was_read && sightings(newer_value) == 0;
-        let lost = never_seen && sightings(value) > 1;
+        let lost = never_seen && sightings(value) > 1 && !self.is_outlived(value, evidence);
         Some(self.stale_witness(
             culprit,
             value,
             &writers,
             (evidence, was_read, never_seen, lost),
         ))
+    }
+
+    /// Whether the last read of `old` also missed a write after `missed`, which the next read shows. Then an old
+    /// copy was served beside the current one, and `missed` may just have been overwritten.
+    fn is_outlived(&self, old: &Value, missed: &KeyOp<'_>) -> bool {
+        let views = || self.views.iter();
+        let Some(last) = views().rfind(|view| observed_value(view) == Some(old)) else {
+            return false;
+        };
+        let mut later = views().filter(|view| ended_before(last.operation, view.operation));
+        later.find_map(observed_value).is_some_and(|next| {
+            views().any(|write| {
+                written_value(write) == Some(next)
+                    && ended_before(missed.operation, write.operation)
+                    && ended_before(write.operation, last.operation)
+            })
+        })
     }
 
     fn stale_witness(

@@ -105,6 +105,16 @@ fn linearizable_anomalies_by_kind() {
             vec![write(2, 2), read(3, json!(null)), read(4, json!(null))],
         ),
         (
+            "stale-read",
+            vec![
+                write(2, 2),
+                read(3, json!(null)),
+                write(2, 3),
+                read(3, json!(null)),
+                read(4, json!(3)),
+            ],
+        ),
+        (
             "cas-should-have-failed",
             vec![write(1, 1), write(2, 2), cas(3, 1, 4)],
         ),
