@@ -169,9 +169,10 @@ known:
   - { title: *truncation, words: is past last snapshot, scenario: mallory-segment-truncate }
   - { title: *truncation, words: "raft-rules: logs-differ, an older entry stays during a snapshot" }
   - { title: *truncation, words: "raft-rules: malformed-log, segments overlap during a snapshot" }
-  - { title: *truncation, words: is past last snapshot, needs: { consequence: true } }
-  - { title: *truncation, words: "replica-divergence: ", needs: *afterwards }
-  - { title: *truncation, words: "set-full: lost", needs: *afterwards }
+  - { title: *truncation, words: is past last snapshot, needs: { consequence: true, within: 15s } }
+  - { title: *truncation, words: "replica-divergence: ", needs: &around { consequence: true, any-node: true, within: 15s } }
+  - { title: *truncation, words: "set-full: lost", needs: *around }
+  - { title: *truncation, words: "lost-writes: lost-write", needs: *around }
   - { title: &unclosed A segment that could not be closed moves to the end of the log, words: "raft-rules: logs-differ, after an I/O error" }
   - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error" }
   - title: A node that restarts never rolls back an uncommitted configuration

@@ -152,9 +152,18 @@ impl Needs {
                 .listed_in
                 .iter()
                 .all(|source| self.only_in.contains(source));
+        // A defect in a node's files is seen only after the write that it loses.
+        let early_ns = length_ns(self.within.as_deref()).filter(|_| self.log.is_none());
+        let latest_ns = match early_ns {
+            Some(_) if symptom.witness.end_ns == 0 => u64::MAX,
+            _ => symptom
+                .witness
+                .start_ns
+                .saturating_add(early_ns.unwrap_or(0)),
+        };
         let follows = |defect: &Symptom<'_>| {
             let invoked = defect.operations().map(|operation| operation.invoked_ns);
-            invoked.fold(defect.witness.start_ns, u64::min) <= symptom.witness.start_ns
+            invoked.fold(defect.witness.start_ns, u64::min) <= latest_ns
                 && (self.any_node || defect.member() == symptom.member())
         };
         self.options.iter().all(has_option)

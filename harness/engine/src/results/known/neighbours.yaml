@@ -110,3 +110,11 @@
     witnesses: [[set-full, lost, 10, 20, {}, []]]
     steps: [{line: 1, step: shell cluster edit, start_ns: 5, end_ns: 6, outcome: ok, answer: ""}]
   new: [[edit, list], ["start_ns: 5", "start_ns: 50000000000"], [ok, null]]
+- run: |
+    version: dqlite 1.18.7
+    witnesses:
+      - [raft-rules, logs-differ, 30, 33, {member: n4, detail: "logs-differ, an older entry stays during a snapshot"}, []]
+      - [set-full, lost, 26, 50, {}, []]
+      - [lost-writes, lost-write, 27, 28, {}, []]
+      - [replica-divergence, diverged-table, 0, 0, {}, []]
+  new: [[" during a snapshot", ""], ["- [raft-rules", "# "], ["lost, 26", "lost, 2"]]
