@@ -38,6 +38,8 @@ struct Resource {
     unit: &'static str,
     value: fn(&Usage) -> Option<u64>,
     allowed: u64,
+    /// A process that has just started, or a spare, has yet to connect to the others.
+    per_peer: u64,
     /// Raft keeps some pages of each write in its log, on disk and in memory.
     per_thousand_writes: u64,
 }
@@ -47,18 +49,21 @@ const RESOURCES: [Resource; 3] = [
         unit: "MiB of memory",
         value: |usage| Some(usage.memory_kib? >> 10),
         allowed: 32,
+        per_peer: 0,
         per_thousand_writes: 32,
     },
     Resource {
         unit: "descriptors",
         value: |usage| usage.descriptors,
         allowed: 20,
+        per_peer: 4,
         per_thousand_writes: 0,
     },
     Resource {
         unit: "MiB of data",
         value: |usage| Some(usage.data_kib? >> 10),
         allowed: 64,
+        per_peer: 0,
         per_thousand_writes: 32,
     },
 ];
@@ -89,6 +94,7 @@ impl Checker for Growth {
             unit,
             value,
             allowed,
+            per_peer,
             per_thousand_writes,
         } in RESOURCES
         {
@@ -112,6 +118,7 @@ impl Checker for Growth {
                 let is_steady =
                     during.len() >= PARTS && (1..PARTS).all(|part| floor(part - 1) < floor(part));
                 let limit = allowed * if is_steady { 1 } else { STEP_FACTOR }
+                    + per_peer * (usage.len() as u64 - 1)
                     + per_thousand_writes * writes as u64 / 1_000;
                 let grown = last.saturating_sub(*first);
                 highest = highest.max(Some(grown));

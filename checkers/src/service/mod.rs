@@ -6,12 +6,13 @@
 //! | `leader-changes` | how often in a minute a leader within such a majority lost its lead. The run asks once a second, so this is a lower bound |
 //! | `cut-off-leader` | how long a leader without a majority went on answering its clients |
 //!
-//! Past its bound each is a warning, or **invalid** with the option `strict`.
+//! Past its bound each is a warning, or **invalid** with the option `strict`. If the run's own reads of raft's files
+//! were slow enough to explain it, the machine was starved, and `strict` gives **unknown**.
 
 mod majority;
 mod planted;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use harness_core::{
     facts::WitnessFacts,
@@ -45,6 +46,10 @@ const WAIT_NS: u64 = 5_000 * MS;
 /// A fault can cause an election this long after its heal.
 const AFTERMATH_NS: u64 = 5_000 * MS;
 const MINUTE_NS: u64 = 60_000 * MS;
+/// A read of a few files that takes this long shows a starved machine.
+const STARVED_NS: u64 = 2_000 * MS;
+/// An election, finding its winner and a write can each be delayed.
+const DELAYED_STEPS: u64 = 3;
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     options: option_names::<ServiceBounds>,
@@ -235,6 +240,24 @@ fn latest_cut_off_answer(timeline: &Timeline<'_>, operations: &[&Operation]) -> 
     answers.max_by_key(length_ns)
 }
 
+/// The longest delay that the run itself met on most nodes during the witness. A fault on a minority cannot raise it.
+fn own_delay_ns(input: &CheckInput<'_>, witness: &Witness) -> u64 {
+    let mut longest = BTreeMap::new();
+    for read in crate::raft::decode(input).unwrap_or_default().0 {
+        let known_ns = longest.entry(read.node).or_insert(0);
+        if read.start_ns <= witness.end_ns && witness.start_ns <= read.end_ns {
+            *known_ns = read.end_ns.saturating_sub(read.start_ns).max(*known_ns);
+        }
+    }
+    let mut delays = Vec::from_iter(longest.into_values());
+    delays.sort_unstable();
+    delays
+        .into_iter()
+        .rev()
+        .nth(input.meta.nodes.len() / 2)
+        .unwrap_or(0)
+}
+
 impl Checker for ServiceBounds {
     fn name(&self) -> &str {
         NAME
@@ -307,8 +330,25 @@ impl Checker for ServiceBounds {
         result.summary = parts.join("; ");
         for (mut witness, bound) in passed {
             witness.story += &format!(" The bound is {bound}.");
-            if self.strict {
-                result.verdict = Verdict::Invalid;
+            let delay_ns = own_delay_ns(input, &witness);
+            let rest_ms =
+                length_ns(&witness).saturating_sub(delay_ns.saturating_mul(DELAYED_STEPS)) / MS;
+            let is_starved = delay_ns >= STARVED_NS
+                && match &*witness.kind {
+                    NO_WRITE => rest_ms <= self.no_write_ms,
+                    CUT_OFF_LEADER => rest_ms <= self.cut_off_leader_ms,
+                    _ => true,
+                };
+            if is_starved {
+                witness.story += &format!(
+                    " But the machine was starved: reading a few files took {} on most nodes. Repeat with fewer runs at once.",
+                    seconds(delay_ns)
+                );
+            }
+            if self.strict && is_starved {
+                words::left_out(&mut result, &witness.kind, witness.story);
+            } else if self.strict {
+                (result.verdict, result.summary) = (Verdict::Invalid, parts.join("; "));
                 let mut facts = WitnessFacts::default();
                 if witness.kind == NO_WRITE
                     && let Some(leader) = timeline.leader(witness.start_ns)

@@ -151,8 +151,9 @@ impl Judging<'_> {
         }
         let (mut results, mut findings) = (Vec::new(), Vec::new());
         for one in selected {
-            let is_raft = one.checker.name() == raft::NAME;
-            let folders = is_raft.then(|| Mapped::open(&run.folder.path(raft::FILE)));
+            let reads_folders =
+                [raft::NAME, harness_checkers::service::NAME].contains(&one.checker.name());
+            let folders = reads_folders.then(|| Mapped::open(&run.folder.path(raft::FILE)));
             let mut logs = run.log_texts();
             logs.extend(folders.iter().flatten().map(|bytes| LogText {
                 node: raft::FILE,
