@@ -1,4 +1,4 @@
-# Runs .ci/run, as it must pass before a change lands.
+# Runs .ci/run and .ci/interface, which must pass before a change lands.
 name: pull request
 on:
   pull_request:
@@ -23,3 +23,12 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@v4
         with: { name: test-logs, path: target/test-logs, retention-days: 7, if-no-files-found: ignore }
+  interface:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with: { fetch-depth: 0 }
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: ./lab/install
+      - run: .ci/interface
