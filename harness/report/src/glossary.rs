@@ -1,8 +1,10 @@
 //! One-sentence definitions of terms, shown as tooltips and in the glossary at the end of the page.
 
 mod findings;
+mod manual;
 
 pub use findings::{FINDINGS, findings};
+pub use manual::MANUAL_TERMS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Term {

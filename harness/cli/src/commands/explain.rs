@@ -151,6 +151,12 @@ fn look_up<'a>(all: &'a [Topic], typed: &str) -> Result<Vec<&'a Topic>, Failure>
     if !found.is_empty() {
         return Ok(found);
     }
+    let is_singular = |topic: &&Topic| {
+        topic.kind == "term" && name.strip_suffix('s') == Some(topic.name.as_str())
+    };
+    if let Some(term) = all.iter().find(is_singular) {
+        return Ok(vec![term]);
+    }
     if name.parse::<i64>().is_ok() {
         let codes = EXITS.map(|(exit, ..)| exit.code().to_string()).join(", ");
         return Err(Failure::usage(format!(
@@ -248,6 +254,8 @@ pub(super) fn topics() -> Vec<Topic> {
     }));
     let terms = glossary::TERMS.iter();
     all.extend(terms.map(|term| Topic::new("term", term.word.replace(' ', "-"), term.help)));
+    let of_manual = glossary::MANUAL_TERMS.iter();
+    all.extend(of_manual.map(|(name, meaning)| Topic::new("term", name, meaning)));
     all
 }
 
