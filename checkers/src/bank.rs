@@ -17,6 +17,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use harness_core::{
     history::{Operation, Outcome},
+    order::{IntoMap, OrderBy},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
@@ -316,7 +317,7 @@ fn balances(value: &Value) -> String {
     let sorted: BTreeMap<(Option<i64>, &str), &Value> = map
         .iter()
         .map(|(account, balance)| ((account.parse().ok(), account.as_str()), balance))
-        .collect();
+        .into_map();
     let mut shown: Vec<String> = sorted
         .iter()
         .take(ACCOUNTS_SHOWN)
@@ -380,7 +381,7 @@ fn report_violations(
     mut violations: Vec<BadBalances<'_>>,
     operations: &[Operation],
 ) {
-    violations.sort_by_key(|violation| violation.read.index);
+    violations.order_by_key(|violation| violation.read.index);
     for (kind, title) in KINDS {
         let of_kind: Vec<&BadBalances<'_>> = violations
             .iter()
@@ -403,7 +404,7 @@ fn report_violations(
         // The first and the worst.
         let mut shown: Vec<&BadBalances<'_>> = vec![first];
         let mut by_size = of_kind.clone();
-        by_size.sort_by_key(|violation| std::cmp::Reverse(violation.size));
+        by_size.order_by_key(|violation| std::cmp::Reverse(violation.size));
         for violation in by_size {
             if shown.len() < WITNESSES_PER_KIND
                 && shown

@@ -14,6 +14,7 @@ use std::collections::HashMap;
 
 use harness_core::{
     history::{Operation, Outcome},
+    order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
 };
 use rand::Rng;
@@ -91,7 +92,7 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         .filter(|(_, write)| write.outcome == Outcome::Ok)
         .filter_map(|(value, write)| Some((write.completed_index?, *value, *write)))
         .collect();
-    ended.sort_by_key(|(end, ..)| *end);
+    ended.order_by_key(|(end, ..)| *end);
     let position: HashMap<&Value, usize> = ended
         .iter()
         .enumerate()

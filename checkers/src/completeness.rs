@@ -9,6 +9,7 @@
 
 use harness_core::{
     meta::{Meta, NodeData, Outage, Phase},
+    order::OrderBy,
     verdict::{
         Budget, COMPLETENESS as NAME, CheckInput, CheckResult, Checker, Note, Severity, Verdict,
     },
@@ -143,7 +144,7 @@ fn out_of_reach(meta: &Meta) -> Vec<Note> {
         }
     }
     // Unreachable nodes first.
-    gaps.sort_by_key(|gap| gap.kind != "no-answer");
+    gaps.order_by_key(|gap| gap.kind != "no-answer");
     gaps
 }
 

@@ -15,6 +15,7 @@
 
 use harness_core::{
     history::{Operation, Outcome},
+    order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use rand::Rng;
@@ -142,7 +143,7 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
     if let Err(limit) = budget.spend((steps.len() * size_of::<(u64, CounterEvent<'_>)>()) as u64) {
         return CheckResult::unknown(CHECKER.name, format!("{limit} while collecting reads"));
     }
-    steps.sort_by_key(|(index, _)| *index);
+    steps.order_by_key(|(index, _)| *index);
     let (violations, largest) = walk(steps, reads);
     let shown = words::plural(reads, "read", "reads");
     let (verdict, summary) = if !violations.is_empty() {

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     facts::{UnknownCause, WitnessFacts},
     meta::{NodeData, ProcessExit, observed::Observed},
+    order::IntoMap,
     text::signal_in,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
@@ -172,7 +173,7 @@ fn cores_lost<'a>(
 ) -> BTreeMap<String, Vec<&'a str>> {
     let not_searched: BTreeMap<&str, String> = reach::unread(input, NodeData::CoreDumps)
         .into_iter()
-        .collect();
+        .into_map();
     let mut lost: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in &input.meta.nodes {
         let name = node.name.as_str();
@@ -262,7 +263,7 @@ impl Checker for Crashes {
             Severity::Warning
         };
         let unread: BTreeMap<&str, String> =
-            reach::unread(input, NodeData::Exits).into_iter().collect();
+            reach::unread(input, NodeData::Exits).into_iter().into_map();
         for (node, why) in &unread {
             let text = format!(
                 "the exit status of processes on {node} was not read: {}",

@@ -19,6 +19,7 @@ use std::collections::HashMap;
 use harness_core::{
     event::Process,
     history::{Operation, Outcome},
+    order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
 };
 use rand_chacha::ChaCha8Rng;
@@ -111,7 +112,7 @@ impl Checker for Lock {
             return CheckResult::unknown(self.name(), format!("{limit} while collecting owners"));
         }
         let mut overlaps = overlaps(&mut holds);
-        overlaps.sort_by_key(|(_, second)| second.from);
+        overlaps.order_by_key(|(_, second)| second.from);
         let violations = overlaps.len() + not_held.len();
         let shown = words::plural(acquired, "acquisition", "acquisitions");
         let (verdict, summary) = if violations > 0 {
@@ -180,7 +181,7 @@ fn overlaps<'a, 'b>(
 ) -> Vec<(&'b LockHold<'a>, &'b LockHold<'a>)> {
     let mut found = Vec::new();
     for of_lock in holds.values_mut() {
-        of_lock.sort_by_key(|hold| hold.from);
+        of_lock.order_by_key(|hold| hold.from);
         let mut farthest: Option<&LockHold<'_>> = None;
         for hold in of_lock.iter() {
             if let Some(before) = farthest.filter(|before| hold.from < before.to) {

@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use harness_core::{
     history::{Operation, Outcome},
+    order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Severity, Verdict},
 };
 use rand::Rng;
@@ -165,7 +166,7 @@ fn group_reads(operations: &[Operation]) -> GroupedReads<'_> {
 
 /// Forks among reads of the same keys.
 fn within<'a>(keys: &[String], group: &mut [ReadSnapshot<'a>], forks: &mut Vec<Fork<'a>>) {
-    group.sort_by_key(|snapshot| (snapshot.count, snapshot.operation.index));
+    group.order_by_key(|snapshot| (snapshot.count, snapshot.operation.index));
     // A chain: it suffices to compare each with the next.
     for two in group.windows(2) {
         let ahead = |one: usize, other: usize| {

@@ -11,6 +11,7 @@ use harness_core::{
     facts::UnknownCause,
     history::{Operation, Outcome},
     membership::{RETRY_UNWIPED, procedure::Procedure},
+    order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::{Value, json};
@@ -183,7 +184,7 @@ impl Checker for Stats {
             );
         }
         let mut table: Vec<_> = errors.into_iter().collect();
-        table.sort_by(|a, b| b.1.cmp(&a.1).then(a.0.cmp(&b.0)));
+        table.order_by(|a, b| b.1.cmp(&a.1).then(a.0.cmp(&b.0)));
         let rest: u64 = table
             .iter()
             .skip(ERROR_KINDS_LIMIT)

@@ -2,6 +2,7 @@
 
 use harness_core::{
     history::{History, Operation, Outcome},
+    order::OrderBy,
     verdict::{CheckResult, NOTE_LIMIT, Note, Severity, Verdict, WITNESS_LIMIT, Witness},
 };
 use serde_json::Value;
@@ -247,7 +248,7 @@ pub(crate) fn whole(value: &Value) -> Option<i64> {
 pub(crate) fn finish(mut result: CheckResult) -> CheckResult {
     result
         .notes
-        .sort_by_key(|note| std::cmp::Reverse(note.severity));
+        .order_by_key(|note| std::cmp::Reverse(note.severity));
     if result.notes.len() > NOTE_LIMIT {
         let more = result.notes.len() - (NOTE_LIMIT - 1);
         result.notes.truncate(NOTE_LIMIT - 1);

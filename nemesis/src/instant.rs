@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness_core::order::OrderBy;
 use harness_lab::{ClockOffset, Node};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::task::JoinSet;
@@ -57,7 +58,7 @@ impl Instants {
             });
         }
         let mut offsets = measuring.join_all().await;
-        offsets.sort_by_key(|(index, _)| *index);
+        offsets.order_by_key(|(index, _)| *index);
         Self {
             offsets: offsets.into_iter().map(|(_, offset)| offset).collect(),
         }

@@ -412,7 +412,7 @@ impl<'a, S: SequentialSpec, const W: usize> SearchPass<'a, S, W> {
         self.remembered.clear();
         self.heap_bytes = 0;
         let mut numbers: FastMap<u32, u32> = FastMap::default();
-        let mut frontier = std::mem::replace(&mut self.frontier, ConfigSet::default());
+        let mut frontier = std::mem::take(&mut self.frontier);
         frontier.each_mut(|config, _| {
             let state = config.state;
             config.state = *numbers

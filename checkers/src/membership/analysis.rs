@@ -21,6 +21,7 @@ use harness_core::{
         standing::{Change, Changes, MemberStatus, StatusWithCause},
         stripes::{Stripes, stripes},
     },
+    order::OrderBy,
     verdict::CheckInput,
     view::{Member, Source, UnreadKind, View},
 };
@@ -376,6 +377,6 @@ fn match_views<'a>(views: &'a [View], roster: &mut Roster) -> (Vec<CopyKey>, Vec
             members,
         });
     }
-    readings.sort_by_key(|reading| (reading.view.start_ns, reading.view.end_ns));
+    readings.order_by_key(|reading| (reading.view.start_ns, reading.view.end_ns));
     (copies, readings)
 }

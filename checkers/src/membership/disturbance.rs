@@ -8,6 +8,7 @@ use harness_core::{
         standing::Change,
     },
     meta::observed::Observed,
+    order::OrderBy,
     verdict::CheckInput,
 };
 
@@ -136,7 +137,7 @@ pub(super) fn disturbances(
         end_ns: *end_ns,
         probe: false,
     }));
-    all.sort_by_key(|disturbance| disturbance.start_ns);
+    all.order_by_key(|disturbance| disturbance.start_ns);
     all
 }
 

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     history::{History, Operation, Outcome},
     membership::{ChangeKind, LIST},
+    order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::{Value, json};
@@ -146,7 +147,7 @@ fn linearize(
         operations: lists.chain(changes).collect(),
         ..History::default()
     };
-    history.operations.sort_by_key(|operation| operation.index);
+    history.operations.order_by_key(|operation| operation.index);
     let ids = analysis.roster.ids();
     let initial: Vec<&str> = ids
         .filter(|id| was_first(analysis, *id) && is_chosen(Some(*id)))

@@ -115,11 +115,11 @@ pub(super) fn all(input: &CheckInput<'_>, states: &[FolderState]) -> Vec<Excuse>
             ));
         }
     }
-    for at in 0..all.len() {
-        if matches!(all[at].change, Change::Damaged | Change::Recovered) {
-            let own = nodes().filter(|node| all[at].is_of(node));
-            let left = own.filter_map(|node| after(node, all[at].until_ns));
-            all[at].last_index = left.map(FolderState::last_index).max().unwrap_or(0);
+    for excuse in &mut all {
+        if matches!(excuse.change, Change::Damaged | Change::Recovered) {
+            let own = nodes().filter(|node| excuse.is_of(node));
+            let left = own.filter_map(|node| after(node, excuse.until_ns));
+            excuse.last_index = left.map(FolderState::last_index).max().unwrap_or(0);
         }
     }
     all

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     facts::WitnessFacts,
     meta::Meta,
+    order::OrderBy,
     replica::{Replica, TableDigest},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
@@ -154,7 +155,7 @@ fn divergence(meta: &Meta, name: &str, copies: &[&Replica]) -> Option<Witness> {
         return None;
     }
     let mut versions: Vec<_> = versions.into_values().collect();
-    versions.sort_by_key(|(_, nodes)| (nodes.len(), nodes.clone()));
+    versions.order_by_key(|(_, nodes)| (nodes.len(), nodes.clone()));
     let described: Vec<String> = versions
         .iter()
         .map(|(table, nodes)| format!("on {} it {}", nodes.join(", "), describe(*table)))

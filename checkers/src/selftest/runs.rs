@@ -4,6 +4,7 @@ use harness_core::{
     event::{Event, EventType, OpError, Process},
     history::{History, pair},
     meta::{Meta, NodeData, NodeMeta, Outage, Phase, ProcessExit, Unread},
+    order::OrderBy,
     seed::Seed,
 };
 use rand::{Rng, seq::IndexedRandom};
@@ -62,7 +63,7 @@ fn attempts(
             at_ms += EVERY_MS;
         }
     }
-    attempts.sort_by_key(|(at_ms, node, _)| (*at_ms, *node));
+    attempts.order_by_key(|(at_ms, node, _)| (*at_ms, *node));
     let events = (0..)
         .zip(attempts)
         .map(|(index, (at_ms, node, event_type))| Event {

@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use harness_core::{event::Process, history::Outcome};
+use harness_core::{event::Process, history::Outcome, order::OrderBy};
 
 use super::{
     atoms::{Atoms, QuickMap, ValueAtom},
@@ -269,8 +269,8 @@ impl TxnBuilder {
             .map(|chain| chain.elements.into_boxed_slice())
             .collect();
         txns.atoms = self.atoms;
-        txns.malformed.sort_by_key(|(txn, _)| *txn);
-        txns.mismatched.sort_by_key(|(txn, _)| *txn);
+        txns.malformed.order_by_key(|(txn, _)| *txn);
+        txns.mismatched.order_by_key(|(txn, _)| *txn);
         txns
     }
 

@@ -16,7 +16,10 @@
 //! earlier finding in the same component are skipped: no G1c after a G0. A separate, bounded search
 //! ([`super::paths`]) finds a short cycle for the witness and never affects the verdict.
 
-use harness_core::verdict::{Budget, Exhausted};
+use harness_core::{
+    order::OrderBy,
+    verdict::{Budget, Exhausted},
+};
 
 use super::{
     anomaly::{Anomaly, CycleClass, Order},
@@ -118,7 +121,7 @@ pub(super) fn groups(graph: &Graph, orders: &[Order]) -> Vec<Vec<u32>> {
         kinds | CycleClass::G2Item.base(*order) | order.anti()
     });
     let mut groups = components(graph, kinds).groups();
-    groups.sort_by_key(|group| group[0]);
+    groups.order_by_key(|group| group[0]);
     groups
 }
 

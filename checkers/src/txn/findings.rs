@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::Operation,
+    order::OrderBy,
     verdict::{Edge, Witness},
 };
 use serde_json::Value;
@@ -73,7 +74,7 @@ impl Findings {
                 all.push((!first(anomaly), position, anomaly, witness));
             }
         }
-        all.sort_by_key(|(late, position, anomaly, _)| (*late, *position, *anomaly));
+        all.order_by_key(|(late, position, anomaly, _)| (*late, *position, *anomaly));
         all.into_iter().map(|(.., witness)| witness).collect()
     }
 }

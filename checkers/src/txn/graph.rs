@@ -68,7 +68,7 @@ impl Edges {
     }
 
     /// Adds an edge, ignoring self-loops.
-    #[inline]
+    #[inline(always)]
     pub fn add(&mut self, from: u32, to: u32, kind: EdgeKinds) {
         if from == to {
             return;
@@ -141,11 +141,13 @@ impl Graph {
     }
 
     /// The indices of a node's outgoing edges.
+    #[inline(always)]
     pub fn row(&self, node: u32) -> Range<usize> {
         self.start[node as usize] as usize..self.start[node as usize + 1] as usize
     }
 
     /// Target and kind of the edge at this index.
+    #[inline(always)]
     pub fn edge(&self, at: usize) -> (u32, EdgeKinds) {
         (self.to[at], self.kind[at])
     }
@@ -276,6 +278,7 @@ impl Fan {
 }
 
 /// Converts an index to `u32`, saturating.
+#[inline(always)]
 pub(super) fn node(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX)
 }

@@ -11,6 +11,7 @@ use harness_core::{
     event::Process,
     history::{Operation, Outcome},
     lazy::LazyValue,
+    order::OrderBy,
 };
 use serde_json::Value;
 
@@ -146,6 +147,7 @@ impl Transactions {
         self.step_key.len()
     }
 
+    #[inline(always)]
     pub fn step(&self, position: usize) -> MicroOp {
         let key = self.step_key[position];
         MicroOp {
@@ -191,6 +193,7 @@ impl Transactions {
         self.atoms.value(self.keys[key as usize])
     }
 
+    #[inline(always)]
     pub fn step_range(&self, txn: u32) -> Range<usize> {
         self.start[txn as usize] as usize..self.start[txn as usize + 1] as usize
     }
@@ -248,7 +251,7 @@ impl Transactions {
                 )
             })
             .collect();
-        pairs.sort_by_key(|(_, second)| second.step);
+        pairs.order_by_key(|(_, second)| second.step);
         pairs
     }
 

@@ -14,7 +14,10 @@
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
-use harness_core::verdict::{Budget, Exhausted};
+use harness_core::{
+    order::OrderBy,
+    verdict::{Budget, Exhausted},
+};
 
 use super::{
     graph::{EdgeKinds, Graph, node},
@@ -71,7 +74,7 @@ pub(super) fn search(
             }
         }
     }
-    queries.sort_by_key(|query| (query.low, query.high));
+    queries.order_by_key(|query| (query.low, query.high));
     let mut reached = vec![0_u64; order.position_count()];
     let (mut work, mut since) = (0, 0);
     for block in queries.chunks(AT_ONCE) {
@@ -93,7 +96,7 @@ pub(super) fn search(
         return Ok(Single::None);
     }
     // Narrow windows first: they are likely to have the shortest cycles.
-    closed.sort_by_key(|step| {
+    closed.order_by_key(|step| {
         let width = order.position_of(step.from) - order.position_of(step.to);
         (width, step.from, step.to)
     });

@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use harness_core::{
     event::Process,
     history::{Operation, Outcome},
+    order::OrderBy,
 };
 use serde_json::{Value, json};
 
@@ -67,7 +68,7 @@ fn text(value: &Value) -> String {
 
 /// Elements without an order, each once.
 fn sorted(mut all: Vec<Value>) -> Value {
-    all.sort_by_key(Value::to_string);
+    all.order_by_key(Value::to_string);
     all.dedup();
     all.into()
 }

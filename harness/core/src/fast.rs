@@ -1,6 +1,14 @@
-//! A fast hash for tables that need no protection against crafted collisions.
+//! Inner loops of the checkers: a hash for tables that need no protection against crafted collisions, and vector clocks.
 
 use std::{collections::HashMap, hash::BuildHasherDefault};
+
+/// Raises each element of `clock` to that of `other`. Not inlined, because only this crate is compiled with vector instructions.
+#[inline(never)]
+pub fn merge_clock(clock: &mut [u32], other: &[u32]) {
+    for (own, other) in clock.iter_mut().zip(other) {
+        *own = (*own).max(*other);
+    }
+}
 
 /// A multiplicative hash, incremental over 64-bit words. Equality is always compared exactly.
 #[derive(Clone, Copy, Default)]

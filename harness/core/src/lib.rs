@@ -42,6 +42,8 @@ pub mod membership;
 pub mod meta;
 mod named;
 #[cfg(feature = "model")]
+pub mod order;
+#[cfg(feature = "model")]
 mod pieces;
 #[cfg(feature = "model")]
 pub mod rate;

@@ -17,6 +17,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use harness_config::options::unquoted;
+use harness_core::order::OrderBy;
 use harness_report::campaign::{
     CampaignPlan, Configuration, FORMAT_VERSION,
     exploration::{Exploration, OmittedEpisodes},
@@ -217,7 +218,7 @@ pub(crate) fn merge(merged: &mut StoredCampaign, shards: &[StoredCampaign]) -> R
     if let Some(exploration) = &mut merged.plan.exploration {
         exploration.omitted = omitted;
     }
-    findings.sort_by_key(|finding| (finding.tries.is_empty(), finding.found_ms));
+    findings.order_by_key(|finding| (finding.tries.is_empty(), finding.found_ms));
     findings
         .into_iter()
         .for_each(|finding| state.add_finding(finding));

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use harness_core::{meta::Meta, seed::Seed};
+use harness_core::{meta::Meta, order::OrderBy, seed::Seed};
 use harness_lab::image::Suite;
 use harness_run::scenario::Scenario;
 use serde_json::Value;
@@ -174,7 +174,7 @@ pub fn missing_tries<'a>(
                 .map(|(round, number)| (round, scenario, number)),
         );
     }
-    missing.sort_by_key(|(round, scenario, _)| (*round, &scenario.column));
+    missing.order_by_key(|(round, scenario, _)| (*round, &scenario.column));
     missing
         .into_iter()
         .map(|(_, scenario, number)| (scenario, number))

@@ -10,6 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use harness_core::order::OrderBy;
 use serde::Serialize;
 
 /// How deep [`FileOwner::chown_tree`] goes.
@@ -92,7 +93,7 @@ pub fn tree(folder: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
             }
         }
     }
-    found.sort_by(|(a, _), (b, _)| a.cmp(b));
+    found.order_by(|(a, _), (b, _)| a.cmp(b));
     Ok(found)
 }
 

@@ -5,32 +5,28 @@
 //! history, [`ledger`] its faults, and [`interpreter`] drives it. [`load`] reads it back and [`judge`] checks
 //! it, within the limits of [`check`]. [`scenario`] compiles and drives steps, and [`shrink`] chooses smaller runs to try.
 
-pub mod bench;
-pub mod cancel;
 pub mod check;
-pub mod clock;
 pub mod collect;
 pub mod conduct;
 pub mod coverage;
-pub mod deadlines;
 pub mod files;
 pub mod heartbeat;
 pub mod integrity;
-pub mod interpreter;
 pub mod judge;
 pub mod ledger;
 pub mod live;
 pub mod load;
 pub mod map;
-pub mod memory;
-pub mod recorder;
 pub mod running;
 pub mod sampler;
 pub mod saved;
 pub mod scenario;
 pub mod shrink;
 pub mod signals;
-pub mod stats;
 pub mod store;
 pub mod utc;
-mod worker;
+
+use harness_interpreter::worker;
+pub use harness_interpreter::{
+    bench, cancel, clock, deadlines, interpreter, memory, recorder, stats,
+};

@@ -20,6 +20,7 @@ use std::{
 
 use harness_core::{
     meta::{Meta, Plan},
+    order::OrderBy,
     verdict::{Verdict, VerdictFile},
 };
 use serde_json::Value;
@@ -198,7 +199,7 @@ impl RunStore {
         };
         let best = found.iter().filter_map(rank).min();
         found.retain(|run| best.is_some() && rank(run) == best);
-        found.sort_by(|a, b| b.id.cmp(&a.id));
+        found.order_by(|a, b| b.id.cmp(&a.id));
         if let Some(at) = found.iter().position(|run| run.id == which) {
             found = vec![found.swap_remove(at)];
         }
@@ -215,7 +216,7 @@ impl RunStore {
     /// Lists all runs, newest first. Broken runs are included, with remarks.
     pub fn list(&self) -> Result<Vec<RunEntry>, StoreError> {
         let mut entries: Vec<RunEntry> = self.folders()?.into_iter().map(entry).collect();
-        entries.sort_by(|a, b| b.folder.id.cmp(&a.folder.id));
+        entries.order_by(|a, b| b.folder.id.cmp(&a.folder.id));
         Ok(entries)
     }
 

@@ -29,7 +29,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::length;
+use harness_core::{length, order::OrderBy};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -219,7 +219,7 @@ impl ImageStore {
                 images.extend(self.load(&name)?);
             }
         }
-        images.sort_by(|a, b| a.name.cmp(&b.name));
+        images.order_by(|a, b| a.name.cmp(&b.name));
         Ok(images)
     }
 

@@ -20,6 +20,7 @@ use std::{
 
 use harness_core::{
     fault::{Evidence, NodeConnection},
+    order::IntoMap,
     sync::Lock,
 };
 use harness_lab::{Exec, Node, patience::scaled};
@@ -147,7 +148,7 @@ impl PartitionState {
         let addresses: BTreeMap<IpAddr, Drops> = union
             .drops(node)
             .map(|(peer, drops)| (self.nodes[peer].address, drops))
-            .collect();
+            .into_map();
         let exec = Exec::shell(nft::APPLY)
             .stdin(nft::render(&addresses))
             .timeout(scaled(COMMAND_TIMEOUT));

@@ -23,6 +23,7 @@ mod watched;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use harness_capabilities::Capabilities;
+use harness_core::order::OrderBy;
 use harness_lab::{BoxFuture, Node};
 use tokio::{
     sync::watch,
@@ -111,7 +112,7 @@ impl Executor {
             lanes.entry(planned.lane).or_default().push(planned.clone());
         }
         for faults in lanes.values_mut() {
-            faults.sort_by_key(|planned| planned.inject_ms);
+            faults.order_by_key(|planned| planned.inject_ms);
             if faults[0].inject_ms == 0 {
                 context.listen_early(&faults[0]);
             }
@@ -159,8 +160,8 @@ impl Executor {
                     .push(format!("a lane of faults aborted: {error}")),
             }
         }
-        outcome.done.sort_by_key(|done| done.fault);
-        outcome.skipped.sort_by_key(|skipped| skipped.planned);
+        outcome.done.order_by_key(|done| done.fault);
+        outcome.skipped.order_by_key(|skipped| skipped.planned);
         outcome
             .problems
             .extend(self.context.journal.take_problems());
@@ -209,8 +210,8 @@ impl Executor {
         let processes = &self.context.cluster.processes;
         let late = processes.restart_late_stops(deadline).await;
         report.add(&late);
-        report.faults.sort_by_key(|fault| fault.fault);
-        report.nodes.sort_by(|a, b| a.node.cmp(&b.node));
+        report.faults.order_by_key(|fault| fault.fault);
+        report.nodes.order_by(|a, b| a.node.cmp(&b.node));
         report.problems.extend(self.context.journal.take_problems());
         report
     }

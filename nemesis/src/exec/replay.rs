@@ -18,7 +18,10 @@ use std::{
 };
 
 use harness_capabilities::Capabilities;
-use harness_core::fault::{FaultRecord, LedgerLine, LedgerStep, NodeConnection, fold};
+use harness_core::{
+    fault::{FaultRecord, LedgerLine, LedgerStep, NodeConnection, fold},
+    order::OrderBy,
+};
 use harness_lab::{
     BoxFuture, Exec, ExitStatus, Node, patience::scaled, provider::ssh::AGENT_FOLDERS,
 };
@@ -555,7 +558,7 @@ async fn append(
 
 /// Sorts by node and removes duplicates.
 fn tidy(report: &mut HealReport) {
-    report.nodes.sort_by(|a, b| a.node.cmp(&b.node));
+    report.nodes.order_by(|a, b| a.node.cmp(&b.node));
     for node in &mut report.nodes {
         let mut output = BTreeSet::new();
         node.done.retain(|text| output.insert(text.clone()));

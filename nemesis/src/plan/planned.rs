@@ -2,6 +2,7 @@
 
 use harness_core::{
     meta::{self, FunctionEntry, OperationPhase, Plan, PlannedFault, Trigger},
+    order::OrderBy,
     seed::Seed,
     trigger::{FaultStep, Watch},
 };
@@ -40,7 +41,7 @@ pub struct Planned {
 impl Schedule {
     /// Sorts the faults of all lanes by time and numbers them.
     pub fn new(seed: Seed, mut faults: Vec<Planned>) -> Self {
-        faults.sort_by_key(|fault| (fault.inject_ms, fault.lane));
+        faults.order_by_key(|fault| (fault.inject_ms, fault.lane));
         for (id, fault) in (1_u32..).zip(&mut faults) {
             fault.id = id;
         }

@@ -2,6 +2,7 @@
 
 use std::{cell::OnceCell, collections::HashMap};
 
+use harness_core::order::OrderBy;
 use object::{
     LittleEndian, Object as _, ObjectSection as _, ObjectSymbol as _,
     elf::{
@@ -252,7 +253,7 @@ impl<'a> Elf<'a> {
 
 /// A function that begins inside another one is a label, or one of the two sizes is wrong.
 fn reject_nested(claims: &mut [SymbolCandidate]) {
-    claims.sort_by_key(|claim| (claim.address, std::cmp::Reverse(claim.size_bytes)));
+    claims.order_by_key(|claim| (claim.address, std::cmp::Reverse(claim.size_bytes)));
     let (mut begin, mut end) = (0, 0);
     for claim in claims {
         if claim.address > begin && claim.address < end {

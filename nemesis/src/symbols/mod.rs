@@ -22,7 +22,7 @@ mod xz;
 
 use std::{collections::HashMap, fmt};
 
-use harness_core::suggest::nearest;
+use harness_core::{order::OrderBy, suggest::nearest};
 use regex::Regex;
 use serde::Serialize;
 use thiserror::Error;
@@ -184,7 +184,7 @@ impl Symbols {
             }
         }
         // The sort is stable, so of two tables that agree the first one stays.
-        functions.sort_by(|a, b| (&a.name, a.address).cmp(&(&b.name, b.address)));
+        functions.order_by(|a, b| (&a.name, a.address).cmp(&(&b.name, b.address)));
         functions.dedup_by(|b, a| a.name == b.name && a.address == b.address);
         Self {
             functions,

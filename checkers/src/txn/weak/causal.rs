@@ -13,7 +13,10 @@
 //! A commit order exists exactly if all sessions can be replayed, each transaction after those it needs. A
 //! deadlock in the replay is a cycle.
 
-use harness_core::verdict::{Budget, Exhausted};
+use harness_core::{
+    fast::merge_clock,
+    verdict::{Budget, Exhausted},
+};
 
 use super::{
     super::{
@@ -82,10 +85,12 @@ impl SessionMatrix {
         }
     }
 
+    #[inline(always)]
     fn row(&self, at: u32) -> &[u32] {
         &self.words[at as usize * self.width..][..self.width]
     }
 
+    #[inline(always)]
     fn row_mut(&mut self, at: u32) -> &mut [u32] {
         &mut self.words[at as usize * self.width..][..self.width]
     }
@@ -114,9 +119,7 @@ impl<'s> VectorClocks<'s> {
             }
             row.fill(0);
             let mut after = |before: u32| {
-                for (own, other) in row.iter_mut().zip(rows.row(before)) {
-                    *own = (*own).max(*other);
-                }
+                merge_clock(&mut row, rows.row(before));
                 let own = &mut row[sessions.session[before as usize] as usize];
                 *own = (*own).max(sessions.position[before as usize]);
             };
@@ -177,9 +180,7 @@ impl<'s> VectorClocks<'s> {
                     let own = sessions.session[read.from as usize] as usize;
                     let before = need.row(read.from)[own];
                     let target = need.row_mut(read.from);
-                    for (need, last) in target.iter_mut().zip(row) {
-                        *need = (*need).max(*last);
-                    }
+                    merge_clock(target, row);
                     // If the last visible write is the one that was read, it must not wait for itself.
                     if row[own] == sessions.position[read.from as usize] {
                         target[own] = before;

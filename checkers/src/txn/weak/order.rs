@@ -139,6 +139,7 @@ impl CommitConstraints {
     }
 
     /// Orders `before`, a writer of the key that is visible to `txn`, before the writer that `read` observed.
+    #[inline(always)]
     fn add(&mut self, txn: u32, before: u32, read: &External) {
         if read.from == INITIAL {
             self.initial.get_or_insert(WeakViolation::Initial {

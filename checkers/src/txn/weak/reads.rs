@@ -198,11 +198,13 @@ impl TxnSessions {
     }
 
     /// Whether it is known to have taken effect.
+    #[inline(always)]
     pub fn counts(&self, txn: u32) -> bool {
         self.session[txn as usize] != NONE
     }
 
     /// The keys that a transaction wrote, sorted.
+    #[inline(always)]
     pub fn written(&self, txn: u32) -> &[u32] {
         let at = txn as usize;
         &self.written[self.written_start[at] as usize..self.written_start[at + 1] as usize]
@@ -258,6 +260,7 @@ impl TxnSessions {
     }
 
     /// Reads from other committed transactions, in step order. Excludes reads after an own write of the key.
+    #[inline(always)]
     pub fn external(&self, txn: u32) -> &[External] {
         let at = txn as usize;
         &self.external[self.external_start[at] as usize..self.external_start[at + 1] as usize]

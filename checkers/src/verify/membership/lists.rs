@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use harness_core::{
     history::{Operation, Outcome},
     membership::{ChangeKind, LIST},
+    order::OrderBy,
     view::View,
 };
 use serde_json::{Value, json};
@@ -57,7 +58,7 @@ pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Finding {
         }
     }
     let mut silent = members;
-    silent.sort_by_key(Value::to_string);
+    silent.order_by_key(Value::to_string);
     silent.dedup();
     silent.retain(|member| {
         begun
@@ -67,7 +68,7 @@ pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Finding {
     let acts = on_all(world, &begun, until, &silent);
     let mut names: Vec<Value> = first.iter().map(|name| json!(name)).collect();
     names.retain(|name| !silent.contains(name));
-    names.sort_by_key(Value::to_string);
+    names.order_by_key(Value::to_string);
     match order::exists("membership", &names.into(), &as_acts(&acts)) {
         Some(exists) => Finding::of(!exists, "there is a legal order"),
         None => Finding::NotTried("too many operations to try all orders".to_owned()),

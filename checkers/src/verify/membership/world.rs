@@ -6,6 +6,7 @@ use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
     membership::{ChangeKind, Purpose, changes_in, member_of, procedure, shell},
+    order::OrderBy,
     verdict::CheckInput,
     view::{Member, Reading, Role, Source, UnreadKind, View},
 };
@@ -137,7 +138,7 @@ impl<'a> RunFacts<'a> {
                 .push(view);
         }
         for readings in world.readings.values_mut() {
-            readings.sort_by_key(|view| (view.start_ns, view.end_ns));
+            readings.order_by_key(|view| (view.start_ns, view.end_ns));
         }
         for member in input.views.iter().filter_map(View::members).flatten() {
             if let (Some(print), Some(name)) = (&member.fingerprint, world.resolve_name(member)) {

@@ -3,7 +3,7 @@
 //! Each order must give a dependency cycle (Adya 1999) among the witness's transactions: with at most one
 //! anti-dependency for `no-view-order`, and without two adjacent ones for `no-snapshot-order`.
 
-use harness_core::verdict::Witness;
+use harness_core::{order::OrderBy, verdict::Witness};
 use serde_json::Value;
 
 use super::{
@@ -33,7 +33,7 @@ pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Result<bool, String
         return Ok(false);
     }
     let mut keys: Vec<&Value> = txns.iter().flat_map(|txn| txn.keys()).collect();
-    keys.sort_by_key(|key| key.to_string());
+    keys.order_by_key(|key| key.to_string());
     keys.dedup();
     // By key: all permutations of its unread appends.
     let mut orders: Vec<Vec<Vec<usize>>> = Vec::new();

@@ -4,7 +4,9 @@
 use std::{collections::BTreeMap, path::Path};
 
 use harness_checkers::{logs::patterns::PATTERNS, registry, txn};
-use harness_core::{exit::Exit, membership::invariants::INVARIANTS, suggest, verdict::Severity};
+use harness_core::{
+    exit::Exit, membership::invariants::INVARIANTS, order::IntoMap, suggest, verdict::Severity,
+};
 use harness_engine::{
     failure::Failure,
     results::{
@@ -93,7 +95,7 @@ impl Topic {
     }
 
     fn to_json(&self) -> Value {
-        let details: BTreeMap<_, _> = self.details.iter().cloned().collect();
+        let details: BTreeMap<_, _> = self.details.iter().cloned().into_map();
         json!({ "kind": self.kind, "name": self.name, "meaning": self.meaning, "details": details })
     }
 

@@ -3,7 +3,7 @@
 use std::{future::Future, path::PathBuf};
 
 use harness_capabilities::Capabilities;
-use harness_core::exit::Exit;
+use harness_core::{exit::Exit, order::OrderBy};
 use harness_engine::{
     failure::{Failure, chain},
     lab::{elevate_to_read, failure as lab_failure, state},
@@ -82,7 +82,7 @@ pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
         let end = trace.probe.disarm().await;
         let end = end.map_err(|error| Failure::harness(chain(&error)))?;
         let mut hits = trace.probe.progress().hits;
-        hits.sort_by_key(|hit| hit.monotonic_ns);
+        hits.order_by_key(|hit| hit.monotonic_ns);
         let armed_ns = trace.probe.armed().monotonic_ns;
         let entered = hits.iter().filter_map(|hit| {
             let site = usize::try_from(hit.site).ok()?;

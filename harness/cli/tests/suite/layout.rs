@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command};
 use serde_json::Value;
 
 /// Each workspace crate with the workspace crates it may depend on, without their prefix `harness-`.
-const ALLOWED: [(&str, &str); 14] = [
+const ALLOWED: [(&str, &str); 15] = [
     ("core", ""),
     ("dqlite-wire", ""),
     ("test-runner", ""),
@@ -21,9 +21,10 @@ const ALLOWED: [(&str, &str); 14] = [
         "workloads",
         "core config lab capabilities checkers dqlite-wire",
     ),
+    ("interpreter", "core lab nemesis workloads"),
     (
         "run",
-        "core config lab capabilities checkers nemesis workloads",
+        "core config lab capabilities checkers nemesis workloads interpreter",
     ),
     (
         "engine",

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     history::Outcome,
+    order::OrderBy,
     view::{Member, RaftPosition, Reading, Source, UnreadKind, View},
 };
 
@@ -158,7 +159,7 @@ impl<'a> Observations<'a> {
                 .copied()
                 .unwrap_or(view.start_ns)
         };
-        current.sort_by_key(|view| (start_of(view), view.start_ns, view.end_ns));
+        current.order_by_key(|view| (start_of(view), view.start_ns, view.end_ns));
         let joined = joined(changes);
         let mut numbers: HashMap<(Source, Option<&str>, &str), usize> = HashMap::new();
         // Per copy: the index of its last run, and the start of the last reading in that run.
@@ -251,7 +252,7 @@ impl<'a> Observations<'a> {
     /// Sorts the copies into display order.
     fn arrange(&mut self) {
         let mut order: Vec<usize> = (0..self.copies.len()).collect();
-        order.sort_by_key(|number| {
+        order.order_by_key(|number| {
             let copy = &self.copies[*number];
             (copy.source, copy.label, copy.node.unwrap_or(usize::MAX))
         });
@@ -356,7 +357,7 @@ fn contents_of<'a>(reading: &'a Reading, roster: &mut Roster) -> CopyContents<'a
                     member,
                 })
                 .collect();
-            entries.sort_by_key(|entry| (entry.id, entry.member));
+            entries.order_by_key(|entry| (entry.id, entry.member));
             CopyContents::Members(entries)
         }
         Reading::Unread { kind, message } if *kind != UnreadKind::Stopped => CopyContents::Unread {

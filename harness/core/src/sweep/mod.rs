@@ -15,7 +15,10 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 
 pub use crate::membership::FailBy;
-use crate::{history::Outcome, membership::procedure::Procedure, named::words, verdict::Verdict};
+use crate::{
+    history::Outcome, membership::procedure::Procedure, named::words, order::OrderBy,
+    verdict::Verdict,
+};
 
 mod fold;
 mod remains;
@@ -411,7 +414,7 @@ pub struct Sweep {
 impl Sweep {
     /// Folds what is finished.
     pub fn new(head: SweepHead, trace: Trace, mut results: Vec<PointResult>) -> Self {
-        results.sort_by_key(|result| result.point.number);
+        results.order_by_key(|result| result.point.number);
         let ranges = fold(&results);
         Self {
             head,

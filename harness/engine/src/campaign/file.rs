@@ -12,7 +12,7 @@ use harness_config::{
     options::positive_time,
     yaml::{Document, YamlError, YamlStep},
 };
-use harness_core::seed::Seed;
+use harness_core::{order::OrderBy, seed::Seed};
 use harness_report::text::{VALUE_CHARS, one_line, slug};
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
@@ -345,7 +345,7 @@ impl CampaignFile {
         parent: &[YamlStep<'a>],
     ) -> Result<Vec<Assignment<'a>>, YamlError> {
         // Last, so that it overrides the options beside it.
-        axes.sort_by_key(|(key, _)| key.as_str() == Some("settings"));
+        axes.order_by_key(|(key, _)| key.as_str() == Some("settings"));
         for (key, values) in axes {
             let name = self.axis_name(key, parent)?;
             let mut choices = Vec::new();

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use harness_core::{length, seed::Seed};
+use harness_core::{length, order::OrderBy, seed::Seed};
 use harness_report::campaign::{CampaignPlan, Configuration, FORMAT_VERSION, PlannedRun, Shard};
 use harness_workloads::systems;
 
@@ -52,7 +52,7 @@ pub fn plan(file: &CampaignFile, options: &PlanOptions<'_>) -> Result<CampaignPl
         }
     }
     let mut configurations = validate_all(file, &distinct, options.lab)?;
-    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.order_by_key(|(rank, _)| *rank);
     let mut seen = BTreeSet::new();
     let runs = ranked
         .into_iter()

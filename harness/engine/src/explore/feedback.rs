@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
     meta::NodeMeta,
+    order::OrderBy,
     trigger::{FILE_POINT, MemberCondition},
     view::{Member, MemberState, Reading, Role, Source, UnreadKind, View},
 };
@@ -74,7 +75,7 @@ impl Observation {
             .ok()
             .flatten()
             .unwrap_or_default();
-        steps.faults.sort_by_key(|fault| fault.line);
+        steps.faults.order_by_key(|fault| fault.line);
         let effect_ns = |index: usize| {
             let planned = &steps.faults.get(index)?.planned;
             let faults = run.faults.iter().filter(|it| it.took_effect());

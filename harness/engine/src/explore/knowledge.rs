@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_core::trigger::FILE_POINT;
+use harness_core::{order::OrderBy, trigger::FILE_POINT};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use super::{
@@ -132,7 +132,7 @@ impl Knowledge {
         let is_new = functions > 0 || self.points.len() > known_points;
         if is_new {
             let seen_in = |point: &Point| self.points.get(point).map_or(0, |it| it.seen);
-            points.sort_by_key(|(_, point)| (self.is_routine(point), seen_in(point)));
+            points.order_by_key(|(_, point)| (self.is_routine(point), seen_in(point)));
             points.truncate(MAX_POINTS_OF_KEPT);
             self.keep(KeptEpisode {
                 episode,
@@ -156,7 +156,7 @@ impl Knowledge {
         }
         self.kept.push(new);
         if self.kept.len() > MAX_KEPT {
-            self.kept.sort_by(|a, b| b.weight().total_cmp(&a.weight()));
+            self.kept.order_by(|a, b| b.weight().total_cmp(&a.weight()));
             self.kept.pop();
         }
     }

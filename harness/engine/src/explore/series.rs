@@ -2,7 +2,7 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use harness_core::{exit::Exit, length, seed::Seed, verdict::Verdict};
+use harness_core::{exit::Exit, length, order::OrderBy, seed::Seed, verdict::Verdict};
 use harness_report::campaign::{
     CampaignRun, CampaignState, Shard,
     exploration::{Exploration, RunKind, Strategy},
@@ -205,7 +205,7 @@ impl Explorer<'_> {
         let is_busy = |it: &Finding| busy.iter().any(|at| all[*at].trial == it.trial);
         let findings = all.iter().enumerate();
         let mut open = Vec::from_iter(findings.filter(|(_, it)| !it.is_known && !is_busy(it)));
-        open.sort_by_key(|(_, finding)| finding.tries.len());
+        open.order_by_key(|(_, finding)| finding.tries.len());
         open.into_iter().find_map(|(at, finding)| {
             let (proposal, trial) = finding.progress(&self.vocabulary).next?;
             Some((Work::Try(at, proposal), trial))

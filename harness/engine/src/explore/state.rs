@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fs, path::Path};
 
 use harness_checkers::raft::SITUATIONS;
-use harness_core::verdict::VerdictFile;
+use harness_core::{order::OrderBy, verdict::VerdictFile};
 use harness_report::campaign::exploration::{
     Curve, ExplorationResult, FindingSummary, RunKind, Situation, Spending,
 };
@@ -167,7 +167,7 @@ impl SearchState {
                 scenario: crate::results::display_path(&campaign.folder.join(finding.file())),
             });
         }
-        findings.sort_by_key(|it| (it.is_known, it.rate.seen == 0, it.found_ms));
+        findings.order_by_key(|it| (it.is_known, it.rate.seen == 0, it.found_ms));
         let knowledge = &self.knowledge;
         let curves = [
             ("states of membership", &knowledge.reached.states),

@@ -14,7 +14,7 @@
 
 use std::{borrow::Cow, collections::BTreeSet, path::Path};
 
-use harness_core::text;
+use harness_core::{order::OrderBy, text};
 use harness_run::collect::CAPTURED;
 use harness_workloads::systems::from_file;
 use regex::bytes::{Captures, Regex, RegexBuilder};
@@ -115,7 +115,7 @@ fn parse_yaml(text: &str) -> Option<Value> {
 
 /// Matches any of the texts, the longest first.
 fn any_of(mut texts: Vec<String>) -> Option<String> {
-    texts.sort_by_key(|text| std::cmp::Reverse(text.len()));
+    texts.order_by_key(|text| std::cmp::Reverse(text.len()));
     let escaped: Vec<_> = texts.iter().map(|text| regex::escape(text)).collect();
     (!escaped.is_empty()).then(|| escaped.join("|"))
 }
@@ -266,7 +266,7 @@ impl Secrets {
             );
         }
         // Values go first, the longest in front: a shorter match would leave the rest of one behind.
-        distinct.sort_by_key(String::len);
+        distinct.order_by_key(String::len);
         for pattern in distinct
             .iter()
             .filter_map(|value| any_of(Vec::from_iter(spellings(value))))

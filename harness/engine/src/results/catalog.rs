@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::verdict::Verdict;
+use harness_core::{order::OrderBy, verdict::Verdict};
 use harness_report::runs::index::{IndexedCampaign, IndexedRun, MARKER, ResultsIndex};
 use harness_run::{
     files::{self, FileOwner},
@@ -92,7 +92,7 @@ impl Catalog {
             }
             runs.push(run);
         }
-        runs.sort_by(|a, b| b.id.cmp(&a.id));
+        runs.order_by(|a, b| b.id.cmp(&a.id));
         Ok(runs)
     }
 
@@ -124,7 +124,7 @@ impl Catalog {
             .values()
             .map(|(_, one)| one.clone())
             .collect();
-        all.sort_by_key(|campaign| std::cmp::Reverse(campaign.started_s));
+        all.order_by_key(|campaign| std::cmp::Reverse(campaign.started_s));
         all
     }
 

@@ -9,6 +9,7 @@ use std::{
 use harness_core::{
     fault::{self, FaultRecord},
     meta::NodeMeta,
+    order::OrderBy,
     sweep::{SweepOp, Victim},
 };
 use harness_lab::{Node, lab::Lab, state::StateFolder};
@@ -180,7 +181,7 @@ pub(super) async fn make_ready(
     while let Some(ended) = making.join_next().await {
         made.push(ended??);
     }
-    made.sort_by_key(|(index, _)| *index);
+    made.order_by_key(|(index, _)| *index);
     Ok(made.into_iter().map(|(_, cell)| cell).collect())
 }
 

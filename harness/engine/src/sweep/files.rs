@@ -4,6 +4,7 @@
 //! occurrence. The last point is the completion itself.
 
 use harness_core::{
+    order::OrderBy,
     sweep::{ACKNOWLEDGED, CrashPoint, Trace},
     trigger::FILE_POINT,
 };
@@ -36,7 +37,7 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
     let mut all = Trace::union(traces).unwrap_or_default();
     // A point that only a later trace has still comes before the completion.
     all.points
-        .sort_by_key(|point| (point.function == ACKNOWLEDGED, point.at_ns));
+        .order_by_key(|point| (point.function == ACKNOWLEDGED, point.at_ns));
     if let PointSelection::Matching(pattern) = &request.points {
         all.points.retain(|point| pattern.is_match(&point.function));
     }

@@ -16,6 +16,7 @@ use std::{
 use harness_capabilities::Program;
 use harness_core::{
     membership::{procedure::Procedure, refusal::NoAnswer},
+    order::OrderBy,
     sweep::{CrashPoint, OpEnd, SweepOp, Trace},
 };
 use harness_lab::Node;
@@ -339,7 +340,7 @@ impl<'a> Tracer<'a> {
                 unclear,
             });
         }
-        entered.sort_by_key(|entered| entered.at_ns);
+        entered.order_by_key(|entered| entered.at_ns);
         Ok(OperationTrace {
             outcome: done.operation,
             took_ns: (completed_ns != u64::MAX).then_some(took_ns),

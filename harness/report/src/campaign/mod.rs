@@ -14,7 +14,7 @@ use std::{
     str::FromStr,
 };
 
-use harness_core::verdict::Verdict;
+use harness_core::{order::OrderBy, verdict::Verdict};
 use serde::{Deserialize, Serialize};
 
 pub use summary::{
@@ -221,7 +221,7 @@ impl SignatureHistory {
             started_wall_ns: summary.started_wall_ns,
             signatures: signatures.collect(),
         });
-        self.campaigns.sort_by_key(|past| past.started_wall_ns);
+        self.campaigns.order_by_key(|past| past.started_wall_ns);
         let excess = self.campaigns.len().saturating_sub(HISTORY_CAMPAIGNS);
         self.campaigns.drain(..excess);
     }

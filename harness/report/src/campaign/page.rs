@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use askama::Template;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use harness_core::verdict::Verdict;
+use harness_core::{order::IntoMap, verdict::Verdict};
 use sha2::{Digest as _, Sha256};
 
 use super::{CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup, text::duration};
@@ -74,7 +74,7 @@ pub fn render_with(
         took: duration(run.duration_ms),
         report: report_of(run),
     });
-    let links: BTreeMap<_, _> = links.map(|link| (link.run.number, link)).collect();
+    let links: BTreeMap<_, _> = links.map(|link| (link.run.number, link)).into_map();
     let signatures = summary.signatures.iter().map(|group| {
         let runs: Vec<_> = group
             .runs

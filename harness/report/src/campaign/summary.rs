@@ -6,7 +6,7 @@ use std::{
     fmt,
 };
 
-use harness_core::{exit::Exit, rate::Rate, verdict::Verdict};
+use harness_core::{exit::Exit, order::OrderBy, rate::Rate, verdict::Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -206,7 +206,7 @@ impl CampaignSummary {
                 group(seen, omitted, &configurations, &earlier, known)
             })
             .collect();
-        signatures.sort_by_key(|it| {
+        signatures.order_by_key(|it| {
             (
                 it.known.is_some(),
                 it.earlier_campaigns > 0,

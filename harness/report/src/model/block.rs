@@ -1,7 +1,7 @@
 //! Groups checks into blocks for the page's table and into lines for the short outputs.
 
-use harness_core::membership::invariants::InvariantGroup;
 use harness_core::verdict::Verdict;
+use harness_core::{membership::invariants::InvariantGroup, order::OrderBy};
 
 use super::{
     check::{CheckView, rank},
@@ -122,7 +122,7 @@ pub fn blocks(checks: &[CheckView]) -> Vec<CheckBlock<'_>> {
             })
         })
         .collect();
-    blocks.sort_by_key(|block| {
+    blocks.order_by_key(|block| {
         block
             .rows
             .first()

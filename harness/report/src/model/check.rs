@@ -1,7 +1,7 @@
 //! The result of each checker, formatted for display and sorted worst first.
 
-use harness_core::membership::invariants::Invariant;
 use harness_core::verdict::{CheckResult, Note, Severity, Verdict};
+use harness_core::{membership::invariants::Invariant, order::OrderBy};
 use serde_json::Value;
 
 use super::{ReportInput, fault::FaultTable, warning::is_warning, witness};
@@ -101,7 +101,7 @@ pub(super) fn checks(
     anchors: &mut Anchors,
 ) -> Vec<CheckView> {
     let mut results: Vec<&CheckResult> = input.verdict.results.iter().collect();
-    results.sort_by_key(|result| rank(result.verdict));
+    results.order_by_key(|result| rank(result.verdict));
     let mut number = 0;
     results
         .into_iter()
@@ -154,7 +154,7 @@ pub(super) fn notes(result: &CheckResult) -> Vec<NoteView> {
             text: text::clip(&note.text, 500),
         })
         .collect();
-    notes.sort_by_key(|note| std::cmp::Reverse(note.severity));
+    notes.order_by_key(|note| std::cmp::Reverse(note.severity));
     notes
 }
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use harness_core::{fault::FaultRecord, meta::PlannedFault};
+use harness_core::{fault::FaultRecord, meta::PlannedFault, order::OrderBy};
 
 use super::ReportInput;
 use crate::{number, text};
@@ -244,7 +244,7 @@ impl FaultTable {
                     .is_some_and(|(from, to)| from <= end_ns && start_ns < to)
             })
             .collect();
-        during.sort_by_key(|row| !row.nodes.iter().any(|node| nodes.contains(node)));
+        during.order_by_key(|row| !row.nodes.iter().any(|node| nodes.contains(node)));
         match during.as_slice() {
             [] => {
                 let last = self

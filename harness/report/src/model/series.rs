@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use harness_core::{
     event::Process,
     history::{History, Operation, Outcome},
+    order::OrderBy,
 };
 
 use super::{
@@ -199,7 +200,7 @@ fn points(
         scale *= (POINT_LIMIT as f64 / binned.len() as f64).sqrt() * COARSER;
     };
     points.extend(all().filter(is_exact).map(|(_, point)| point));
-    points.sort_by_key(|point| (point.at_ns, point.index));
+    points.order_by_key(|point| (point.at_ns, point.index));
     (points, true)
 }
 

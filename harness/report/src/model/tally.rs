@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use harness_core::history::{History, Operation, Outcome};
+use harness_core::{
+    history::{History, Operation, Outcome},
+    order::OrderBy,
+};
 
 use crate::text;
 
@@ -128,7 +131,7 @@ impl OperationTally {
             }
         }
         let mut names: Vec<_> = totals.into_iter().collect();
-        names.sort_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
+        names.order_by(|a, b| b.1.cmp(&a.1).then_with(|| a.0.cmp(&b.0)));
         let shared = names.len() > KIND_LIMIT;
         let own = if shared { KIND_LIMIT - 1 } else { names.len() };
         let mut kinds: Vec<KindTally> = names[..own]
@@ -187,7 +190,7 @@ impl OperationTally {
                 .0 += 1;
         }
         let mut rows: Vec<_> = rows.into_iter().collect();
-        rows.sort_by(|a, b| b.1.0.cmp(&a.1.0).then_with(|| a.0.cmp(&b.0)));
+        rows.order_by(|a, b| b.1.0.cmp(&a.1.0).then_with(|| a.0.cmp(&b.0)));
         self.errors_left_out = rows.len().saturating_sub(ERROR_LIMIT);
         self.errors = rows
             .into_iter()

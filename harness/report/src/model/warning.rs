@@ -4,7 +4,10 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use harness_core::verdict::{Severity, Verdict, VerdictFile};
+use harness_core::{
+    order::OrderBy,
+    verdict::{Severity, Verdict, VerdictFile},
+};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -51,7 +54,7 @@ fn of_notes(checker: &str, verdict: Verdict, notes: &[NoteView]) -> Vec<Warning>
 /// The warnings of the checkers, for callers that have not loaded the history.
 pub fn of_verdict(verdict: &VerdictFile) -> Vec<Warning> {
     let mut results = Vec::from_iter(&verdict.results);
-    results.sort_by_key(|result| check::rank(result.verdict));
+    results.order_by_key(|result| check::rank(result.verdict));
     let results = results.into_iter();
     condensed(
         results.flat_map(|result| of_notes(&result.checker, result.verdict, &check::notes(result))),

@@ -7,6 +7,7 @@ use harness_core::{
     facts::WitnessFacts,
     history::{History, Outcome},
     membership::known::without_crash_ids,
+    order::OrderBy,
     verdict::Witness,
 };
 
@@ -129,7 +130,7 @@ pub(super) fn view(
             })
         })
         .collect();
-    operations.sort_by_key(|shown| (shown.start_ns, shown.index));
+    operations.order_by_key(|shown| (shown.start_ns, shown.index));
     let brief = brief_log_story(witness, facts).unwrap_or_else(|| brief_story(history, witness));
     let kind = text::clip(&witness.kind, 40);
     WitnessView {

@@ -13,6 +13,7 @@
 //! Stripes are thick strokes that do not scale, so a dash pattern is a hatch at every width and every zoom,
 //! and hundreds of stretches are one path.
 
+use harness_core::order::OrderBy;
 use plotters::prelude::PathElement;
 
 use super::{
@@ -242,7 +243,7 @@ fn paths(
         });
         strokes.extend(roles);
         // Sort by ink, because consecutive shapes of one paint share a path.
-        strokes.sort_by_key(|(ink, ..)| *ink as u8);
+        strokes.order_by_key(|(ink, ..)| *ink as u8);
         let lines = strokes.into_iter().map(|(ink, from, to, y)| {
             let ends = [(seconds(from), y), (seconds(to), y)];
             PathElement::new(ends, Paint::from(ink).style())

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use harness_core::{history::Outcome, seed::Seed};
+use harness_core::{history::Outcome, order::OrderBy, seed::Seed};
 use harness_nemesis::{
     exec::{Executor, StartedFault},
     plan::Planned,
@@ -131,7 +131,7 @@ impl<'a> StepDriver<'a> {
         self.finish_background(|_| true).await;
         self.switch.end();
         self.heal(|_| true).await;
-        self.log.steps.sort_by_key(|record| record.start_ns);
+        self.log.steps.order_by_key(|record| record.start_ns);
         self.log.faults = self.required.into_values().collect();
         self.log
     }

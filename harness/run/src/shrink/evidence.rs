@@ -7,6 +7,7 @@ use harness_core::{
     fault::FaultRecord,
     history::History,
     meta::{Plan, PlannedFault},
+    order::OrderBy,
     verdict::Witness,
 };
 use harness_nemesis::plan::lanes::recorded::awaited_phase;
@@ -55,5 +56,5 @@ pub fn rank_operations(
         })
         .map(|operation| &*operation.f)
         .collect();
-    kinds.sort_by_key(|kind| Reverse((Some(kind) == awaited, witnessed.contains(&kind.as_str()))));
+    kinds.order_by_key(|kind| Reverse((Some(kind) == awaited, witnessed.contains(&kind.as_str()))));
 }

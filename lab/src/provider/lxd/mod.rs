@@ -28,6 +28,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_core::order::OrderBy;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -338,7 +339,7 @@ impl Provider for LxdProvider {
             });
         }
         let mut statuses = join_all(asking).await?;
-        statuses.sort_by_key(|(ordinal, _)| *ordinal);
+        statuses.order_by_key(|(ordinal, _)| *ordinal);
         Ok(statuses.into_iter().map(|(_, status)| status).collect())
     }
 }

@@ -17,6 +17,7 @@ use harness_config::yaml::{YamlError, YamlStep};
 use harness_core::{
     length,
     meta::{OperationPhase, PlannedFault, Trigger},
+    order::OrderBy,
     trigger::FaultStep,
 };
 use serde::{Deserialize, Serialize};
@@ -205,7 +206,7 @@ pub(super) fn planned(
         };
         // The lab may have more or fewer nodes than the recorded one.
         let mut order: Vec<u32> = (0..).take(nodes.len()).collect();
-        order.sort_by_key(|node| {
+        order.order_by_key(|node| {
             fault
                 .order
                 .iter()

@@ -7,7 +7,10 @@ use std::{collections::BTreeSet, time::Duration};
 use async_trait::async_trait;
 use dqlite_wire::{Role, client::Deadline, outcome::Sent};
 use harness_capabilities::{CapabilityError, ChangeError, ProcessEvidence, Transfer};
-use harness_core::membership::refusal::{NOT_A_MEMBER, Refusal};
+use harness_core::{
+    membership::refusal::{NOT_A_MEMBER, Refusal},
+    order::OrderBy,
+};
 use harness_lab::Node;
 
 use super::{
@@ -166,7 +169,7 @@ fn successors<'a>(
         .iter()
         .filter(|member| member.id != leader && !tried.contains(&member.id))
         .collect();
-    candidates.sort_by_key(|member| member.role.map_or(u64::MAX, Role::wire_code));
+    candidates.order_by_key(|member| member.role.map_or(u64::MAX, Role::wire_code));
     candidates
 }
 

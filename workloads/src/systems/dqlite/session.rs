@@ -17,6 +17,7 @@ use dqlite_wire::{
     wire::response::Server,
 };
 use harness_capabilities::ChangeError;
+use harness_core::order::OrderBy;
 use harness_lab::{Address, Node, TransportError};
 
 use super::{outcome, paths, sources};
@@ -178,7 +179,7 @@ async fn discover_via(via: &Node, deadline: Deadline) -> Result<LeaderSession, C
         .await
         .map_err(|error| outcome::from_wire_error(&error, Sent::ReadOnly))?;
     // Only voters know the leader.
-    members.sort_by_key(|member| !member.is_voter());
+    members.order_by_key(|member| !member.is_voter());
     let mut seeds = vec![paths::db_address(via)];
     seeds.extend(members.into_iter().map(|member| member.address));
     // A spare receives no entries, so its configuration is stale or empty; `cluster.yaml` has the members.

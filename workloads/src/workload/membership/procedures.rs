@@ -17,6 +17,7 @@ use harness_core::{
         JOIN,
         procedure::{Agenda, ProcedureValue},
     },
+    order::OrderBy,
     seed::Stream,
 };
 use rand::seq::IndexedRandom;
@@ -178,7 +179,7 @@ impl WithProcedures {
         }
         let members = self.changes.known_members()?;
         let mut turns = Vec::from_iter(&self.begun);
-        turns.sort_by_key(|(_, begun)| *begun);
+        turns.order_by_key(|(_, begun)| *begun);
         let mut plans = turns
             .into_iter()
             .filter_map(|(procedure, begun)| self.plan(procedure, *begun, &members));

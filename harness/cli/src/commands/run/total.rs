@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use harness_core::{exit::Exit, seed::Seed, verdict::Verdict};
+use harness_core::{exit::Exit, order::OrderBy, seed::Seed, verdict::Verdict};
 use harness_engine::run::RunEnd;
 use harness_report::{
     Model,
@@ -76,7 +76,7 @@ pub fn lines(ends: &[CountedRun], requested: u32) -> Vec<String> {
         }
         let mut checkers: Vec<_> = by_checker.into_iter().collect();
         // The most frequent first.
-        checkers.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        checkers.order_by_key(|(_, count)| std::cmp::Reverse(*count));
         let checkers = checkers
             .iter()
             .map(|(name, count)| format!("{name} {count}"));

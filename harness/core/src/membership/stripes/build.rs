@@ -9,6 +9,7 @@ use crate::{
         roster::{Id, Roster},
         standing::Changes,
     },
+    order::OrderBy,
     view::{MemberState, Role, Source},
 };
 
@@ -88,7 +89,7 @@ pub fn stripes(
     let readings = observations.readings.iter().enumerate();
     events
         .extend(readings.map(|(number, reading)| (reading.start_ns, StripeEvent::Reading(number))));
-    events.sort_by_key(|(at_ns, _)| *at_ns);
+    events.order_by_key(|(at_ns, _)| *at_ns);
     let mut pass = StripePass {
         observations,
         roster,

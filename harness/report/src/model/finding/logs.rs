@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness_core::verdict::LogText;
+use harness_core::{order::OrderBy, verdict::LogText};
 
 use crate::{
     model::{
@@ -73,7 +73,7 @@ impl<'a> NotableLines<'a> {
             notable.reverse();
             all.extend(notable);
         }
-        all.sort_by_key(|line| line.at_ns);
+        all.order_by_key(|line| line.at_ns);
         Self(all)
     }
 
@@ -115,9 +115,9 @@ impl<'a> NotableLines<'a> {
                 ranked.push(((!line.is_crash, !is_about_it, distance_ns), line, message));
             }
         }
-        ranked.sort_by_key(|(rank, ..)| *rank);
+        ranked.order_by_key(|(rank, ..)| *rank);
         ranked.truncate(SHOWN_LIMIT);
-        ranked.sort_by_key(|(_, line, _)| line.at_ns);
+        ranked.order_by_key(|(_, line, _)| line.at_ns);
         let shown = ranked.into_iter().map(|(_, line, text)| LogLine {
             at: number::instant_signed(line.at_ns),
             node: text::clip(line.log.node, 40),

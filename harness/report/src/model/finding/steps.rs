@@ -6,6 +6,7 @@ use harness_core::{
     fault::FaultRecord,
     history::Outcome,
     membership::{ChangeKind, FailBy, JoinValue, Purpose, RETRY_UNWIPED, procedure::Procedure},
+    order::OrderBy,
 };
 use serde::Deserialize as _;
 
@@ -115,7 +116,7 @@ impl<'a> Evidence<'a> {
         self.add_procedures(&mut drafts, last_ns);
         self.add_obstacles(&mut drafts, last_ns);
         let left_out = self.add_scripted(&mut drafts, last_ns);
-        drafts.sort_by_key(|draft| draft.at_ns.unwrap_or(u64::MAX));
+        drafts.order_by_key(|draft| draft.at_ns.unwrap_or(u64::MAX));
         if left_out > 0 {
             let text = format!(
                 "Not shown: {} of the scenario.",
@@ -171,7 +172,7 @@ impl<'a> Evidence<'a> {
                     .iter()
                     .all(|draft| draft.step.anchor != new[0].step.anchor)
         });
-        steps.sort_by_key(|new| new[0].at_ns);
+        steps.order_by_key(|new| new[0].at_ns);
         let left_out = steps.len().saturating_sub(SCRIPTED_LIMIT);
         drafts.extend(steps.into_iter().skip(left_out).flatten());
         left_out
@@ -232,7 +233,7 @@ impl<'a> Evidence<'a> {
         let shown = timed.find(|it| it.shown.end_ns > 0).unwrap_or(&root).shown;
         let mut operations: Vec<&DrawnOperation> =
             shown.operations.iter().filter(|it| !it.neighbour).collect();
-        operations.sort_by_key(|operation| !operation.culprit);
+        operations.order_by_key(|operation| !operation.culprit);
         operations.truncate(OPERATION_LIMIT);
         let starts = operations.iter().map(|operation| operation.start_ns);
         let from_ns = starts.clone().fold(shown.start_ns, u64::min);
@@ -432,7 +433,7 @@ impl<'a> Evidence<'a> {
         let is_active = |row: &FaultRow| is_aimed || row.healed_ns.is_none_or(|ns| ns >= from_ns);
         let mut active: Vec<_> = before.clone().filter(|(row, _)| is_active(row)).collect();
         let is_on_nodes = |row: &FaultRow| row.nodes.iter().any(|node| nodes.contains(node));
-        active.sort_by_key(|(row, at_ns)| (!is_on_nodes(row), std::cmp::Reverse(*at_ns)));
+        active.order_by_key(|(row, at_ns)| (!is_on_nodes(row), std::cmp::Reverse(*at_ns)));
         active.truncate(if is_aimed {
             AIMED_FAULT_LIMIT
         } else {

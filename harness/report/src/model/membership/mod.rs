@@ -27,6 +27,7 @@ use harness_core::{
         stripes::{Stripes, stripes},
     },
     meta::Meta,
+    order::{IntoMap, OrderBy},
 };
 
 use super::{ReportInput, axis::Axis, check::CheckView, fault::FaultTable, witness::WitnessView};
@@ -111,7 +112,7 @@ impl MembershipView {
             })
             .collect();
         let about = witness_subjects(input, checks, &roster, &changes);
-        members.sort_by_key(|id| !about.iter().any(|(_, subject)| subject == id));
+        members.order_by_key(|id| !about.iter().any(|(_, subject)| subject == id));
         let lanes_left_out = members.len().saturating_sub(LANE_LIMIT);
         members.truncate(LANE_LIMIT);
         let until_ns = observations.until_ns.min(axis.end_ns);
@@ -123,7 +124,7 @@ impl MembershipView {
                 let person = &roster.members[*id];
                 let all = changes.iter().chain(&procedures);
                 let mut own = Vec::from_iter(all.filter(|it| it.member == *id).cloned());
-                own.sort_by_key(|change| change.position);
+                own.order_by_key(|change| change.position);
                 let targets_node = |index: &usize| {
                     let nodes = &faults.rows[*index].nodes;
                     nodes.contains(&person.name)
@@ -157,7 +158,7 @@ impl MembershipView {
         let anchors_of: BTreeMap<Id, String> = lanes
             .iter()
             .map(|lane| (lane.member, lane.anchor.clone()))
-            .collect();
+            .into_map();
         let matrix_at = |at_ns: u64, observations: &Observations<'_>| {
             matrix::matrix(
                 observations,

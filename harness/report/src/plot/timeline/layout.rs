@@ -7,6 +7,8 @@
 
 use std::collections::BTreeMap;
 
+use harness_core::order::OrderBy;
+
 use crate::{
     model::witness::{DrawnEdge, DrawnOperation, WitnessView},
     number, text,
@@ -202,7 +204,7 @@ impl<'a> TimelineLayout<'a> {
             .filter(|(_, top, bottom)| *top < y - 1.0 && *bottom > y - WORDS_PX)
             .map(|(at, _, _)| at)
             .collect();
-        strokes.sort_by(f64::total_cmp);
+        strokes.order_by(f64::total_cmp);
         let mut x = x + BESIDE_PX;
         for stroke in strokes {
             if stroke > x - BESIDE_PX && stroke < x + width {
@@ -243,7 +245,7 @@ pub(super) fn arrow_words(reason: &DrawnEdge) -> String {
 /// When each operation starts and ends, by index.
 fn spans(witness: &WitnessView) -> BTreeMap<u64, RankedSpan> {
     let mut shown: Vec<&DrawnOperation> = witness.operations.iter().collect();
-    shown.sort_by_key(|shown| shown.index);
+    shown.order_by_key(|shown| shown.index);
     let mut last: Vec<Option<RankedTime>> = vec![None; witness.lanes.len().max(1)];
     shown
         .into_iter()

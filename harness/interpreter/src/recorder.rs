@@ -218,11 +218,11 @@ impl Recorder {
     }
 
     /// Collects the keys that this workload's operations use from now on.
-    pub(crate) fn keep_keys_of(&self, workload: Arc<dyn Workload>) {
+    pub fn keep_keys_of(&self, workload: Arc<dyn Workload>) {
         self.shared.state.locked().workload = Some(workload);
     }
 
-    pub(crate) fn keys(&self) -> Vec<i64> {
+    pub fn keys(&self) -> Vec<i64> {
         self.shared.state.locked().keys.iter().copied().collect()
     }
 
@@ -254,7 +254,7 @@ impl Recorder {
     }
 
     /// Reserves all process numbers below `end`.
-    pub(crate) fn claim_up_to(&self, end: u64) {
+    pub fn claim_up_to(&self, end: u64) {
         let mut state = self.shared.state.locked();
         state.next_process = state.next_process.max(end);
     }

@@ -78,7 +78,7 @@ impl MemoryRefusal {
         (self.needed_bytes + self.needed_bytes / 8).div_ceil(MIB)
     }
 
-    pub(crate) fn cause(&self) -> UnknownCause {
+    pub fn cause(&self) -> UnknownCause {
         let needed_mib = self.needed_mib();
         if self.is_by_option {
             UnknownCause::Memory { needed_mib }

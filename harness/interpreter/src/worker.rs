@@ -178,7 +178,7 @@ impl Worker {
 }
 
 /// Waits until all holds are released, at most [`HOLD_LIMIT`].
-pub(crate) async fn wait_for(held: Vec<HoldReceiver>) {
+pub async fn wait_for(held: Vec<HoldReceiver>) {
     let released = async {
         for held in held {
             held.released().await;
@@ -209,7 +209,7 @@ async fn caught<F: Future>(future: F) -> Result<F::Output, String> {
 }
 
 /// Extracts a panic's message.
-pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
+pub fn panic_text(panic: &(dyn Any + Send)) -> String {
     if let Some(text) = panic.downcast_ref::<&str>() {
         (*text).to_owned()
     } else if let Some(text) = panic.downcast_ref::<String>() {
