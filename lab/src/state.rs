@@ -116,7 +116,7 @@ impl StateError {
 }
 
 /// The process that holds the lock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
     pub pid: u32,
     /// Its command, such as `run`.
@@ -356,14 +356,9 @@ fn read_holder(file: &mut File) -> Holder {
     let read = file
         .rewind()
         .and_then(|()| file.take(FILE_LIMIT_BYTES).read_to_string(&mut text));
-    let unknown = Holder {
-        pid: 0,
-        purpose: String::new(),
-        since_unix_ms: 0,
-    };
     read.ok()
         .and_then(|_| serde_json::from_str(&text).ok())
-        .unwrap_or(unknown)
+        .unwrap_or_default()
 }
 
 /// Milliseconds since the Unix epoch, now.

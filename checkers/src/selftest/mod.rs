@@ -24,7 +24,7 @@ use crate::{CHECKERS, parallel, registry, verify::Finding, words};
 use family::{Family, Judge, SimulatedRun};
 
 /// The results of one checker for one bug, over all seeds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SelftestCell {
     /// The judge's name.
     pub checker: String,
@@ -134,10 +134,7 @@ pub fn line(family: &Family, bug: Option<usize>, seeds: u64) -> SelftestLine {
         .map(|judge| SelftestCell {
             checker: judge.name.clone(),
             must_find: expected(family, bug, &judge.name).is_some(),
-            right: 0,
-            of: 0,
-            unverified: 0,
-            first_wrong: None,
+            ..SelftestCell::default()
         })
         .collect();
     let made = (0..SEEDS_PER_HISTORY * seeds)

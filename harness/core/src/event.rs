@@ -19,28 +19,18 @@ use std::{fmt, sync::Arc};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum EventType {
-    /// An operation starts.
-    Invoke,
-    /// It took effect.
-    Ok,
-    /// It definitely did not take effect.
-    Fail,
-    /// It may or may not have taken effect.
-    Info,
-}
+use crate::named::words;
 
-impl EventType {
-    /// As written in histories.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Invoke => "invoke",
-            Self::Ok => "ok",
-            Self::Fail => "fail",
-            Self::Info => "info",
-        }
+words! {
+    EventType {
+        /// An operation starts.
+        Invoke = "invoke",
+        /// It took effect.
+        Ok = "ok",
+        /// It definitely did not take effect.
+        Fail = "fail",
+        /// It may or may not have taken effect.
+        Info = "info",
     }
 }
 

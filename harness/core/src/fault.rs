@@ -26,7 +26,7 @@ pub const FORMAT_VERSION: u32 = 1;
 const KEPT_NODES_DOWN: [&str; 6] = ["kill", "stop", "pause", "reboot", "wipe", "lose-writes"];
 
 /// Prefix of the reason recorded, once per lane, when a lane injected nothing because its trigger never
-/// fired.
+/// fired. It is part of the ledger's format, as that step has no field for facts: do not reword it.
 pub const NEVER_FIRED: &str = "its trigger never fired";
 
 /// How products word the error that this kind of fault causes, in lower case. Empty if the harness counts the
@@ -226,11 +226,7 @@ impl FaultRecord {
 
     /// Whether the trigger never fired, so the lane injected nothing.
     pub fn never_fired(&self) -> bool {
-        let problems = self.problems.iter();
-        self.observed_ns.is_none()
-            && problems
-                .into_iter()
-                .any(|problem| problem.starts_with(NEVER_FIRED))
+        self.observed_ns.is_none() && crate::facts::stored::never_fired(self)
     }
 
     /// Whether the fault still needs a confirmed heal. A self-heal on one node proves nothing about the

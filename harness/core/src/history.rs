@@ -9,7 +9,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use serde::{Deserialize, Serialize, de::IgnoredAny};
+use serde::{Deserialize, de::IgnoredAny};
 use thiserror::Error;
 
 use crate::{
@@ -18,31 +18,21 @@ use crate::{
     format::raw::{Head, parts},
     huge,
     lazy::LazyValue,
+    named::words,
 };
 
 /// The version that [`encode_header`] writes and [`decode_events`] takes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// How an operation ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Outcome {
-    /// It took effect.
-    Ok,
-    /// It definitely did not.
-    Fail,
-    /// It may or may not have, now or later.
-    Info,
-}
-
-impl Outcome {
-    /// As written in histories.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Ok => "ok",
-            Self::Fail => "fail",
-            Self::Info => "info",
-        }
+words! {
+    /// How an operation ended.
+    Outcome {
+        /// It took effect.
+        Ok = "ok",
+        /// It definitely did not.
+        Fail = "fail",
+        /// It may or may not have, now or later.
+        Info = "info",
     }
 }
 

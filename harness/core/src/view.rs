@@ -28,6 +28,8 @@ use std::{fmt, sync::Arc};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::named::words;
+
 /// The version that [`encode_header`] writes and [`decode`] takes.
 pub const FORMAT_VERSION: u32 = 1;
 
@@ -70,26 +72,15 @@ impl fmt::Display for Source {
     }
 }
 
-/// A member's role in raft.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Role {
-    /// Counts for quorum.
-    Voter,
-    /// Receives the log, does not vote.
-    StandBy,
-    /// Receives nothing.
-    Spare,
-}
-
-impl Role {
-    /// As written in files.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Voter => "voter",
-            Self::StandBy => "stand-by",
-            Self::Spare => "spare",
-        }
+words! {
+    /// A member's role in raft.
+    Role {
+        /// Counts for quorum.
+        Voter = "voter",
+        /// Receives the log, does not vote.
+        StandBy = "stand-by",
+        /// Receives nothing.
+        Spare = "spare",
     }
 }
 
@@ -129,29 +120,17 @@ pub struct Member {
     pub online: Option<bool>,
 }
 
-/// Why a source could not be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum UnreadKind {
-    /// The system's process is confirmed not to be running.
-    Stopped,
-    /// No answer in time.
-    Timeout,
-    /// It answered with an error.
-    Refused,
-    /// Any other failure, such as a broken connection or a malformed file.
-    Error,
-}
-
-impl UnreadKind {
-    /// As written in files.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Stopped => "stopped",
-            Self::Timeout => "timeout",
-            Self::Refused => "refused",
-            Self::Error => "error",
-        }
+words! {
+    /// Why a source could not be read.
+    UnreadKind {
+        /// The system's process is confirmed not to be running.
+        Stopped = "stopped",
+        /// No answer in time.
+        Timeout = "timeout",
+        /// It answered with an error.
+        Refused = "refused",
+        /// Any other failure, such as a broken connection or a malformed file.
+        Error = "error",
     }
 }
 

@@ -109,8 +109,7 @@ impl StoredEffects {
             }
             return Ok(());
         };
-        let spec =
-            inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
+        let spec = inventory::read(file, catalog()).map_err(Failure::usage_of)?;
         self.place = spec.summary();
         if spec.traits().shares_kernel {
             self.place += &format!(", {PRIVILEGED}");

@@ -58,6 +58,10 @@ pub struct CopyChanges {
 }
 
 impl CopyChanges {
+    fn leave_out(&mut self, file: &Path, why: &'static str) {
+        self.left_out.insert(file.display().to_string(), why);
+    }
+
     pub fn lines(&self) -> Vec<String> {
         let mut lines = vec![if self.redacted.is_empty() {
             "no secrets were found".to_owned()
@@ -216,13 +220,9 @@ fn copy_redacted(
             .skip(1)
             .find(|folder| folder.ends_with("runs"))
         {
-            changes
-                .left_out
-                .insert(store.display().to_string(), "these are other runs");
+            changes.leave_out(store, "these are other runs");
         } else if !metadata.is_file() {
-            changes
-                .left_out
-                .insert(name.display().to_string(), "it is a link or a special file");
+            changes.leave_out(&name, "it is a link or a special file");
         } else if stored_files::is_recorded_by_a_run(&name) {
             let path = from.join(&name);
             sources.push((
@@ -237,9 +237,7 @@ fn copy_redacted(
             // A stray folder is named once.
             let top = name.iter().next().filter(|top| *top != "logs");
             let stray = top.map_or(name.as_path(), Path::new);
-            changes
-                .left_out
-                .insert(stray.display().to_string(), "it is not a file of a run");
+            changes.leave_out(stray, "it is not a file of a run");
         }
     }
     let contents = sources
@@ -250,10 +248,7 @@ fn copy_redacted(
     sources.retain(|(name, _)| name != Path::new(CAPTURED));
     for (name, bytes) in &sources {
         let Some(clean) = secrets.redact_file(name, bytes) else {
-            changes.left_out.insert(
-                name.display().to_string(),
-                "secrets cannot be removed from this kind of file",
-            );
+            changes.leave_out(name, "secrets cannot be removed from this kind of file");
             continue;
         };
         if clean[..] != bytes[..] {

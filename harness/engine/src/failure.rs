@@ -24,16 +24,16 @@ impl Failure {
     }
 
     /// The option that a usage error is about, and its problem. This type cannot grow, so it keeps the two
-    /// fields of an [`OptionError`] as `OPTION: problem`. Only this function takes them apart.
+    /// fields of an [`OptionError`] as `OPTION: problem`. Only its methods take them apart.
     pub fn option(&self) -> Option<(&str, &str)> {
         let parts = self.message.split_once(": ");
         parts.filter(|(option, _)| !option.contains(' '))
     }
 
-    /// The problem without the option's name, if it is about this option; otherwise the whole message.
+    /// The problem without the name of this option or argument, if it is about it; otherwise the whole message.
     pub fn problem_of(&self, option: &str) -> &str {
-        let own = self.option().filter(|(own, _)| *own == option);
-        own.map_or(&self.message, |(_, problem)| problem)
+        let own = self.message.strip_prefix(&format!("{option}: "));
+        own.unwrap_or(&self.message)
     }
 
     /// For a command in which the option `from` is called `to`.
@@ -51,6 +51,16 @@ impl Failure {
             exit: Exit::HarnessFailure,
             message: message.into(),
         }
+    }
+
+    /// Bad usage whose message is the chain of `error`.
+    pub fn usage_of(error: impl Error) -> Self {
+        Self::usage(chain(&error))
+    }
+
+    /// A harness failure whose message is the chain of `error`.
+    pub fn harness_of(error: impl Error) -> Self {
+        Self::harness(chain(&error))
     }
 
     /// A harness failure whose message includes the chain of `error`.

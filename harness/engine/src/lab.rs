@@ -49,7 +49,7 @@ pub fn elevate_for(spec: &LabSpec) -> Result<(), Failure> {
 
 /// Opens the state folder. An unusable folder is a configuration error.
 pub fn state() -> Result<StateFolder, Failure> {
-    StateFolder::from_environment().map_err(|error| Failure::usage(chain(&error)))
+    StateFolder::from_environment().map_err(Failure::usage_of)
 }
 
 /// Becomes root if the recorded lab needs it or the record is unreadable.
@@ -71,9 +71,7 @@ pub fn elevate_to_change() -> Result<(), Failure> {
 
 /// Locks the lab. The error names the current holder.
 pub fn lock(state: &StateFolder, purpose: &str) -> Result<RunLock, Failure> {
-    state
-        .lock(purpose)
-        .map_err(|error| Failure::usage(chain(&error)))
+    state.lock(purpose).map_err(Failure::usage_of)
 }
 
 /// Maps configuration errors to exit code 254 and all others to 255.
@@ -181,13 +179,7 @@ pub fn open_faults(state: &StateFolder) -> Vec<fault::FaultRecord> {
     let Ok(Some(path)) = state.active_ledger() else {
         return Vec::new();
     };
-    let Ok(bytes) = std::fs::read(path) else {
-        return Vec::new();
-    };
-    let Ok(lines) = fault::decode(&bytes) else {
-        return Vec::new();
-    };
-    let mut records = fault::fold(&lines);
+    let mut records = harness_run::load::load_faults(&path, &mut Vec::new()).unwrap_or_default();
     records.retain(fault::FaultRecord::needs_heal);
     records
 }

@@ -11,7 +11,7 @@ use harness_run::scenario::Scenario;
 use serde_json::Value;
 
 use crate::{
-    failure::{Failure, chain},
+    failure::Failure,
     observer,
     options::scenario::NamedScenario,
     request::RunRequest,
@@ -96,9 +96,7 @@ fn is_overridden(meta: &Meta, scenario: &Scenario) -> bool {
 
 pub fn read_tries(rows: &mut [MatrixRow], results: &Path) -> Result<(), Failure> {
     rows.iter_mut().for_each(|row| row.tries.clear());
-    let entries = results::store(results)
-        .list()
-        .map_err(|error| Failure::usage(chain(&error)))?;
+    let entries = results::store(results).list().map_err(Failure::usage_of)?;
     for entry in entries.iter().rev().filter(|entry| !entry.running) {
         let Some(meta) = &entry.meta else { continue };
         let Some(column) = meta.config["scenario"]["column"].as_str() else {

@@ -32,11 +32,7 @@ pub mod child;
 mod series;
 pub mod slots;
 
-use crate::{
-    elevate,
-    failure::{Failure, chain},
-    observer,
-};
+use crate::{elevate, failure::Failure, observer};
 pub use child::Finished;
 pub use series::Series;
 use slots::Claim;
@@ -67,7 +63,7 @@ impl Labs {
             return Ok(Self::None);
         }
         let spec = lab.map(|file| inventory::read(file, catalog())).transpose();
-        let Some(mut spec) = spec.map_err(|error| Failure::usage(chain(&error)))? else {
+        let Some(mut spec) = spec.map_err(Failure::usage_of)? else {
             return Ok(Self::PerSlot {
                 are_machines: false,
             });
@@ -147,8 +143,7 @@ impl Pool {
         labs.elevate()?;
         let slots = match labs {
             Labs::PerSlot { .. } => {
-                let state = StateFolder::from_environment()
-                    .map_err(|error| Failure::usage(chain(&error)))?;
+                let state = StateFolder::from_environment().map_err(Failure::usage_of)?;
                 slots::remove_abandoned(&state, false)?;
                 slots::claim(&state, jobs)?.into_iter().map(Some).collect()
             }

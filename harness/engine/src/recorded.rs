@@ -77,7 +77,7 @@ impl RecordedRun {
                 ))
             })?;
         let mut run = LoadedRun::load_without_history(results::require_finished(folder)?)
-            .map_err(|error| Failure::usage(chain(&error)))?;
+            .map_err(Failure::usage_of)?;
         let path = results::display_path(run.folder.folder());
         let unusable = |problem: String| Failure::usage(format!("{}: {problem}", path.display()));
         let mut options = recorded_options(&run).map_err(unusable)?;

@@ -57,9 +57,7 @@ pub fn load(
     memory_mib: u64,
     memory_set_by: &'static str,
 ) -> Result<LoadedRun, Failure> {
-    let folder = store
-        .open(which)
-        .map_err(|error| Failure::usage(chain(&error)))?;
+    let folder = store.open(which).map_err(Failure::usage_of)?;
     let folder = require_finished(folder)?;
     let limits = Limits {
         time: Duration::MAX,

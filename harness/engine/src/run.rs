@@ -317,7 +317,7 @@ impl PreparedRun {
         if let (Some((state, _)), Some(active)) = (lab, &active) {
             state
                 .set_active_ledger(Some(active))
-                .map_err(|error| Failure::harness(chain(&error)))?;
+                .map_err(Failure::harness_of)?;
         }
         observer::note(&format!("run {}  seed {seed}", folder.id()));
         let live = Arc::new(LiveProgress::default());
@@ -334,9 +334,7 @@ impl PreparedRun {
         }
         let clean = conducted.as_ref().is_ok_and(|done| done.heal.is_clean());
         if let (Some((state, _)), true) = (lab, clean) {
-            state
-                .set_active_ledger(None)
-                .map_err(|error| Failure::harness(chain(&error)))?;
+            state.set_active_ledger(None).map_err(Failure::harness_of)?;
         }
         let (end, failure) = self.end(conducted.err(), &folder, seed).await;
         observer::clear();

@@ -27,15 +27,19 @@ pub(crate) fn steps(finding: &Finding, in_full: bool) -> Vec<String> {
     lines
 }
 
+/// A fence longer than any run of backticks inside cannot be closed from inside.
+pub(crate) fn fence(inside: &str) -> String {
+    let longest = inside.split(|letter| letter != '`').map(str::len).max();
+    "`".repeat(longest.unwrap_or_default().max(2) + 1)
+}
+
 /// A command that can be copied from the rendered page as it is.
 fn command_item(place: &str, command: &str) -> Vec<String> {
     let head = format!("  - On {}:", markdown(place));
     if !command.contains(['\n', '\t', '`']) {
         return vec![format!("{head} `{}`", one_line(command))];
     }
-    // A fence longer than any run of backticks inside cannot be closed from inside.
-    let longest = command.split(|letter| letter != '`').map(str::len).max();
-    let fence = "`".repeat(longest.unwrap_or_default().max(2) + 1);
+    let fence = fence(command);
     let block = format!("{fence}sh\n{command}\n{fence}");
     let indented = block.lines().map(|line| {
         let between_tabs = Vec::from_iter(line.split('\t').map(one_line));

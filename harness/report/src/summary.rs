@@ -70,20 +70,8 @@ pub fn render(model: &Model) -> String {
     }
     lines.push(String::new());
     lines.extend(checkers(model));
-    let counts = model.tally.counts;
-    let operations = match model.history_read {
-        true => format!(
-            "{} ok, {} fail, {} info",
-            number::count(counts.ok),
-            number::count(counts.fail),
-            number::count(counts.info)
-        ),
-        false => "not read".to_owned(),
-    };
-    lines.push(format!(
-        "Operations: {operations}. Faults: {}.",
-        model.faults.line()
-    ));
+    let (operations, observed) = (model.outcomes(", "), model.faults.line());
+    lines.push(format!("Operations: {operations}. Faults: {observed}."));
     lines.extend(faults(model));
     lines.truncate(room);
     lines.push(String::new());
@@ -201,17 +189,7 @@ fn faults(model: &Model) -> Vec<String> {
 }
 
 fn commands(model: &Model) -> Vec<String> {
-    // A fence longer than any run of backticks inside cannot be closed from inside.
-    let longest = model
-        .commands
-        .iter()
-        .flat_map(|command| command.line.split(|character| character != '`'))
-        .map(str::len)
-        .max()
-        .unwrap_or_default();
-    let fence = "`".repeat(longest.max(2) + 1);
-    let mut lines = vec![format!("{fence}sh")];
-    lines.extend(model.commands.iter().map(|command| command.line.clone()));
-    lines.push(fence);
-    lines
+    let lines = Vec::from_iter(model.commands.iter().map(|command| command.line.clone()));
+    let fence = crate::markdown::fence(&lines.join("\n"));
+    [vec![format!("{fence}sh")], lines, vec![fence]].concat()
 }

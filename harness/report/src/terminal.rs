@@ -273,16 +273,7 @@ fn counts(model: &Model, listed: Verdict, style: Style) -> String {
 }
 
 fn operations(model: &Model, room: usize) -> String {
-    let counts = model.tally.counts;
-    let operations = match model.history_read {
-        true => format!(
-            "operations {} ok · {} fail · {} info",
-            number::count(counts.ok),
-            number::count(counts.fail),
-            number::count(counts.info)
-        ),
-        false => "operations not read".to_owned(),
-    };
+    let operations = format!("operations {}", model.outcomes(" · "));
     let faults = format!("faults {}", model.faults.line());
     if operations.chars().count() + 6 + faults.chars().count() <= room {
         format!("{operations}      {faults}")

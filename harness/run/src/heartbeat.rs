@@ -93,7 +93,7 @@ impl std::fmt::Debug for MonitoredNode {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct NodeLiveness {
     /// Time of the last response.
     last_ns: u64,
@@ -116,11 +116,7 @@ impl Heartbeat {
             machine: node.machine.clone(),
             liveness: Mutex::new(NodeLiveness {
                 last_ns: clock.now_ns(),
-                silence: Duration::ZERO,
-                boot: None,
-                is_rebooted: false,
-                has_died: false,
-                outages: Vec::new(),
+                ..NodeLiveness::default()
             }),
         };
         let shared = Arc::new(HeartbeatState {

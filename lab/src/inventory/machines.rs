@@ -136,7 +136,7 @@ impl<'de> Visitor<'de> for JumpVisitor {
 }
 
 /// The credential and host-key fields of one mapping; `at` is the mapping's path.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct AuthFields<'a> {
     at: Vec<YamlStep<'a>>,
     key: Option<PathBuf>,
@@ -156,10 +156,8 @@ impl<'a> AuthFields<'a> {
     fn only_file(&self) -> Self {
         Self {
             at: self.at.clone(),
-            key: None,
-            agent: None,
-            host_key: None,
             known_hosts: self.known_hosts.clone(),
+            ..Self::default()
         }
     }
 }

@@ -9,7 +9,7 @@ use harness_core::{
     meta::{self, Meta, NodeMeta, Plan},
     verdict::{CheckInput, VerdictFile},
 };
-use harness_engine::failure::{Failure, chain};
+use harness_engine::failure::Failure;
 use harness_report::{Model, ReportInput, html};
 use harness_run::{
     bench::{BenchSpec, interpreter},
@@ -49,7 +49,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
                     },
                     &folder.join("history.jsonl"),
                 ))
-                .map_err(|error| Failure::harness(chain(&error)))?;
+                .map_err(Failure::harness_of)?;
             if json {
                 crate::json::print(json!(figures));
             } else {
@@ -98,9 +98,9 @@ fn report(
         nodes: 5,
         ..Parameters::new(GeneratedWorkload::Bank, operations)
     };
-    let events = generate::collect(&parameters).map_err(|error| Failure::usage(chain(&error)))?;
+    let events = generate::collect(&parameters).map_err(Failure::usage_of)?;
     let end_ns = events.last().map_or(0, |event| event.time_ns);
-    let history = history::pair(events).map_err(|error| Failure::harness(chain(&error)))?;
+    let history = history::pair(events).map_err(Failure::harness_of)?;
     let meta = Meta {
         format_version: meta::FORMAT_VERSION,
         id: "synthetic".to_owned(),
@@ -118,7 +118,7 @@ fn report(
         workload_options: generate::workload_options(&parameters),
         ..Meta::default()
     };
-    let checkers = judges::checkers(&meta).map_err(|error| Failure::harness(chain(&error)))?;
+    let checkers = judges::checkers(&meta).map_err(Failure::harness_of)?;
     let input = CheckInput::of_history(&history, &meta);
     let limits = Limits {
         time: std::time::Duration::from_secs(CHECK_LIMIT_S),
@@ -140,7 +140,7 @@ fn report(
         folder: "synthetic",
         files: &[],
     });
-    let page = html::render(&model).map_err(|error| Failure::harness(chain(&error)))?;
+    let page = html::render(&model).map_err(Failure::harness_of)?;
     let render_s = started.elapsed().as_secs_f64();
     if let Some(path) = output {
         convert::write_file(path, page.as_bytes())?;

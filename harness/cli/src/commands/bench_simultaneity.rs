@@ -193,30 +193,20 @@ async fn bench(lab: &Lab, rounds: u32, ssh: &OpenSshClient) -> Result<SkewResult
             .collect::<Result<_, _>>()
             .map_err(Failure::harness)?;
         let returned = signal(&targets, SignalName::Stop, Some(&at)).await?;
-        let bound = |clock: &ClockOffset| i64::try_from(clock.bound_ns).unwrap_or(i64::MAX);
-        let sent: Vec<SignalTime> = returned
-            .iter()
-            .zip(&clocks)
-            .map(|(at_ns, clock)| SignalTime {
-                at_ns: at_ns - clock.monotonic_offset_ns,
-                bound_ns: bound(clock),
-            })
-            .collect();
-        let (as_measured, with_bounds) = spread(&sent);
+        let spread_of = |times: &[i64], offset: fn(&ClockOffset) -> i64| {
+            let sent = times.iter().zip(&clocks).map(|(at_ns, clock)| SignalTime {
+                at_ns: at_ns - offset(clock),
+                bound_ns: i64::try_from(clock.bound_ns).unwrap_or(i64::MAX),
+            });
+            spread(&Vec::from_iter(sent))
+        };
+        let (as_measured, with_bounds) = spread_of(&returned, |clock| clock.monotonic_offset_ns);
         agent.push(as_measured);
         bounded.push(with_bounds);
         late.extend(returned.iter().zip(&at).map(|(returned, at)| returned - at));
         signal(&targets, SignalName::Cont, None).await?;
         let timestamps = ssh.stop(&targets).await?;
-        let sent: Vec<SignalTime> = timestamps
-            .iter()
-            .zip(&clocks)
-            .map(|(at_ns, clock)| SignalTime {
-                at_ns: at_ns - clock.wall_offset_ns,
-                bound_ns: bound(clock),
-            })
-            .collect();
-        let (as_measured, with_bounds) = spread(&sent);
+        let (as_measured, with_bounds) = spread_of(&timestamps, |clock| clock.wall_offset_ns);
         plain.push(as_measured);
         plain_bounded.push(with_bounds);
         signal(&targets, SignalName::Cont, None).await?;

@@ -63,8 +63,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
     }
     // Report a bad checker name or bad options once, not for every target.
     if let Some(name) = command.judging.checker {
-        registry::checker(name, &command.judging.options)
-            .map_err(|error| Failure::usage(chain(&error)))?;
+        registry::checker(name, &command.judging.options).map_err(Failure::usage_of)?;
     }
     let mut worst = Exit::Valid;
     let mut rendered = Vec::new();
@@ -94,9 +93,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
                 rendered.push(json!({ "target": target, "error": failure.message }));
                 worst = worst.worst(failure.exit);
                 if command.many && !args.json {
-                    let message = &failure.message;
-                    let own = message.strip_prefix(&format!("{target}: "));
-                    let message = own.unwrap_or(message);
+                    let message = failure.problem_of(target);
                     terminal::print(&format!("{ERROR}  {target}  {message}"));
                 }
                 failed = Some(failure);
@@ -301,9 +298,6 @@ fn options(args: &CheckArgs, resolved: Option<(&str, Option<&str>)>) -> Result<V
                 "model: only some checkers have models; add --checker NAME (one of {})",
                 with_models.join(", ")
             )));
-        }
-        if options.is_null() {
-            options = json!({});
         }
         options["model"] = json!(model);
     }

@@ -114,26 +114,16 @@ fn require_streamable(format: Format) -> Result<(), Failure> {
 }
 
 pub fn parameters(args: &GenerateArgs) -> Result<Parameters, Failure> {
-    let names = |all: &[&str]| all.join(", ");
-    let workload = GeneratedWorkload::from_name(&args.workload).ok_or_else(|| {
-        Failure::usage(format!(
-            "workload: there is no {:?}; there are {}",
-            args.workload,
-            names(&GeneratedWorkload::ALL.map(|(_, name)| name))
-        ))
-    })?;
-    let plant = args
-        .plant
-        .as_deref()
-        .map(|name| {
-            Plant::from_name(name).ok_or_else(|| {
-                Failure::usage(format!(
-                    "plant: there is no {name:?}; there are {}",
-                    names(&Plant::ALL.map(|(_, name)| name))
-                ))
-            })
-        })
-        .transpose()?;
+    let unknown = |option: &str, name: &str, all: &[&str]| {
+        let all = all.join(", ");
+        Failure::usage(format!("{option}: there is no {name:?}; there are {all}"))
+    };
+    let workloads = GeneratedWorkload::ALL.map(|(_, name)| name);
+    let workload = GeneratedWorkload::from_name(&args.workload)
+        .ok_or_else(|| unknown("workload", &args.workload, &workloads))?;
+    let plants = Plant::ALL.map(|(_, name)| name);
+    let plant = |name| Plant::from_name(name).ok_or_else(|| unknown("plant", name, &plants));
+    let plant = args.plant.as_deref().map(plant).transpose()?;
     Ok(Parameters {
         processes: args.processes,
         keys: args.keys,
@@ -195,7 +185,7 @@ fn write(parameters: &Parameters, format: Format, mut sink: OutputSink) -> Resul
             buffer.clear();
         }
     })
-    .map_err(|error| Failure::usage(chain(&error)))?;
+    .map_err(Failure::usage_of)?;
     if parameters.plant.is_some() && !planted {
         return Err(Failure::usage(
             "the anomaly could not be planted because the history is too short; raise --operations",

@@ -1,7 +1,7 @@
 //! `harness doctor`: checks the requirements of this machine and of the machines in a lab.yaml.
 
 use harness_core::exit::Exit;
-use harness_engine::failure::{Failure, chain};
+use harness_engine::failure::Failure;
 use harness_lab::{
     doctor::{self, Check, CheckStatus, Subject},
     provider::DEFAULT_BRIDGE,
@@ -14,8 +14,7 @@ use crate::{args::DoctorArgs, terminal};
 
 /// Changes nothing. Exits with 2 if a check fails, else 0.
 pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
-    let state =
-        StateFolder::locate_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
+    let state = StateFolder::locate_from_environment().map_err(Failure::usage_of)?;
     let lab = harness_engine::lab::spec_to_inspect(args.lab.as_deref(), args.provider.as_deref())?;
     let (bridge, subnet) = lab.network().unwrap_or((DEFAULT_BRIDGE, Subnet::default()));
     // Nodes that are made are checked without the system, so a bad HARNESS_SYSTEM must not hide the other findings.

@@ -212,16 +212,14 @@ fn list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
 
 /// All topics, grouped by kind.
 pub(super) fn topics() -> Vec<Topic> {
+    let check = |name: &str| format!("harness check --checker {name} latest");
     let mut all = Vec::new();
     all.extend(INVARIANTS.iter().map(|invariant| {
         let group = invariant.group;
         Topic::new("invariant", invariant.name, invariant.says)
             .with("group", format!("{}: {}", group.name(), group.help()))
             .with("witnesses", witnesses_of(invariant.name))
-            .with(
-                "command",
-                format!("harness check --checker {} latest", invariant.name),
-            )
+            .with("command", check(invariant.name))
     }));
     all.extend(EXITS.iter().map(|(exit, meaning, next)| {
         Topic::new("exit-code", exit.code(), meaning).with("next_step", *next)
@@ -249,10 +247,7 @@ pub(super) fn topics() -> Vec<Topic> {
         Topic::new("checker", info.name, info.about)
             .with("models", list((info.models)()))
             .with("options", list((info.options)()))
-            .with(
-                "command",
-                format!("harness check --checker {} latest", info.name),
-            )
+            .with("command", check(info.name))
     }));
     let terms = glossary::TERMS.iter();
     all.extend(terms.map(|term| Topic::new("term", term.word.replace(' ', "-"), term.help)));

@@ -40,8 +40,7 @@ pub fn faults(args: &FaultsArgs) -> Result<Exit, Failure> {
     // Reject a bad system name even if no lab is up.
     system_capabilities(&args.system, &[])?;
     elevate_to_read()?;
-    let state =
-        StateFolder::locate_from_environment().map_err(|error| Failure::usage(chain(&error)))?;
+    let state = StateFolder::locate_from_environment().map_err(Failure::usage_of)?;
     let lab = match Lab::load(&state) {
         Ok(lab) => Some(lab),
         Err(LabError::NoLab) => None,
@@ -98,7 +97,7 @@ fn select_faults(only: &[String]) -> Result<Vec<&'static Fault>, Failure> {
     let one = |word: &String| {
         // Use the parser of `--nemesis`, for the same suggestions.
         let lanes = harness_nemesis::plan::parse(word);
-        let lanes = lanes.map_err(|error| Failure::usage(chain(&error)))?;
+        let lanes = lanes.map_err(Failure::usage_of)?;
         let lane = lanes.first();
         let lane = lane.ok_or_else(|| {
             Failure::usage("expected the name of a fault; harness faults lists them")

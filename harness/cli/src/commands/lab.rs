@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use harness_core::exit::Exit;
 use harness_engine::{
     elevate,
-    failure::{Failure, chain},
+    failure::Failure,
     lab::{
         LabChoice, block_on, bring_up, complete, elevate_for, elevate_to_change, elevate_to_read,
         failure, heal::unhealed_fault, lock, open_faults, own_builds, recipe, spec_with_only,
@@ -97,9 +97,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
         }
         ImageCommand::List { json } => {
             elevate_to_read()?;
-            let images = store(&state()?)
-                .list()
-                .map_err(|error| Failure::harness(chain(&error)))?;
+            let images = store(&state()?).list().map_err(Failure::harness_of)?;
             if json {
                 let metas: Vec<_> = images
                     .iter()
@@ -121,9 +119,7 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
         }
         ImageCommand::Remove { name } => {
             elevate::require_root("removing an image")?;
-            store(&state()?)
-                .remove(&name)
-                .map_err(|error| Failure::usage(chain(&error)))?;
+            store(&state()?).remove(&name).map_err(Failure::usage_of)?;
         }
     }
     Ok(Exit::Valid)
@@ -180,10 +176,8 @@ fn status(json: bool) -> Result<Exit, Failure> {
         } else {
             terminal::print(&format!("{}\n", status.record.spec.summary()));
             for node in &status.nodes {
-                let word = serde_json::to_value(node.state)
-                    .ok()
-                    .and_then(|word| word.as_str().map(ToOwned::to_owned))
-                    .unwrap_or_default();
+                let state = serde_json::json!(node.state);
+                let word = state.as_str().unwrap_or_default();
                 terminal::print(&format!(
                     "{}  {}  {word}  {}\n",
                     node.name, node.address, node.detail
@@ -231,14 +225,12 @@ fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure
         };
         let mut worst = 0;
         for node in &chosen {
-            lab.assert_ours(node)
-                .await
-                .map_err(|error| Failure::harness(chain(&error)))?;
+            lab.assert_ours(node).await.map_err(Failure::harness_of)?;
             let output = node
                 .transport
                 .exec(Exec::new(command.clone()).timeout(timeout))
                 .await
-                .map_err(|error| Failure::harness(chain(&error)))?;
+                .map_err(Failure::harness_of)?;
             if chosen.len() > 1 {
                 terminal::eprint(&format!("{}:", node.name));
             }
@@ -311,15 +303,13 @@ fn heal(
     consent: crate::args::consent::ConsentArgs,
 ) -> Result<Exit, Failure> {
     // Report a wrong path even if no lab is up.
-    if let Some(run) = &run
-        && !run.join("ledger.jsonl").try_exists().unwrap_or(true)
-    {
-        return Err(Failure::usage(format!(
-            "run: {}: ledger.jsonl not found; name the folder of a run",
-            run.display()
-        )));
-    }
     if let Some(run) = &run {
+        if !run.join("ledger.jsonl").try_exists().unwrap_or(true) {
+            return Err(Failure::usage(format!(
+                "run: {}: ledger.jsonl not found; name the folder of a run",
+                run.display()
+            )));
+        }
         let mut effects = harness_engine::effects::StoredEffects::of(run);
         effects.add_ledger();
         super::consent::confirm(&effects, consent)?;

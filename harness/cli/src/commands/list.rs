@@ -1,6 +1,6 @@
 //! `harness list` and `harness show`.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use harness_core::{exit::Exit, length, verdict::Verdict};
 use harness_engine::{
@@ -100,28 +100,18 @@ fn parse_since(text: &str, now_s: u64) -> Result<u64, Failure> {
 
 /// Rejects a misspelt system or workload, whose empty list would read as "nothing failed".
 fn check_names(args: &ListArgs, runs: &[IndexedRun]) -> Result<(), Failure> {
-    let mut systems: Vec<&str> = systems::SYSTEMS
-        .all()
-        .iter()
-        .map(|system| system.name)
-        .collect();
-    let mut workloads: Vec<&str> = workload::WORKLOADS
-        .all()
-        .iter()
-        .map(|workload| workload.name)
-        .collect();
+    let mut systems = BTreeSet::from_iter(systems::SYSTEMS.all().iter().map(|one| one.name));
+    let mut workloads = BTreeSet::from_iter(workload::WORKLOADS.all().iter().map(|one| one.name));
     systems.extend(runs.iter().filter_map(|run| run.system.as_deref()));
     workloads.extend(runs.iter().filter_map(|run| run.workload.as_deref()));
-    for (option, given, mut names) in [
+    for (option, given, names) in [
         ("system", &args.system, systems),
         ("workload", &args.workload, workloads),
     ] {
         if let Some(given) = given.as_deref().filter(|given| !names.contains(given)) {
-            names.sort_unstable();
-            names.dedup();
             return Err(Failure::usage(format!(
                 "{option}: no run can have {given:?}; choose from {}",
-                names.join(", ")
+                Vec::from_iter(names).join(", ")
             )));
         }
     }

@@ -80,7 +80,7 @@ pub fn trace(args: TraceArgs) -> Result<Exit, Failure> {
             _ = tokio::signal::ctrl_c() => {}
         }
         let end = trace.probe.disarm().await;
-        let end = end.map_err(|error| Failure::harness(chain(&error)))?;
+        let end = end.map_err(Failure::harness_of)?;
         let mut hits = trace.probe.progress().hits;
         hits.order_by_key(|hit| hit.monotonic_ns);
         let armed_ns = trace.probe.armed().monotonic_ns;
@@ -144,9 +144,7 @@ where
             let names: Vec<&str> = lab.nodes.iter().map(|node| node.name.as_str()).collect();
             Failure::usage(format!("node: there are {}", names.join(", ")))
         })?;
-        lab.assert_ours(&node)
-            .await
-            .map_err(|error| Failure::harness(chain(&error)))?;
+        lab.assert_ours(&node).await.map_err(Failure::harness_of)?;
         let programs = Programs::default();
         let read = programs.read(&node, &program).await;
         let read = read.map_err(|error| failure(&error))?;

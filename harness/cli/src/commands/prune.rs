@@ -200,7 +200,7 @@ pub fn prune(args: PruneArgs) -> Result<Exit, Failure> {
         catalog::refresh_index(&args.results);
         results::store(&args.results)
             .repair_latest()
-            .map_err(|error| Failure::harness(chain(&error)))?;
+            .map_err(Failure::harness_of)?;
     }
     Ok(exit)
 }

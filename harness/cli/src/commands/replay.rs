@@ -69,21 +69,21 @@ pub fn replay(args: ReplayArgs) -> Result<Exit, Failure> {
     Ok(ends.iter().fold(least, |worst, end| worst.worst(end.exit)))
 }
 
+/// Outcomes that are neither `seen` nor `missed` do not count as tries.
+fn rate_of<T: PartialEq>(outcomes: Vec<T>, seen: T, missed: T) -> Rate {
+    let count = |wanted: T| outcomes.iter().filter(|one| **one == wanted).count();
+    let seen = count(seen);
+    Rate {
+        seen,
+        tries: seen + count(missed),
+    }
+}
+
 /// A scenario has conditions of its own, which can hold in a valid run.
 fn scenario_rate(ends: &[Finished]) -> Rate {
     let folders = ends.iter().filter_map(|end| end.folder.as_deref());
-    let outcomes: Vec<_> = folders.map(|folder| outcome_of(folder).outcome).collect();
-    let count = |wanted| {
-        outcomes
-            .iter()
-            .filter(|outcome| **outcome == wanted)
-            .count()
-    };
-    let seen = count(Reproduction::Reproduced);
-    Rate {
-        seen,
-        tries: seen + count(Reproduction::NotReproduced),
-    }
+    let all = folders.map(|folder| outcome_of(folder).outcome).collect();
+    rate_of(all, Reproduction::Reproduced, Reproduction::NotReproduced)
 }
 
 fn print_summary(recorded: &RecordedRun, verdict: &VerdictFile, ends: &[Finished], as_json: bool) {
@@ -97,16 +97,8 @@ fn print_summary(recorded: &RecordedRun, verdict: &VerdictFile, ends: &[Finished
         tries: judged().count(),
     };
     let rate = |signature: &Signature| {
-        let count = |outcome| {
-            judged()
-                .filter(|new| new.recurrence(signature) == outcome)
-                .count()
-        };
-        let seen = count(Recurrence::Reproduced);
-        Rate {
-            seen,
-            tries: seen + count(Recurrence::Missed),
-        }
+        let all = judged().map(|new| new.recurrence(signature)).collect();
+        rate_of(all, Recurrence::Reproduced, Recurrence::Missed)
     };
     let old = recorded.signatures(verdict);
     let mut ids = BTreeSet::new();

@@ -7,7 +7,7 @@ use harness_core::{
     meta::{Meta, Plan},
     verdict::VerdictFile,
 };
-use harness_engine::failure::{Failure, chain};
+use harness_engine::failure::Failure;
 use harness_report::{
     HISTORY_FILE, Model, ReportInput, html, json::RunSummary, model::warning::Warning,
     terminal as lines,
@@ -46,7 +46,7 @@ pub fn write_page(
         folder: name,
         files: &[],
     });
-    let text = html::render(&model).map_err(|error| Failure::harness(chain(&error)))?;
+    let text = html::render(&model).map_err(Failure::harness_of)?;
     convert::write_file(page, text.as_bytes())
 }
 

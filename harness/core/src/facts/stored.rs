@@ -3,7 +3,7 @@
 
 use super::{FaultFacts, UnknownCause, WitnessFacts};
 use crate::{
-    fault::{Evidence, FaultRecord},
+    fault::{Evidence, FaultRecord, NEVER_FIRED},
     membership::{self, invariants::Invariant, known::describe_crashes},
     meta::Meta,
     text::{before, mentions, signal_in, tokens},
@@ -141,4 +141,9 @@ pub(super) fn fault(fault: &FaultRecord, evidence: &[&Evidence]) -> FaultFacts {
         facts.nodes = nodes.into_iter().flatten().map(str::to_owned).collect();
     }
     facts
+}
+
+pub(crate) fn never_fired(fault: &FaultRecord) -> bool {
+    let mut problems = fault.problems.iter();
+    problems.any(|problem| problem.starts_with(NEVER_FIRED))
 }

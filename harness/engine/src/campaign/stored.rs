@@ -117,15 +117,8 @@ fn lock(folder: &Path) -> Result<File, Failure> {
 
 /// The folders of the campaigns in a results folder, oldest first.
 fn all_in(results: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(results.join(CAMPAIGNS))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let paths = entries.map(|entry| entry.path());
-    let mut all: Vec<_> = paths
-        .filter(|path| !path.ends_with(LATEST) && path.join(JOURNAL).is_file())
-        .collect();
-    all.sort();
+    let mut all = files::paths_in(&results.join(CAMPAIGNS));
+    all.retain(|path| !path.ends_with(LATEST) && path.join(JOURNAL).is_file());
     all
 }
 

@@ -68,8 +68,7 @@ fn select_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
     let (lab, nodes, suite) = (&choice.lab, choice.nodes, choice.suite.as_deref());
     let provider = choice.provider.as_deref().map(provider).transpose()?;
     if let Some(file) = lab {
-        let read =
-            inventory::read(file, catalog()).map_err(|error| Failure::usage(chain(&error)))?;
+        let read = inventory::read(file, catalog()).map_err(Failure::usage_of)?;
         return spec(of_provider(read, file, provider)?, nodes, suite);
     }
     let record = StateFolder::locate_from_environment().map(|state| state.read_lab());
@@ -131,8 +130,7 @@ pub fn spec_to_inspect(
             ..LabChoice::default()
         });
     };
-    let read = inventory::read_without_files(file, catalog())
-        .map_err(|error| Failure::usage(chain(&error)))?;
+    let read = inventory::read_without_files(file, catalog()).map_err(Failure::usage_of)?;
     of_provider(read, file, provider_name.map(provider).transpose()?)
 }
 
@@ -252,9 +250,7 @@ fn with_packages_of(
     let is_kept = choice.lab.is_some() || packages.iter().all(|package| extra.contains(*package));
     let kept = extra.iter().filter(|_| is_kept).cloned();
     let all = kept.chain(packages.iter().map(|package| (*package).to_owned()));
-    image
-        .with_extra(all)
-        .map_err(|error| Failure::usage(chain(&error)))
+    image.with_extra(all).map_err(Failure::usage_of)
 }
 
 /// The image on another suite, which must have this software, without the systems that the suite lacks.
@@ -312,10 +308,7 @@ fn built_image(spec: &mut LabSpec) -> Option<&mut Recipe> {
 }
 
 fn resolved(recipe: &Recipe) -> Result<Recipe, Failure> {
-    match recipe.resolve(catalog()) {
-        Ok(contents) => Ok(contents.recipe),
-        Err(error) => Err(Failure::usage(chain(&error))),
-    }
+    Ok(recipe.resolve(catalog()).map_err(Failure::usage_of)?.recipe)
 }
 
 /// Resolves the systems of a recipe to which no own build will be added.
@@ -323,7 +316,7 @@ pub fn complete(recipe: &Recipe) -> Result<Recipe, Failure> {
     let checked = recipe
         .resolve(catalog())
         .and_then(|contents| contents.require_programs().map(|()| contents.recipe));
-    checked.map_err(|error| Failure::usage(chain(&error)))
+    checked.map_err(Failure::usage_of)
 }
 
 /// Like [`complete`]; the error names the lab.yaml if the suite comes from there.
@@ -345,9 +338,7 @@ fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<
         Some((count, image)) => {
             *count = nodes.unwrap_or(*count);
             if let Some(suite) = suite {
-                let suite = suite
-                    .parse::<Suite>()
-                    .map_err(|error| Failure::usage(chain(&error)))?;
+                let suite = suite.parse::<Suite>().map_err(Failure::usage_of)?;
                 *image = resolved(&image.on_suite(suite))?;
             }
         }
@@ -360,15 +351,13 @@ fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<
             }
         }
     }
-    spec.check()
-        .map_err(|error| Failure::usage(chain(&error)))?;
+    spec.check().map_err(Failure::usage_of)?;
     Ok(spec)
 }
 
 pub fn recipe(suite: &str, with: &[String], packages: &[String]) -> Result<Recipe, Failure> {
-    let usage = |error: &dyn std::error::Error| Failure::usage(chain(error));
-    let suite = suite.parse().map_err(|error| usage(&error))?;
-    resolved(&Recipe::new(suite, systems(with), packages.to_vec()).map_err(|error| usage(&error))?)
+    let suite = suite.parse::<Suite>().map_err(Failure::usage_of)?;
+    resolved(&Recipe::new(suite, systems(with), packages.to_vec()).map_err(Failure::usage_of)?)
 }
 
 fn systems(names: &[String]) -> impl Iterator<Item = String> {

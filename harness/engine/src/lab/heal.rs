@@ -21,7 +21,7 @@ use harness_lab::{
 use harness_nemesis::exec::{
     HealReport, JournalClock, Ledger, SystemClock, heal_everything, heal_ledger, purge,
 };
-use harness_run::ledger::LedgerWriter;
+use harness_run::{files, ledger::LedgerWriter};
 use harness_workloads::systems::{self, System, alterations};
 use serde_json::Value;
 
@@ -41,9 +41,7 @@ pub async fn heal(
     run: Option<&Path>,
     with_agent: bool,
 ) -> Result<Exit, Failure> {
-    let active = state
-        .active_ledger()
-        .map_err(|error| Failure::harness(chain(&error)))?;
+    let active = state.active_ledger().map_err(Failure::harness_of)?;
     // Always replay the active ledger: it may list faults of a different run.
     let mut ledgers: Vec<PathBuf> = active.into_iter().collect();
     if let Some(requested) = run.map(|run| run.join("ledger.jsonl"))
@@ -75,9 +73,7 @@ pub async fn heal(
     }
     lab.close().await;
     if exit == Exit::Valid {
-        state
-            .set_active_ledger(None)
-            .map_err(|error| Failure::harness(chain(&error)))?;
+        state.set_active_ledger(None).map_err(Failure::harness_of)?;
         observer::note(if printer.upgrade_left {
             "healed: only what upgrade-command installed is left"
         } else {
@@ -135,29 +131,18 @@ pub fn cell_ledger(number: usize) -> String {
 
 /// The ledgers that clusters of a sweep left in the state folder.
 fn cell_ledgers(state: &StateFolder) -> Vec<std::path::PathBuf> {
-    let entries = std::fs::read_dir(state.root())
-        .into_iter()
-        .flatten()
-        .flatten();
-    let mut found: Vec<_> = entries
-        .map(|entry| entry.path())
-        .filter(|path| {
-            let name = path
-                .file_name()
-                .map(|name| name.to_string_lossy().into_owned());
-            name.is_some_and(|name| name.starts_with(CELL_LEDGER) && name.ends_with(".jsonl"))
-        })
-        .collect();
-    found.sort();
+    let mut found = files::paths_in(state.root());
+    found.retain(|path| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with(CELL_LEDGER) && name.ends_with(".jsonl")
+    });
     found
 }
 
 /// Describes a fault that is still active according to a run's or sweep's ledger. An unreadable ledger counts
 /// as one.
 pub fn unhealed_fault(state: &StateFolder) -> Result<Option<String>, Failure> {
-    let active = state
-        .active_ledger()
-        .map_err(|error| Failure::harness(chain(&error)))?;
+    let active = state.active_ledger().map_err(Failure::harness_of)?;
     for path in active.into_iter().chain(cell_ledgers(state)) {
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
@@ -184,9 +169,7 @@ pub fn forget_ledgers(state: &StateFolder) -> Result<(), Failure> {
         // Errors are harmless: without a recorded lab, a ledger has no meaning.
         let _ = std::fs::remove_file(path);
     }
-    state
-        .set_active_ledger(None)
-        .map_err(|error| Failure::harness(chain(&error)))
+    state.set_active_ledger(None).map_err(Failure::harness_of)
 }
 
 /// Replays the sweep ledgers and deletes those that are fully healed.
@@ -240,7 +223,7 @@ async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<NodeConnectio
     };
     let lines = fault::decode(&bytes)
         .map_err(|error| Failure::usage(format!("{}: {}", path.display(), chain(&error))))?;
-    let writer = LedgerWriter::resume(path).map_err(|error| Failure::harness(chain(&error)))?;
+    let writer = LedgerWriter::resume(path).map_err(Failure::harness_of)?;
     let ledger: Arc<dyn Ledger> = Arc::new(writer);
     let clock: Arc<dyn JournalClock> = Arc::new(SystemClock::since(std::time::Instant::now()));
     let connections = fault::fold(&lines)

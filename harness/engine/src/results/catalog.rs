@@ -71,7 +71,7 @@ impl Catalog {
     /// All runs as they are now, including broken ones, newest first.
     pub fn runs(&mut self) -> Result<Vec<IndexedRun>, Failure> {
         let folders = RunStore::new(&self.results, None).folders_with_points();
-        let folders = folders.map_err(|error| Failure::usage(chain(&error)))?;
+        let folders = folders.map_err(Failure::usage_of)?;
         let mut cached = std::mem::take(&mut self.cache.runs);
         let mut runs = Vec::new();
         for folder in folders {

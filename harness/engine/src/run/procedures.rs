@@ -11,10 +11,7 @@ use harness_workloads::{
 };
 
 use super::PreparedRun;
-use crate::{
-    failure::{Failure, chain},
-    lab, observer,
-};
+use crate::{failure::Failure, lab, observer};
 
 /// A larger prefix leaves no room for the nodes' second addresses.
 const PREFIX_BITS_MAX: u8 = 25;
@@ -169,7 +166,7 @@ impl PreparedRun {
                         progress,
                     );
                     observer::clear();
-                    let image = built.map_err(|error| Failure::harness(chain(&error)))?;
+                    let image = built.map_err(Failure::harness_of)?;
                     ReleaseSource::Image {
                         name: image.name,
                         rootfs: image.rootfs,

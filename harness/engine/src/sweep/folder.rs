@@ -38,7 +38,7 @@ impl StoredSweep {
                 results.join(SWEEPS).display()
             ))
         })?;
-        let journal = Journal::resume(&folder).map_err(|error| Failure::usage(chain(&error)))?;
+        let journal = Journal::resume(&folder).map_err(Failure::usage_of)?;
         Ok(Self { folder, journal })
     }
 
@@ -66,8 +66,7 @@ impl StoredSweep {
         let folder = make()
             .map_err(|error| Failure::usage(format!("results: {}: {error}", folder.display())))?;
         results::origin::mark(&folder);
-        let journal =
-            Journal::create(&folder, head).map_err(|error| Failure::usage(chain(&error)))?;
+        let journal = Journal::create(&folder, head).map_err(Failure::usage_of)?;
         Ok(Self { folder, journal })
     }
 

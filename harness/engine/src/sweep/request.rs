@@ -220,13 +220,11 @@ impl SweepRequest {
     pub(super) async fn versions(&self, up: &Lab) -> Result<BTreeMap<String, String>, Failure> {
         // The last point of an earlier sweep may have upgraded them.
         for node in &up.nodes {
-            alterations::undo(node)
-                .await
-                .map_err(|error| Failure::harness(chain(&error)))?;
+            alterations::undo(node).await.map_err(Failure::harness_of)?;
         }
         let system = self.system.configured.on(&up.nodes[..1]);
         let versions = system.versions(&up.nodes[0]).await;
-        versions.map_err(|error| Failure::usage(chain(&error)))
+        versions.map_err(Failure::usage_of)
     }
 
     /// The kind of its fault, and that fault's options.

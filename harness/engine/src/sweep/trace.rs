@@ -391,7 +391,7 @@ struct ReportedEntry {
 }
 
 /// The entries of one function on one node.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 struct SiteEntries {
     first_ns: i64,
     nth: u64,
@@ -440,9 +440,7 @@ fn entries(
             first_ns: i64::MAX,
             nth: entry.nth,
             pid: entry.pid,
-            hits: 0,
-            reported: 0,
-            beyond: false,
+            ..SiteEntries::default()
         });
         site.reported += 1;
         site.beyond |= entry.at_ns > took_ns;

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use harness_core::{order::IntoMap, verdict::Verdict};
-use sha2::{Digest as _, Sha256};
 
 use super::{CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup, text::duration};
 use crate::{RenderError, text::capital, wall};
@@ -75,6 +73,9 @@ pub fn render_with(
         report: report_of(run),
     });
     let links: BTreeMap<_, _> = links.map(|link| (link.run.number, link)).into_map();
+    let links_where = |is_wanted: &dyn Fn(&CampaignRun) -> bool| {
+        Vec::from_iter(links.values().filter(|link| is_wanted(link.run)).cloned())
+    };
     let signatures = summary.signatures.iter().map(|group| {
         let runs: Vec<_> = group
             .runs
@@ -102,20 +103,13 @@ pub fn render_with(
         ConfigurationRow {
             of,
             signatures: shown.map(|it| it.id.as_str()).collect(),
-            runs: links
-                .values()
-                .filter(|it| it.run.configuration == at)
-                .cloned()
-                .collect(),
+            runs: links_where(&|run| run.configuration == at),
         }
     });
     let page = CampaignPage {
         summary,
         results_flag,
-        policy: format!(
-            "default-src 'none'; style-src 'sha256-{}'; base-uri 'none'; form-action 'none'",
-            STANDARD.encode(Sha256::digest(CSS))
-        ),
+        policy: crate::runs::policy_with(None, CSS),
         css: CSS,
         spent: duration(summary.spent_ms),
         tone: match (summary.new_signatures(), summary.has_gaps()) {
@@ -130,11 +124,7 @@ pub fn render_with(
         configurations: configurations
             .filter(|row| row.of.counts.planned > 0)
             .collect(),
-        undecided: links
-            .values()
-            .filter(|it| it.run.reason.is_some())
-            .cloned()
-            .collect(),
+        undecided: links_where(&|run| run.reason.is_some()),
     };
     Ok(page.render()?)
 }

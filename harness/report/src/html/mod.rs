@@ -11,9 +11,7 @@ pub mod data;
 mod raft;
 
 use askama::Template;
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use harness_core::verdict::Verdict;
-use sha2::{Digest as _, Sha256};
 
 use crate::{
     RenderError, glossary,
@@ -71,7 +69,7 @@ pub fn render(model: &Model) -> Result<String, RenderError> {
     let hatches = hatch::hatches(&model.faults.kinds());
     let page = Page {
         m: model,
-        policy: policy(),
+        policy: crate::runs::policy_with(Some(crate::runs::source(JS)), CSS),
         css: CSS,
         js: JS,
         data: data::encode(model)?,
@@ -95,16 +93,6 @@ fn terms(model: &Model) -> Vec<&'static glossary::Term> {
         .chain(glossary::findings())
         .filter(occurs);
     glossary::TERMS.iter().chain(anomalies).collect()
-}
-
-/// The content security policy: only our script and style sheet are allowed.
-fn policy() -> String {
-    let hash = |text: &str| STANDARD.encode(Sha256::digest(text));
-    format!(
-        "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; base-uri 'none'; form-action 'none'",
-        hash(JS),
-        hash(CSS)
-    )
 }
 
 impl Page<'_> {

@@ -182,24 +182,15 @@ fn figures(result: &CheckResult) -> Vec<(String, String)> {
 /// Moves the unit from a figure's name to its value: `recovery_max_ms` becomes `recovery max`.
 fn figure(name: &str, value: &Value) -> (String, String) {
     let words = |name: &str| name.replace('_', " ");
-    let whole = value.as_u64();
-    match (name.rsplit_once('_'), value.as_f64()) {
-        (Some((rest, "ms")), Some(ms)) => (words(rest), number::duration_ms(ms)),
-        (Some((rest, "ns")), _) if whole.is_some() => {
-            (words(rest), number::duration(whole.unwrap_or_default()))
-        }
-        (Some((rest, "s")), Some(seconds)) => (words(rest), number::duration_ms(seconds * 1e3)),
-        (Some((rest, "bytes")), _) if whole.is_some() => {
-            (words(rest), number::bytes(whole.unwrap_or_default()))
-        }
-        (Some((rest, "count")), _) if whole.is_some() => {
-            (words(rest), number::count(whole.unwrap_or_default()))
-        }
-        _ => match (whole, value.as_f64()) {
-            (Some(count), _) => (words(name), number::count(count)),
-            (None, Some(fraction)) => (words(name), number::three_digits(fraction)),
-            (None, None) => (words(name), format_value(value)),
-        },
+    match (name.rsplit_once('_'), value.as_u64(), value.as_f64()) {
+        (Some((rest, "ms")), _, Some(ms)) => (words(rest), number::duration_ms(ms)),
+        (Some((rest, "ns")), Some(ns), _) => (words(rest), number::duration(ns)),
+        (Some((rest, "s")), _, Some(seconds)) => (words(rest), number::duration_ms(seconds * 1e3)),
+        (Some((rest, "bytes")), Some(bytes), _) => (words(rest), number::bytes(bytes)),
+        (Some((rest, "count")), Some(count), _) => (words(rest), number::count(count)),
+        (_, Some(count), _) => (words(name), number::count(count)),
+        (_, None, Some(fraction)) => (words(name), number::three_digits(fraction)),
+        (_, None, None) => (words(name), format_value(value)),
     }
 }
 

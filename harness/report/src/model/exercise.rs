@@ -147,17 +147,14 @@ fn judged(scene: &StoryInput<'_>) -> Sentence {
             .checks
             .iter()
             .filter(|check| check.verdict == wanted && check.invariant.is_none())
-            .map(|check| check.name.as_str())
+            .map(|check| check.name.clone())
             .collect::<Vec<_>>()
     };
     let invariants = |wanted: Verdict| {
         let of = |check: &&CheckView| check.verdict == wanted && check.invariant.is_some();
         scene.checks.iter().filter(of).count() as u64
     };
-    let mut valid: Vec<String> = named(Verdict::Valid)
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
+    let mut valid = named(Verdict::Valid);
     let held = invariants(Verdict::Valid);
     let mut lead = format!(
         "{} found nothing wrong",
@@ -170,10 +167,7 @@ fn judged(scene: &StoryInput<'_>) -> Sentence {
             lead.push_str(&format!(", and {others} found nothing wrong"));
         }
     }
-    let mut idle: Vec<String> = named(Verdict::NotApplicable)
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
+    let mut idle = named(Verdict::NotApplicable);
     let unasked = invariants(Verdict::NotApplicable);
     if unasked > 0 {
         idle.push(number::counted(unasked, "invariant"));

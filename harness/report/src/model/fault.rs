@@ -16,7 +16,7 @@ pub const ROW_LIMIT: usize = 500;
 /// Pieces of evidence shown for one fault.
 pub const EVIDENCE_LIMIT: usize = 12;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FaultRowState {
     /// Both the effect and the heal were observed.
     Healed,
@@ -27,6 +27,7 @@ pub enum FaultRowState {
     /// A node undid it by itself.
     SelfHealed,
     /// Planned, but never injected.
+    #[default]
     OnlyPlanned,
 }
 
@@ -53,7 +54,7 @@ impl FaultRowState {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultRow {
     pub anchor: String,
     /// Its number in the run, or in the plan if it was never injected.
@@ -338,21 +339,12 @@ fn only_planned(planned: &PlannedFault, at_ns: Option<u64>) -> FaultRow {
     FaultRow {
         anchor: format!("planned-{}", planned.id),
         id: planned.id,
-        hatch: None,
         label: format!("{kind} {}", text::clip(&planned.target, 80)),
         kind,
-        nodes: Vec::new(),
         state: FaultRowState::OnlyPlanned,
         planned_ns: at_ns,
         waited: waited(None, Some(planned)),
-        asked_ns: None,
-        observed_ns: None,
-        heal_asked_ns: None,
-        healed_ns: None,
-        open: false,
-        evidence: Vec::new(),
-        evidence_left_out: 0,
-        problems: Vec::new(),
+        ..FaultRow::default()
     }
 }
 

@@ -100,19 +100,10 @@ impl Headline {
         }
         let caveats = self.interrupted.then_some("interrupted").into_iter();
         let caveats = caveats.chain(self.gap.as_deref());
-        caveats
-            .map(|caveat| format!("{caveat} · "))
-            .collect::<String>()
-            + &[
-                self.system.as_str(),
-                &self.workload,
-                &self.nemesis,
-                &self.nodes,
-                &self.duration,
-            ]
-            .join(" · ")
-            + " · seed "
-            + &self.seed
+        let seed = format!("seed {}", self.seed);
+        let test = [&self.system, &self.workload, &self.nemesis];
+        let parts = test.into_iter().chain([&self.nodes, &self.duration, &seed]);
+        Vec::from_iter(caveats.chain(parts.map(String::as_str))).join(" · ")
     }
 }
 
@@ -197,32 +188,23 @@ fn without_module_paths(nemesis: &str) -> String {
 pub(super) fn alarms(input: &ReportInput<'_>, faults: &FaultTable) -> Vec<Alarm> {
     let meta = input.meta;
     let mut alarms = Vec::new();
+    let mut add = |kind, word, text: String| alarms.push(Alarm { kind, word, text });
     if meta.simulated {
-        alarms.push(Alarm {
-            kind: "simulation",
-            word: "SIMULATION",
-            text: SIMULATION["SIMULATION: ".len()..].to_owned(),
-        });
+        let text = &SIMULATION["SIMULATION: ".len()..];
+        add("simulation", "SIMULATION", text.to_owned());
     }
     // With an unknown verdict, the headline already shows the gap.
     if input.verdict.verdict != Verdict::Unknown
         && let Some(gap) = gap(input)
     {
-        alarms.push(Alarm {
-            kind: "incomplete",
-            word: "INCOMPLETE",
-            text: text::full_stop(gap),
-        });
+        add("incomplete", "INCOMPLETE", text::full_stop(gap));
     }
     for failure in meta.harness_failures.iter().take(3) {
-        alarms.push(Alarm {
-            kind: "harness",
-            word: "HARNESS FAILURE",
-            text: format!(
-                "The harness itself failed, which says nothing about the system: {}",
-                text::clip(failure, 300)
-            ),
-        });
+        let text = format!(
+            "The harness itself failed, which says nothing about the system: {}",
+            text::clip(failure, 300)
+        );
+        add("harness", "HARNESS FAILURE", text);
     }
     if meta.lab_dirty {
         let open = faults.rows.iter().filter(|row| row.open).count() as u64;
@@ -231,21 +213,14 @@ pub(super) fn alarms(input: &ReportInput<'_>, faults: &FaultTable) -> Vec<Alarm>
         } else {
             number::counted(open, "fault")
         };
-        alarms.push(Alarm {
-            kind: "dirty",
-            word: "LAB DIRTY",
-            text: format!(
-                "{what} could not be healed. Heal the nodes before the next run: harness lab heal"
-            ),
-        });
+        let text = format!(
+            "{what} could not be healed. Heal the nodes before the next run: harness lab heal"
+        );
+        add("dirty", "LAB DIRTY", text);
     }
     if meta.interrupted {
-        alarms.push(Alarm {
-            kind: "interrupted",
-            word: "INTERRUPTED",
-            text: "The run was interrupted; the verdict covers only what was recorded until then."
-                .to_owned(),
-        });
+        let text = "The run was interrupted; the verdict covers only what was recorded until then.";
+        add("interrupted", "INTERRUPTED", text.to_owned());
     }
     alarms
 }
@@ -262,20 +237,19 @@ pub struct SuggestedCommand {
 
 /// How to repeat the run, and how to judge it again.
 pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
-    let shell = |arguments: &[String]| {
-        arguments
-            .iter()
-            .map(|argument| text::shell_word(argument))
-            .collect::<Vec<_>>()
-            .join(" ")
-    };
     let mut commands = Vec::new();
+    if input.meta.lab_dirty {
+        commands.push(SuggestedCommand {
+            purpose: "First heal the nodes",
+            verb: "heal",
+            line: "harness lab heal".to_owned(),
+        });
+    }
     if !input.meta.repeat.is_empty() {
-        let names_files = input
-            .meta
-            .repeat
-            .iter()
-            .any(|argument| !input.folder.is_empty() && argument.contains(input.folder));
+        let mut arguments = input.meta.repeat.iter();
+        let words = Vec::from_iter(arguments.clone().map(|word| text::shell_word(word)));
+        let names_files =
+            !input.folder.is_empty() && arguments.any(|argument| argument.contains(input.folder));
         commands.push(SuggestedCommand {
             purpose: if names_files {
                 "Run it again: the same plan from the same seed, on a fresh cluster. The command uses files in this run's folder; if you move the folder, harness show FOLDER prints the updated command"
@@ -283,7 +257,7 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
                 "Run it again: the same plan from the same seed, on a fresh cluster"
             },
             verb: "repeat",
-            line: format!("harness {}", shell(&input.meta.repeat)),
+            line: format!("harness {}", words.join(" ")),
         });
     }
     let folder = text::shell_word(input.folder);
@@ -309,16 +283,6 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
         verb: "check",
         line,
     });
-    if input.meta.lab_dirty {
-        commands.insert(
-            0,
-            SuggestedCommand {
-                purpose: "First heal the nodes",
-                verb: "heal",
-                line: "harness lab heal".to_owned(),
-            },
-        );
-    }
     commands
 }
 

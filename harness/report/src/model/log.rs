@@ -221,11 +221,9 @@ fn choose_around(
         let around = (start..lines.len())
             .take_while(|index| lines[*index].at_ns.is_some_and(|time| time <= last))
             .take(LINES_PER_EVENT);
-        let mut marked = false;
         for index in around {
-            if !marked {
+            if index == start {
                 marks.entry(index).or_default().push(moment.clone());
-                marked = true;
             }
             chosen.entry(index).or_insert(false);
         }

@@ -144,7 +144,7 @@ impl Model {
             finding::findings(input, &faults, &checks, membership.as_ref(), interventions);
         let operations = near::listed(input, &checks, changes, &findings);
         let (nodes, log_remarks) = node::nodes(input, &checks, &faults, &mut anchors);
-        let statements = story::top_statements(
+        let (sentences, sentences_left_out) = story::top_statements(
             &findings,
             &exercise::StoryInput {
                 input,
@@ -167,8 +167,8 @@ impl Model {
             depth_in_results: None,
             headline,
             findings,
-            sentences: statements.sentences,
-            sentences_left_out: statements.left_out,
+            sentences,
+            sentences_left_out,
             commands: headline::commands(input),
             history_read: true,
             tally,
@@ -196,6 +196,16 @@ impl Model {
         self
     }
 
+    /// `8,412 ok, 31 fail, 7 info`.
+    pub(crate) fn outcomes(&self, between: &str) -> String {
+        if !self.history_read {
+            return "not read".to_owned();
+        }
+        let counts = self.tally.counts;
+        let [ok, fail, info] = [counts.ok, counts.fail, counts.info].map(crate::number::count);
+        format!("{ok} ok{between}{fail} fail{between}{info} info")
+    }
+
     /// The statements that are not findings.
     pub fn other_sentences(&self) -> impl Iterator<Item = &sentence::Sentence> {
         let sentences = self.sentences.iter();
@@ -214,10 +224,8 @@ impl Model {
 
     /// Whether a witness is about one member, and is therefore drawn in that member's lane.
     pub fn is_about_a_member(&self, witness: &witness::WitnessView) -> bool {
-        self.membership.as_ref().is_some_and(|membership| {
-            let mut lanes = membership.lanes.iter();
-            lanes.any(|lane| lane.witnesses.contains(&witness.number))
-        })
+        let membership = self.membership.as_ref();
+        membership.is_some_and(|membership| membership.subject(witness).is_some())
     }
 
     /// Checks with that verdict.

@@ -183,17 +183,10 @@ fn row(node: &NodeMeta, clock: LogClock, excerpts: Vec<Excerpt>, anchors: &mut A
 fn cores(node: &NodeMeta) -> String {
     match node.cores_visible {
         Some(true) => "none (core dumps are enabled)".to_owned(),
-        Some(false) => format!(
-            "unknown: {}",
-            text::clip(
-                if node.cores_reason.is_empty() {
-                    "the node does not keep core dumps"
-                } else {
-                    &node.cores_reason
-                },
-                200
-            )
-        ),
+        Some(false) if node.cores_reason.is_empty() => {
+            "unknown: the node does not keep core dumps".to_owned()
+        }
+        Some(false) => format!("unknown: {}", text::clip(&node.cores_reason, 200)),
         None => "unknown: the node's core dump settings were not checked".to_owned(),
     }
 }

@@ -22,14 +22,11 @@ pub fn label(operation: &Operation, limit_chars: usize) -> String {
             .or_else(|| pair(&f, shown))
             .unwrap_or_else(|| format!("{f} {}", text::value(shown, limit_chars))),
     };
-    let mut label = text::clip(&whole, limit_chars);
-    if operation.outcome != Outcome::Ok {
-        label.push_str(match operation.outcome {
-            Outcome::Fail => " · fail",
-            _ => " · info",
-        });
+    let label = text::clip(&whole, limit_chars);
+    match operation.outcome {
+        Outcome::Ok => label,
+        other => format!("{label} · {other}"),
     }
-    label
 }
 
 /// A transaction's steps: `append x 1, read y=[1 2]`. None if it is not a list of steps.

@@ -187,7 +187,7 @@ fn points(
     }
     let slowest = slowest_by_window(all(), window_ns);
     let is_exact = |(position, point): &(usize, LatencyPoint)| {
-        near.contains(*position) || slowest.get(&(point.at_ns / window_ns)) == Some(position)
+        near.contains(*position) || slowest[&(point.at_ns / window_ns)].1 == *position
     };
     let rest = || all().filter(|one| !is_exact(one)).map(|(_, point)| point);
     let mut scale = 1.0;
@@ -204,10 +204,11 @@ fn points(
     (points, true)
 }
 
+/// Latency and position, by the number of the window.
 fn slowest_by_window(
     points: impl Iterator<Item = (usize, LatencyPoint)>,
     window_ns: u64,
-) -> HashMap<u64, usize> {
+) -> HashMap<u64, (u64, usize)> {
     let mut slowest: HashMap<u64, (u64, usize)> = HashMap::new();
     for (position, point) in points {
         let entry = slowest
@@ -218,9 +219,6 @@ fn slowest_by_window(
         }
     }
     slowest
-        .into_iter()
-        .map(|(window, (_, position))| (window, position))
-        .collect()
 }
 
 /// Puts points that share a cell of time, latency, outcome and kind together.

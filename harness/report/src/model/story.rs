@@ -27,12 +27,10 @@ use crate::{
 pub const LIMIT: usize = 5;
 
 /// The sentences, and how many did not fit.
-pub(super) struct TopStatements {
-    pub sentences: Vec<Sentence>,
-    pub left_out: usize,
-}
-
-pub(super) fn top_statements(findings: &[Finding], scene: &StoryInput<'_>) -> TopStatements {
+pub(super) fn top_statements(
+    findings: &[Finding],
+    scene: &StoryInput<'_>,
+) -> (Vec<Sentence>, usize) {
     let first = findings.iter().take(LIMIT);
     let mut sentences: Vec<_> = first.map(Finding::sentence).collect();
     sentences.extend(unknown(scene));
@@ -43,10 +41,7 @@ pub(super) fn top_statements(findings: &[Finding], scene: &StoryInput<'_>) -> To
     }
     let left_out = sentences.len().saturating_sub(LIMIT);
     sentences.truncate(LIMIT);
-    TopStatements {
-        sentences,
-        left_out,
-    }
+    (sentences, left_out)
 }
 
 fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
@@ -74,19 +69,7 @@ fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
         if check.name == COMPLETENESS && !check.notes.is_empty() {
             sentences.insert(0, incomplete(check));
         } else {
-            let text = format!(
-                "{} {}",
-                full_stop(capital(&brief(check.reason()))),
-                remedy_for(check, scene)
-            );
-            sentences.push(
-                Sentence::new(
-                    Verdict::Unknown,
-                    format!("{} could not be judged", check.name),
-                    text,
-                )
-                .proof(&check.anchor, format!("checker {}", check.name)),
-            );
+            sentences.extend(unjudged(check.reason(), &[check], scene));
         }
     }
     sentences.extend(faults_without_effect(scene.faults));
@@ -113,7 +96,7 @@ fn incomplete(check: &CheckView) -> Sentence {
     .proof(&check.anchor, format!("checker {}", check.name))
 }
 
-/// One sentence for all invariants that are unknown for the same reason.
+/// One sentence for all checks that are unknown for the same reason.
 fn unjudged(reason: &str, checks: &[&CheckView], scene: &StoryInput<'_>) -> Option<Sentence> {
     let first = checks.first()?;
     let names: Vec<&str> = checks.iter().map(|check| check.name.as_str()).collect();

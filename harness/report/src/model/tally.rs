@@ -92,7 +92,7 @@ pub struct ErrorRow {
 }
 
 /// Operations by kind and outcome.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct OperationTally {
     /// The kinds, the most frequent first; `other` last.
     pub kinds: Vec<KindTally>,
@@ -148,12 +148,9 @@ impl OperationTally {
             .collect();
         let mut tally = Self {
             kinds,
-            counts: OutcomeCounts::default(),
-            latency: None,
-            errors: Vec::new(),
-            errors_left_out: 0,
             events: history.event_count,
             by_name,
+            ..Self::default()
         };
         tally.fill(history);
         tally.count_errors(history);

@@ -387,6 +387,11 @@ fn witness_marks(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> Strin
         (&y, &height),
         "",
     );
+    let label_px = layout.role_px + ROLE_PX + 14;
+    let label = |size: &str, dx, words: &str| {
+        let class = format!("row-label halo bad {size} end");
+        layer::label(&model.axis, &class, end_ns, label_px, dx, words)
+    };
     // Lay out from right to left, so that the labels end where the frame ends.
     let mut right_px = 3.0;
     for witness in witnesses.iter().rev() {
@@ -397,31 +402,17 @@ fn witness_marks(model: &Model, lane: &MemberLane, layout: &LaneLayout) -> Strin
             witness.number,
             escape(&witness.title),
             escape(&witness.title),
-            layer::label(
-                &model.axis,
-                "row-label halo bad full end",
-                end_ns,
-                layout.role_px + ROLE_PX + 14,
-                -(right_px as i32),
-                &words
-            )
+            label("full", -(right_px as i32), &words)
         ));
         right_px += words.chars().count() as f64 * 6.9 + 7.0;
     }
     // Narrow screens show one link for all witnesses.
     if let Some(first) = witnesses.first() {
+        let all = number::counted(witnesses.len() as u64, "anomaly");
         svg.push_str(&format!(
-            "<a href=\"#{}\" aria-label=\"the first of {}\">{}</a>",
+            "<a href=\"#{}\" aria-label=\"the first of {all}\">{}</a>",
             escape(&first.anchor),
-            number::counted(witnesses.len() as u64, "anomaly"),
-            layer::label(
-                &model.axis,
-                "row-label halo bad brief end",
-                end_ns,
-                layout.role_px + ROLE_PX + 14,
-                -3,
-                &format!("✗ {}", number::counted(witnesses.len() as u64, "anomaly"))
-            )
+            label("brief", -3, &format!("✗ {all}"))
         ));
     }
     svg

@@ -22,9 +22,7 @@ fn us(ns: u64) -> u64 {
 
 /// A position on the axis, in per cent.
 pub fn percent(axis: &Axis, at_ns: u64) -> String {
-    let text = format!("{:.3}", axis.share(at_ns) * 100.0);
-    let short = text.trim_end_matches('0').trim_end_matches('.');
-    format!("{short}%")
+    super::chart::plain(axis.share(at_ns) * 100.0) + "%"
 }
 
 /// A rectangle from one time to another.
@@ -103,17 +101,14 @@ pub fn hue_of(hatches: &[Hatch], kind: &str) -> usize {
 pub fn band(axis: &Axis, hatches: &[Hatch], fault: &FaultRow, y: (&str, &str)) -> String {
     let hue = hue_of(hatches, &fault.kind);
     let mut svg = String::new();
+    let mut draw = |class: &str, span, more: &str| {
+        svg += &rect(axis, &format!("{class} hue-{hue}"), span, y, more);
+    };
     let end = fault.healed_ns.unwrap_or(axis.end_ns);
     match (fault.asked_ns, fault.observed_ns) {
         (asked, Some(observed)) => {
             if let Some(asked) = asked.filter(|asked| *asked < observed) {
-                svg.push_str(&rect(
-                    axis,
-                    &format!("asked hue-{hue}"),
-                    (asked, observed),
-                    y,
-                    "",
-                ));
+                draw("asked", (asked, observed), "");
             }
             let until = fault
                 .heal_asked_ns
@@ -124,32 +119,12 @@ pub fn band(axis: &Axis, hatches: &[Hatch], fault: &FaultRow, y: (&str, &str)) -
             } else {
                 "band"
             };
-            svg.push_str(&rect(
-                axis,
-                &format!("{class} hue-{hue}"),
-                (observed, until),
-                y,
-                &fill_of(hatches, &fault.kind),
-            ));
+            draw(class, (observed, until), &fill_of(hatches, &fault.kind));
             if until < end {
-                svg.push_str(&rect(
-                    axis,
-                    &format!("asked hue-{hue}"),
-                    (until, end),
-                    y,
-                    "",
-                ));
+                draw("asked", (until, end), "");
             }
         }
-        (Some(asked), None) => {
-            svg.push_str(&rect(
-                axis,
-                &format!("unseen hue-{hue}"),
-                (asked, end),
-                y,
-                "",
-            ));
-        }
+        (Some(asked), None) => draw("unseen", (asked, end), ""),
         (None, None) => {}
     }
     svg

@@ -108,15 +108,8 @@ fn rate_ok(model: &Model, behind: &str) -> ChartRow {
         "per second, in windows of {}",
         number::duration(model.series.window_ns)
     );
-    value_row(
-        "panel-rate-ok",
-        "Operations that ended ok",
-        caption,
-        words,
-        behind,
-        (RATE_PX, top),
-        paths,
-    )
+    let heading = ("panel-rate-ok", "Operations that ended ok", &*caption);
+    value_row(heading, words, behind, (RATE_PX, &linear_marks(top)), paths)
 }
 
 fn rate_not_ok(model: &Model, behind: &str) -> ChartRow {
@@ -136,31 +129,26 @@ fn rate_not_ok(model: &Model, behind: &str) -> ChartRow {
         number::count(model.tally.counts.fail),
         number::count(model.tally.counts.info)
     );
-    let caption = "per second, on a separate scale".to_owned();
-    value_row(
+    let heading = (
         "panel-rate-not-ok",
         "Operations that ended fail or info",
-        caption,
-        words,
-        behind,
-        (RATE_PX, top),
-        paths,
-    )
+        "per second, on a separate scale",
+    );
+    value_row(heading, words, behind, (RATE_PX, &linear_marks(top)), paths)
+}
+
+pub(super) fn linear_marks(top: f64) -> Vec<(f64, String)> {
+    let mark = |tick: f64| (1.0 - tick / top, short(tick));
+    ticks(top).into_iter().map(mark).collect()
 }
 
 pub(super) fn value_row(
-    id: &'static str,
-    title: &'static str,
-    caption: String,
+    (id, title, caption): (&str, &'static str, &str),
     words: String,
     behind: &str,
-    (height_px, top): (u32, f64),
+    (height_px, marks): (u32, &[(f64, String)]),
     paths: Result<String, PlotError>,
 ) -> ChartRow {
-    let marks = ticks(top)
-        .into_iter()
-        .map(|tick| (1.0 - tick / top, short(tick)))
-        .collect::<Vec<_>>();
     let svg = paths.map(|paths| {
         Panel {
             height_px,
@@ -175,8 +163,8 @@ pub(super) fn value_row(
         id: id.to_owned(),
         class: "values",
         title,
-        caption,
-        gutter: gutter_ticks(&marks, height_px),
+        caption: caption.to_owned(),
+        gutter: gutter_ticks(marks, height_px),
         svg,
     }
 }
@@ -231,24 +219,8 @@ fn latency(model: &Model, behind: &str) -> ChartRow {
     } else {
         "by start time, log scale; one point per operation"
     };
-    let svg = paths.map(|paths| {
-        Panel {
-            height_px: LATENCY_PX,
-            words: Some(words),
-            behind: behind.to_owned(),
-            paths,
-            ..Panel::default()
-        }
-        .svg()
-    });
-    ChartRow {
-        id: "panel-latency".to_owned(),
-        class: "values",
-        title: "Latency",
-        caption: caption.to_owned(),
-        gutter: gutter_ticks(&marks, LATENCY_PX),
-        svg,
-    }
+    let heading = ("panel-latency", "Latency", caption);
+    value_row(heading, words, behind, (LATENCY_PX, &marks), paths)
 }
 
 /// Indices of outcome, density and operation kind.
@@ -363,29 +335,10 @@ fn open(model: &Model, behind: &str) -> ChartRow {
     let marks = if one_by_one {
         Vec::new()
     } else {
-        ticks(shown + 1.0)
-            .into_iter()
-            .map(|tick| (1.0 - tick / (shown + 1.0), short(tick)))
-            .collect()
+        linear_marks(shown + 1.0)
     };
-    let svg = paths.map(|paths| {
-        Panel {
-            height_px,
-            words: Some(words),
-            behind: behind.to_owned(),
-            paths,
-            ..Panel::default()
-        }
-        .svg()
-    });
-    ChartRow {
-        id: "panel-open".to_owned(),
-        class: "values",
-        title: "Info: may still take effect",
-        caption: caption.to_owned(),
-        gutter: gutter_ticks(&marks, height_px),
-        svg,
-    }
+    let heading = ("panel-open", "Info: may still take effect", caption);
+    value_row(heading, words, behind, (height_px, &marks), paths)
 }
 
 /// The number of indeterminate operations by window, as steps.

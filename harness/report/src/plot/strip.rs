@@ -1,7 +1,6 @@
 //! The strips that show events on the time axis: phases, faults, witnesses, leaders, and the axis itself.
 
 use super::{
-    PlotError,
     chart::{gutter_words, plain, seconds, time_ticks},
     escape,
     hatch::Hatch,
@@ -68,13 +67,7 @@ pub(super) fn phases(model: &Model) -> ChartRow {
         ));
     }
     panel.words = Some(format!("Phases: {}.", descriptions.join("; ")));
-    row(
-        "panel-phases",
-        "",
-        "",
-        gutter_words("phases", ROW_PX),
-        Ok(panel.svg()),
-    )
+    row("panel-phases", "phases", &panel)
 }
 
 /// Assigns rows so that overlapping faults, and faults of different kinds, are in different rows.
@@ -151,8 +144,7 @@ pub(super) fn faults(model: &Model, hatches: &[Hatch]) -> ChartRow {
         panel.words = Some("No fault was injected.".to_owned());
         panel.above = "<text class=\"row-label dim\" x=\"5\" y=\"15\">none</text>".to_owned();
     }
-    let gutter = gutter_words("faults", panel.height_px);
-    row("panel-faults", "", "", gutter, Ok(panel.svg()))
+    row("panel-faults", "faults", &panel)
 }
 
 pub(super) fn witnesses(model: &Model) -> ChartRow {
@@ -202,13 +194,7 @@ pub(super) fn witnesses(model: &Model) -> ChartRow {
             number::instant(witness.end_ns)
         ));
     }
-    row(
-        "panel-witnesses",
-        "",
-        "",
-        gutter_words("witnesses", ROW_PX),
-        Ok(panel.svg()),
-    )
+    row("panel-witnesses", "witnesses", &panel)
 }
 
 fn label_px(words: &str) -> f64 {
@@ -257,13 +243,11 @@ pub(super) fn time_axis(model: &Model) -> ChartRow {
             .above
             .push_str(&layer::label(&model.axis, "tick-label", tick, 19, 0, &text));
     }
-    row(
-        "panel-time",
-        "",
-        "",
-        gutter_words("seconds", 24).replace("dx=\"-8\" y=\"15\"", "dx=\"-16\" y=\"19\""),
-        Ok(panel.svg()),
-    )
+    let mut row = row("panel-time", "seconds", &panel);
+    row.gutter = row
+        .gutter
+        .replace("dx=\"-8\" y=\"15\"", "dx=\"-16\" y=\"19\"");
+    row
 }
 
 /// Leader and term, as reported by the nodes.
@@ -320,11 +304,7 @@ pub(super) fn leader(model: &Model, membership: &MembershipView) -> Option<Chart
                     words,
                 ));
             }
-            free_px = if full.is_empty() {
-                at_px
-            } else {
-                at_px + full.chars().count() as f64 * 6.9
-            };
+            free_px = at_px + full.chars().count() as f64 * 6.9;
         }
         if descriptions.len() < LEADERS_DESCRIBED {
             descriptions.push(format!("{words} from {}", number::instant(stretch.from_ns)));
@@ -334,29 +314,17 @@ pub(super) fn leader(model: &Model, membership: &MembershipView) -> Option<Chart
         "Leader and term, as reported by the nodes: {}.",
         descriptions.join("; ")
     ));
-    Some(row(
-        "panel-leader",
-        "",
-        "",
-        gutter_words("leader", ROW_PX),
-        Ok(panel.svg()),
-    ))
+    Some(row("panel-leader", "leader", &panel))
 }
 
-fn row(
-    id: &'static str,
-    title: &'static str,
-    caption: &str,
-    gutter: String,
-    svg: Result<String, PlotError>,
-) -> ChartRow {
+fn row(id: &str, label: &str, panel: &Panel) -> ChartRow {
     ChartRow {
         id: id.to_owned(),
         class: "strip",
-        title,
-        caption: caption.to_owned(),
-        gutter,
-        svg,
+        title: "",
+        caption: String::new(),
+        gutter: gutter_words(label, panel.height_px),
+        svg: Ok(panel.svg()),
     }
 }
 

@@ -7,7 +7,7 @@ use super::{
     chart::{draw, mesh, ticks},
     escape,
     layer::ChartRow,
-    panel::value_row,
+    panel::{linear_marks, value_row},
 };
 use crate::{model::Model, text};
 
@@ -74,11 +74,10 @@ pub(super) fn rows(model: &Model, behind: &str) -> Vec<ChartRow> {
         }
         let paths = draw(HEIGHT_PX, 0.0..top, model, |chart| mesh(chart, &ticks(top)))
             .map(|mesh| mesh + &lines);
-        let (caption, words) = (
-            format!("{unit}; a line for each process"),
-            format!("{title} of each daemon; the first and last values follow."),
-        );
-        let mut row = value_row(id, title, caption, words, behind, (HEIGHT_PX, top), paths);
+        let caption = format!("{unit}; a line for each process");
+        let words = format!("{title} of each daemon; the first and last values follow.");
+        let (heading, marks) = ((id, title, &*caption), linear_marks(top));
+        let mut row = value_row(heading, words, behind, (HEIGHT_PX, &marks), paths);
         row.svg = row
             .svg
             .map(|svg| format!("{svg}<ul class=\"legend\">{legend}</ul>"));

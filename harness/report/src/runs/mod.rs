@@ -13,7 +13,7 @@ const CSS: &str = concat!(
 );
 
 /// Allows this script or style in a content security policy.
-fn source(text: &str) -> String {
+pub(crate) fn source(text: &str) -> String {
     format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)))
 }
 
@@ -31,9 +31,15 @@ pub fn reloading(report: &str, after_s: u32) -> String {
 
 /// A content security policy that allows [`CSS`] and `script`, and loads nothing.
 fn policy(script: Option<&str>) -> String {
-    format!(
-        "default-src 'none'; script-src {}; style-src {}; base-uri 'none'; form-action 'none'",
-        script.map_or_else(|| "'none'".to_owned(), source),
-        source(CSS)
+    policy_with(
+        Some(script.map_or_else(|| "'none'".to_owned(), source)),
+        CSS,
     )
+}
+
+/// Allows only this source of scripts, and this style sheet.
+pub(crate) fn policy_with(scripts: Option<String>, css: &str) -> String {
+    let scripts = scripts.map_or_else(String::new, |source| format!("script-src {source}; "));
+    let style = source(css);
+    format!("default-src 'none'; {scripts}style-src {style}; base-uri 'none'; form-action 'none'")
 }

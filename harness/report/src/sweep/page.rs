@@ -1,9 +1,7 @@
 //! The page of a sweep: one file, no network, no script.
 
 use askama::Template;
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use harness_core::sweep::{PointResult, PointSummary, Sweep};
-use sha2::{Digest as _, Sha256};
 
 use super::{command, left, minimal, numbers, repaired_by, title};
 use crate::RenderError;
@@ -83,10 +81,7 @@ pub fn page_with_warnings(sweep: &Sweep, warnings: &[String]) -> Result<String, 
     });
     let page = Page {
         title: title(&sweep.head),
-        policy: format!(
-            "default-src 'none'; style-src 'sha256-{}'; base-uri 'none'; form-action 'none'",
-            STANDARD.encode(Sha256::digest(CSS))
-        ),
+        policy: crate::runs::policy_with(None, CSS),
         css: CSS,
         sweep,
         versions: versions.join(", "),

@@ -58,6 +58,7 @@ enum FinalStep {
     RemovedProbe,
 }
 
+#[derive(Default)]
 pub struct FinalProbes {
     steps: VecDeque<(FinalStep, String)>,
     tried: u32,
@@ -85,11 +86,7 @@ impl FinalProbes {
         );
         Self {
             steps,
-            tried: 0,
-            not_before_ns: 0,
-            in_flight: false,
-            sample_pause: Duration::ZERO,
-            settle_pause: Duration::ZERO,
+            ..Self::default()
         }
     }
 

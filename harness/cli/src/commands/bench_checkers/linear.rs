@@ -17,7 +17,12 @@ use crate::commands::convert;
 const LOGS: u64 = 102;
 
 /// Parameters without `fail` or `info` outcomes, so that every operation is checked.
-fn all_ok(workload: GeneratedWorkload, operations: u64, processes: u64, keys: u64) -> Parameters {
+pub(super) fn all_ok(
+    workload: GeneratedWorkload,
+    operations: u64,
+    processes: u64,
+    keys: u64,
+) -> Parameters {
     Parameters {
         processes,
         keys,

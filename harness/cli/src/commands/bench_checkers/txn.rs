@@ -7,7 +7,7 @@ use harness_core::{format::Format, verdict::Verdict};
 use harness_engine::failure::Failure;
 use serde_json::json;
 
-use super::CheckerBenchmark;
+use super::{CheckerBenchmark, linear::all_ok};
 use crate::commands::convert;
 
 /// Transactions of a row that is not large.
@@ -42,13 +42,9 @@ fn old_snapshots(folder: &Path) -> Result<(), Failure> {
 /// Registers: 50 sessions, 8 micro-operations, half of them reads, 1,000 keys, unique values.
 fn registers(folder: &Path) -> Result<(), Failure> {
     let parameters = Parameters {
-        processes: 50,
-        keys: 1_000,
-        info: 0.0,
-        fail: 0.0,
         transaction_min: 8,
         transaction_max: 8,
-        ..Parameters::new(GeneratedWorkload::RwRegister, TRANSACTIONS)
+        ..all_ok(GeneratedWorkload::RwRegister, TRANSACTIONS, 50, 1_000)
     };
     convert::write_generated(&parameters, Format::Plume, &folder.join("history"))
 }
@@ -71,12 +67,10 @@ pub fn rows() -> Vec<CheckerBenchmark> {
         work: "read committed, 1,000,000 transactions, 50 sessions, 1,000 keys",
         time_ms: 1_500.0,
         memory_mb: None,
-        large: false,
         checker: "weak-isolation",
         options: || json!({"model": "read-committed"}),
-        witness: None,
-        verdict: Some(Verdict::Valid),
         make: registers,
+        ..lists_row
     };
     vec![
         lists_row,

@@ -95,7 +95,7 @@ pub struct Violated {
     pub anchor: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Step {
     /// `12.40 s`; empty if it has no time.
     pub at: String,
@@ -157,6 +157,7 @@ struct Proof<'a> {
 }
 
 /// The signatures of one finding, with their witnesses.
+#[derive(Default)]
 struct Cause<'a> {
     signatures: Vec<Signature>,
     /// The witness that names each signature. A checker can be invalid without one.
@@ -227,10 +228,8 @@ impl<'a> Evidence<'a> {
             });
             let at = at.unwrap_or_else(|| {
                 causes.push(Cause {
-                    signatures: Vec::new(),
-                    roots: Vec::new(),
-                    all: Vec::new(),
                     member,
+                    ..Cause::default()
                 });
                 causes.len() - 1
             });

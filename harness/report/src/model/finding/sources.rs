@@ -3,15 +3,13 @@
 use crate::model::{
     membership::{
         cell::{CellKind, ColumnState, MatrixCell},
-        matrix::{Matrix, STALE_NS},
+        matrix::{Matrix, STALE_NS, column_head},
     },
     witness::WitnessView,
 };
 
 /// Above this many nodes, those that say the same share a column.
 const COLUMN_LIMIT: usize = 6;
-/// Nodes that are named at the head of a column.
-const HEAD_LIMIT: usize = 3;
 const HALF_DONE: [&str; 2] = ["half-a-join", "half-a-remove"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,12 +106,8 @@ impl SourceTable {
             }
         }
         let head = |group: &Vec<usize>| {
-            let named = group.iter().take(HEAD_LIMIT).map(|at| &*self.columns[*at]);
-            let named = named.collect::<Vec<_>>().join(" ");
-            match group.len().saturating_sub(HEAD_LIMIT) {
-                0 => named,
-                more => format!("{named} +{more}"),
-            }
+            let nodes = group.iter().map(|at| self.columns[*at].clone());
+            column_head(&Vec::from_iter(nodes))
         };
         self.columns = alike.iter().map(head).collect();
         for (_, cells) in &mut self.rows {

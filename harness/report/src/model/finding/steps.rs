@@ -46,14 +46,10 @@ struct Draft {
 impl Draft {
     fn new(at_ns: Option<u64>, text: String, anchor: &str, link: String) -> Self {
         let step = Step {
-            at: String::new(),
             text,
-            whole: None,
-            table: None,
-            operation: None,
-            action: None,
             anchor: anchor.to_owned(),
             link,
+            ..Step::default()
         };
         Self { at_ns, step }
     }

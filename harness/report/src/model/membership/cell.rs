@@ -95,11 +95,7 @@ pub(super) fn most_frequent<T: Ord + Clone>(values: impl Iterator<Item = T>) -> 
     for one in values {
         *counts.entry(one).or_default() += 1;
     }
-    let best = counts.values().copied().max()?;
-    counts
-        .into_iter()
-        .find(|(_, count)| *count == best)
-        .map(|(one, _)| one)
+    Some(counts.into_iter().rev().max_by_key(|(_, count)| *count)?.0)
 }
 
 /// The state that a row's cells are compared with.

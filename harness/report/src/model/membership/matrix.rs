@@ -236,7 +236,6 @@ pub(super) fn matrix(observations: &Observations<'_>, context: &MatrixInput<'_>)
         .filter(|last| last.state == ColumnState::Stopped)
         .map(|last| roster.members[last.node].name.clone())
         .collect();
-    stopped.dedup();
     stopped.sort_unstable();
     stopped.dedup();
     let (groups, rows) = if last.len() > FOLD_FROM {
@@ -256,25 +255,27 @@ pub(super) fn matrix(observations: &Observations<'_>, context: &MatrixInput<'_>)
 }
 
 fn groups(last: &[LastReading<'_, '_>], roster: &MemberNames) -> Vec<ColumnGroup> {
-    let mut groups: Vec<ColumnGroup> = Vec::new();
-    for last in last {
-        let name = copy_name(last.copy);
-        if groups.last().is_none_or(|group| group.name != name) {
-            groups.push(ColumnGroup {
-                name,
-                columns: Vec::new(),
-            });
+    let column = |last: &LastReading<'_, '_>| {
+        let name = &roster.members[last.node].name;
+        MatrixColumn {
+            node: name.clone(),
+            nodes: vec![name.clone()],
+            state: last.state,
         }
-        if let Some(group) = groups.last_mut() {
-            let name = &roster.members[last.node].name;
-            group.columns.push(MatrixColumn {
-                node: name.clone(),
-                nodes: vec![name.clone()],
-                state: last.state,
-            });
-        }
+    };
+    let sources = last.chunk_by(|one, next| copy_name(one.copy) == copy_name(next.copy));
+    Vec::from_iter(sources.map(|same| ColumnGroup {
+        name: copy_name(same[0].copy),
+        columns: same.iter().map(column).collect(),
+    }))
+}
+
+/// `n1 n2 n3 +4`.
+pub(in crate::model) fn column_head(nodes: &[String]) -> String {
+    match nodes.len().saturating_sub(HEAD_LIMIT) {
+        0 => nodes.join(" "),
+        more => format!("{} +{more}", nodes[..HEAD_LIMIT].join(" ")),
     }
-    groups
 }
 
 /// Merges identical columns within each source.
@@ -307,11 +308,7 @@ fn fold(groups: Vec<ColumnGroup>, rows: Vec<MatrixRow>) -> (Vec<ColumnGroup>, Ve
             at += 1;
         }
         for (number, (from, column)) in columns.iter_mut().enumerate() {
-            let more = column.nodes.len().saturating_sub(HEAD_LIMIT);
-            column.node = column.nodes[..column.nodes.len().min(HEAD_LIMIT)].join(" ");
-            if more > 0 {
-                column.node.push_str(&format!(" +{more}"));
-            }
+            column.node = column_head(&column.nodes);
             for (row, short) in rows.iter().zip(&mut folded) {
                 let mut cell = row.cells[*from].clone();
                 cell.first = number == 0;

@@ -186,12 +186,7 @@ impl MembershipView {
             }
         };
         Some(Self {
-            leaders: leader::leaders_over_time(
-                &observations,
-                &roster,
-                &input.history.operations,
-                until_ns,
-            ),
+            leaders: leader::leaders_over_time(&observations, &roster, operations, until_ns),
             matrix,
             repairs,
             readings: input.views.len() as u64,
