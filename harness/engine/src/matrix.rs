@@ -3,7 +3,7 @@
 //! A stored try belongs to a row if it did what the row's file does now, and is judged by the file's present
 //! conditions. The matrix keeps no state of its own, so an interrupted one continues when it is started again.
 
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 use harness_core::{meta::Meta, order::OrderBy, seed::Seed};
 use harness_lab::image::Suite;
@@ -189,10 +189,7 @@ pub fn columns(
         .iter()
         .flat_map(|row| &row.tries)
         .map(|one| &one.column);
-    let mut others: Vec<&String> = stored
-        .chain(cells.iter().map(|(_, scenario)| &scenario.column))
-        .collect();
-    others.sort();
+    let others = BTreeSet::from_iter(stored.chain(cells.iter().map(|(_, cell)| &cell.column)));
     let mut columns: Vec<String> = Suite::ALL.map(|suite| suite.to_string()).into();
     for column in others {
         if !columns.contains(column) {

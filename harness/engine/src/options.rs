@@ -328,10 +328,10 @@ impl Concurrency {
 }
 
 fn parse_concurrency(text: &str) -> Result<Concurrency, Failure> {
-    let (number, per_node) = match text.strip_suffix('n') {
-        Some("") => ("1", true),
-        Some(number) => (number, true),
-        None => (text, false),
+    let (number, kind): (&str, fn(usize) -> Concurrency) = match text.strip_suffix('n') {
+        Some("") => ("1", Concurrency::PerNode),
+        Some(number) => (number, Concurrency::PerNode),
+        None => (text, Concurrency::Fixed),
     };
     let count: usize = number
         .parse()
@@ -342,11 +342,7 @@ fn parse_concurrency(text: &str) -> Result<Concurrency, Failure> {
                 "concurrency: {text:?} is not a valid number of clients; write 1 to {CONCURRENCY_MAX}, or a multiple of the nodes such as 2n"
             ))
         })?;
-    Ok(if per_node {
-        Concurrency::PerNode(count)
-    } else {
-        Concurrency::Fixed(count)
-    })
+    Ok(kind(count))
 }
 
 fn parse_interval(text: &str) -> Result<(Duration, Duration), Failure> {

@@ -216,14 +216,9 @@ pub fn configure(options: &OptionMap) -> Result<RunConfig, Failure> {
 }
 
 /// For YAML that was generated from a file: its line numbers are not that file's.
-fn without_position(error: YamlError) -> Failure {
-    Failure::usage(
-        YamlError {
-            position: None,
-            ..error
-        }
-        .to_string(),
-    )
+fn without_position(mut error: YamlError) -> Failure {
+    error.position = None;
+    error.into()
 }
 
 /// The options in the run's repeat line.

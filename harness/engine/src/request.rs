@@ -53,6 +53,15 @@ impl RunRequest {
         self
     }
 
+    /// As [`Self::with`], if there is a value.
+    #[must_use]
+    pub fn with_given(self, option: &str, value: Option<impl Into<Value>>) -> Self {
+        match value {
+            Some(value) => self.with(option, value),
+            None => self,
+        }
+    }
+
     /// The options with their declared types.
     pub fn values(&self) -> Result<Values, OptionError> {
         let mut values = Values::default();

@@ -157,9 +157,7 @@ pub fn display_path(folder: &Path) -> PathBuf {
     let current = std::env::current_dir().and_then(std::fs::canonicalize);
     match current {
         Ok(current) if current == folder => ".".into(),
-        Ok(current) => folder
-            .strip_prefix(&current)
-            .map_or_else(|_| folder.to_owned(), Path::to_owned),
+        Ok(current) => folder.strip_prefix(&current).unwrap_or(folder).to_owned(),
         Err(_) => folder.to_owned(),
     }
 }

@@ -113,20 +113,13 @@ impl ScenarioTries {
             .chain(further_builds)
             .collect();
         let path = |path: &Path| path.display().to_string();
-        for (name, value) in [
-            (
-                "with-file",
-                Some(builds.join(",")).filter(|list| !list.is_empty()),
-            ),
-            ("scenario", Some(named.name())),
-            ("suite", suite.map(|suite| suite.to_string())),
-            ("lab", options.lab.as_deref().map(path)),
-            ("results", Some(path(&options.results))),
-        ] {
-            request
-                .options
-                .extend(value.map(|value| (name.to_owned(), value.into())));
-        }
+        let builds = Some(builds.join(",")).filter(|list| !list.is_empty());
+        request = request
+            .with_given("with-file", builds)
+            .with("scenario", named.name())
+            .with_given("suite", suite.map(|suite| suite.to_string()))
+            .with_given("lab", options.lab.as_deref().map(path))
+            .with("results", path(&options.results));
         let prepared = PreparedRun::new(&request)?;
         Ok(Self {
             name: named.name(),

@@ -76,26 +76,16 @@ fn request(args: &ExploreArgs) -> Result<RunRequest, Failure> {
     let system = args.system_options.configure(&args.system)?;
     let mut request = RunRequest::default().with("system", args.system.as_str());
     for option in system.descriptor.options {
-        if let Some(value) = args.system_options.0.get(option.name) {
-            request = request.with(option.name, value.clone());
-        }
+        request = request.with_given(option.name, args.system_options.0.get(option.name).cloned());
     }
     let lab = &args.choice;
     let builds = Vec::from_iter(lab.with_file.iter().map(|it| it.to_string_lossy()));
-    for (name, value) in [
-        ("lab", lab.lab.as_ref().map(|it| it.display().to_string())),
-        ("provider", lab.provider.clone()),
-        ("nodes", lab.nodes.map(|it| it.to_string())),
-        ("suite", lab.suite.clone()),
-        ("change-timeout", args.change_timeout.clone()),
-        (
-            "with-file",
-            Some(builds.join(",")).filter(|it| !it.is_empty()),
-        ),
-    ] {
-        request
-            .options
-            .extend(value.map(|it| (name.to_owned(), it.into())));
-    }
-    Ok(request)
+    let builds = Some(builds.join(",")).filter(|list| !list.is_empty());
+    Ok(request
+        .with_given("lab", lab.lab.as_ref().map(|file| file.to_string_lossy()))
+        .with_given("provider", lab.provider.clone())
+        .with_given("nodes", lab.nodes.map(|count| count.to_string()))
+        .with_given("suite", lab.suite.clone())
+        .with_given("change-timeout", args.change_timeout.clone())
+        .with_given("with-file", builds))
 }

@@ -57,17 +57,20 @@ struct RunOutput {
     warnings: Vec<Warning>,
 }
 
+pub fn print_encoded(results: &impl serde::Serialize) {
+    match serde_json::to_string(results) {
+        Ok(text) => terminal::print(&text),
+        Err(error) => terminal::eprint(&format!(
+            "harness: cannot encode the results as JSON: {error}"
+        )),
+    }
+}
+
 /// Prints what a run found, for people or as JSON.
 pub fn print_results(model: &Model, as_json: bool) {
     if as_json {
         let (summary, warnings) = (RunSummary::new(model), model.warnings());
-        match serde_json::to_string(&RunOutput { summary, warnings }) {
-            Ok(text) => terminal::print(&text),
-            Err(error) => terminal::eprint(&format!(
-                "harness: cannot encode the results as JSON: {error}"
-            )),
-        }
-        return;
+        return print_encoded(&RunOutput { summary, warnings });
     }
     terminal::print_coloured(&lines::render(
         model,

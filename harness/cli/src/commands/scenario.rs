@@ -147,16 +147,11 @@ fn overrides(args: &ScenarioRunArgs, named: &NamedScenario) -> Result<RunRequest
             harness_report::text::shell_word(&named.name())
         )));
     }
-    let mut request = RunRequest {
+    let request = RunRequest {
         config: Default::default(),
         ..run.request()
     };
-    request.options.extend(
-        args.seed
-            .as_deref()
-            .map(|seed| ("seed".to_owned(), seed.into())),
-    );
-    Ok(request)
+    Ok(request.with_given("seed", args.seed.as_deref()))
 }
 
 fn run_tries(

@@ -210,52 +210,35 @@ impl AsRef<[u8]> for MappedBody {
 
 impl Site {
     fn answer(&self, request: &Request<Incoming>) -> Reply {
+        let refuse = |status, why: &str| reply(status, TEXT, format!("{why}\n"));
         let host = request
             .headers()
             .get(header::HOST)
             .and_then(|host| host.to_str().ok());
         if !host.is_some_and(is_loopback) {
-            return reply(
-                StatusCode::FORBIDDEN,
-                TEXT,
-                "use the address that harness serve printed\n",
-            );
+            let why = "use the address that harness serve printed";
+            return refuse(StatusCode::FORBIDDEN, why);
         }
         if ![Method::GET, Method::HEAD].contains(request.method()) {
-            return reply(
-                StatusCode::METHOD_NOT_ALLOWED,
-                TEXT,
-                "results can only be read\n",
-            );
+            return refuse(StatusCode::METHOD_NOT_ALLOWED, "results can only be read");
         }
         match relative_path(request.uri().path()).map_or(Ok(None), |path| self.resource(&path)) {
             Ok(Some(found)) => found,
-            Ok(None) => reply(
+            Ok(None) => refuse(
                 StatusCode::NOT_FOUND,
-                TEXT,
-                "there is no such file in the results\n",
+                "there is no such file in the results",
             ),
-            Err(error) => reply(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                TEXT,
-                chain(&*error) + "\n",
-            ),
+            Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &chain(&*error)),
         }
     }
 
     fn resource(&self, path: &Path) -> anyhow::Result<Option<Reply>> {
         let index = || self.catalog.locked().index();
+        let found =
+            |content_type, body: Bytes| anyhow::Ok(Some(reply(StatusCode::OK, content_type, body)));
         match path.to_str() {
-            Some("" | catalog::PAGE) => {
-                return Ok(Some(reply(StatusCode::OK, HTML, index()?.page(true)?)));
-            }
-            Some("index.json") => {
-                return Ok(Some(reply(
-                    StatusCode::OK,
-                    JSON,
-                    serde_json::to_vec(&index()?)?,
-                )));
-            }
+            Some("" | catalog::PAGE) => return found(HTML, index()?.page(true)?.into()),
+            Some("index.json") => return found(JSON, serde_json::to_vec(&index()?)?.into()),
             _ => {}
         }
         if let Some(file) = self.inside(path).filter(|file| file.is_file()) {
@@ -268,7 +251,7 @@ impl Site {
                 _ => TEXT,
             };
             let body = Bytes::from_owner(MappedBody(Mapped::open(&file)?));
-            return Ok(Some(reply(StatusCode::OK, content_type, body)));
+            return found(content_type, body);
         }
         let is_run = |folder: PathBuf| {
             ["meta.json", results::PAGE]
@@ -318,26 +301,22 @@ fn report_so_far(folder: RunFolder) -> anyhow::Result<Reply> {
     });
     let run = LoadedRun::load_within(folder, &budget)?;
     let verdict = run.verdict.clone().unwrap_or_else(|| merge(Vec::new()));
-    let page = {
-        let model = &mut results::model(&run, &verdict);
-        if running {
-            let phase = run.meta.phases.last().map_or("form", |phase| &phase.name);
-            // This sentence suggests `harness check`, which refuses a running run.
-            model
-                .sentences
-                .retain(|sentence| sentence.anchor != "checkers");
-            model.alarms.push(Alarm {
-                kind: "incomplete",
-                word: "RUNNING",
-                text: format!("Phase: {phase}. The verdict comes at the end; this page reloads every {RELOAD_S} s."),
-            });
-        }
-        html::render(model)
-    }?;
-    let page = if running {
-        reloading(&page, RELOAD_S)
-    } else {
-        page
-    };
+    let model = &mut results::model(&run, &verdict);
+    if !running {
+        return Ok(reply(StatusCode::OK, HTML, html::render(model)?));
+    }
+    let phase = run.meta.phases.last().map_or("form", |phase| &phase.name);
+    // This sentence suggests `harness check`, which refuses a running run.
+    model
+        .sentences
+        .retain(|sentence| sentence.anchor != "checkers");
+    model.alarms.push(Alarm {
+        kind: "incomplete",
+        word: "RUNNING",
+        text: format!(
+            "Phase: {phase}. The verdict comes at the end; this page reloads every {RELOAD_S} s."
+        ),
+    });
+    let page = reloading(&html::render(model)?, RELOAD_S);
     Ok(reply(StatusCode::OK, HTML, page))
 }

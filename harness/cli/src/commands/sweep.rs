@@ -136,12 +136,7 @@ fn print_plan(
 
 fn print(args: &SweepArgs, end: &SweepEnd) {
     if args.json {
-        match serde_json::to_string(&end.sweep) {
-            Ok(text) => terminal::print(&text),
-            Err(error) => terminal::eprint(&format!(
-                "harness: cannot encode the results as JSON: {error}"
-            )),
-        }
+        super::results::print_encoded(&end.sweep);
     } else if args.minimal {
         terminal::print_lines(&minimal(&end.sweep));
     } else {

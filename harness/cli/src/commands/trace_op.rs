@@ -128,13 +128,10 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
     ));
     for node in &traced.nodes {
         for (count, what) in [
-            (
-                u64::try_from(node.unprobed).unwrap_or(u64::MAX),
-                "functions could not be watched",
-            ),
+            (node.unprobed as u64, "functions could not be watched"),
             (node.lost, "calls were dropped because the buffer was full"),
             (
-                u64::try_from(node.unclear).unwrap_or(u64::MAX),
+                node.unclear as u64,
                 "functions were entered so often before the operation that it is not known whether it enters them",
             ),
         ] {

@@ -177,13 +177,9 @@ impl CampaignFile {
     /// Places the message with which `run` refused a combination at the option that it names.
     pub fn refusal(&self, combination: &Combination<'_>, message: &str) -> YamlError {
         let failure = crate::failure::Failure::usage(message);
-        let named = failure.option().and_then(|(option, problem)| {
-            let (_, value) = combination
-                .values
-                .iter()
-                .find(|(name, _)| name[..] == *option)?;
-            Some((&value.field, problem))
-        });
+        let named = failure
+            .option()
+            .and_then(|(option, problem)| Some((&combination.values.get(option)?.field, problem)));
         let (field, message) = named.unwrap_or((&combination.field, message));
         let options: Vec<_> = combination
             .options()

@@ -87,9 +87,8 @@ impl RequestedFaults {
 
     /// The `lanes` of a scenario file.
     pub fn of_scenario(document: &Document) -> Result<Self, Failure> {
-        let file = plan::lanes::parse_embedded_lanes(document.clone());
-        file.map(Self::of_file)
-            .map_err(|error| Failure::usage(error.to_string()))
+        let file = plan::lanes::parse_embedded_lanes(document.clone())?;
+        Ok(Self::of_file(file))
     }
 
     /// The file of lanes, if one was named.

@@ -113,10 +113,8 @@ fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
         .with("seed", 0)
         .with("time-limit", time(request.fault_on))
         .with("change-timeout", time(request.op_timeout))
-        .with("sample-interval", time(request.sample_interval));
-    if let Some(by) = request.head.fails_by() {
-        run = run.with("fail-by", by.as_str());
-    }
+        .with("sample-interval", time(request.sample_interval))
+        .with_given("fail-by", request.head.fails_by().map(|by| by.as_str()));
     if let Some((name, release)) = request.options().find(|(name, _)| *name == "upgrade-to") {
         run = run.with(name, release);
     }

@@ -153,10 +153,7 @@ async fn answering(request: &SweepRequest, cell: &Cell, membership: &Arc<dyn Mem
             return node.clone();
         }
     }
-    others
-        .into_iter()
-        .next()
-        .unwrap_or_else(|| cell.nodes[0].clone())
+    others.first().unwrap_or(&cell.nodes[0]).clone()
 }
 
 #[cfg(test)]
