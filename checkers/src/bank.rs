@@ -17,7 +17,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use harness_core::{
     history::{Operation, Outcome},
-    order::{IntoMap, OrderBy},
+    order::{InsertAll, OrderBy},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
 use serde::Deserialize;
@@ -317,7 +317,7 @@ fn balances(value: &Value) -> String {
     let sorted: BTreeMap<(Option<i64>, &str), &Value> = map
         .iter()
         .map(|(account, balance)| ((account.parse().ok(), account.as_str()), balance))
-        .into_map();
+        .insert_all();
     let mut shown: Vec<String> = sorted
         .iter()
         .take(ACCOUNTS_SHOWN)

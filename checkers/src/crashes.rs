@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     facts::{UnknownCause, WitnessFacts},
     meta::{NodeData, ProcessExit, observed::Observed},
-    order::IntoMap,
+    order::InsertAll,
     text::signal_in,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
@@ -173,7 +173,7 @@ fn cores_lost<'a>(
 ) -> BTreeMap<String, Vec<&'a str>> {
     let not_searched: BTreeMap<&str, String> = reach::unread(input, NodeData::CoreDumps)
         .into_iter()
-        .into_map();
+        .insert_all();
     let mut lost: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in &input.meta.nodes {
         let name = node.name.as_str();
@@ -262,8 +262,9 @@ impl Checker for Crashes {
         } else {
             Severity::Warning
         };
-        let unread: BTreeMap<&str, String> =
-            reach::unread(input, NodeData::Exits).into_iter().into_map();
+        let unread: BTreeMap<&str, String> = reach::unread(input, NodeData::Exits)
+            .into_iter()
+            .insert_all();
         for (node, why) in &unread {
             let text = format!(
                 "the exit status of processes on {node} was not read: {}",

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use harness_core::{
     membership::{self, ChangeKind},
     meta::{Meta, NodeData, NodeMeta, Outage},
+    order::InsertAll,
     verdict::CheckInput,
 };
 
@@ -86,7 +87,7 @@ fn lived_to_the_end<'a>(input: &CheckInput<'a>) -> BTreeSet<&'a str> {
     let options = &input.meta.workload_options;
     let named = ["live_nodes", "initial_members"].map(|name| options[name].as_array());
     let named = named.into_iter().flatten().flatten();
-    let mut nodes: BTreeSet<&str> = named.filter_map(|name| name.as_str()).collect();
+    let mut nodes: BTreeSet<&str> = named.filter_map(|name| name.as_str()).insert_all();
     for operation in &input.history.operations {
         for (kind, _, member) in membership::changes_in(operation) {
             if kind == ChangeKind::Remove {

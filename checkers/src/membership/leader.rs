@@ -14,7 +14,10 @@
 
 use std::collections::BTreeSet;
 
-use harness_core::view::{Role, Source};
+use harness_core::{
+    order::InsertAll,
+    view::{Role, Source},
+};
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis},
@@ -182,7 +185,10 @@ fn no_vote(
     leader: NamedLeader,
 ) -> InvariantFinding {
     let name = name(analysis, leader);
-    let voters: BTreeSet<&str> = reported.iter().map(|one| analysis.name(one.node)).collect();
+    let voters: BTreeSet<&str> = reported
+        .iter()
+        .map(|one| analysis.name(one.node))
+        .insert_all();
     let voters: Vec<String> = voters.into_iter().map(str::to_owned).collect();
     let since_ns = reported.iter().map(|one| one.since_ns).min().unwrap_or(0);
     let until_ns = reported.iter().map(|one| one.until_ns).max().unwrap_or(0);

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     history::{History, Operation, Outcome},
     membership::{ChangeKind, LIST},
-    order::OrderBy,
+    order::{InsertAll, OrderBy},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::{Value, json};
@@ -273,7 +273,7 @@ fn all_committed(analysis: &MembershipAnalysis<'_>, member: Id, kind: ChangeKind
         .iter()
         .filter(|(_, reading)| makes_change(reading) == Some(true))
         .map(|(index, _)| index)
-        .collect();
+        .insert_all();
     let tried = analysis
         .changes
         .of(member)

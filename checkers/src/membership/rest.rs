@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
     membership::{ChangeKind, roles},
+    order::InsertAll,
     verdict::CheckInput,
     view::{MemberState, Role, Source},
 };
@@ -117,7 +118,7 @@ fn has_all_copies(
     let read: BTreeSet<usize> = sample
         .iter()
         .map(|number| analysis.readings[*number].copy)
-        .collect();
+        .insert_all();
     let mut copies = analysis.copies.iter().enumerate();
     copies.all(|(number, copy)| {
         let is_current = !analysis.by_copy[number].is_empty();

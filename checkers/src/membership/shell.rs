@@ -13,6 +13,7 @@ use harness_core::{
         procedure::{Attempt, Procedure, other_address, other_name},
         roster::host,
     },
+    order::InsertAll,
     view::Member,
 };
 
@@ -75,7 +76,11 @@ pub(super) fn changes(analysis: &MembershipAnalysis<'_>) -> Vec<ShellChange> {
         };
         readings.iter().any(drops) && !readings.iter().any(|reading| leads(analysis, reading, id))
     };
-    let dropped: BTreeSet<Id> = analysis.roster.ids().filter(|id| is_dropped(*id)).collect();
+    let dropped: BTreeSet<Id> = analysis
+        .roster
+        .ids()
+        .filter(|id| is_dropped(*id))
+        .insert_all();
     readings.retain(|reading| {
         analysis
             .node_of(reading)

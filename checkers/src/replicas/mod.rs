@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     facts::WitnessFacts,
     meta::Meta,
-    order::OrderBy,
+    order::{InsertAll, OrderBy},
     replica::{Replica, TableDigest},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
@@ -76,7 +76,7 @@ impl Checker for ReplicaDivergence {
             let tables = copies.iter().flat_map(|copy| &copy.tables);
             let rows = tables.clone().map(|(_, table)| table.row_count);
             result.looked_at = rows.fold(result.looked_at, u64::saturating_add);
-            for name in tables.map(|(name, _)| name).collect::<BTreeSet<_>>() {
+            for name in tables.map(|(name, _)| name).insert_all::<BTreeSet<_>>() {
                 if let Some(witness) = divergence(meta, name, copies) {
                     let mut facts = WitnessFacts::default();
                     facts.subject = Some(quote(name));

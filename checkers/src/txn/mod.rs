@@ -62,6 +62,7 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::Outcome,
+    order::InsertAll,
     verdict::{
         Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Severity, Verdict,
     },
@@ -268,7 +269,7 @@ fn counts(txns: &Transactions) -> BTreeMap<String, Value> {
     ]
     .into_iter()
     .map(|(name, number)| (name.to_owned(), json!(number)))
-    .collect()
+    .insert_all()
 }
 
 /// The result if the budget runs out during parsing.

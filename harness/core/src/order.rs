@@ -4,7 +4,7 @@
 //! `BTreeMap`. These methods give the same results and share one copy, at the price of an indirect call for each
 //! comparison. Use them, except on a path that a benchmark measures.
 
-use std::{cmp::Ordering, collections::BTreeMap};
+use std::cmp::Ordering;
 
 /// Stable sorts, like `sort_by` and `sort_by_key`.
 pub trait OrderBy<T> {
@@ -42,19 +42,21 @@ fn permute(mut sources: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     }
 }
 
-pub trait IntoMap<K: Ord, V>: Iterator<Item = (K, V)> + Sized {
-    /// As with `collect`, the last value of a key stays.
-    fn into_map(self) -> BTreeMap<K, V> {
-        let mut map = BTreeMap::new();
-        map.extend(self);
-        map
+pub trait InsertAll: Iterator + Sized {
+    /// Like `collect`, but without the sort that it compiles for a `BTreeMap` or `BTreeSet`.
+    fn insert_all<C: Default + Extend<Self::Item>>(self) -> C {
+        let mut all = C::default();
+        all.extend(self);
+        all
     }
 }
 
-impl<K: Ord, V, I: Iterator<Item = (K, V)>> IntoMap<K, V> for I {}
+impl<I: Iterator> InsertAll for I {}
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -66,7 +68,7 @@ mod tests {
             ours.order_by_key(|pair| pair.0);
             theirs.sort_by_key(|pair| pair.0);
             prop_assert_eq!(ours, theirs);
-            prop_assert_eq!(pairs.iter().copied().into_map(), BTreeMap::from_iter(pairs));
+            prop_assert_eq!(pairs.iter().copied().insert_all::<BTreeMap<_, _>>(), BTreeMap::from_iter(pairs));
         }
     }
 }

@@ -36,15 +36,6 @@ impl Failure {
         own.unwrap_or(&self.message)
     }
 
-    /// For a command in which the option `from` is called `to`.
-    #[must_use]
-    pub fn for_option(self, from: &str, to: &str) -> Self {
-        match self.option() {
-            Some((option, problem)) if option == from => Self::usage(format!("{to}: {problem}")),
-            _ => self,
-        }
-    }
-
     /// The harness itself failed: exit 255.
     pub fn harness(message: impl Into<String>) -> Self {
         Self {

@@ -20,7 +20,7 @@ use std::{
 
 use harness_core::{
     fault::{Evidence, NodeConnection},
-    order::IntoMap,
+    order::InsertAll,
     sync::Lock,
 };
 use harness_lab::{Exec, Node, patience::scaled};
@@ -148,7 +148,7 @@ impl PartitionState {
         let addresses: BTreeMap<IpAddr, Drops> = union
             .drops(node)
             .map(|(peer, drops)| (self.nodes[peer].address, drops))
-            .into_map();
+            .insert_all();
         let exec = Exec::shell(nft::APPLY)
             .stdin(nft::render(&addresses))
             .timeout(scaled(COMMAND_TIMEOUT));

@@ -23,6 +23,7 @@ use harness_core::{
     fault::FaultRecord,
     history::{History, pair},
     meta::{Meta, NodeMeta, Phase},
+    order::InsertAll,
     verdict::{CheckInput, CheckResult, Unlimited},
     view::{MemberState, Source, View},
 };
@@ -174,7 +175,7 @@ impl ModelCluster {
             .filter(|event| &*event.f == "remove" && event.event_type == EventType::Ok)
             .filter_map(|event| event.value["member"].as_str().map(str::to_owned))
             .filter(|member| !self.truth.keys().any(|node| name(*node) == *member))
-            .collect();
+            .insert_all();
         for member in removed {
             let process = self.process();
             self.emit(
@@ -195,7 +196,7 @@ impl ModelCluster {
         self.list();
         self.quiet();
         self.take_sample(false);
-        let sources: BTreeSet<Source> = self.layout.iter().map(|(source, _)| *source).collect();
+        let sources: BTreeSet<Source> = self.layout.iter().map(|(source, _)| *source).insert_all();
         options["sources"] = json!(sources);
         let meta = Meta {
             system: "model".to_owned(),

@@ -149,19 +149,25 @@ impl<'s> VectorClocks<'s> {
         };
         // By key and session: the last write visible to the current transaction.
         let mut last = SessionMatrix::new(sessions.txns.keys.len(), width);
+        // By session: position and key of each write. Every session reads them all, so they lie side by side.
+        let mut writes = vec![Vec::new(); width];
+        for (writes, members) in writes.iter_mut().zip(&sessions.members) {
+            for (position, txn) in (1_u32..).zip(members) {
+                writes.extend(sessions.written(*txn).iter().map(|key| (position, *key)));
+            }
+        }
         for members in &sessions.members {
             budget.spend((3 * need.words.len() * size_of::<u32>()) as u64)?;
             last.words.fill(0);
-            let mut known = vec![0_u32; width];
+            let mut unseen: Vec<_> = writes.iter().map(Vec::as_slice).collect();
             for txn in members.iter().copied() {
                 let clock = self.rows.row(txn);
-                for (session, (known, now)) in known.iter_mut().zip(clock).enumerate() {
-                    while *known < *now {
-                        let other = sessions.members[session][*known as usize];
-                        *known += 1;
-                        for key in sessions.written(other) {
-                            last.row_mut(*key)[session] = *known;
-                        }
+                for (session, (unseen, now)) in unseen.iter_mut().zip(clock).enumerate() {
+                    while let [(position, key), later @ ..] = *unseen
+                        && position <= now
+                    {
+                        last.row_mut(*key)[session] = *position;
+                        *unseen = later;
                     }
                 }
                 for read in sessions.external(txn) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use harness_core::{
     history::{Operation, Outcome},
     membership::{ChangeKind, LIST},
-    order::OrderBy,
+    order::{InsertAll, OrderBy},
     view::View,
 };
 use serde_json::{Value, json};
@@ -230,7 +230,7 @@ fn all_committed(world: &RunFacts<'_>, change: &VerifiedChange<'_>) -> bool {
                 .is_some_and(|index| before.contains(&index))
         })
         .filter_map(|at| at.index)
-        .collect();
+        .insert_all();
     let tried = world.changes.iter().filter(|one| {
         (one.member, one.kind) == (change.member, change.kind)
             && one.operation.outcome != Outcome::Fail

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     history::Outcome,
     membership::ChangeKind,
+    order::InsertAll,
     view::{Member, MemberState, Role, Source, View},
 };
 
@@ -169,7 +170,7 @@ fn roles(
     let raft = || listings.iter().filter(|(of, _)| of.0 == Source::Raft);
     let now: BTreeSet<Option<Role>> = raft()
         .map(|(_, members)| world.role(members, name))
-        .collect();
+        .insert_all();
     let one = (now.len() == 1).then(|| now.into_iter().next().flatten());
     // The end time and role of each Raft view.
     let observed: Vec<(u64, Role)> = raft()
@@ -197,7 +198,7 @@ fn roles(
         .iter()
         .filter(|(of, _)| of.0 != Source::Cache || !late(*of))
         .flat_map(|(_, members)| given(members))
-        .collect()
+        .insert_all()
 }
 
 fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Finding {
@@ -205,7 +206,7 @@ fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Fi
     else {
         return Finding::Refuted("the run has no voter target".to_owned());
     };
-    let running: BTreeSet<&str> = listings.iter().map(|((.., on), _)| *on).collect();
+    let running: BTreeSet<&str> = listings.iter().map(|((.., on), _)| *on).insert_all();
     let nodes = &world.input.meta.nodes;
     let member = |name: &str| world.membership(name, at_ns) == ImpliedMembership::In;
     if nodes
@@ -257,9 +258,9 @@ fn mixed(
         let own: Vec<&Member> = entries
             .filter(|one| one.address.is_some() && world.identify(one) == node)
             .collect();
-        let names: BTreeSet<&String> = own.iter().filter_map(|one| one.name.as_ref()).collect();
+        let names: BTreeSet<&String> = own.iter().filter_map(|one| one.name.as_ref()).insert_all();
         let addresses = own.iter().filter_map(|one| one.address.as_deref());
-        let hosts: BTreeSet<&str> = addresses.map(host).collect();
+        let hosts: BTreeSet<&str> = addresses.map(host).insert_all();
         world.after_shell(at_ns) && names.len() <= 1 && hosts.len() <= 1
     };
     let lab = world.input.meta.nodes.iter();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     history::Outcome,
     membership::ChangeKind,
+    order::InsertAll,
     view::{Member, MemberState, Role, Source, View},
 };
 
@@ -103,7 +104,7 @@ pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Finding {
     let lost = |view: &View| {
         let members = view.members().unwrap_or_default();
         let voters = members.iter().filter(|one| one.role == Some(Role::Voter));
-        let voters: BTreeSet<String> = voters.map(|one| world.identify(one)).collect();
+        let voters: BTreeSet<String> = voters.map(|one| world.identify(one)).insert_all();
         let down = voters
             .iter()
             .filter(|name| is_down(world, name, change.began(), view.end_ns));
@@ -254,7 +255,7 @@ fn differing(one: &View, other: &View) -> usize {
         members.map(entry).collect()
     };
     let (one, other) = (of(one), of(other));
-    let all: BTreeSet<_> = one.keys().chain(other.keys()).collect();
+    let all: BTreeSet<_> = one.keys().chain(other.keys()).insert_all();
     all.into_iter()
         .filter(|key| one.get(key) != other.get(key))
         .count()
@@ -330,7 +331,7 @@ pub(super) fn never_converged(claim: &WitnessClaim<'_, '_>) -> Finding {
     let listings = world.counted(until_ns, last);
     let listings = || listings.iter().map(|(_, members)| *members);
     let lists: BTreeSet<BTreeSet<String>> =
-        listings().map(|members| world.names(members)).collect();
+        listings().map(|members| world.names(members)).insert_all();
     let waits = |member: &Member| member.state == Some(MemberState::Pending);
     let pending = listings().any(|members| members.iter().any(waits));
     Finding::of(lists.len() > 1 || pending, "all sources agreed at its end")

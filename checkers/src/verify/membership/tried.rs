@@ -8,6 +8,7 @@ use harness_core::{
     membership::{
         ChangeKind, DATA_WRITE, JoinValue, REMOVED_PROBE, WRITE_PROBE, member_of, refusal::NoAnswer,
     },
+    order::InsertAll,
     view::View,
 };
 use serde_json::{Value, json};
@@ -35,7 +36,7 @@ pub(super) fn token(claim: &WitnessClaim<'_, '_>) -> Finding {
             && harness_core::membership::change(&one.f)
                 .is_some_and(|(kind, _)| kind == ChangeKind::Join)
     };
-    let tokens: BTreeSet<Option<String>> = named.iter().map(token).collect();
+    let tokens: BTreeSet<Option<String>> = named.iter().map(token).insert_all();
     let proved =
         named.len() > 1 && named.iter().all(joined) && tokens.len() == 1 && !tokens.contains(&None);
     Finding::of(proved, "they did not all join with one token")

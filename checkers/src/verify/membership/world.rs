@@ -6,7 +6,7 @@ use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
     membership::{ChangeKind, Purpose, changes_in, member_of, procedure, shell},
-    order::OrderBy,
+    order::{InsertAll, OrderBy},
     verdict::CheckInput,
     view::{Member, Reading, Role, Source, UnreadKind, View},
 };
@@ -329,7 +329,10 @@ impl<'a> RunFacts<'a> {
     }
 
     pub fn names(&self, members: &[Member]) -> BTreeSet<String> {
-        members.iter().map(|member| self.identify(member)).collect()
+        members
+            .iter()
+            .map(|member| self.identify(member))
+            .insert_all()
     }
 
     pub fn lists(&self, members: &[Member], name: &str) -> bool {
@@ -340,7 +343,11 @@ impl<'a> RunFacts<'a> {
     pub fn subject(&self, member: Option<&str>) -> Option<String> {
         let strangers = self.input.views.iter().filter_map(View::members).flatten();
         let strangers = strangers.map(|member| self.identify(member));
-        let all: BTreeSet<String> = self.known.iter().map(|name| (*name).to_owned()).collect();
+        let all: BTreeSet<String> = self
+            .known
+            .iter()
+            .map(|name| (*name).to_owned())
+            .insert_all();
         let begins = |name: &String| super::is_meant(name, member);
         all.into_iter().chain(strangers).find(begins)
     }
@@ -353,7 +360,7 @@ impl<'a> RunFacts<'a> {
             |op: &&VerifiedChange<'a>| op.operation.outcome == Outcome::Ok && op.ended() <= at_ns;
         let done: Vec<&VerifiedChange<'a>> = past.iter().copied().filter(over).collect();
         let last = |op: &&&VerifiedChange<'a>| !done.iter().any(|other| op.before(other));
-        let mut may: BTreeSet<bool> = done.iter().filter(last).map(|op| joins(op)).collect();
+        let mut may: BTreeSet<bool> = done.iter().filter(last).map(|op| joins(op)).insert_all();
         if done.is_empty() {
             let Some(first) = &self.first else {
                 return ImpliedMembership::Indeterminate;
@@ -406,7 +413,7 @@ impl<'a> RunFacts<'a> {
             .readings
             .iter()
             .filter(|((source, ..), readings)| self.sources.contains(source) && now(readings));
-        ours.map(|(of, _)| *of).collect()
+        ours.map(|(of, _)| *of).insert_all()
     }
 
     /// The initial members; empty if unknown.
@@ -449,7 +456,7 @@ impl<'a> RunFacts<'a> {
     ) -> SourceListings<'a> {
         let says = |of: SourceOnNode<'a>| Some((of, listings(of)?));
         let all: SourceListings<'a> = self.node_sources().into_iter().filter_map(says).collect();
-        let running: BTreeSet<&str> = all.iter().map(|((.., on), _)| *on).collect();
+        let running: BTreeSet<&str> = all.iter().map(|((.., on), _)| *on).insert_all();
         let running = running.into_iter().filter(|node| self.runs(node, at_ns));
         let (certain, open): (BTreeSet<&str>, BTreeSet<&str>) = running
             .filter(|node| self.membership(node, at_ns) != ImpliedMembership::Out)
@@ -459,7 +466,7 @@ impl<'a> RunFacts<'a> {
             listings.all(|(_, members)| self.lists(members, node))
         };
         let open = open.into_iter().filter(listed);
-        let live: BTreeSet<&str> = open.chain(certain.iter().copied()).collect();
+        let live: BTreeSet<&str> = open.chain(certain.iter().copied()).insert_all();
         let live = all.iter().filter(|((.., on), _)| live.contains(on));
         let live: SourceListings<'a> = live.copied().collect();
         let counts = |(of, _): &(SourceOnNode<'a>, &[Member])| {

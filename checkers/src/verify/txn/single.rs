@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness_core::{history::Outcome, verdict::Witness};
+use harness_core::{history::Outcome, order::InsertAll, verdict::Witness};
 use serde_json::Value;
 
 use super::facts::{FactShape, FactStep, Txn, TxnFacts, elements};
@@ -21,7 +21,7 @@ pub(super) fn verify(facts: &TxnFacts, witness: &Witness) -> Option<VerifyResult
     let holds = match witness.kind.as_str() {
         "duplicate-elements" => reads().any(|read| {
             let list = elements(&read.value);
-            let different: BTreeSet<String> = list.iter().map(Value::to_string).collect();
+            let different: BTreeSet<String> = list.iter().map(Value::to_string).insert_all();
             different.len() < list.len()
         }),
         "unwritten-read" => reads().any(|read| {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use harness_checkers::{logs::patterns::PATTERNS, registry, txn};
 use harness_core::{
-    exit::Exit, membership::invariants::INVARIANTS, order::IntoMap, suggest, verdict::Severity,
+    exit::Exit, membership::invariants::INVARIANTS, order::InsertAll, suggest, verdict::Severity,
 };
 use harness_engine::{
     failure::Failure,
@@ -95,7 +95,7 @@ impl Topic {
     }
 
     fn to_json(&self) -> Value {
-        let details: BTreeMap<_, _> = self.details.iter().cloned().into_map();
+        let details: BTreeMap<_, _> = self.details.iter().cloned().insert_all();
         json!({ "kind": self.kind, "name": self.name, "meaning": self.meaning, "details": details })
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use harness_core::{order::IntoMap, verdict::Verdict};
+use harness_core::{order::InsertAll, verdict::Verdict};
 
 use super::{CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup, text::duration};
 use crate::{RenderError, text::capital, wall};
@@ -72,7 +72,7 @@ pub fn render_with(
         took: duration(run.duration_ms),
         report: report_of(run),
     });
-    let links: BTreeMap<_, _> = links.map(|link| (link.run.number, link)).into_map();
+    let links: BTreeMap<_, _> = links.map(|link| (link.run.number, link)).insert_all();
     let links_where = |is_wanted: &dyn Fn(&CampaignRun) -> bool| {
         Vec::from_iter(links.values().filter(|link| is_wanted(link.run)).cloned())
     };

@@ -7,7 +7,7 @@ use harness_core::{
     facts::WitnessFacts,
     history::{History, Outcome},
     membership::known::without_crash_ids,
-    order::OrderBy,
+    order::{InsertAll, OrderBy},
     verdict::Witness,
 };
 
@@ -158,7 +158,7 @@ pub(super) fn view(
         left_out: witness
             .operations
             .iter()
-            .collect::<BTreeSet<_>>()
+            .insert_all::<BTreeSet<_>>()
             .len()
             .saturating_sub(named.len()),
         operations,
@@ -266,6 +266,6 @@ fn neighbours(history: &History, named: &[usize]) -> Vec<usize> {
             }
         }
     }
-    let chosen: BTreeSet<usize> = found.into_values().take(NEIGHBOUR_LIMIT).collect();
+    let chosen: BTreeSet<usize> = found.into_values().take(NEIGHBOUR_LIMIT).insert_all();
     chosen.into_iter().collect()
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use harness_core::{meta::Meta, verdict::Verdict};
+use harness_core::{meta::Meta, order::InsertAll, verdict::Verdict};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -163,7 +163,7 @@ fn flatten(path: &str, value: &Value, into: &mut NamedValues) {
 }
 
 fn pairs<'a>(a: &'a NamedValues, b: &'a NamedValues) -> impl Iterator<Item = ValuePair> {
-    let names: BTreeSet<_> = a.keys().chain(b.keys()).collect();
+    let names: BTreeSet<_> = a.keys().chain(b.keys()).insert_all();
     names.into_iter().map(move |name| ValuePair {
         name: name.clone(),
         a: a.get(name).cloned().unwrap_or_default(),

@@ -27,7 +27,7 @@ use harness_core::{
         stripes::{Stripes, stripes},
     },
     meta::Meta,
-    order::{IntoMap, OrderBy},
+    order::{InsertAll, OrderBy},
 };
 
 use super::{ReportInput, axis::Axis, check::CheckView, fault::FaultTable, witness::WitnessView};
@@ -158,7 +158,7 @@ impl MembershipView {
         let anchors_of: BTreeMap<Id, String> = lanes
             .iter()
             .map(|lane| (lane.member, lane.anchor.clone()))
-            .into_map();
+            .insert_all();
         let matrix_at = |at_ns: u64, observations: &Observations<'_>| {
             matrix::matrix(
                 observations,

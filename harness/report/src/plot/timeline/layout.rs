@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use harness_core::order::OrderBy;
+use harness_core::order::{InsertAll, OrderBy};
 
 use crate::{
     model::witness::{DrawnEdge, DrawnOperation, WitnessView},
@@ -259,7 +259,7 @@ fn spans(witness: &WitnessView) -> BTreeMap<u64, RankedSpan> {
             last[shown.lane] = end;
             (shown.index, (start, end))
         })
-        .collect()
+        .insert_all()
 }
 
 /// The x of each start and end, and the total width.
