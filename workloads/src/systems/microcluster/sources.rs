@@ -54,7 +54,8 @@ struct MemberRecord {
     address: String,
     certificate: String,
     role: Option<String>,
-    /// Only in the list.
+    /// Only in the list: a row of the database is an array that ends before it.
+    #[serde(default)]
     status: Option<String>,
 }
 
