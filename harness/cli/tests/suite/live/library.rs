@@ -45,6 +45,14 @@ fn assert_finds_the_bug(program: &Path, folder: &Folder) {
             // Only the backup that was cut off has old values.
             let story = result["witnesses"][0]["story"].as_str().unwrap();
             assert!(story.contains(" on n2 read "), "{result}");
+        } else if result["checker"] == "final-reads" {
+            // It never gets the writes that it missed, which shows unless all of them were overwritten.
+            for witness in result["witnesses"].as_array().unwrap() {
+                assert_eq!(
+                    witness["title"],
+                    "The data of n2 differs from that of n1, n3."
+                );
+            }
         } else {
             assert_eq!(result["verdict"], "valid", "{result}");
         }

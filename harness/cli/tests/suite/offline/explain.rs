@@ -77,7 +77,7 @@ fn names_are_found_as_people_type_them() {
         ("g1c", "read-committed"),
         ("G-single-realtime", "ended before it began"),
         ("stale read", "overwritten"),
-        ("suites", "bookworm, trixie or forky"),
+        ("suites", "The Debian release"),
         ("set", "set-full (checker)"),
     ] {
         let output = explain(typed);

@@ -92,17 +92,13 @@ fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
         }
     }
     let count = cases.len();
-    for mut case in cases.into_iter().chain([results]) {
-        // Checkers that set a detail themselves never stored a result without facts.
-        case.retain(|result| {
-            result
-                .figures
-                .get(FIGURE)
-                .is_none_or(|facts| facts["witnesses"][0]["detail"].is_null())
-        });
+    for case in cases.into_iter().chain([results]) {
         let (mut stored, mut reworded) = (merge(case.clone()), merge(case));
         for (old, new) in stored.results.iter_mut().zip(&mut reworded.results) {
-            old.figures.remove(FIGURE);
+            // This checker never stored a result without facts.
+            if old.checker != "raft-rules" {
+                old.figures.remove(FIGURE);
+            }
             for witness in &mut new.witnesses {
                 witness.title = "n1 is odd.".into();
                 witness.story = "n2 is not in raft, and died of SIGBUS.".into();
