@@ -149,3 +149,13 @@ pub struct Event {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<OpError>,
 }
+
+pub(crate) fn event_type(name: &[u8]) -> Option<EventType> {
+    Some(match name {
+        b"invoke" => EventType::Invoke,
+        b"ok" => EventType::Ok,
+        b"fail" => EventType::Fail,
+        b"info" => EventType::Info,
+        _ => return None,
+    })
+}

@@ -12,7 +12,7 @@ use super::{
     cursor::{ByteCursor, ByteSpan},
 };
 use crate::{
-    event::{EventType, OpError},
+    event::{EventType, OpError, event_type},
     format::{Format, assemble::op_error},
     history::{FORMAT_VERSION, is_torn, torn_line},
     pieces,
@@ -295,16 +295,6 @@ fn one_line(cursor: &ByteCursor<'_>, start: usize) -> Option<()> {
             .iter()
             .all(|byte| matches!(byte, b' ' | b'\t' | b'\r'));
     alone.then_some(())
-}
-
-fn event_type(word: &[u8]) -> Option<EventType> {
-    Some(match word {
-        b"invoke" => EventType::Invoke,
-        b"ok" => EventType::Ok,
-        b"fail" => EventType::Fail,
-        b"info" => EventType::Info,
-        _ => return None,
-    })
 }
 
 fn json_atom(cursor: &mut ByteCursor<'_>) -> Option<Atom> {

@@ -158,7 +158,7 @@ pub(super) fn view(
         left_out: witness
             .operations
             .iter()
-            .insert_all::<BTreeSet<_>>()
+            .collect::<BTreeSet<_>>()
             .len()
             .saturating_sub(named.len()),
         operations,

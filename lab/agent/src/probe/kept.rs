@@ -37,7 +37,7 @@ use rustix::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::node::OWN_BINARY;
+use crate::{guard::remove, node::OWN_BINARY};
 
 /// Commands on the socket: hand over the probe, or detach it.
 const GIVE: u8 = b'g';
@@ -254,13 +254,6 @@ fn receive(from: &UnixStream) -> io::Result<KeptProbe> {
     let state = serde_json::from_slice(&bytes[..received.bytes])?;
     let descriptors = descriptors.try_into().map_err(|_| Errno::BADMSG)?;
     Ok(KeptProbe { descriptors, state })
-}
-
-fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

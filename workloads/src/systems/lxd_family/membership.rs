@@ -121,12 +121,9 @@ impl<F: Flavor> Membership for Cluster<F> {
         invitation: &Invitation,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
-        let refused =
-            |message: String| ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), message));
-        let token = invitation
-            .token
-            .as_deref()
-            .ok_or_else(|| refused("a join needs a token".to_owned()))?;
+        let missing =
+            || ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), "a join needs a token"));
+        let token = invitation.token.as_deref().ok_or_else(missing)?;
         let name = member.name.as_str();
         self.join_as(member, name, &self.address(member), token, deadline)
             .await

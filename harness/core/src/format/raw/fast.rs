@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    event::{EventType, OpError, Process},
+    event::{EventType, OpError, Process, event_type},
     format::{
         assemble::op_error,
         cursor::{Cursor, Syntax, value_end},
@@ -26,16 +26,6 @@ pub(super) struct BorrowedFields<'a> {
     pub f: Option<&'a [u8]>,
     pub value: Option<(usize, usize)>,
     pub error: Option<Arc<OpError>>,
-}
-
-fn event_type(name: &[u8]) -> Option<EventType> {
-    Some(match name {
-        b"invoke" => EventType::Invoke,
-        b"ok" => EventType::Ok,
-        b"fail" => EventType::Fail,
-        b"info" => EventType::Info,
-        _ => return None,
-    })
 }
 
 /// Parses a map with our field names or Jepsen's. Returns `None` if it needs the general reader.
