@@ -19,7 +19,7 @@ use harness_core::{
 };
 use harness_lab::{Node, patience::scaled};
 use harness_nemesis::exec::{ActiveFault, Executor};
-use harness_workloads::systems::raft_disk::FolderWatch;
+use harness_workloads::systems::{System, raft_disk::FolderWatch};
 use tokio::{
     sync::mpsc,
     task::JoinSet,
@@ -47,6 +47,7 @@ pub(super) struct RaftObserver {
 }
 
 struct Shared {
+    system: Arc<dyn System>,
     file: Mutex<io::Result<File>>,
     clock: RunClock,
     executor: Option<Arc<Executor>>,
@@ -57,17 +58,14 @@ struct Shared {
 impl ActiveRun<'_> {
     pub(super) async fn start_raft_observer(&mut self, clock: RunClock) {
         let system = Arc::clone(&self.setup.system);
-        let folders = self
-            .setup
-            .nodes
-            .iter()
-            .filter_map(|node| Some((node.clone(), system.raft_folder(node)?)));
-        let folders = Vec::from_iter(folders);
-        if folders.is_empty() {
+        let mut nodes = self.setup.nodes.to_vec();
+        nodes.retain(|node| system.raft_folder(node).is_some());
+        if nodes.is_empty() {
             return;
         }
         self.record_fact(raft::OBSERVED, true.into());
         let shared = Arc::new(Shared {
+            system: Arc::clone(&system),
             file: Mutex::new(File::create_new(self.setup.folder.path(raft::FILE))),
             clock,
             executor: self.executor.clone(),
@@ -76,16 +74,12 @@ impl ActiveRun<'_> {
         });
         let (mut reading, mut asking) = (JoinSet::new(), JoinSet::new());
         let (unread, mut all_read) = mpsc::channel(1);
-        for (node, folder) in folders {
+        for node in nodes {
             // The sampler of a membership run asks already.
             if let (Some(sources), None) = (system.capabilities().sources, &self.membership) {
                 asking.spawn(Arc::clone(&shared).record_answers(node.clone(), sources));
             }
-            reading.spawn(Arc::clone(&shared).record_states(
-                node,
-                FolderWatch::new(folder),
-                unread.clone(),
-            ));
+            reading.spawn(Arc::clone(&shared).record_states(node, unread.clone()));
         }
         drop(unread);
         let _ = timeout(INTERVAL, all_read.recv()).await;
@@ -163,13 +157,9 @@ impl Shared {
         !self.is_ending.load(Ordering::Relaxed)
     }
 
-    async fn record_states(
-        self: Arc<Self>,
-        node: Node,
-        mut watch: FolderWatch,
-        unread: mpsc::Sender<()>,
-    ) {
+    async fn record_states(self: Arc<Self>, node: Node, unread: mpsc::Sender<()>) {
         let (mut faults, mut short_pauses) = (Vec::new(), 0);
+        let mut watch = FolderWatch::default();
         self.record_state(&node, &mut watch).await;
         drop(unread);
         while self.pause(&mut faults, &mut short_pauses).await {
@@ -195,7 +185,9 @@ impl Shared {
     /// Returns whether the folder was read and has no flaw.
     async fn record_state(&self, node: &Node, watch: &mut FolderWatch) -> bool {
         let (start_ns, limit) = (self.clock.now_ns(), scaled(READ_TIMEOUT));
-        let reading = timeout(limit, watch.read(node));
+        // A change of address can move the folder.
+        let folder = self.system.raft_folder(node).unwrap_or_default();
+        let reading = timeout(limit, watch.read(node, &folder));
         let mut state = FolderState::default();
         match unless_lost(self.heartbeat.as_deref(), node.name.as_str(), reading).await {
             Ok(Ok(Ok(read))) => state = read,

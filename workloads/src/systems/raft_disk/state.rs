@@ -1,6 +1,6 @@
 //! Reduces a folder to what the checker `raft-rules` judges.
 
-use std::{collections::HashSet, path::PathBuf};
+use std::{collections::HashSet, path::Path};
 
 use dqlite_wire::raft::{Folder, Problem, ProblemKind, SegmentRange, SegmentUse, Severity};
 use harness_checkers::raft::{Flaw, FolderState};
@@ -15,25 +15,17 @@ use super::{
 const FLAW_LIMIT: usize = 8;
 
 /// Reads one folder again and again. Each state has the digests of only those entries that are new.
+#[derive(Default)]
 pub struct FolderWatch {
-    folder: PathBuf,
     cache: SegmentCache,
     /// Index, term and digest of the entries of the last whole log.
     known: HashSet<(u64, u64, u32)>,
 }
 
 impl FolderWatch {
-    pub fn new(folder: PathBuf) -> Self {
-        Self {
-            folder,
-            cache: SegmentCache::default(),
-            known: HashSet::new(),
-        }
-    }
-
     /// The state without its node and times. A folder that raft would refuse is read too.
-    pub async fn read(&mut self, node: &Node) -> Result<FolderState, String> {
-        let read = fetch::retried(node, &self.folder, &mut self.cache, |_| None).await;
+    pub async fn read(&mut self, node: &Node, path: &Path) -> Result<FolderState, String> {
+        let read = fetch::retried(node, path, &mut self.cache, |_| None).await;
         let folder = read.map_err(|(_, message)| message)?;
         let mut state = FolderState::default();
         (state.term, state.vote) = (folder.term().unwrap_or(0), folder.voted_for());

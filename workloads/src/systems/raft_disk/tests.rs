@@ -251,17 +251,22 @@ async fn closed_segments_are_cached_until_they_change() {
 #[tokio::test]
 async fn a_watch_follows_an_open_segment_that_grows_or_loses_its_end() {
     let fixture = Fixture::new("bookworm-live");
-    let new_watch = || FolderWatch::new(fixture.folder.path().to_owned());
     let path = fixture.folder.path().join("open-1");
     let bytes = fs::read(&path).unwrap();
     let used = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
-    let (mut watch, mut known, mut counts) = (new_watch(), 0, Vec::new());
+    let (mut watch, mut known, mut counts) = (FolderWatch::default(), 0, Vec::new());
     for eighths in [1, 3, 5, 7, 8, 8, 1, 8] {
         let mut part = bytes[..used * eighths / 8].to_vec();
         part.resize(bytes.len(), 0);
         fs::write(&path, part).unwrap();
-        let state = watch.read(&fixture.node).await.unwrap();
-        let whole = new_watch().read(&fixture.node).await.unwrap();
+        let state = watch
+            .read(&fixture.node, fixture.folder.path())
+            .await
+            .unwrap();
+        let whole = FolderWatch::default()
+            .read(&fixture.node, fixture.folder.path())
+            .await
+            .unwrap();
         assert_eq!((&state.log, state.flaws), (&whole.log, Vec::new()));
         assert_eq!(state.digests, whole.digests.get(known..).unwrap_or(&[]));
         known = whole.digests.len();
@@ -273,8 +278,11 @@ async fn a_watch_follows_an_open_segment_that_grows_or_loses_its_end() {
 #[tokio::test]
 async fn a_watch_reports_a_folder_that_raft_would_refuse() {
     let flaws = async |fixture: &Fixture| {
-        let mut watch = FolderWatch::new(fixture.folder.path().to_owned());
-        let state = watch.read(&fixture.node).await.unwrap();
+        let mut watch = FolderWatch::default();
+        let state = watch
+            .read(&fixture.node, fixture.folder.path())
+            .await
+            .unwrap();
         Vec::from_iter(state.flaws.into_iter().map(|flaw| flaw.kind))
     };
     for name in ALL {
