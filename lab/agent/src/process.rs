@@ -4,7 +4,10 @@
 
 use std::{
     collections::HashSet,
-    fs, io, thread,
+    fs, io,
+    path::Path,
+    process::Child,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -115,6 +118,29 @@ fn grow(tree: &mut HashSet<(i32, u64)>, processes: &[ProcessStat], leader: i32) 
             return;
         }
     }
+}
+
+/// Waits for a server that was just started. If it exits, its standard error is the error.
+pub fn wait_until_ready(
+    child: &mut Child,
+    stderr: &Path,
+    limit: Duration,
+    is_ready: impl Fn() -> io::Result<bool>,
+) -> io::Result<()> {
+    let give_up = Instant::now() + limit;
+    while !is_ready()? {
+        if child.try_wait()?.is_some() {
+            let why = fs::read_to_string(stderr).unwrap_or_default();
+            return Err(io::Error::other(why.trim().to_owned()));
+        }
+        if Instant::now() >= give_up {
+            child.kill()?;
+            child.wait()?;
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        thread::sleep(Duration::from_millis(5));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

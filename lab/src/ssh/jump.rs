@@ -40,21 +40,16 @@ const BUSY_POLL: Duration = Duration::from_millis(5);
 /// Logs in on a node, over its jump host if it has one.
 pub(super) fn open(target: &SshTarget, deadline: Instant) -> Result<Opened, TransportError> {
     let login = Login::of_node(target);
+    let unreachable = |error| login.unreachable(error);
     match &target.jump {
         None => {
             let stream = session::connect(&login, deadline)?;
-            let socket = stream
-                .try_clone()
-                .map_err(|error| login.unreachable(error))?
-                .into();
+            let socket = stream.try_clone().map_err(unreachable)?.into();
             session::log_in(&login, stream, socket, deadline)
         }
         Some(host) => {
             let stream = through(target, host, deadline)?;
-            let socket = stream
-                .try_clone()
-                .map_err(|error| login.unreachable(error))?
-                .into();
+            let socket = stream.try_clone().map_err(unreachable)?.into();
             session::log_in(&login, stream, socket, deadline)
         }
     }
@@ -187,11 +182,7 @@ impl JumpRelay {
 
     fn wait(&self) -> io::Result<()> {
         let mut far = PollFlags::IN;
-        let outbound = matches!(
-            self.session.block_directions(),
-            BlockDirections::Outbound | BlockDirections::Both
-        );
-        if outbound {
+        if let BlockDirections::Outbound | BlockDirections::Both = self.session.block_directions() {
             far |= PollFlags::OUT;
         }
         let mut near = PollFlags::empty();

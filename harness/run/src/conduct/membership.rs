@@ -19,9 +19,8 @@ use harness_workloads::{
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::{ActiveRun, ConductError, InterpreterCall, RunSetup};
+use super::{ActiveRun, ConductError, RunSetup};
 use crate::{
-    cancel::Cancel,
     clock::RunClock,
     deadlines::Deadlines,
     recorder::Recorder,
@@ -275,14 +274,6 @@ impl ActiveRun<'_> {
             .with_unwiped_retries(&joins, self.setup.sample_interval * REJOIN_WAIT_INTERVALS)
             .with_settle_pause(membership_run.settle_limit(self.setup.sample_interval));
         self.begin_phase("probes", None)?;
-        self.interpret(InterpreterCall {
-            generator: probes.boxed(),
-            clients: self.clients(),
-            concurrency: 1,
-            deadlines: self.deadlines(),
-            recorder: recorder.clone(),
-            cancel: Cancel::new(),
-        })
-        .await
+        self.in_turn(probes.boxed(), recorder).await
     }
 }

@@ -22,7 +22,7 @@ impl ActiveRun<'_> {
         Ok(())
     }
 
-    async fn in_turn(
+    pub(super) async fn in_turn(
         &mut self,
         generator: BoxGenerator,
         recorder: &Recorder,

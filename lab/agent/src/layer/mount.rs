@@ -16,12 +16,11 @@ use std::{
     process::{Command, ExitCode, Stdio},
     sync::Arc,
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use rustix::{
     fs::{FlockOperation, Mode, OFlags, flock, open},
-    io::Errno,
     mount::{MountFlags, UnmountFlags, mount, unmount},
     process::{Resource, Rlimit, getrlimit, setrlimit, setsid, umask},
 };
@@ -30,7 +29,7 @@ use super::{
     Layer, SERVE,
     control::{send_command, state_path},
 };
-use crate::node::OWN_BINARY;
+use crate::{node::OWN_BINARY, process::wait_until_ready};
 
 /// The file system type in `/proc/mounts`.
 const KIND: &str = "fuse.harness-layer";
@@ -39,7 +38,6 @@ const DEVICE: &str = "/dev/fuse";
 pub(super) const WORKERS: usize = 8;
 /// Timeout for a new layer to respond.
 const START_LIMIT: Duration = Duration::from_secs(15);
-const POLL: Duration = Duration::from_millis(10);
 /// Maximum number of stacked stale mounts to remove.
 const DEAD_MAX: usize = 16;
 
@@ -81,22 +79,8 @@ fn make(folder: &Path) -> io::Result<()> {
         .stdout(Stdio::null())
         .stderr(File::create(&stderr_path)?)
         .spawn()?;
-    let give_up = Instant::now() + START_LIMIT;
-    loop {
-        if is_mounted(folder)? && send_command(folder, "look").is_ok() {
-            return Ok(());
-        }
-        if child.try_wait()?.is_some() {
-            let why = fs::read_to_string(&stderr_path).unwrap_or_default();
-            return Err(io::Error::other(why.trim().to_owned()));
-        }
-        if Instant::now() >= give_up {
-            child.kill()?;
-            child.wait()?;
-            return Err(Errno::TIMEDOUT.into());
-        }
-        thread::sleep(POLL);
-    }
+    let is_ready = || Ok(is_mounted(folder)? && send_command(folder, "look").is_ok());
+    wait_until_ready(&mut child, &stderr_path, START_LIMIT, is_ready)
 }
 
 /// Whether a layer is mounted there, dead or alive.

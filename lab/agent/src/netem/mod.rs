@@ -27,8 +27,7 @@ use std::{
     os::unix::process::CommandExt,
     path::Path,
     process::{Command, ExitCode, Stdio},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use rustix::{io::Errno, process::setsid};
@@ -37,7 +36,10 @@ use self::{
     relay::{Relay, RelayCounts},
     shape::Impairment,
 };
-use crate::{node::OWN_BINARY, process::ProcessStat};
+use crate::{
+    node::OWN_BINARY,
+    process::{ProcessStat, wait_until_ready},
+};
 
 /// The subcommand that tests for kernel support. Best run in a network namespace of its own.
 pub const CHECK: &str = "netem-check";
@@ -50,7 +52,6 @@ pub const SERVE: &str = "netem-serve";
 const GID: u32 = 18_497;
 /// Timeout for a relay to start.
 const START_LIMIT: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(5);
 
 /// The arguments of a relay: `NOTES TABLE MTU SHAPE...`.
 struct RelayArguments<'a> {
@@ -125,22 +126,8 @@ fn start(options: &RelayArguments<'_>, arguments: &[String]) -> io::Result<()> {
     let pid = i32::try_from(child.id()).map_err(|_| Errno::OVERFLOW)?;
     let started = ProcessStat::read(pid)?.start_time;
     fs::write(options.notes.join("pid"), format!("{pid} {started}\n"))?;
-    let give_up = Instant::now() + START_LIMIT;
-    loop {
-        if options.notes.join("counts").exists() {
-            return Ok(());
-        }
-        if child.try_wait()?.is_some() {
-            let why = fs::read_to_string(&stderr_path).unwrap_or_default();
-            return Err(io::Error::other(why.trim().to_owned()));
-        }
-        if Instant::now() >= give_up {
-            child.kill()?;
-            child.wait()?;
-            return Err(Errno::TIMEDOUT.into());
-        }
-        thread::sleep(POLL);
-    }
+    let is_ready = || Ok(options.notes.join("counts").exists());
+    wait_until_ready(&mut child, &stderr_path, START_LIMIT, is_ready)
 }
 
 /// `netem-serve NOTES TABLE MTU SHAPE...`: runs the relay until `NOTES` is removed.
