@@ -95,8 +95,8 @@ fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
     for case in cases.into_iter().chain([results]) {
         let (mut stored, mut reworded) = (merge(case.clone()), merge(case));
         for (old, new) in stored.results.iter_mut().zip(&mut reworded.results) {
-            // This checker never stored a result without facts.
-            if old.checker != "raft-rules" {
+            // These never stored a result without facts.
+            if !["raft-rules", "service"].contains(&old.checker.as_str()) {
                 old.figures.remove(FIGURE);
             }
             for witness in &mut new.witnesses {
