@@ -26,9 +26,10 @@ pub(crate) const TAKE_DOWN: &str =
     "[ ! -e /var/lib/harness/faults/join/heal ] || sh /var/lib/harness/faults/join/heal >/dev/null";
 
 /// Listens at the address in its argument and hangs up on every caller, in the background, for an hour at
-/// most.
+/// most. The parent waits until the child has left its process group, which the agent kills when the command ends.
 const PORT_HOLDER: &str = r#"$s = IO::Socket::IP->new(LocalHost => $ARGV[0], Listen => 16, ReuseAddr => 1) or die "$@\n";
-if ($pid = fork) { print $pid; exit } POSIX::setsid(); close STDOUT; close STDERR; alarm 3600; $s->accept while 1"#;
+pipe R, W; if ($pid = fork) { close W; <R>; print $pid; exit }
+POSIX::setsid(); close W; close STDOUT; close STDERR; alarm 3600; $s->accept while 1"#;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
