@@ -15,6 +15,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_core::frame::folder::{FolderListing, ListedFile};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -187,6 +188,38 @@ pub trait Transport: Send + Sync {
         offset_bytes: u64,
         limit_bytes: usize,
     ) -> Result<Vec<u8>, TransportError>;
+
+    /// Lists a folder. A transport may add the first bytes of the files whose names begin with one of `heads`.
+    async fn list_folder(
+        &self,
+        path: &Path,
+        _heads: &[&str],
+    ) -> Result<FolderListing, TransportError> {
+        let mut listing = FolderListing::default();
+        listing.path = path.display().to_string();
+        let script = format!(
+            "cd {} && exec stat -c '%i %s %.9Y+%.9Z %n' -- *",
+            crate::shell::quote(&listing.path)
+        );
+        let output = self.exec(Exec::shell(script)).await?;
+        if output.stdout_dropped_bytes > 0 {
+            return Err(TransportError::Refused {
+                node: self.node().to_owned(),
+                what: format!("list {}", listing.path),
+                source: std::io::Error::other("it holds too many files"),
+            });
+        }
+        listing
+            .files
+            .extend(output.stdout_text().lines().filter_map(|line| {
+                let (mut words, mut file) = (line.splitn(4, ' '), ListedFile::default());
+                (file.inode, file.size_bytes) =
+                    (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+                file.times = words.next()?.to_owned();
+                Some((words.next()?.to_owned(), file))
+            }));
+        Ok(listing)
+    }
 
     /// Writes a whole file under a temporary name, then renames it into place. Makes parent folders.
     async fn write_file(&self, path: &Path, mode: u32, bytes: &[u8]) -> Result<(), TransportError>;

@@ -21,6 +21,7 @@
 //!
 //! The design is a subset of HTTP/2 framing and flow control (RFC 9113).
 
+pub mod folder;
 pub mod guard;
 pub mod message;
 pub mod probe;

@@ -1,4 +1,4 @@
-//! Reads files in chunks and writes them atomically.
+//! Reads files in chunks, writes them atomically, and lists folders.
 //!
 //! - A file is written under a temporary name in the target directory and renamed when complete. A cancelled
 //!   or failed write leaves no file.
@@ -13,6 +13,7 @@ use std::{
 
 use harness_core::frame::{
     CHUNK_BYTES, FrameKind,
+    folder::{FolderListing, HEAD_BYTES, ListedFile},
     message::{End, Stat},
 };
 use rustix::{fs::OFlags, io::Errno};
@@ -24,18 +25,63 @@ const MODE_MASK: u32 = 0o7777;
 
 /// Sends a file's bytes and ends the stream.
 pub fn read(stream: &Stream, path: &str, offset_bytes: u64, limit_bytes: u64) {
-    match send(stream, path, offset_bytes, limit_bytes) {
+    let sent = open_regular(Path::new(path)).and_then(|mut file| {
+        if offset_bytes > 0 {
+            file.seek(SeekFrom::Start(offset_bytes))?;
+        }
+        send(stream, &mut file, limit_bytes)
+    });
+    end(stream, sent);
+}
+
+/// Sends a folder's listing and ends the stream.
+pub fn list(stream: &Stream, path: &str, heads: &[String]) {
+    let sent = listing(&crate::layer::beneath(Path::new(path)), heads).and_then(|listing| {
+        let bytes = serde_json::to_vec(&listing)?;
+        send(stream, &mut bytes.as_slice(), bytes.len() as u64)
+    });
+    end(stream, sent);
+}
+
+fn end(stream: &Stream, copied: io::Result<u64>) {
+    match copied {
         Ok(bytes) => stream.end(&End::File { bytes }),
         Err(error) => stream.fail(&error),
     }
 }
 
-fn send(stream: &Stream, path: &str, offset_bytes: u64, limit_bytes: u64) -> io::Result<u64> {
-    let mut file = open_regular(path)?;
-    if offset_bytes > 0 {
-        file.seek(SeekFrom::Start(offset_bytes))?;
+/// Fails with `NotFound` if a file vanishes meanwhile.
+fn listing(folder: &Path, heads: &[String]) -> io::Result<FolderListing> {
+    let mut listing = FolderListing::default();
+    listing.path = folder.display().to_string();
+    let entries = match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(listing),
+        entries => entries?,
+    };
+    for entry in entries {
+        let entry = entry?;
+        let (name, data) = (entry.file_name().display().to_string(), entry.metadata()?);
+        let mut file = ListedFile::default();
+        (file.inode, file.size_bytes) = (data.ino(), data.len());
+        file.times = format!(
+            "{}.{} {}.{}",
+            data.mtime(),
+            data.mtime_nsec(),
+            data.ctime(),
+            data.ctime_nsec()
+        );
+        if data.is_file() && heads.iter().any(|start| name.starts_with(start)) {
+            file.head = vec![0; HEAD_BYTES];
+            let count = open_regular(&entry.path())?.read(&mut file.head)?;
+            file.head.truncate(count);
+        }
+        listing.files.insert(name, file);
     }
-    let mut buffer = vec![0; CHUNK_BYTES];
+    Ok(listing)
+}
+
+fn send(stream: &Stream, file: &mut dyn Read, limit_bytes: u64) -> io::Result<u64> {
+    let mut buffer = vec![0; limit_bytes.min(CHUNK_BYTES as u64) as usize];
     let mut sent = 0;
     while sent < limit_bytes {
         let credit = wait_for_credit(stream)?;
@@ -54,7 +100,7 @@ fn send(stream: &Stream, path: &str, offset_bytes: u64, limit_bytes: u64) -> io:
 }
 
 /// Opens with `O_NONBLOCK`, since opening a FIFO would wait for a writer.
-fn open_regular(path: &str) -> io::Result<File> {
+fn open_regular(path: &Path) -> io::Result<File> {
     let flags = i32::try_from(OFlags::NONBLOCK.bits()).unwrap_or(0);
     let file = OpenOptions::new()
         .read(true)
@@ -82,10 +128,7 @@ fn wait_for_credit(stream: &Stream) -> io::Result<usize> {
 
 /// Receives a file's bytes and ends the stream.
 pub fn write(stream: &Stream, path: &str, mode: u32) {
-    match receive(stream, Path::new(path), mode) {
-        Ok(bytes) => stream.end(&End::File { bytes }),
-        Err(error) => stream.fail(&error),
-    }
+    end(stream, receive(stream, Path::new(path), mode));
 }
 
 fn receive(stream: &Stream, path: &Path, mode: u32) -> io::Result<u64> {

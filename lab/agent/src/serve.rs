@@ -222,6 +222,7 @@ impl AgentServer {
                 limit_bytes,
             } => file::read(stream, path, *offset_bytes, *limit_bytes),
             Request::WriteFile { path, mode } => file::write(stream, path, *mode),
+            Request::ListFolder { path, heads } => file::list(stream, path, heads),
             Request::Stat { path } => file::stat(stream, path),
             Request::Connect { target, timeout_ms } => {
                 connect::run(stream, target, Duration::from_millis(*timeout_ms));

@@ -39,6 +39,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_core::{
+    frame::folder::FolderListing,
     frame::message::{
         ClockReading, ConnectTarget, End, Ending, ExecEnd, ExecRequest, Hello, Request,
         SpawnRequest, Stat,
@@ -106,6 +107,30 @@ impl SshTransport {
             StreamEvent::End(End::Stat(stat)) => Ok(stat),
             other => Err(call.unexpected(other)),
         }
+    }
+
+    /// The data that the agent sends for this request.
+    async fn receive(
+        &self,
+        call: &TransportCall,
+        request: Request,
+        limit_bytes: usize,
+    ) -> Result<Vec<u8>, TransportError> {
+        let handle = call.open(&self.control, |_| request.clone()).await?;
+        let work = async {
+            let mut content = Vec::new();
+            loop {
+                match handle.event().await {
+                    StreamEvent::Data(bytes) if content.len() + bytes.len() <= limit_bytes => {
+                        content.extend_from_slice(&bytes);
+                        handle.consumed(bytes.len());
+                    }
+                    StreamEvent::End(End::File { .. }) => return Ok(content),
+                    other => return Err(call.unexpected(other)),
+                }
+            }
+        };
+        call.finish(&handle, work).await
     }
 
     fn call(&self, what: String, timeout: Duration) -> TransportCall {
@@ -272,26 +297,33 @@ impl Transport for SshTransport {
     ) -> Result<Vec<u8>, TransportError> {
         let call = self.call(format!("read {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
-        let request = |_| Request::ReadFile {
-            path: path.clone(),
+        let request = Request::ReadFile {
+            path,
             offset_bytes,
             limit_bytes: limit_bytes as u64,
         };
-        let handle = call.open(&self.control, request).await?;
-        let work = async {
-            let mut content = Vec::new();
-            loop {
-                match handle.event().await {
-                    StreamEvent::Data(bytes) if content.len() + bytes.len() <= limit_bytes => {
-                        content.extend_from_slice(&bytes);
-                        handle.consumed(bytes.len());
-                    }
-                    StreamEvent::End(End::File { .. }) => return Ok(content),
-                    other => return Err(call.unexpected(other)),
-                }
-            }
+        self.receive(&call, request, limit_bytes).await
+    }
+
+    async fn list_folder(
+        &self,
+        path: &Path,
+        heads: &[&str],
+    ) -> Result<FolderListing, TransportError> {
+        let what = format!("list {}", path.display());
+        let call = self.call(what.clone(), scaled(CALL_TIMEOUT));
+        let request = Request::ListFolder {
+            path: utf8(&call, path)?,
+            heads: heads.iter().map(ToString::to_string).collect(),
         };
-        call.finish(&handle, work).await
+        let bytes = self
+            .receive(&call, request, crate::transport::DEFAULT_OUTPUT_LIMIT_BYTES)
+            .await?;
+        FolderListing::decode(&bytes).map_err(|error| TransportError::Refused {
+            node: self.node().to_owned(),
+            what,
+            source: error.into(),
+        })
     }
 
     async fn write_file(&self, path: &Path, mode: u32, bytes: &[u8]) -> Result<(), TransportError> {

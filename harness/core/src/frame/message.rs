@@ -94,6 +94,12 @@ pub enum Request {
     /// Watches logs or files until the controller sends `Eof`; [`super::FrameKind::Opened`], then
     /// [`End::Watched`]. See [`super::watch`].
     Watch(WatchRequest),
+    /// Sends a [`FolderListing`](super::folder::FolderListing) as data; ends with [`End::File`].
+    ListFolder {
+        path: String,
+        /// How the names of the files begin whose first bytes are wanted.
+        heads: Vec<String>,
+    },
 }
 
 /// A command to run to its end.

@@ -33,8 +33,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Elections and truncations follow a step of a fault, so this many pauses after one are half as long.
 const SHORT_PAUSES: u32 = 6;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Shorter than the injection of a fault.
-const ABORT_INTERVAL: Duration = Duration::from_millis(5);
 /// Reads at the end, while the folder is unread or has a flaw that may pass.
 const FINAL_READS: usize = 5;
 const FINAL_PAUSE: Duration = Duration::from_millis(300);
@@ -163,16 +161,7 @@ impl Shared {
         self.record_state(&node, &mut watch).await;
         drop(unread);
         while self.pause(&mut faults, &mut short_pauses).await {
-            let must_end = async {
-                while !self.fails_reads(&node) {
-                    sleep(ABORT_INTERVAL).await;
-                }
-            };
-            tokio::select! {
-                biased;
-                () = must_end => {}
-                _ = self.record_state(&node, &mut watch) => {}
-            }
+            self.record_state(&node, &mut watch).await;
         }
         for _ in 0..FINAL_READS {
             if self.record_state(&node, &mut watch).await {

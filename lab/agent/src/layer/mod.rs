@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! FOLDER                 the mount point; it hides the backing folder from all but the layer
+//! FOLDER.layer/beneath   a link to the backing folder, by a descriptor of the layer
 //! FOLDER.layer/control   a socket: one command line in; the reply starts with `ok` or `error TEXT`
 //! FOLDER.layer/lock      held while mounting
 //! FOLDER.layer/said      stderr of the last layer process
@@ -42,7 +43,7 @@ use std::{
 
 pub use control::main_control;
 use harness_core::sync::Lock;
-pub use mount::{main_mount, main_serve};
+pub use mount::{beneath, main_mount, main_serve};
 use rustix::{
     fs::AtFlags,
     io::{Errno, read, write, writev},

@@ -8,7 +8,7 @@ use std::{
         fd::AsRawFd,
         unix::{
             ffi::OsStrExt,
-            fs::{DirBuilderExt, OpenOptionsExt},
+            fs::{DirBuilderExt, OpenOptionsExt, symlink},
             net::UnixListener,
         },
     },
@@ -83,6 +83,17 @@ fn make(folder: &Path) -> io::Result<()> {
     wait_until_ready(&mut child, &stderr_path, START_LIMIT, is_ready)
 }
 
+/// The same place in the backing folder, if a live layer covers it.
+pub fn beneath(path: &Path) -> PathBuf {
+    let found = path.ancestors().find_map(|folder| {
+        let descriptor = fs::read_link(state_path(folder, "beneath")).ok()?;
+        // The link outlives its layer, whose process id may then be reused.
+        (fs::read_link(&descriptor).ok()? == folder).then_some(())?;
+        Some(descriptor.join(path.strip_prefix(folder).ok()?))
+    });
+    found.unwrap_or_else(|| path.to_owned())
+}
+
 /// Whether a layer is mounted there, dead or alive.
 fn is_mounted(folder: &Path) -> io::Result<bool> {
     let mounts = fs::read_to_string("/proc/self/mounts")?;
@@ -139,10 +150,17 @@ fn serve(folder: PathBuf) -> io::Result<()> {
     let path = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let root = open(&folder, path, Mode::empty())?;
     let control = state_path(&folder, "control");
-    match fs::remove_file(&control) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
+    let link = state_path(&folder, "beneath");
+    for old in [&control, &link] {
+        match fs::remove_file(old) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
     }
+    symlink(
+        format!("/proc/{}/fd/{}", std::process::id(), root.as_raw_fd()),
+        link,
+    )?;
     let listener = UnixListener::bind(&control)?;
     let options = format!(
         "fd={},rootmode=40000,user_id=0,group_id=0,allow_other,default_permissions",

@@ -58,9 +58,19 @@ pub(super) async fn file_write_and_read(node: &TestNode) -> Result<(), CaseError
     let shown = path.display();
     let mode = node.stdout_of(format!("stat -c %a '{shown}'")).await?;
     ensure!(mode == "640", "its mode is {mode}");
-    let folder = path.parent().unwrap_or(Path::new("/")).display();
-    let listed = node.stdout_of(format!("ls -A '{folder}'")).await?;
-    ensure!(listed == "file", "the folder has {listed}");
+    let folder = path.parent().unwrap_or(Path::new("/"));
+    let listed = node.transport.list_folder(folder, &["fi"]).await?.files;
+    ensure!(listed.keys().eq(["file"]), "the folder has {listed:?}");
+    let file = &listed["file"];
+    ensure!(
+        file.size_bytes == 2_500_000 && file.head == bytes[..256],
+        "it is listed as {file:?}"
+    );
+    let missing = node
+        .transport
+        .list_folder(&folder.join("none"), &[])
+        .await?;
+    ensure!(missing.files.is_empty(), "a missing folder has {missing:?}");
     Ok(())
 }
 

@@ -10,8 +10,11 @@ use dqlite_wire::raft::{
     DISK_FORMAT, File, FileName, Folder, Segment, SegmentRange, segment,
     snapshot::DATA_HEADER_BYTES,
 };
-use harness_core::view::UnreadKind;
-use harness_lab::{Exec, Node, TransportError, shell::quote};
+use harness_core::{
+    frame::folder::{FolderListing, HEAD_BYTES, ListedFile},
+    view::UnreadKind,
+};
+use harness_lab::{Node, TransportError};
 
 /// Size of the first read of an open segment; its first word shows whether it is unused.
 const FIRST_BYTES: usize = 16 * 1024;
@@ -31,7 +34,7 @@ const FETCH_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 pub(super) type SegmentCache = HashMap<String, CachedSegment>;
 
 pub(super) struct CachedSegment {
-    stamp: FileStamp,
+    stamp: ListedFile,
     segment: Segment,
     /// One for each entry.
     pub digests: Vec<u32>,
@@ -52,7 +55,7 @@ impl CachedSegment {
     fn decode(
         name: &str,
         range: SegmentRange,
-        stamp: FileStamp,
+        stamp: ListedFile,
         bytes: &[u8],
         earlier: Option<Self>,
     ) -> Self {
@@ -85,16 +88,7 @@ impl CachedSegment {
     }
 }
 
-/// Distinguishes a file from an earlier one of the same name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct FileStamp {
-    inode: String,
-    size_bytes: u64,
-    modified: String,
-    changed: String,
-}
-
-type Listing = BTreeMap<String, FileStamp>;
+type Listing = BTreeMap<String, ListedFile>;
 
 enum FetchError {
     /// The folder changed: try again.
@@ -118,29 +112,6 @@ fn transport(error: &TransportError) -> FetchError {
     }
 }
 
-/// Prints `INODE SIZE MODIFIED CHANGED NAME` for each file; nothing if the folder does not exist.
-fn list_script(folder: &Path) -> String {
-    let folder = quote(&folder.display().to_string());
-    format!("cd {folder} 2>/dev/null || exit 0; exec stat -c '%i %s %.9Y %.9Z %n' -- * 2>/dev/null")
-}
-
-fn parse_listing(text: &str) -> Listing {
-    text.lines()
-        .filter_map(|line| {
-            let mut words = line.splitn(5, ' ');
-            let mut word = || words.next().map(str::to_owned);
-            let stamp = FileStamp {
-                inode: word()?,
-                size_bytes: word()?.parse().ok()?,
-                modified: word()?,
-                changed: word()?,
-            };
-            Some((word()?, stamp))
-        })
-        .filter(|(name, _)| is_relevant(name))
-        .collect()
-}
-
 /// Whether raft loads the file, or the file is evidence of corruption or of a snapshot under way.
 fn is_relevant(name: &str) -> bool {
     !matches!(
@@ -149,17 +120,11 @@ fn is_relevant(name: &str) -> bool {
     )
 }
 
-async fn list(node: &Node, folder: &Path) -> Result<Listing, FetchError> {
-    let output = node
-        .transport
-        .exec(Exec::shell(list_script(folder)))
-        .await
-        .map_err(|error| transport(&error))?;
-    if output.stdout_dropped_bytes > 0 {
-        let message = format!("{} holds too many files to list", folder.display());
-        return Err(FetchError::Final(UnreadKind::Error, message));
-    }
-    Ok(parse_listing(&output.stdout_text()))
+async fn list(node: &Node, folder: &Path, heads: &[&str]) -> Result<FolderListing, FetchError> {
+    let listing = node.transport.list_folder(folder, heads).await;
+    let mut listing = listing.map_err(|error| transport(&error))?;
+    listing.files.retain(|name, _| is_relevant(name));
+    Ok(listing)
 }
 
 /// Compares names, and the stamps of closed segments. Open segments and metadata are rewritten in place, so
@@ -200,12 +165,9 @@ pub(super) async fn retried(
 }
 
 /// Tries once to read a folder. Evicts stale segments from the cache and adds newly decoded ones.
-async fn folder(
-    node: &Node,
-    folder: &Path,
-    cache: &mut SegmentCache,
-) -> Result<Folder, FetchError> {
-    let listing = list(node, folder).await?;
+async fn folder(node: &Node, path: &Path, cache: &mut SegmentCache) -> Result<Folder, FetchError> {
+    let first = list(node, path, &["open-"]).await?;
+    let (folder, listing) = (Path::new(&first.path), first.files);
     cache.retain(|name, cached| {
         listing
             .get(name)
@@ -219,14 +181,14 @@ async fn folder(
             })
     });
     let mut fetched = Fetched::default();
-    // The newest open segment first: once it has an entry, the one before it is complete. Segments before metadata:
-    // else an entry could seem to come from a future term.
+    // The newest open segment first: once it has an entry, the one before it is complete.
     let mut names: Vec<&String> = listing.keys().collect();
     names.sort_unstable_by_key(|name| match FileName::parse(name) {
         FileName::Closed { .. } => (0, 0),
         FileName::Open { counter } => (1, u64::MAX - counter),
         _ => (2, 0),
     });
+    let mut are_unused = true;
     for name in names {
         let stamp = &listing[name];
         let decode = |range, bytes: Vec<u8>, earlier| {
@@ -244,12 +206,37 @@ async fn folder(
                 let earlier = cache.remove(name);
                 let last = earlier.as_ref().map(|old| &old.last_batch);
                 let skipped_bytes = last.map_or(0, |last| last.skipped_bytes);
-                let bytes = fetched.used(node, folder, name, skipped_bytes).await?;
+                are_unused &= last.is_none() && stamp.head == [0; HEAD_BYTES];
+                let bytes = if are_unused {
+                    stamp.head.clone()
+                } else {
+                    fetched.used(node, folder, name, skipped_bytes).await?
+                };
                 if last.is_some_and(|last| !bytes[FORMAT_BYTES..].starts_with(&last.bytes)) {
                     return Err(FetchError::Changed(format!("{name} was rewritten")));
                 }
                 let decoded = decode(SegmentRange::Open { counter }, bytes, earlier).await?;
                 cache.insert(name.clone(), decoded);
+            }
+            _ => {}
+        }
+    }
+    // Segments before metadata: else an entry could seem to come from a future term.
+    let later = list(node, path, &["metadata", "snapshot-"]).await?.files;
+    if !is_same(&listing, &later) {
+        return Err(FetchError::Changed(
+            "its files changed while they were read".to_owned(),
+        ));
+    }
+    for (name, stamp) in &later {
+        match FileName::parse(name) {
+            FileName::Closed { .. } | FileName::Open { .. } => {}
+            FileName::Corrupt { .. } | FileName::Temporary => fetched.add(name, Vec::new(), 0),
+            kind if stamp.head.len() as u64 == stamp.size_bytes
+                || matches!(kind, FileName::SnapshotData(_))
+                    && stamp.head.len() >= DATA_HEADER_BYTES =>
+            {
+                fetched.add(name, stamp.head.clone(), stamp.size_bytes);
             }
             FileName::SnapshotData(_) => {
                 let bytes = fetched
@@ -257,18 +244,12 @@ async fn folder(
                     .await?;
                 fetched.add(name, bytes, stamp.size_bytes);
             }
-            FileName::Corrupt { .. } | FileName::Temporary => fetched.add(name, Vec::new(), 0),
             _ => {
                 let bytes = fetched.whole(node, folder, name, stamp.size_bytes).await?;
                 let size_bytes = bytes.len() as u64;
                 fetched.add(name, bytes, size_bytes);
             }
         }
-    }
-    if !is_same(&listing, &list(node, folder).await?) {
-        return Err(FetchError::Changed(
-            "its files changed while they were read".to_owned(),
-        ));
     }
     let decoded = cache
         .values()

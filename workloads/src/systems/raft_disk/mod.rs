@@ -1,8 +1,8 @@
 //! Raft's configurations in a node's data folder, live or stopped, read over the node's transport.
 //!
 //! A read covers a listing, `metadata1|2`, each snapshot's `.meta` and data header, all closed segments, and
-//! the used part of open ones (8 MiB each, mostly zeros). A listing spawns one process; the agent reads the
-//! files. Closed segments are cached by name, inode, size and times. An open one is read on from its last batch.
+//! the used part of open ones (8 MiB each, mostly zeros). The small files come with the
+//! listing. Closed segments are cached by name, inode, size and times. An open one is read on from its last batch.
 //!
 //! Contract:
 //! - nothing on the node is modified, and raft's clean-up at startup is not anticipated;
