@@ -87,7 +87,7 @@ pub(super) fn known<'a>(epoch: &Epoch<'a>) -> Vec<Commit<'a>> {
     commits.into_values().collect()
 }
 
-/// The log that a read was served from, if all nodes in reach had it and were in a later term.
+/// The log that a read was served from, if all voters in reach had it and were in a later term.
 fn inherited_log<'a>(epoch: &Epoch<'a>, read: &'a Operation) -> Option<&'a FolderState> {
     let node = epoch
         .origin(read)
@@ -101,8 +101,9 @@ fn inherited_log<'a>(epoch: &Epoch<'a>, read: &'a Operation) -> Option<&'a Folde
                 .all(|one| (one.last(), one.term) == (own.last(), own.term))
         })
     };
-    (own.last_term() < own.term && epoch.side(node, from_ns, until_ns).iter().all(is_same))
-        .then_some(own)
+    let mut side = epoch.side(node, from_ns, until_ns);
+    side.retain(|node| voters(own.members()).any(|voter| epoch.node_of(voter) == Some(node)));
+    (own.last_term() < own.term && side.contains(&node) && side.iter().all(is_same)).then_some(own)
 }
 
 pub(super) fn lost<'a>(epoch: &Epoch<'a>, commits: &[Commit<'a>]) -> Vec<Violation<'a>> {

@@ -241,7 +241,15 @@ impl<'a> Timeline<'a> {
             let is_minority = |voters: &Vec<&str>| {
                 side.iter().filter(|node| voters.contains(node)).count() * 2 <= voters.len()
             };
+            // A boot clears the rules of a partition.
+            let boots = self.input.faults.iter().filter(|fault| {
+                ["reboot", "power-cut"].contains(&&*fault.kind)
+                    && fault.healed_ns.is_none_or(|ns| ns > start_ns)
+            });
             let until_ns = active.filter_map(|fault| fault.heal_asked_ns).min()?;
+            let until_ns = boots
+                .filter_map(|boot| boot.asked_ns)
+                .fold(until_ns, u64::min);
             self.voters(start_ns)
                 .iter()
                 .all(is_minority)

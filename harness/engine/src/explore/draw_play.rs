@@ -1,7 +1,7 @@
 //! Draws plays and lanes, without feedback.
 //!
 //! Half of the plays lack about half of the kinds of moves, so that the others come in longer runs (swarm testing,
-//! Groce et al., ISSTA 2012). Most faults of a play go to the leader or to one follower, so that they meet.
+//! Groce et al., ISSTA 2012). Most faults of a play go to the leader or to one node, so that they meet.
 
 use std::collections::BTreeSet;
 
@@ -55,7 +55,8 @@ impl<'a> PlayDrawing<'a> {
                 ..Play::default()
             },
             kinds: vocabulary.faults(),
-            focus: rng.random_range(1..FIRST_VOTERS),
+            // The first node leads at the start.
+            focus: [0, 0, 1, 2][rng.random_range(0..4)],
             members: Vec::new(),
             voters: 0,
             next_joiner: 0,

@@ -216,7 +216,7 @@ impl Writer<'_> {
                 self.find_leader(elects.then(|| format!("not {names}")), *elects);
                 // A follower that is cut off needs time to try an election.
                 self.wait(if *elects && *side == [Victim::Leader] {
-                    "500ms..1200ms"
+                    "700ms..1500ms"
                 } else if side.len() > 1 && earlier <= 2 {
                     // A pair may need several rounds. Only early cuts get them, which keeps a play short.
                     "4s..12s"
