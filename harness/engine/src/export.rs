@@ -1,7 +1,8 @@
 //! A copy of a run, and one archive of it, for a bug report.
 //!
 //! Only the files that a run records are copied, each without its secrets. The reports
-//! are then made again from the copy, so they cannot show anything that was removed.
+//! are then made again from the copy, so they cannot show anything that was removed. Data folders and cores cannot be
+//! redacted, and are copied only on request.
 
 mod encoded;
 pub(crate) mod published;
@@ -19,7 +20,8 @@ use harness_report::{
     text,
 };
 use harness_run::{
-    collect::CAPTURED, files, integrity, load::LoadedRun, map::Mapped, running, store::RunFolder,
+    collect::CAPTURED, files, integrity, load::LoadedRun, map::Mapped, node_files, running,
+    store::RunFolder,
 };
 use tempfile::TempDir;
 
@@ -55,6 +57,8 @@ pub struct CopyChanges {
     pub redacted: Vec<String>,
     /// The reason, by file.
     pub left_out: BTreeMap<String, &'static str>,
+    /// Data folders and cores, which are copied as they are.
+    pub unredacted: Vec<String>,
 }
 
 impl CopyChanges {
@@ -77,6 +81,9 @@ impl CopyChanges {
                 .iter()
                 .map(|(file, why)| format!("left out {file}: {why}")),
         );
+        if !self.unredacted.is_empty() {
+            lines.push(format!("{}/ is not redacted: its data folders and cores hold keys and data, so do not publish this archive", node_files::FOLDER));
+        }
         lines
     }
 }
@@ -93,6 +100,16 @@ pub struct SharedCopy {
 
 impl SharedCopy {
     pub fn new(results: &Path, which: &str, further_secrets: &[String]) -> Result<Self, Failure> {
+        Self::with_node_files(results, which, further_secrets, false)
+    }
+
+    /// If `is_wanted`, the copy also has the nodes' data folders and cores, with their keys.
+    pub fn with_node_files(
+        results: &Path,
+        which: &str,
+        further_secrets: &[String],
+        is_wanted: bool,
+    ) -> Result<Self, Failure> {
         let store = results::store(results);
         let load = |which: &str| results::load(&store, which, CHECK_MEMORY_MIB, "this command");
         // Loading the original first makes errors name its files.
@@ -101,7 +118,12 @@ impl SharedCopy {
         let name = folder_name(&original);
         let parent = tempfile::tempdir().map_err(temporary_failure)?;
         let folder = parent.path().join(&name);
-        let changes = copy_redacted(original.folder.folder(), &folder, further_secrets)?;
+        let changes = copy_redacted(
+            original.folder.folder(),
+            &folder,
+            further_secrets,
+            is_wanted,
+        )?;
         integrity::record_copy(&original, &RunFolder::at(&folder))
             .map_err(|error| Failure::because("the copy cannot be completed", &error))?;
         drop(original);
@@ -208,6 +230,7 @@ fn copy_redacted(
     from: &Path,
     to: &Path,
     further_secrets: &[String],
+    with_node_files: bool,
 ) -> Result<CopyChanges, Failure> {
     let unreadable = |path: &Path, error: io::Error| {
         Failure::usage(format!("{}: {error}; make it readable", path.display()))
@@ -223,6 +246,16 @@ fn copy_redacted(
             changes.leave_out(store, "these are other runs");
         } else if !metadata.is_file() {
             changes.leave_out(&name, "it is a link or a special file");
+        } else if name.starts_with(node_files::FOLDER) && with_node_files {
+            let (source, copy) = (from.join(&name), to.join(&name));
+            fs::File::open(&source).map_err(|error| unreadable(&source, error))?;
+            fs::create_dir_all(copy.parent().unwrap_or(to))
+                .and_then(|()| fs::copy(&source, &copy))
+                .map_err(temporary_failure)?;
+            changes.unredacted.push(name.display().to_string());
+        } else if name.starts_with(node_files::FOLDER) {
+            let why = "data folders and cores hold keys; export --with-node-files takes them";
+            changes.leave_out(Path::new(node_files::FOLDER), why);
         } else if stored_files::is_recorded_by_a_run(&name) {
             let path = from.join(&name);
             sources.push((

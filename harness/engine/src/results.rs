@@ -18,7 +18,7 @@ use harness_run::{
     judge::{JudgeError, JudgedRun, Judging},
     load::LoadedRun,
     memory::MIB,
-    running,
+    node_files, running,
     store::{RunFolder, RunStore},
 };
 
@@ -250,6 +250,17 @@ pub fn model_as(
     let mut model = Model::with_steps(&input, scenario::interventions(run).as_deref());
     model.scenario = scenario::view(run, verdict, &model);
     scenario::name_skipped_phases(run, &mut model);
+    for node in &mut model.nodes {
+        let name = node_files::backtrace_file(&node.name);
+        let path = run.folder.path(&name);
+        // Neither the file nor its folder may be a link.
+        if files.iter().any(|file| file.path == name)
+            && path.symlink_metadata().is_ok_and(|file| file.is_file())
+            && let Ok(text) = std::fs::read_to_string(path)
+        {
+            node.add_backtrace(name, &text);
+        }
+    }
     novelty::add(run, &mut model);
     by_hand::add(&run.meta, &mut model);
     let shrunk = scenario::shrunk(run, &model);

@@ -20,6 +20,7 @@ use harness_run::{
     conduct::{self, PointSetup, RunSetup},
     heartbeat::HeartbeatTiming,
     live::LiveProgress,
+    node_files::NodeFiles,
     scenario::script::Script,
     store::RunFolder,
 };
@@ -326,6 +327,7 @@ impl PreparedRun {
             active_ledger: active,
             ..setup
         };
+        let files = NodeFiles::new(&setup.nodes, &setup.system);
         let conducted = conduct::conduct(setup, &live, cancel).await;
         if let Some(task) = watching {
             task.abort();
@@ -336,7 +338,7 @@ impl PreparedRun {
         if let (Some((state, _)), true) = (lab, clean) {
             state.set_active_ledger(None).map_err(Failure::harness_of)?;
         }
-        let (end, failure) = self.end(conducted.err(), &folder, seed).await;
+        let (end, failure) = self.end(conducted.err(), &folder, seed, files).await;
         observer::clear();
         // Under sudo, give the files to the invoking user.
         if let Err(error) = folder.hand_over() {

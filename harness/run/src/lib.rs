@@ -17,6 +17,7 @@ pub mod ledger;
 pub mod live;
 pub mod load;
 pub mod map;
+pub mod node_files;
 pub mod running;
 pub mod sampler;
 pub mod saved;

@@ -353,7 +353,7 @@ fn split<T>(read: Result<Option<T>, StoreError>) -> (Option<T>, Option<StoreErro
 }
 
 /// Sanitizes a file name: only letters, digits and `._+-`, limited in length, and never a reserved name.
-fn plain_name(text: &str) -> String {
+pub(crate) fn plain_name(text: &str) -> String {
     let plain = |c: char| {
         if c.is_ascii_alphanumeric() || "._+-".contains(c) {
             c

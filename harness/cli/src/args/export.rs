@@ -15,6 +15,9 @@ pub struct ExportArgs {
     /// Also remove this text, for secrets that are not recognized; can be repeated
     #[arg(long, value_name = "TEXT")]
     pub redact: Vec<String>,
+    /// Also pack the nodes' data folders and cores, which hold keys and are not redacted
+    #[arg(long)]
+    pub with_node_files: bool,
     #[command(flatten)]
     pub results: ResultsFolder,
     /// Print JSON

@@ -16,7 +16,8 @@ use super::convert;
 use crate::{args::export::ExportArgs, terminal};
 
 pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
-    let copy = SharedCopy::new(&args.results, &args.run, &args.redact)?;
+    let copy =
+        SharedCopy::with_node_files(&args.results, &args.run, &args.redact, args.with_node_files)?;
     let default_name = PathBuf::from(format!("{}.tar.gz", copy.name));
     let path = match args.output {
         Some(folder) if folder.is_dir() => folder.join(default_name),
@@ -36,6 +37,7 @@ pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
             "archive": path.to_string_lossy(),
             "size_bytes": archive.len(),
             "redacted": copy.changes.redacted,
+            "unredacted": copy.changes.unredacted,
             "replay_problem": problem,
             "left_out": copy.changes.left_out,
         }));

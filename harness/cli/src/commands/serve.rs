@@ -4,6 +4,7 @@
 //! - it only reads, and only regular files whose real path is inside the results folder;
 //! - it answers only requests addressed to a loopback name, so that a web site cannot reach it by its own name;
 //! - what a node wrote is sent as plain text, never as a page;
+//! - data folders and cores are sent only with `--with-node-files`;
 //! - a client that stalls delays no other: it times out, or is dropped when its place is needed.
 
 use std::{
@@ -34,6 +35,7 @@ use harness_run::{
     load::LoadedRun,
     map::Mapped,
     memory::MIB,
+    node_files,
     store::RunFolder,
 };
 use http_body_util::Full;
@@ -74,6 +76,7 @@ struct Site {
     root: PathBuf,
     catalog: Mutex<Catalog>,
     answering: Semaphore,
+    with_node_files: bool,
 }
 
 pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
@@ -88,6 +91,7 @@ pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
         catalog: Mutex::new(Catalog::open(&root)),
         root,
         answering: Semaphore::new(ANSWERS_MAX),
+        with_node_files: args.with_node_files,
     });
     harness_engine::lab::runtime()?.block_on(async {
         let refused = |error: io::Error| {
@@ -242,6 +246,11 @@ impl Site {
             _ => {}
         }
         if let Some(file) = self.inside(path).filter(|file| file.is_file()) {
+            let mut parts = file.strip_prefix(&self.root)?.iter();
+            if !self.with_node_files && parts.any(|part| part == node_files::FOLDER) {
+                let why = "data folders and cores hold keys; serve --with-node-files sends them\n";
+                return Ok(Some(reply(StatusCode::FORBIDDEN, TEXT, why)));
+            }
             let content_type = match path.extension().and_then(|end| end.to_str()) {
                 _ if path.iter().any(|part| part == "logs") => TEXT,
                 Some("html") => HTML,

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use harness_config::options::Type;
-use harness_run::scenario;
+use harness_run::{node_files, scenario};
 use harness_workloads::systems;
 
 use super::PAGE;
@@ -55,6 +55,9 @@ pub fn is_recorded_by_a_run(name: &Path) -> bool {
     {
         return true;
     }
+    if name.parent() == Some(Path::new(node_files::BACKTRACES)) {
+        return true;
+    }
     let mut options = systems::SYSTEMS
         .all()
         .iter()
@@ -89,7 +92,10 @@ pub fn refuse_to_replace(output: &Path, reports: &[&str]) -> Result<(), Failure>
         let is_of_other = |files: &&[&str]| {
             (is_among(files) || is_among(reports)) && folder.join(files[0]).is_file()
         };
-        if ((is_recorded_by_a_run(name) || is_among(reports)) && is_run(folder))
+        if ((is_recorded_by_a_run(name)
+            || name.starts_with(node_files::FOLDER)
+            || is_among(reports))
+            && is_run(folder))
             || OTHER_FOLDERS.iter().any(is_of_other)
         {
             return Err(Failure::usage(format!(

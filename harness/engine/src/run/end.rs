@@ -8,6 +8,8 @@ use harness_run::{
     check::Limits,
     conduct::ConductError,
     judge::{JudgedRun, Judging},
+    load::LoadedRun,
+    node_files::NodeFiles,
     store::{RunFolder, StoreError},
 };
 
@@ -92,12 +94,13 @@ impl PreparedRun {
         error: Option<ConductError>,
         folder: &RunFolder,
         seed: Seed,
+        files: NodeFiles,
     ) -> (Option<RunEnd>, Option<Failure>) {
         if error.is_none() {
             observer::status("check: running the checkers");
         }
         match error {
-            None => match self.judge(folder, seed).await {
+            None => match self.judge(folder, seed, Some(files)).await {
                 Ok(end) => (Some(end), None),
                 Err(failure) => (None, Some(failure)),
             },
@@ -115,14 +118,25 @@ impl PreparedRun {
                     return (None, Some(failure));
                 }
                 // An error here has the same cause.
-                (self.judge(folder, seed).await.ok(), Some(failure))
+                (self.judge(folder, seed, None).await.ok(), Some(failure))
+            }
+            Some(error @ ConductError::System(_)) => {
+                if let Ok(run) = LoadedRun::load_without_history(folder.clone()) {
+                    files.keep(folder, &run.meta).await;
+                }
+                (None, Some(failure_with_logs(&error, folder)))
             }
             Some(error) => (None, Some(failure_with_logs(&error, folder))),
         }
     }
 
-    /// Checks the run, and stores the verdict with the reports.
-    pub(crate) async fn judge(&self, folder: &RunFolder, seed: Seed) -> Result<RunEnd, Failure> {
+    /// Checks the run, and stores the verdict with the reports. Unless it is valid, `files` are kept too.
+    pub(crate) async fn judge(
+        &self,
+        folder: &RunFolder,
+        seed: Seed,
+        files: Option<NodeFiles>,
+    ) -> Result<RunEnd, Failure> {
         let mut end = RunEnd::unjudged(folder, seed);
         let limits = Limits {
             time: self.config.check_timeout,
@@ -132,6 +146,9 @@ impl PreparedRun {
         tokio::task::spawn_blocking(move || {
             let JudgedRun { run, verdict, .. } =
                 results::judge_run(end.folder.clone(), &Judging::new(limits))?;
+            if let Some(files) = files.filter(|_| verdict.verdict != Verdict::Valid) {
+                tokio::runtime::Handle::current().block_on(files.keep(&run.folder, &run.meta));
+            }
             let mut report = results::model(&run, &verdict);
             end.exit = results::exit(&run.meta, &verdict);
             end.problems.clone_from(&run.meta.harness_failures);

@@ -289,7 +289,11 @@ pub(super) async fn attempt(
     );
     let done = conduct(context, cell, &name, Some(point)).await?;
     let (run, settled) = (done.run, done.settled);
-    let end = done.prepared.judge(&run.folder, done.prepared.seed).await?;
+    let files = harness_run::node_files::NodeFiles::new(&cell.nodes, &cell.system);
+    let end = done
+        .prepared
+        .judge(&run.folder, done.prepared.seed, Some(files))
+        .await?;
     let mut left = inspect::left(request, cell, &run.views);
     let failed_start = failed_start(cell, &run).await?;
     left.odd.extend(failed_start.clone());

@@ -6,6 +6,7 @@
 //! - anchors are unique in a report, and the same for the same run.
 
 pub mod axis;
+mod backtrace;
 pub mod block;
 pub mod check;
 mod exercise;

@@ -15,6 +15,7 @@ use crate::{
 
 const TITLE_CHARS: usize = 200;
 const FAULTS_LISTED: usize = 12;
+const BACKTRACES_QUOTED: usize = 3;
 const STORY_CHARS: usize = 2000;
 
 pub struct IssueInput<'a> {
@@ -211,6 +212,10 @@ impl IssueInput<'_> {
             paragraphs.push(bullets(unknown.map(|check| {
                 format!("{} could not decide: {}", check.name, check.summary)
             })));
+        }
+        for (node, text) in self.model.backtraces().iter().take(BACKTRACES_QUOTED) {
+            paragraphs.push(format!("### Backtrace of the crash on {}", markdown(node)));
+            paragraphs.push(format!("    {}", text.replace('\n', "\n    ")));
         }
         paragraphs
     }

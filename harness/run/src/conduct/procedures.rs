@@ -80,6 +80,9 @@ impl ActiveRun<'_> {
         if procedure::planned(&self.meta).is_empty() {
             return;
         }
+        // A core is of no use without the release that wrote it.
+        let files = crate::node_files::NodeFiles::new(&self.setup.nodes, &self.setup.system);
+        files.keep_crashes(&self.setup.folder, &self.meta).await;
         for node in &self.setup.nodes {
             let undone = collect::unless_lost(
                 self.heartbeat.as_deref(),

@@ -273,6 +273,29 @@ impl Drop for Server {
 }
 
 #[test]
+fn a_backtrace_is_shared_and_a_core_only_on_request() {
+    let folder = Folder::with_runs();
+    let (run, core) = (folder.at(GHOST), "node-files/n4/crash.tar.gz");
+    write(&run.join(core), MARK);
+    write(
+        &run.join("backtraces/n4.txt"),
+        "panic: Zq7\n#1 in <frame>\n",
+    );
+    assert!(stdout(&folder.command("issue 0263", 0)).contains("\n    #1 in <frame>\n"));
+    for (flag, has_core) in [("", false), (" --with-node-files", true)] {
+        let elsewhere = Folder::new();
+        let exported = folder.answer(&format!("export 0263 --redact Zq7{flag}"));
+        let copy = unpack(&folder, &exported, &elsewhere);
+        assert_eq!(copy.join(core).exists(), has_core);
+        assert!(read(&copy.join("README.md")).contains("hold keys"));
+        let page = read(&copy.join("report.html"));
+        assert!(page.contains("panic: REDACTED\n#1 in ") && !page.contains("<frame>"));
+    }
+    let answer = Server::start(folder.path()).get(&format!("{GHOST}/{core}"));
+    assert!(answer.starts_with("HTTP/1.1 403"), "{answer}");
+}
+
+#[test]
 fn an_issue_has_the_products_own_commands() {
     let text = stdout(&Folder::with_runs().command("issue 0263", 0));
     for part in ["On a member: `lxc cluster add n", "`pkill -KILL -x lxd`"] {

@@ -1,0 +1,250 @@
+//! Keeps what a maintainer needs of a run that is not valid: data folders, and of a crash the core, the program and a backtrace.
+//!
+//! - [`FOLDER`] holds keys and cannot be redacted. Only its owner can read its archives.
+//! - Nothing here changes a verdict. A file that cannot be kept is replaced by a note with the reason.
+
+mod backtrace;
+
+use std::{
+    fs::{self, Permissions},
+    io,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use harness_core::meta::{Meta, NodeMeta};
+use harness_lab::{BoxFuture, Exec, Node, patience::scaled, remedy, shell::quote};
+use harness_workloads::systems::System;
+use tokio::task::JoinSet;
+
+use crate::{
+    collect::{SIGKILL, SIGTERM},
+    memory::MIB,
+    store::{RunFolder, plain_name},
+};
+
+/// In a run's folder; it has a folder for each node.
+pub const FOLDER: &str = "node-files";
+/// In a run's folder; see [`backtrace_file`].
+pub const BACKTRACES: &str = "backtraces";
+
+const DATA_LIMIT_BYTES: u64 = 64 * MIB;
+const CRASH_LIMIT_BYTES: u64 = 256 * MIB;
+const CRASHED_NODES_MAX: usize = 3;
+const CORES_PER_NODE_MAX: usize = 2;
+/// Separate debug symbols are packed only if the node has no more of them.
+const SYMBOLS_LIMIT_MIB: u64 = 64;
+/// For packing one archive, and for each program that reads it.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Relative to the run's folder.
+pub fn backtrace_file(node: &str) -> String {
+    format!("{BACKTRACES}/{}.txt", plain_name(node))
+}
+
+/// The nodes of a run that has ended, before anything wipes them.
+#[derive(Clone)]
+pub struct NodeFiles {
+    nodes: Vec<Node>,
+    system: Arc<dyn System>,
+}
+
+impl NodeFiles {
+    pub fn new(nodes: &[Node], system: &Arc<dyn System>) -> Self {
+        let real = if system.simulated() { &[] } else { nodes };
+        Self {
+            nodes: real.to_vec(),
+            system: Arc::clone(system),
+        }
+    }
+
+    pub fn keep<'a>(&'a self, run: &'a RunFolder, meta: &'a Meta) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let mut packing = JoinSet::new();
+            if let Some(data) = self.system.capabilities().data {
+                for (node, _) in self.reachable(meta) {
+                    let folder = quote(&data.files_folder(node).to_string_lossy());
+                    // A node that never joined has none.
+                    let select = format!("[ -d {folder} ] || exit 0\nset -- -C {folder} .");
+                    let (node, path) = (node.clone(), archive_path(run, node, "data"));
+                    packing
+                        .spawn(async move { fetch(&node, &select, &path, DATA_LIMIT_BYTES).await });
+                }
+            }
+            self.keep_crashes(run, meta).await;
+            while packing.join_next().await.is_some() {}
+            if let Err(error) = run.hand_over() {
+                tracing::warn!("{}", remedy::chain(&error));
+            }
+        })
+    }
+
+    /// Leaves the files of an earlier call as they are.
+    pub(crate) async fn keep_crashes(&self, run: &RunFolder, meta: &Meta) {
+        let Some(program) = self.system.capabilities().program else {
+            return;
+        };
+        let program = program.program().to_string_lossy().into_owned();
+        let crashed = self
+            .reachable(meta)
+            .into_iter()
+            .filter(|(_, end)| has_crashed(end));
+        let (with_core, others): (Vec<_>, Vec<_>) =
+            crashed.partition(|(_, end)| !end.core_dumps.is_empty());
+        // Without a core, one copy of the program is enough.
+        let archives = with_core.len().clamp(1, CRASHED_NODES_MAX);
+        for (index, (node, end)) in with_core.into_iter().chain(others).enumerate() {
+            let archive = archive_path(run, node, "crash");
+            if archive.exists() {
+                continue;
+            }
+            let mut text = String::new();
+            let cores = &end.core_dumps[..end.core_dumps.len().min(CORES_PER_NODE_MAX)];
+            if index < archives
+                && let Some(path) = fetch(
+                    node,
+                    &select_crash(&program, cores),
+                    &archive,
+                    CRASH_LIMIT_BYTES,
+                )
+                .await
+            {
+                text = backtrace::of_cores(&archive, path.trim(), cores).await;
+            }
+            text += &backtrace::of_logs(&run.path("logs").join(plain_name(&end.name)));
+            if !text.is_empty() {
+                let written = fs::create_dir_all(run.path(BACKTRACES))
+                    .and_then(|()| fs::write(run.path(&backtrace_file(&end.name)), text));
+                if let Err(error) = written {
+                    tracing::warn!("the backtrace of {} was not stored: {error}", end.name);
+                }
+            }
+        }
+    }
+
+    fn reachable<'a>(&'a self, meta: &'a Meta) -> Vec<(&'a Node, &'a NodeMeta)> {
+        let all = self.nodes.iter().zip(&meta.nodes);
+        all.filter(|(_, end)| end.outages.iter().all(|outage| outage.until_ns.is_some()))
+            .collect()
+    }
+}
+
+fn has_crashed(node: &NodeMeta) -> bool {
+    !node.core_dumps.is_empty()
+        || node.exits.iter().any(|exit| match exit.signal {
+            Some(signal) => ![SIGKILL, SIGTERM].contains(&signal),
+            None => !exit.expected && exit.code != Some(0),
+        })
+}
+
+fn archive_path(run: &RunFolder, node: &Node, name: &str) -> PathBuf {
+    run.path(&format!(
+        "{FOLDER}/{}/{name}.tar.gz",
+        plain_name(node.name.as_str())
+    ))
+}
+
+/// Selects all that a debugger needs, and prints the program's path.
+fn select_crash(program: &str, cores: &[String]) -> String {
+    let cores = Vec::from_iter(cores.iter().map(|core| quote(core))).join(" ");
+    format!(
+        r#"program=$(command -v {program}); echo "$program"
+symbols=/usr/lib/debug
+[ "$(du -sm $symbols 2>/dev/null | cut -f1)" -le {SYMBOLS_LIMIT_MIB} ] 2>/dev/null || symbols=
+set -- --dereference {cores} "$program" $symbols $(ldd "$program" 2>/dev/null | grep -o '/[^ ]*')"#,
+        program = quote(program)
+    )
+}
+
+/// `select` sets the arguments of tar. If it exits, the archive is empty. Code 1 of tar means that a file was changing.
+fn pack_script(select: &str, limit_bytes: u64) -> String {
+    format!(
+        r#"archive=$(mktemp /var/tmp/harness-files.XXXXXX) || exit; echo "$archive"
+{select}
+code=$({{ {{ tar --sparse --warning=none -I 'gzip -1' -cf - "$@"; echo $? >&3; }} | head -c {limit_bytes} >"$archive" || echo full >&3; }} 3>&1)
+[ "$(wc -c <"$archive")" -lt {limit_bytes} ] || {{ echo 'it is over the limit of {limit_mib} MiB' >&2; exit 1; }}
+[ "$code" = 0 ] || [ "$code" = 1 ]"#,
+        limit_mib = limit_bytes / MIB
+    )
+}
+
+/// Returns what `select` printed, or leaves a note in the archive's place.
+async fn fetch(node: &Node, select: &str, local: &Path, limit_bytes: u64) -> Option<String> {
+    let folder = local.parent()?;
+    let fetching = async {
+        fs::create_dir_all(folder)?;
+        let pack = Exec::shell(pack_script(select, limit_bytes)).timeout(scaled(STEP_TIMEOUT));
+        let output = node.transport.exec(pack).await.map_err(io::Error::other)?;
+        let stdout = output.stdout_text();
+        let (remote, printed) = stdout.split_once('\n').unwrap_or_default();
+        let fetched = if output.status.success() {
+            download(node, Path::new(remote), local, limit_bytes).await
+        } else {
+            Err(io::Error::other(format!(
+                "packing failed ({:?}): {}",
+                output.status,
+                output.stderr_text().trim()
+            )))
+        };
+        let _ = node.transport.exec(Exec::new(["rm", "-f", remote])).await;
+        fetched.map(|()| printed.to_owned())
+    };
+    let note = |error: &io::Error| {
+        let text = format!("{} was not kept: {}", local.display(), remedy::chain(error));
+        tracing::warn!("{}", harness_core::text::escape_controls(&text));
+        let _ = fs::write(local.with_extension("missing.txt"), text + "\n");
+    };
+    fetching.await.inspect_err(note).ok()
+}
+
+async fn download(node: &Node, remote: &Path, local: &Path, limit_bytes: u64) -> io::Result<()> {
+    let private = private_folder_beside(local)?;
+    let partial = private.path().join("archive");
+    let size = node.transport.download(remote, &partial, limit_bytes).await;
+    if size.map_err(io::Error::other)? == 0 {
+        return Ok(());
+    }
+    fs::set_permissions(&partial, Permissions::from_mode(0o600))?;
+    fs::rename(partial, local)
+}
+
+fn private_folder_beside(file: &Path) -> io::Result<tempfile::TempDir> {
+    tempfile::Builder::new()
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(crate::files::folder_of(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_archive_is_whole_or_refused() {
+        for (select, limit_bytes, error) in [
+            (select_crash("sh", &[]), CRASH_LIMIT_BYTES, None),
+            (select_crash("sh", &[]), 1000, Some("over the limit")),
+            (
+                select_crash("sh", &["/no such; core".to_owned()]),
+                CRASH_LIMIT_BYTES,
+                Some("/no such; core"),
+            ),
+        ] {
+            let script = format!(
+                "trap 'tar -tf $archive; rm $archive' EXIT\n{}",
+                pack_script(&select, limit_bytes)
+            );
+            let script = script.replace("/usr/lib/debug", "/nonexistent");
+            let output = std::process::Command::new("sh")
+                .args(["-c", &script])
+                .output()
+                .unwrap();
+            assert_eq!(output.status.success(), error.is_none(), "{output:?}");
+            assert!(
+                format!("{output:?}").contains(error.unwrap_or("/libc.so")),
+                "{output:?}"
+            );
+        }
+    }
+}
