@@ -79,5 +79,16 @@ pub fn named(name: &str) -> Option<&'static Fault> {
         .find(|fault| fault.name == name)
 }
 
+/// What to write for a nemesis of jepsen.dqlite that has another name here.
+pub fn instead_of(name: &str) -> Option<String> {
+    let ours = match name {
+        "packet" => "--nemesis slow, corrupt or reorder",
+        "disk" => "--nemesis disk-full --data-size 100MiB",
+        "member" => "--workload membership, with --data-workload for its reads and writes",
+        _ => return None,
+    };
+    Some(format!("for jepsen.dqlite's {name}, use {ours}"))
+}
+
 #[cfg(test)]
 mod tests;

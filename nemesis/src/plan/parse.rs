@@ -259,6 +259,8 @@ fn unknown_kind(word: &str, part: &str) -> ParseError {
         format!("; did you mean \"{kind}:{target}\"?")
     } else if word.contains(['|', '+']) {
         "; nodes of one group are joined by +, as in partition:n1+n2|n3, because a comma begins the next fault".to_owned()
+    } else if let Some(ours) = faults::instead_of(word) {
+        format!("; {ours}")
     } else {
         hint(nearest(word, names()))
     };

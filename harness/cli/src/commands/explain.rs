@@ -166,6 +166,11 @@ fn look_up<'a>(all: &'a [Topic], typed: &str) -> Result<Vec<&'a Topic>, Failure>
              command, or 124 after a timeout, and a shell reports 128 + N for a process killed by signal N"
         )));
     }
+    if let Some(ours) = harness_nemesis::faults::instead_of(name) {
+        return Err(Failure::usage(format!(
+            "nothing is called {typed:?}; {ours}"
+        )));
+    }
     let known = all.iter().map(|topic| topic.name.as_str());
     let nearest = suggest::nearest(name, known.clone());
     let longer = known.filter(|known| {

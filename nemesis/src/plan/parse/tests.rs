@@ -102,6 +102,9 @@ fn errors_list_the_alternatives() {
             &["part 1", "partition, kill, stop, pause, ", "clock, none"][..],
         ),
         ("kill,,stop", &["part 2", "\"kill,,stop\""]),
+        ("packet,stop", &["use --nemesis slow,"]),
+        ("disk:one", &["disk-full --data-size"]),
+        ("partition,member", &["use --workload membership"]),
         ("kill,none", &["none alone"]),
         (
             "partitoin:leader",

@@ -35,6 +35,8 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
         app::TRAILING,
         app::ROLES_INTERVAL,
         app::LATENCY,
+        app::AUTO_RECOVERY,
+        app::DRIVER,
     ],
     software: &[
         Software {

@@ -93,6 +93,10 @@ impl DqliteOptions {
             .map_or("apt-get install go-dqlite", |_| app::INSTALL_REMEDY)
     }
 
+    fn uses_driver(&self) -> bool {
+        self.app.is_some_and(|app| app.go_driver)
+    }
+
     fn voters(&self) -> usize {
         self.app.map_or(VOTER_TARGET, |app| app.voters)
     }
@@ -142,7 +146,12 @@ impl Dqlite {
         ]
         .map(str::to_owned)
         .into_iter()
-        .chain(self.options.app.iter().flat_map(app::AppOptions::arguments))
+        .chain(
+            self.options
+                .app
+                .iter()
+                .flat_map(|app| app.arguments(&paths::gateway_address(node))),
+        )
         .collect()
     }
 
@@ -289,7 +298,10 @@ impl System for Dqlite {
             programs: vec![self.options.program().to_owned()],
             install: self.options.install_remedy().to_owned(),
             version: None,
-            ports: vec![paths::API_PORT, paths::DB_PORT],
+            ports: [paths::API_PORT, paths::DB_PORT]
+                .into_iter()
+                .chain(self.options.uses_driver().then_some(paths::GATEWAY_PORT))
+                .collect(),
             folder: paths::BASE.into(),
         })
     }
@@ -344,14 +356,19 @@ impl System for Dqlite {
         nodes: &[Node],
         workload: &Arc<dyn Workload>,
     ) -> Result<(), SystemError> {
-        sql::prepare(&session::OverTcp, nodes, workload)
+        sql::prepare(&session::OverTcp(paths::db_address), nodes, workload)
             .await
             .map_err(|detail| SystemError::NotPrepared { detail })
     }
 
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
+        let address = if self.options.uses_driver() {
+            paths::gateway_address
+        } else {
+            paths::db_address
+        };
         Arc::new(sql::SqlClients::new(
-            Arc::new(session::OverTcp),
+            Arc::new(session::OverTcp(address)),
             nodes,
             workload.clone(),
         ))

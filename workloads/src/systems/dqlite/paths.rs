@@ -16,6 +16,8 @@ pub const BASE: &str = "/srv/harness/dqlite";
 pub const DB_PORT: u16 = 9001;
 /// The TCP port of `dqlite-demo`'s HTTP interface.
 pub const API_PORT: u16 = 8001;
+/// The TCP port at which `dqlite-app` takes statements for go-dqlite's driver.
+pub(super) const GATEWAY_PORT: u16 = 8002;
 /// The program, found through `PATH`.
 pub const PROGRAM: &str = "dqlite-demo";
 
@@ -56,6 +58,10 @@ pub fn db_address(node: &Node) -> String {
 /// The address of its HTTP interface.
 pub fn api_address(node: &Node) -> String {
     SocketAddr::new(node.address, API_PORT).to_string()
+}
+
+pub(super) fn gateway_address(node: &Node) -> String {
+    SocketAddr::new(node.address, GATEWAY_PORT).to_string()
 }
 
 /// Part of the start script: appends the arguments that the file `origin` implies, or exits if the node

@@ -34,8 +34,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pause between rounds of leader discovery.
 const DISCOVERY_PAUSE: Duration = Duration::from_millis(100);
 
-/// dqlite's own port, over TCP from the client's node.
-pub(super) struct OverTcp;
+/// TCP from the client's node to this address of a node: dqlite's own, or that of a gateway, which always answers as the leader.
+pub(super) struct OverTcp(pub fn(&Node) -> String);
 
 #[async_trait]
 impl LeaderConnector for OverTcp {
@@ -45,7 +45,7 @@ impl LeaderConnector for OverTcp {
         nodes: &[Node],
         timeout: Duration,
     ) -> Result<LeaderConnection<Stream>, DiscoverError> {
-        to_leader(node, nodes, timeout).await
+        discover(node, nodes, self.0, timeout).await
     }
 }
 
@@ -110,7 +110,16 @@ pub async fn to_leader(
     nodes: &[Node],
     timeout: Duration,
 ) -> Result<LeaderConnection<Stream>, DiscoverError> {
-    let mut seeds = vec![paths::db_address(node)];
+    discover(node, nodes, paths::db_address, timeout).await
+}
+
+async fn discover(
+    node: &Node,
+    nodes: &[Node],
+    address: fn(&Node) -> String,
+    timeout: Duration,
+) -> Result<LeaderConnection<Stream>, DiscoverError> {
+    let mut seeds = vec![address(node)];
     // Start at the next node, so that clients do not all query the same one first.
     let others = nodes
         .iter()
@@ -118,7 +127,7 @@ pub async fn to_leader(
         .skip(node.ordinal + 1)
         .take(nodes.len())
         .filter(|other| other.name != node.name);
-    seeds.extend(others.map(paths::db_address));
+    seeds.extend(others.map(address));
     let options = DiscoverOptions {
         attempt_timeout: ATTEMPT_TIMEOUT.min(timeout),
         limits: Limits::default(),

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -18,7 +19,10 @@ import (
 	"time"
 )
 
-const valueLimitBytes = 1 << 20
+const (
+	valueLimitBytes  = 1 << 20
+	workloadDatabase = "harness"
+)
 
 var (
 	apiAddress    = flag.String("api", "", "address of the HTTP interface")
@@ -32,6 +36,8 @@ var (
 	trailing      = flag.Uint64("snapshot-trailing", 8192, "log entries kept behind a snapshot")
 	rolesInterval = flag.Duration("roles-interval", 30*time.Second, "time between role adjustments")
 	latency       = flag.Duration("network-latency", 0, "sets raft's timeouts; 0 keeps dqlite's own")
+	autoRecovery  = flag.Bool("auto-recovery", true, "delete damaged files of raft at the start")
+	gatewayAt     = flag.String("gateway", "", "address at which statements are taken for go-dqlite's driver")
 )
 
 func main() {
@@ -63,6 +69,18 @@ func run(ctx context.Context) error {
 		return err
 	}
 	createTable(db)
+	if *gatewayAt != "" {
+		pool, err := sql.Open(node.Driver(), workloadDatabase)
+		if err != nil {
+			return err
+		}
+		listener, err := net.Listen("tcp", *gatewayAt)
+		if err != nil {
+			return err
+		}
+		defer listener.Close()
+		go gateway{pool, errorCode}.serve(listener)
+	}
 
 	stopping, cancel := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()

@@ -16,7 +16,8 @@ pub(super) const INSTALL_REMEDY: &str =
     "copy /usr/local/bin/dqlite-app from an image (harness lab image build --with dqlite@app)";
 
 macro_rules! sources {
-    ($($name:literal),*) => { &[$(($name, include_str!($name))),*] };
+    // The gateway has a folder of its own, where `go vet` needs no go-dqlite.
+    ($($name:literal),*) => { &[("gateway.go", include_str!("gateway/gateway.go")), $(($name, include_str!($name))),*] };
 }
 
 /// `--data-size` needs e2fsprogs.
@@ -88,6 +89,16 @@ pub(super) const LATENCY: OptionSpec = OptionSpec::new(
     Type::Text("TIME"),
     "dqlite@app: the latency that raft assumes; its election timeout is 15 times this [default: an election timeout of 3s]",
 );
+pub(super) const AUTO_RECOVERY: OptionSpec = OptionSpec::new(
+    "auto-recovery",
+    Type::Switch,
+    "dqlite@app: delete damaged files of raft at a start; false needs --suite trixie or forky [default: true]",
+);
+pub(super) const DRIVER: OptionSpec = OptionSpec::new(
+    "go-driver",
+    Type::Switch,
+    "dqlite@app: the nodes run the workload's SQL through database/sql and go-dqlite's driver",
+);
 
 const MEMBERS_MAX: usize = 99;
 const ENTRIES_MAX: usize = 1_000_000_000;
@@ -104,12 +115,19 @@ pub struct AppOptions {
     pub snapshot_trailing: usize,
     pub roles_interval: Duration,
     pub network_latency: Option<Duration>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_auto_recovery: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub go_driver: bool,
 }
 
 impl AppOptions {
     /// `None` for `dqlite-demo`, which takes none of these options.
     pub(super) fn from_values(values: &Values) -> Result<Option<Self>, OptionError> {
-        if values.text("system") != Some(NAME) {
+        if !values
+            .text("system")
+            .is_some_and(|system| system.starts_with(NAME))
+        {
             let all = [
                 VOTERS,
                 STAND_BYS,
@@ -117,6 +135,8 @@ impl AppOptions {
                 TRAILING,
                 ROLES_INTERVAL,
                 LATENCY,
+                AUTO_RECOVERY,
+                DRIVER,
             ];
             return match all.iter().find(|option| values.get(option.name).is_some()) {
                 Some(option) => Err(OptionError::new(
@@ -153,6 +173,16 @@ impl AppOptions {
             );
             return Err(OptionError::new(TRAILING.name, message));
         }
+        let no_auto_recovery = values.get(AUTO_RECOVERY.name) == Some(&false.into());
+        let is_bookworm = values
+            .text("suite")
+            .map_or(values.get("lab").is_none(), |suite| {
+                suite == Suite::Bookworm.name()
+            });
+        if no_auto_recovery && is_bookworm {
+            let message = "bookworm's go-dqlite cannot turn it off; use --suite trixie or forky";
+            return Err(OptionError::new(AUTO_RECOVERY.name, message));
+        }
         Ok(Some(Self {
             voters,
             stand_bys: count(values, STAND_BYS.name, 3, 0..=MEMBERS_MAX)?,
@@ -160,10 +190,13 @@ impl AppOptions {
             snapshot_trailing,
             roles_interval: time(values, ROLES_INTERVAL.name)?.unwrap_or(ROLES_PERIOD),
             network_latency: time(values, LATENCY.name)?,
+            no_auto_recovery,
+            go_driver: values.switch(DRIVER.name),
         }))
     }
 
-    pub(super) fn arguments(&self) -> [String; 6] {
+    /// A build of an earlier `dqlite-app` lacks the last two flags, so they are passed only if needed.
+    pub(super) fn arguments(&self, gateway: &str) -> Vec<String> {
         let latency = self.network_latency.unwrap_or_default();
         [
             format!("--voters={}", self.voters),
@@ -173,6 +206,13 @@ impl AppOptions {
             format!("--roles-interval={}ms", self.roles_interval.as_millis()),
             format!("--network-latency={}ms", latency.as_millis()),
         ]
+        .into_iter()
+        .chain(
+            self.no_auto_recovery
+                .then(|| "--auto-recovery=false".to_owned()),
+        )
+        .chain(self.go_driver.then(|| format!("--gateway={gateway}")))
+        .collect()
     }
 }
 
@@ -234,10 +274,11 @@ mod tests {
 
     #[test]
     fn every_option_becomes_a_flag_that_the_node_declares() {
-        let arguments = parse(NAME, "snapshot-threshold", 16)
-            .unwrap()
-            .unwrap()
-            .arguments();
+        let mut app = parse(NAME, "snapshot-threshold", 16).unwrap().unwrap();
+        assert_eq!(app.arguments("a:1").len(), 6);
+        (app.no_auto_recovery, app.go_driver) = (true, true);
+        let arguments = app.arguments("a:1");
+        assert_eq!(arguments[6..], ["--auto-recovery=false", "--gateway=a:1"]);
         assert!(arguments.contains(&"--snapshot-threshold=16".to_owned()));
         for argument in arguments {
             let (flag, _) = argument[2..].split_once('=').unwrap();

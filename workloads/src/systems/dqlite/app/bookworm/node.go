@@ -1,12 +1,18 @@
 package main
 
 import (
+	"errors"
+
 	dqlite "github.com/canonical/go-dqlite"
 	"github.com/canonical/go-dqlite/app"
+	"github.com/canonical/go-dqlite/driver"
 )
 
 // newNode exists once for each suite, because go-dqlite's import path contains its major version.
 func newNode(folder string, members []string) (*app.App, error) {
+	if !*autoRecovery {
+		return nil, errors.New("this go-dqlite cannot turn auto-recovery off; use --suite trixie or forky")
+	}
 	return app.New(folder,
 		app.WithAddress(*dbAddress),
 		app.WithCluster(members),
@@ -17,4 +23,10 @@ func newNode(folder string, members []string) (*app.App, error) {
 		app.WithRolesAdjustmentFrequency(*rolesInterval),
 		app.WithNetworkLatency(*latency),
 	)
+}
+
+func errorCode(err error) int {
+	var coded driver.Error
+	errors.As(err, &coded)
+	return coded.Code
 }

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"errors"
+
 	dqlite "github.com/canonical/go-dqlite/v2"
 	"github.com/canonical/go-dqlite/v2/app"
+	"github.com/canonical/go-dqlite/v2/driver"
 )
 
 // newNode exists once for each suite, because go-dqlite's import path contains its major version.
@@ -16,5 +19,12 @@ func newNode(folder string, members []string) (*app.App, error) {
 		app.WithSnapshotParams(dqlite.SnapshotParams{Threshold: *threshold, Trailing: *trailing}),
 		app.WithRolesAdjustmentFrequency(*rolesInterval),
 		app.WithNetworkLatency(*latency),
+		app.WithAutoRecovery(*autoRecovery),
 	)
+}
+
+func errorCode(err error) int {
+	var coded driver.Error
+	errors.As(err, &coded)
+	return coded.Code
 }
