@@ -62,8 +62,14 @@ async fn of_core(archive: &Path, program: &str, core: &str) -> io::Result<String
     .arg("-C")
     .arg(root.path());
     output_of(tar).await?;
+    // It stays beside the archive, for the maintainer's own gdb.
+    std::fs::write(
+        archive.with_file_name("unwind.py"),
+        include_str!("unwind.py"),
+    )?;
     let mut gdb = Command::new("gdb");
-    gdb.current_dir(root.path()).args(["-nx", "-batch"]);
+    gdb.current_dir(root.path())
+        .args(["-nx", "-batch", "-ix", "../unwind.py"]);
     for setting in GDB_SETTINGS {
         gdb.args(["-iex", setting]);
     }
