@@ -229,6 +229,7 @@ pub(crate) fn package(tool: &str) -> &'static str {
         "ip" | "tc" => "iproute2",
         "ssh" | "ssh-keygen" => "openssh-client",
         "sudo" => "sudo",
+        "git" => "git",
         "qemu-system-x86_64" => "qemu-system-x86",
         "qemu-img" => "qemu-utils",
         "mkfs.ext4" => "e2fsprogs",

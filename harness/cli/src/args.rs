@@ -86,6 +86,17 @@ pub struct Cli {
 }
 
 impl Cli {
+    pub fn is_bisecting(&self) -> bool {
+        match &self.command {
+            Command::Run(args) => args.bisect,
+            Command::Explore(args) => args.bisect,
+            Command::Scenario(args) => {
+                matches!(&args.command, scenario::ScenarioCommand::Run(run) if run.bisect)
+            }
+            _ => false,
+        }
+    }
+
     /// All commands and options, the commands and the options of `run` under headings.
     pub fn grouped() -> clap::Command {
         overview::grouped(Self::command()).mut_subcommand("run", run_help::grouped)
@@ -215,6 +226,15 @@ pub struct RunArgs {
     /// Run N times, with consecutive seeds
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub repeat: u32,
+    /// Which signatures give exit code 1 [default: any]
+    #[arg(long, value_name = "WHICH")]
+    pub fail_on: Option<campaign::FailOn>,
+    /// File of known signatures, for --fail-on new [default: those that come with the harness]
+    #[arg(long, value_name = "FILE", requires = "fail_on")]
+    pub known: Option<PathBuf>,
+    /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
+    #[arg(long)]
+    pub bisect: bool,
     /// Take the lab down afterwards
     #[arg(long, conflicts_with = "leave_running")]
     pub down: bool,

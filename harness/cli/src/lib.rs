@@ -11,7 +11,7 @@ mod variables;
 use std::{io::Write, process::ExitCode};
 
 use harness_core::text::needs_escape;
-use harness_engine::{elevate, observer, pool};
+use harness_engine::{elevate, observer, pool, source};
 
 use crate::args::{Cli, Command};
 
@@ -26,6 +26,9 @@ pub use {
     harness_core as model, harness_engine as engine, harness_lab as lab,
     harness_nemesis as nemesis, harness_report as report, harness_workloads as workloads,
 };
+
+/// The exit code with which `git bisect run` skips a commit.
+const BISECT_SKIP: u8 = 125;
 
 /// The whole command line, with what the registry adds. Call it first in `main`: commands that make many runs start
 /// the program again for each.
@@ -50,12 +53,17 @@ pub fn main(registry: &Registry) -> ExitCode {
             terminal::eprint(&format!("warning: {ignored}"));
         }
     }
+    let is_bisecting = cli.is_bisecting();
     let ended = commands::dispatch(cli);
+    let is_untestable = ended
+        .as_ref()
+        .map_or_else(source::is_failed_build, |exit| *exit == Exit::Unknown);
     observer::clear();
     let exit = ended.unwrap_or_else(|failure| report_failure(&failure));
     // A closed pipe is not an error.
     let _ = std::io::stdout().flush();
     let exit = match terminal::stdout_error() {
+        None if is_bisecting && is_untestable => return ExitCode::from(BISECT_SKIP),
         None => exit,
         Some(why) => report_failure(&Failure::harness(format!(
             "results could not be written to standard output: {why}"

@@ -78,6 +78,15 @@ impl StoredEffects {
         {
             self.add(format!("installs and runs the build {builds}"));
         }
+        if let Some(folder) = config.values.text("source") {
+            let command = config
+                .values
+                .text("build-command")
+                .unwrap_or("its own command");
+            self.add(format!(
+                "builds and runs the checkout {folder}, with: {command}"
+            ));
+        }
         if let Some(command) = config.values.text("upgrade-command") {
             self.add(format!("runs on every node: {}", command.trim_end()));
         } else if let Some(parameters) = config.workload.membership() {

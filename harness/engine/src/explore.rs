@@ -24,6 +24,7 @@ use harness_report::campaign::{
 };
 use harness_workloads::systems::from_file;
 
+mod base;
 mod draw;
 mod draw_play;
 mod episode;

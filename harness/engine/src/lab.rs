@@ -21,10 +21,10 @@ use crate::{
     failure::{Failure, chain},
     observer,
 };
-pub(crate) use choice::moved;
 pub use choice::{
     LabChoice, complete, own_builds, provider, recipe, spec_to_inspect, spec_with, spec_with_only,
 };
+pub(crate) use choice::{moved, spec_of_options, without_image};
 pub use session::{Afterwards, LabRequest, interruptible, with_lab};
 
 /// Options for bringing a lab up, with the mirror from the environment. `inventory` is the lab.yaml, if any.
@@ -79,7 +79,7 @@ pub fn failure(error: &LabError) -> Failure {
     match error {
         LabError::Different { .. }
         | LabError::NoLab
-        | LabError::Image(ImageError::OwnBuild(_))
+        | LabError::Image(ImageError::OwnBuild(_) | ImageError::Version { .. })
         | LabError::Spec(_)
         | LabError::Subnet(_)
         | LabError::Collision { .. }

@@ -134,12 +134,22 @@ pub fn requested_cells(
     rows: &[MatrixRow],
     options: &TryOptions,
 ) -> Result<Vec<(usize, ScenarioTries)>, Failure> {
+    requested_cells_of(rows, options, None)
+}
+
+/// As [`requested_cells`], for a checkout.
+pub fn requested_cells_of(
+    rows: &[MatrixRow],
+    options: &TryOptions,
+    source: Option<&str>,
+) -> Result<Vec<(usize, ScenarioTries)>, Failure> {
     let mut cells = Vec::new();
     for (index, row) in rows.iter().enumerate() {
         let mut suites = tries::suites(options)?;
         // An own build or a lab is made for one suite, and a simulation has none.
         if options.suites.is_empty()
             && options.with_file.is_empty()
+            && source.is_none()
             && options.lab.is_none()
             && !row.suites.is_empty()
         {
@@ -149,7 +159,12 @@ pub fn requested_cells(
         for suite in suites {
             cells.push((
                 index,
-                ScenarioTries::new(&row.named, suite, options, RunRequest::default())?,
+                ScenarioTries::new(
+                    &row.named,
+                    suite,
+                    options,
+                    RunRequest::default().with_given("source", source),
+                )?,
             ));
         }
     }

@@ -243,7 +243,7 @@ fn service_bounds(configured: &Configured, values: &Values) -> Result<ServiceBou
 
 /// A simulation has no lab. Variables that name one are ignored: they are meant for other runs.
 fn refuse_lab(values: &mut Values) -> Result<(), OptionError> {
-    for name in ["lab", "provider", "suite", "with-file"] {
+    for name in ["lab", "provider", "suite", "with-file", "source"] {
         if !matches!(values.origin(name), None | Some(OptionOrigin::Variable)) {
             let message = "the simulated system has no lab, only --nodes; leave it out";
             return Err(OptionError::new(name, message));

@@ -8,10 +8,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
+    failure::Failure,
     lab::Afterwards,
     options::{
         declared,
-        file::{ConfigFile, NO_FILE},
+        file::{self, ConfigFile, NO_FILE},
+        scenario::{self, NamedScenario},
     },
 };
 
@@ -34,6 +36,13 @@ pub struct RunRequest {
     pub afterwards: Afterwards,
     /// A run in a pool does not depend on a lab that happens to be up.
     pub in_pool: bool,
+}
+
+/// The options of a request, its scenario and its configuration file, in this order of precedence.
+pub(crate) struct MergedOptions {
+    pub values: Values,
+    pub scenario: Option<NamedScenario>,
+    pub had_file: bool,
 }
 
 impl From<OptionMap> for RunRequest {
@@ -79,6 +88,24 @@ impl RunRequest {
             values.add(option.name, option.typed(given)?, origin);
         }
         Ok(values)
+    }
+
+    pub(crate) fn merged(&self) -> Result<MergedOptions, Failure> {
+        let document = self.config.read()?;
+        let with_file = |mut values: Values| match &document {
+            Some(document) => file::merge(&mut values, document).map(|()| values),
+            None => Ok(values),
+        };
+        let mut values = self.values()?;
+        let configured = with_file(values.clone())?;
+        let scenario = scenario::merge(&mut values, &configured)?;
+        let mut values = with_file(values)?;
+        crate::source::drop_unused(&mut values);
+        Ok(MergedOptions {
+            values,
+            scenario,
+            had_file: document.is_some(),
+        })
     }
 
     /// The arguments of the command that gives these options and reads no file.

@@ -40,11 +40,11 @@ pub use scenario::suite_has_system;
 
 use crate::{
     failure::{Failure, chain},
-    lab::{self, Afterwards, LabChoice, LabRequest},
+    lab::{self, Afterwards, LabRequest},
     observer,
-    options::{self, RunConfig, faults::RequestedFaults, file, scenario::NamedScenario},
-    request::RunRequest,
-    results,
+    options::{RunConfig, faults::RequestedFaults, file, scenario::NamedScenario},
+    request::{MergedOptions, RunRequest},
+    results, source,
 };
 
 /// Default number of simulated nodes.
@@ -86,19 +86,7 @@ fn lab_of(config: &RunConfig, lanes: &[Lane], in_pool: bool) -> Result<Option<La
         }
         return Ok(None);
     }
-    let with_file = config.values.text("with-file").unwrap_or_default();
-    let choice = LabChoice {
-        lab: config.lab.clone(),
-        provider: config.values.text("provider").map(str::to_owned),
-        nodes: config.nodes,
-        suite: config.values.text("suite").map(str::to_owned),
-        with_file: with_file
-            .split_terminator(',')
-            .map(|path| path.trim().into())
-            .collect(),
-        ignores_running: in_pool,
-    };
-    lab::spec_with(&choice, config.configured.software).map(Some)
+    lab::spec_of_options(&config.values, config.configured.software, in_pool).map(Some)
 }
 
 pub fn fresh_seed() -> Seed {
@@ -110,16 +98,16 @@ pub fn fresh_seed() -> Seed {
 impl PreparedRun {
     /// Merges the options, the scenario and the configuration file, in this order of precedence, and validates them.
     pub fn new(request: &RunRequest) -> Result<Self, Failure> {
-        let document = request.config.read()?;
-        let with_file = |mut values: Values| match &document {
-            Some(document) => file::merge(&mut values, document).map(|()| values),
-            None => Ok(values),
-        };
-        let mut values = request.values()?;
-        let configured = with_file(values.clone())?;
-        let scenario = options::scenario::merge(&mut values, &configured)?;
-        let values = with_file(values)?;
-        Self::validate(request, values.clone(), document.is_some(), scenario, None)
+        let mut merged = request.merged()?;
+        if merged.values.get("source").is_some() {
+            merged = source::fitted(request)?.merged()?;
+        }
+        let MergedOptions {
+            values,
+            scenario,
+            had_file,
+        } = merged;
+        Self::validate(request, values.clone(), had_file, scenario, None)
             .map_err(|failure| file::with_origin(&values, failure))
     }
 
@@ -219,6 +207,17 @@ impl PreparedRun {
     /// Makes `repeat` runs on one lab, with consecutive seeds, and returns the worst of their exit codes. It ends early
     /// on a signal, or if the harness fails or leaves a fault. For containers the process must be root.
     pub fn execute(&self, repeat: u32, on_end: &mut dyn FnMut(RunEnd)) -> Result<Exit, Failure> {
+        if self.config.values.get("source").is_some() {
+            let results = self.config.results.to_string_lossy();
+            let built = Self::new(&source::build(
+                &self.request.clone().with("results", results),
+            )?)?;
+            return Self {
+                seed: self.seed,
+                ..built
+            }
+            .execute(repeat, on_end);
+        }
         let mut run_all = async |lab: Option<(&StateFolder, &Lab)>, cancel: &Cancel| {
             let mut worst = Exit::Valid;
             for number in 0..repeat {

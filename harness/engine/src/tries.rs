@@ -1,5 +1,7 @@
 //! The tries of scenarios: their requests, their outcomes, and how often each came.
 
+pub mod base;
+
 use std::{
     fmt,
     path::{Path, PathBuf},
@@ -8,6 +10,7 @@ use std::{
 
 use harness_core::{exit::Exit, rate::Rate, seed::Seed};
 use harness_lab::image::Suite;
+use harness_report::campaign::comparison::Base;
 use harness_run::{
     load::LoadedRun,
     scenario::{
@@ -128,6 +131,15 @@ impl ScenarioTries {
             first_seed: prepared.seed,
             request,
         })
+    }
+
+    /// Builds the checkout of `source` if there is one, and this base of it.
+    pub fn build(&mut self, reference: Option<&str>) -> Result<Option<Base>, Failure> {
+        let (request, base) = crate::source::build_with_base(&self.request, reference)?;
+        if request != self.request {
+            (self.column, self.request) = (PreparedRun::new(&request)?.column(), request);
+        }
+        Ok(base)
     }
 
     fn seed(&self, round: u64) -> Seed {

@@ -21,6 +21,13 @@ use crate::{
 const GO_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// Where Go's own installer puts it; `sudo` drops that folder from `PATH`.
 const UPSTREAM_GO: &str = "/usr/local/go/bin/go";
+pub(super) const BUILD_FLAGS: [&str; 4] = [
+    "-mod=readonly",
+    "-buildvcs=false",
+    "-ldflags=-w",
+    "-gcflags=all=-dwarf=false",
+];
+pub(super) const CGO_VARIABLES: [&str; 2] = ["CGO_ENABLED=1", "CGO_LDFLAGS_ALLOW=-Wl,-z,now"];
 
 /// A program whose source is embedded in the harness. It is installed in the image's `/usr/local/bin`.
 #[derive(Debug)]
@@ -52,7 +59,7 @@ pub(super) fn installed() -> Result<PathBuf, HostError> {
 }
 
 /// Runs `go` in a folder, and returns its stdout.
-fn run(
+pub(super) fn run(
     go: &Path,
     folder: &Path,
     variables: &[String],
@@ -89,10 +96,10 @@ fn cgo_variables(rootfs: &Path) -> [String; 4] {
     let root = rootfs.display();
     let libraries = format!("{root}/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
     [
-        "CGO_ENABLED=1".to_owned(),
+        CGO_VARIABLES[0].to_owned(),
         format!("CC=gcc '--sysroot={root}' '-B{libraries}' '-L{libraries}'"),
         format!("CGO_LDFLAGS='-Wl,-rpath-link,{libraries}'"),
-        "CGO_LDFLAGS_ALLOW=-Wl,-z,now".to_owned(),
+        CGO_VARIABLES[1].to_owned(),
     ]
 }
 
@@ -106,66 +113,49 @@ impl GoProgram {
         text
     }
 
-    /// Writes the source to the image's `/usr/local/src`, and returns its folder.
-    pub(super) fn write_source(&self, rootfs: &Path, suite: Suite) -> Result<PathBuf, StateError> {
-        let folder = rootfs.join("usr/local/src").join(self.name);
-        state::make_folder(&folder, 0o755)?;
+    pub(super) fn write_source(&self, folder: &Path, suite: Suite) -> Result<(), StateError> {
+        state::make_folder(folder, 0o755)?;
         for (name, contents) in self.files {
             let (only_in, name) = name.split_once('/').unwrap_or((suite.name(), name));
             if only_in == suite.name() {
                 state::write_atomic(&folder.join(name), 0o644, contents.as_bytes())?;
             }
         }
-        Ok(folder)
+        Ok(())
     }
 
     /// `rootfs` must be absolute.
-    pub(super) fn build(&self, source: &Path, rootfs: &Path) -> Result<(), HostError> {
+    pub(super) fn build(&self, go: &Path, source: &Path, rootfs: &Path) -> Result<(), HostError> {
         let output = format!("-o={}/usr/local/bin/{}", rootfs.display(), self.name);
         let tags = format!("-tags={}", self.tags);
-        let arguments = [
-            "build",
-            "-mod=readonly",
-            "-buildvcs=false",
-            "-ldflags=-w",
-            "-gcflags=all=-dwarf=false",
-            &tags,
-            &output,
-        ];
-        run(
-            &self.download_toolchain()?,
-            source,
-            &cgo_variables(rootfs),
-            &arguments,
-        )
-        .map(drop)
+        let arguments = [&["build", &tags, &output][..], &BUILD_FLAGS].concat();
+        run(go, source, &cgo_variables(rootfs), &arguments).map(drop)
     }
+}
 
-    /// Does what `GOTOOLCHAIN` does from Go 1.21 on, in a way that Debian 12's Go 1.19 can do too.
-    fn download_toolchain(&self) -> Result<PathBuf, HostError> {
-        let (go, outside_modules) = (installed()?, Path::new("/"));
-        let architecture = run(&go, outside_modules, &[], &["env", "GOHOSTARCH"])?;
-        let module = format!(
-            "golang.org/toolchain@v0.0.1-{}.linux-{}",
-            self.toolchain,
-            architecture.trim()
-        );
-        let answer = run(
-            &go,
-            outside_modules,
-            &[],
-            &["mod", "download", "-json", &module],
-        )?;
-        let DownloadedModule { folder } = serde_json::from_str(&answer)
-            .map_err(|error| host::failed("go mod download", Some(0), "", &error.to_string()))?;
-        // A module's archive has no file modes.
-        let programs = [
-            "-R".into(),
-            "+x".into(),
-            folder.join("bin"),
-            folder.join("pkg/tool"),
-        ];
-        host::run::<PathBuf>("chmod", &programs, host::QUICK_TIMEOUT)?;
-        Ok(folder.join("bin/go"))
-    }
+/// Does what `GOTOOLCHAIN` does from Go 1.21 on, in a way that Debian 12's Go 1.19 can do too.
+pub(super) fn download_toolchain(toolchain: &str) -> Result<PathBuf, HostError> {
+    let (go, outside_modules) = (installed()?, Path::new("/"));
+    let architecture = run(&go, outside_modules, &[], &["env", "GOHOSTARCH"])?;
+    let module = format!(
+        "golang.org/toolchain@v0.0.1-{toolchain}.linux-{}",
+        architecture.trim()
+    );
+    let answer = run(
+        &go,
+        outside_modules,
+        &[],
+        &["mod", "download", "-json", &module],
+    )?;
+    let DownloadedModule { folder } = serde_json::from_str(&answer)
+        .map_err(|error| host::failed("go mod download", Some(0), "", &error.to_string()))?;
+    // A module's archive has no file modes.
+    let programs = [
+        "-R".into(),
+        "+x".into(),
+        folder.join("bin"),
+        folder.join("pkg/tool"),
+    ];
+    host::run::<PathBuf>("chmod", &programs, host::QUICK_TIMEOUT)?;
+    Ok(folder.join("bin/go"))
 }

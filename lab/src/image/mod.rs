@@ -17,10 +17,12 @@ mod boot;
 mod debootstrap;
 mod finish;
 mod go;
+mod go_module;
 pub(crate) mod keyring;
 mod own;
 mod recipe;
 pub(crate) mod software;
+pub mod source;
 
 use std::{
     collections::BTreeMap,
@@ -98,6 +100,15 @@ pub enum ImageError {
     )]
     Build {
         suite: Suite,
+        #[source]
+        source: HostError,
+    },
+    #[error(
+        "{program} cannot be built with {version} of its library (remedy: name a published version with the same interface)"
+    )]
+    Version {
+        program: &'static str,
+        version: &'static str,
         #[source]
         source: HostError,
     },
@@ -398,10 +409,7 @@ fn fill(
     let rootfs = fs::canonicalize(rootfs).map_err(StateError::io("cannot find", rootfs))?;
     for program in contents.programs() {
         progress(&BuildProgress::at(BuildPhase::Compile, program.name));
-        program.build(
-            &program.write_source(&rootfs, contents.recipe.suite())?,
-            &rootfs,
-        )?;
+        program.install(&rootfs, contents.recipe.suite())?;
     }
     progress(&BuildProgress::at(BuildPhase::Finish, "cleaning up"));
     finish::run(&rootfs, contents.recipe.suite())

@@ -98,7 +98,7 @@ fn is_package(path: &Path) -> io::Result<bool> {
 }
 
 /// `top` and everything below it. Links are not followed.
-fn entries(top: &Path) -> Result<BTreeSet<PathBuf>, OwnBuildError> {
+pub(super) fn entries(top: &Path) -> Result<BTreeSet<PathBuf>, OwnBuildError> {
     let (mut found, mut pending) = (BTreeSet::new(), vec![top.to_owned()]);
     while let Some(path) = pending.pop() {
         let unreadable = |source| OwnBuildError::Read(path.clone(), source);

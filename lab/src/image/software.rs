@@ -78,19 +78,22 @@ impl Software {
         }
     }
 
-    /// Looks a name up in a catalog.
+    /// Looks a name up in a catalog. It may end with any published version of a Go program's library.
     /// Fails if the catalog does not have it.
     pub fn named(name: &str, catalog: Catalog) -> Result<&'static Self, RecipeError> {
         let found = catalog
             .iter()
             .find(|software| software.name == name || without_version(software.name) == name);
-        found.copied().ok_or_else(|| {
-            let known: Vec<&str> = catalog.iter().map(|software| software.name).collect();
-            RecipeError::System {
-                name: name.to_owned(),
-                known: known.join(", "),
-            }
-        })
+        found
+            .copied()
+            .or_else(|| Self::published(name, catalog))
+            .ok_or_else(|| {
+                let known: Vec<&str> = catalog.iter().map(|software| software.name).collect();
+                RecipeError::System {
+                    name: name.to_owned(),
+                    known: known.join(", "),
+                }
+            })
     }
 }
 

@@ -143,11 +143,17 @@ impl SystemDescriptor {
 
     /// The version that `--system` names, else the default one.
     pub fn software_for(&self, values: &Values) -> Option<&'static Software> {
-        let named = self
-            .software
-            .iter()
-            .find(|software| Some(software.name) == values.text("system"));
+        let named = values.text("system").and_then(|name| self.version(name));
         named.or(self.software.first())
+    }
+
+    /// The software of exactly this name: one of its own, or that with a published version of its Go library.
+    pub fn version(&self, name: &str) -> Option<&'static Software> {
+        let own = self.software.iter().find(|software| software.name == name);
+        own.or_else(|| {
+            name.strip_prefix(self.name)?.strip_prefix('@')?;
+            Software::named(name, super::catalog()).ok()
+        })
     }
 
     /// The way to fail a join that `--fail-by` names, else the default one.
@@ -172,7 +178,14 @@ impl SystemDescriptor {
     pub fn with_options(&self, values: &mut Values) -> Result<Configured, OptionError> {
         values.set_default("system", self.name);
         values.set_defaults(self.options);
-        (self.configure)(values)
+        let mut configured = (self.configure)(values)?;
+        let unlisted = values
+            .text("system")
+            .filter(|name| self.names().all(|own| own != *name));
+        configured.software = unlisted
+            .and_then(|name| self.version(name))
+            .or(configured.software);
+        Ok(configured)
     }
 
     /// The default interval between sampling rounds for this number of nodes.

@@ -96,7 +96,7 @@ pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
     let found = SYSTEMS
         .all()
         .iter()
-        .find(|system| system.names().any(|known| known == name));
+        .find(|system| system.name == name || system.version(name).is_some());
     found.copied().ok_or_else(|| {
         let names: Vec<&str> = SYSTEMS
             .all()

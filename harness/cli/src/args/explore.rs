@@ -14,6 +14,7 @@ use super::{
 const EXAMPLES: &str = "\
 Examples:
   harness explore --system microcluster --budget 30m
+  harness explore --system microcluster --source . --base main --budget 10m
   harness explore --system dqlite@app --with-file my-build/ --stop-at-first
   harness explore --system ./mydb.yaml --kept kept.json --fail-on new
   harness explore --resume latest --budget 1h
@@ -31,8 +32,14 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue an exploration: its folder, its id or "latest"
-    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run"])]
+    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base"])]
     pub resume: Option<PathBuf>,
+    /// Try each finding on this commit of --source too; only one that the change introduced gives exit code 1
+    #[arg(long, value_name = "REF")]
+    pub base: Option<String>,
+    /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
+    #[arg(long)]
+    pub bisect: bool,
     /// How episodes are chosen
     #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
     pub strategy: StrategyChoice,

@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
-use harness_engine::{lab::LabChoice, options::default_system};
+use clap::{Args, Subcommand, builder::ArgPredicate};
+use harness_engine::{
+    failure::Failure, lab::LabChoice, options::default_system, request::RunRequest, source,
+};
 use harness_lab::image::{Software, Suite};
 use harness_workloads::systems;
 
@@ -27,6 +29,52 @@ pub struct LabFlags {
     pub suite: Option<String>,
     #[arg(of_run_with_env(), value_delimiter = ',')]
     pub with_file: Vec<PathBuf>,
+    #[arg(of_run_with_env())]
+    pub source: Option<String>,
+}
+
+impl LabFlags {
+    /// A run of this system on this lab.
+    pub fn request(&self, system: &str) -> RunRequest {
+        let builds = Vec::from_iter(self.with_file.iter().map(|path| path.to_string_lossy()));
+        RunRequest::default()
+            .with("system", system)
+            .with_given("lab", self.lab.as_ref().map(|file| file.to_string_lossy()))
+            .with_given("provider", self.provider.clone())
+            .with_given("nodes", self.nodes.map(|count| count.to_string()))
+            .with_given("suite", self.suite.clone())
+            .with_given(
+                "with-file",
+                Some(builds.join(",")).filter(|list| !list.is_empty()),
+            )
+            .with_given("source", self.source.clone())
+    }
+
+    /// Replaces `--source` by its build, except in a dry run. Returns the version of the system that goes with it.
+    pub fn build_source(&mut self, system: &str, is_dry: bool) -> Result<String, Failure> {
+        if self.source.is_none() {
+            return Ok(system.to_owned());
+        }
+        let request = self.request(system);
+        let request = if is_dry {
+            source::fitted(&request)
+        } else {
+            source::build(&request)
+        }?;
+        let text = |name: &str| {
+            request
+                .options
+                .get(name)
+                .and_then(serde_json::Value::as_str)
+        };
+        self.suite = text("suite").map(str::to_owned);
+        self.with_file = text("with-file")
+            .unwrap_or_default()
+            .split_terminator(',')
+            .map(PathBuf::from)
+            .collect();
+        Ok(text("system").unwrap_or(system).to_owned())
+    }
 }
 
 impl From<LabFlags> for LabChoice {
@@ -107,8 +155,8 @@ pub enum ImageCommand {
     /// Build an image, unless it exists
     Build {
         /// Debian suite: bookworm, trixie or forky; if bookworm lacks the system, the first that has it
-        #[arg(long, env = "HARNESS_SUITE", default_value = "bookworm", default_value_ifs = default_suites())]
-        suite: String,
+        #[arg(long, env = "HARNESS_SUITE", default_value = "bookworm", default_value_if("source", ArgPredicate::IsPresent, None), default_value_ifs = default_suites())]
+        suite: Option<String>,
         /// Systems to install: a comma list of NAME or NAME@VERSION
         #[arg(long, value_delimiter = ',', default_value = default_system())]
         with: Vec<String>,
@@ -123,6 +171,8 @@ pub enum ImageCommand {
             value_name = "DEB-OR-FOLDER"
         )]
         with_file: Vec<PathBuf>,
+        #[arg(of_run_with_env())]
+        source: Option<String>,
         /// Debian mirror to use instead of debootstrap's default
         #[arg(long, env = "HARNESS_MIRROR", value_name = "URL")]
         mirror: Option<String>,

@@ -1,6 +1,11 @@
 //! Arguments of `harness replay`.
 
-use harness_engine::recorded::RecordedRunChoice;
+use harness_engine::{
+    failure::Failure,
+    recorded::{RecordedRun, RecordedRunChoice},
+    request::RunRequest,
+    source,
+};
 
 use super::{ResultsFolder, consent::ConsentArgs};
 
@@ -19,6 +24,9 @@ pub struct RecordedRunArgs {
     /// Install this .deb or folder on the nodes, or "none"; may be given several times [default: as recorded]
     #[arg(long, value_name = "PATH")]
     pub with_file: Vec<String>,
+    /// Build this checkout, and install it in place of the recorded builds
+    #[arg(long, value_name = "DIR")]
+    pub source: Option<String>,
     #[command(flatten)]
     pub consent: ConsentArgs,
     #[command(flatten)]
@@ -29,14 +37,34 @@ pub struct RecordedRunArgs {
 }
 
 impl RecordedRunArgs {
-    pub fn choice(&self) -> RecordedRunChoice {
-        RecordedRunChoice {
+    /// Builds `--source`, except in a dry run.
+    pub fn choice(&self, is_dry: bool) -> Result<RecordedRunChoice, Failure> {
+        let mut choice = RecordedRunChoice {
             run: self.run.clone(),
             results: self.results.to_path_buf(),
             lab: self.lab.clone(),
             suite: self.suite.clone(),
             with_file: self.with_file.clone(),
+        };
+        if let Some(folder) = &self.source {
+            if choice.with_file.is_empty() {
+                choice.with_file.push("none".to_owned());
+            }
+            // The stored run has no say in how it is built.
+            let mut options = RecordedRun::open(&choice)?.options;
+            options
+                .retain(|name, _| ["system", "lab", "suite", "with-file"].contains(&name.as_str()));
+            let request = RunRequest::from(options).with("source", folder.as_str());
+            let request = if is_dry {
+                source::fitted(&request)
+            } else {
+                source::build(&request)
+            }?;
+            if let Some(serde_json::Value::String(builds)) = request.options.get("with-file") {
+                choice.with_file = vec![builds.clone()];
+            }
         }
+        Ok(choice)
     }
 }
 

@@ -12,6 +12,7 @@ Examples:
   harness scenario run lxd-join-ghost --suite trixie --repeat 5
   harness scenario show lxd-join-ghost > mine.yaml && harness scenario run mine.yaml
   harness scenario run lxd-324-remove-crash --with-file my-build/
+  harness scenario run finding.yaml --source . --base main
   harness scenario matrix --repeat 3
 
 Exit codes of run: 1 reproduced, 0 not reproduced in any try, 2 could not tell";
@@ -55,6 +56,12 @@ pub struct ScenarioRunArgs {
     /// Number of tries on each suite
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u32).range(1..=10_000))]
     pub repeat: u32,
+    /// Also try this commit of --source, until the counts tell whether the change fixes it; --repeat is then a limit
+    #[arg(long, value_name = "REF")]
+    pub base: Option<String>,
+    /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
+    #[arg(long)]
+    pub bisect: bool,
     /// Seed of the first try; the others count up from it [default: the file's, else random]
     #[arg(long)]
     pub seed: Option<String>,
@@ -84,6 +91,8 @@ pub struct TryArgs {
     pub suite: Vec<String>,
     #[arg(of_run_with_env(), value_delimiter = ',')]
     pub with_file: Vec<String>,
+    #[arg(of_run_with_env())]
+    pub source: Option<String>,
     /// A lab.yaml that describes the nodes [default: the built-in containers]
     #[arg(long, env = "HARNESS_LAB", value_name = "FILE")]
     pub lab: Option<PathBuf>,

@@ -89,6 +89,7 @@ fn start(path: &Path, allotment: &Allotment<'_>, args: &CampaignArgs) -> Result<
         print_plan(&plan, args.output.json);
         return Ok(Exit::Valid);
     }
+    harness_engine::source::build_all(&mut plan)?;
     begin(plan, (labs, known), Some(file.text()), &args.output)
 }
 
@@ -136,6 +137,17 @@ pub(super) fn resume(
         let request = plan::request(configuration, 0, campaign.plan.lab.as_deref());
         let has_given_lab = allotment.lab.is_some() && !configuration.simulated;
         effects.add_run(&request, has_given_lab.then_some("lab").as_slice());
+        if let Some(base) = campaign
+            .plan
+            .exploration
+            .as_ref()
+            .and_then(|exploration| exploration.base.as_ref())
+        {
+            effects.add_run(
+                &request.with("with-file", base.with_file.as_str()),
+                &["lab"],
+            );
+        }
     }
     if let Some(exploration) = &mut campaign.plan.exploration {
         // A folder from elsewhere must not name a file to overwrite.

@@ -3,7 +3,7 @@
 use harness_core::exit::Exit;
 use harness_engine::{
     campaign::absolute, explore, failure::Failure, request::RunRequest,
-    results::known::KnownSignatures, run::fresh_seed,
+    results::known::KnownSignatures, run::fresh_seed, source,
 };
 use harness_report::campaign::exploration::{Exploration, RunKind, Strategy};
 use serde_json::json;
@@ -27,13 +27,13 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     }
     allotment.budget.get_or_insert(DEFAULT_BUDGET);
     let kinds = args.nemesis.iter().chain(&args.faults);
-    let exploration = Exploration {
+    let mut exploration = Exploration {
         strategy: match args.strategy {
             StrategyChoice::Guided => Strategy::Guided,
             StrategyChoice::Random => Strategy::Random,
         },
         seed: args.seed.unwrap_or_else(fresh_seed).0,
-        shrinks: !args.no_shrink,
+        shrinks: !args.no_shrink && args.base.is_none(),
         stops_at_first: args.stop_at_first,
         kinds: Vec::from_iter(args.kinds.iter().map(|kind| match kind {
             KindChoice::Episodes => RunKind::Episodes,
@@ -45,9 +45,23 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         kept_file: args.kept.as_deref().map(absolute),
         ..Exploration::default()
     };
-    let mut plan = explore::plan(&request(args)?, exploration)?;
-    plan.shard = args.shard;
-    let (labs, known) = campaign::complete(&mut plan, &allotment, &args.output)?;
+    let planned = |request: &RunRequest, exploration: &Exploration| {
+        let mut plan = explore::plan(request, exploration.clone())?;
+        (plan.shard, plan.fail_on_known) = (args.shard, args.base.is_none());
+        campaign::complete(&mut plan, &allotment, &args.output)
+            .map(|(labs, known)| (plan, labs, known))
+    };
+    let mut request = request(args)?;
+    source::check_base(&request, args.base.as_deref())?;
+    if args.choice.source.is_some() && !args.dry_run {
+        // Mistakes are refused before the build.
+        planned(&request, &exploration)?;
+        let results = args.output.results.to_string_lossy();
+        (request, exploration.base) =
+            source::build_with_base(&request.with("results", results), args.base.as_deref())?;
+        request.options.remove("results");
+    }
+    let (plan, labs, known) = planned(&request, &exploration)?;
     if !args.dry_run {
         let known = known.unwrap_or_else(|| KnownSignatures::built_in().clone());
         return campaign::begin(plan, (labs, known), None, &args.output);
@@ -73,19 +87,15 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
 
 /// The options that choose the system and its lab.
 fn request(args: &ExploreArgs) -> Result<RunRequest, Failure> {
-    let system = args.system_options.configure(&args.system)?;
-    let mut request = RunRequest::default().with("system", args.system.as_str());
+    let mut request = source::fitted(&RunRequest {
+        in_pool: true,
+        ..args.choice.request(&args.system)
+    })?;
+    let system = args
+        .system_options
+        .configure(request.options["system"].as_str().unwrap_or_default())?;
     for option in system.descriptor.options {
         request = request.with_given(option.name, args.system_options.0.get(option.name).cloned());
     }
-    let lab = &args.choice;
-    let builds = Vec::from_iter(lab.with_file.iter().map(|it| it.to_string_lossy()));
-    let builds = Some(builds.join(",")).filter(|list| !list.is_empty());
-    Ok(request
-        .with_given("lab", lab.lab.as_ref().map(|file| file.to_string_lossy()))
-        .with_given("provider", lab.provider.clone())
-        .with_given("nodes", lab.nodes.map(|count| count.to_string()))
-        .with_given("suite", lab.suite.clone())
-        .with_given("change-timeout", args.change_timeout.clone())
-        .with_given("with-file", builds))
+    Ok(request.with_given("change-timeout", args.change_timeout.clone()))
 }

@@ -24,7 +24,7 @@ use harness_lab::{
 use harness_workloads::systems::catalog;
 
 use crate::{
-    args::{ImageCommand, LabArgs, LabCommand},
+    args::{ImageCommand, LabArgs, LabCommand, LabFlags},
     progress, terminal,
 };
 
@@ -32,11 +32,14 @@ pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
     match args.command {
         LabCommand::Image(args) => image(args.command),
         LabCommand::Up {
-            choice,
-            with,
+            mut choice,
+            mut with,
             adopt,
             recreate,
-        } => up(&choice.into(), &with, adopt, recreate),
+        } => {
+            build_source(&mut choice, &mut with)?;
+            up(&choice.into(), &with, adopt, recreate)
+        }
         LabCommand::Status { json } => status(json),
         LabCommand::Exec {
             node,
@@ -52,12 +55,25 @@ pub fn lab(args: LabArgs) -> Result<Exit, Failure> {
     }
 }
 
+/// The checkout is built for the first of the systems.
+fn build_source(flags: &mut LabFlags, with: &mut Vec<String>) -> Result<(), Failure> {
+    let first = with
+        .first()
+        .map_or(harness_engine::options::default_system(), String::as_str);
+    let fitting = flags.build_source(first, false)?;
+    if fitting != first {
+        with.splice(..with.len().min(1), [fitting]);
+    }
+    Ok(())
+}
+
 fn image(command: ImageCommand) -> Result<Exit, Failure> {
     let store = |state: &StateFolder| ImageStore::new(state);
     match command {
         ImageCommand::Build {
             suite,
-            with,
+            mut with,
+            source,
             packages,
             with_file,
             mirror,
@@ -70,7 +86,15 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                     names.join(", ")
                 )));
             }
-            let recipe = recipe(&suite, &with, &packages)?.with_own_builds(own_builds(&with_file)?);
+            let mut flags = LabFlags {
+                suite,
+                with_file,
+                source,
+                ..LabFlags::default()
+            };
+            build_source(&mut flags, &mut with)?;
+            let recipe = recipe(&flags.suite.unwrap_or_default(), &with, &packages)?
+                .with_own_builds(own_builds(&flags.with_file)?);
             let recipe = complete(&recipe)?;
             elevate::require_root("building an image")?;
             let state = state()?;

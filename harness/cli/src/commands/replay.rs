@@ -20,7 +20,7 @@ use super::{consent, run::dry};
 use crate::{args::replay::ReplayArgs, terminal};
 
 pub fn replay(args: ReplayArgs) -> Result<Exit, Failure> {
-    let choice = args.recorded.choice();
+    let choice = args.recorded.choice(args.dry_run)?;
     let recorded = RecordedRun::open(&choice)?;
     let labs = recorded.labs()?;
     let effects = recorded.effects(&choice)?;

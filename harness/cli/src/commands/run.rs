@@ -10,17 +10,27 @@ use harness_engine::{
     failure::Failure,
     lab,
     options::file,
+    results::{known::KnownSignatures, signatures},
     run::{PreparedRun, RunEnd},
     tries::outcome_of,
 };
-use harness_run::scenario::outcome::StepLog;
+use harness_run::{load::LoadedRun, scenario::outcome::StepLog};
 
 use super::results::print_results;
-use crate::{args::RunArgs, terminal, variables::misnamed_files};
+use crate::{
+    args::{RunArgs, campaign::FailOn},
+    terminal,
+    variables::misnamed_files,
+};
 use total::CountedRun;
 
 pub fn run(args: RunArgs) -> Result<Exit, Failure> {
     let prepared = PreparedRun::new(&args.request())?;
+    let known = args
+        .known
+        .as_deref()
+        .map(KnownSignatures::read)
+        .transpose()?;
     if let (Some(spec), false) = (&prepared.lab, args.dry_run) {
         lab::elevate_for(spec)?;
     }
@@ -33,10 +43,18 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
     if args.dry_run {
         return dry::print(&prepared, args.json);
     }
-    let mut counted = Vec::new();
+    let (mut counted, mut without_known) = (Vec::new(), Exit::Valid);
     let exit = prepared.execute(args.repeat, &mut |end| {
         print_end(&prepared, &end, args.json);
         counted.push(CountedRun::of(&end));
+        if args.fail_on == Some(FailOn::New)
+            && end.exit == Exit::Invalid
+            && is_known(&end, known.as_ref().unwrap_or(KnownSignatures::built_in()))
+        {
+            terminal::eprint("fail-on new: all failures of this run are known");
+        } else {
+            without_known = without_known.worst(end.exit);
+        }
     });
     // With `--json`, stdout has exactly one line per run.
     let print = if args.json {
@@ -47,7 +65,25 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
     total::lines(&counted, args.repeat)
         .iter()
         .for_each(|line| print(line));
-    exit
+    exit.map(|exit| {
+        if exit == Exit::Invalid {
+            without_known
+        } else {
+            exit
+        }
+    })
+}
+
+/// Whether known defects explain all that went wrong in an invalid run.
+fn is_known(end: &RunEnd, known: &KnownSignatures) -> bool {
+    end.problems.is_empty()
+        && LoadedRun::load_with_logs(end.folder.clone()).is_ok_and(|run| {
+            let all = signatures::of_run(&run);
+            !all.is_empty()
+                && all
+                    .iter()
+                    .all(|signature| known.find_in(&run, signature).is_some())
+        })
 }
 
 /// Prints which files and variables applied.

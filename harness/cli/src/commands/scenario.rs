@@ -15,6 +15,7 @@ use harness_engine::{
     tries::{self, EndedTry, ScenarioTries, TryCounts, TryOptions},
 };
 use harness_report::{
+    campaign::comparison::{Answer, Base},
     model::warning,
     text::{clip, one_line},
 };
@@ -141,6 +142,11 @@ fn overrides(args: &ScenarioRunArgs, named: &NamedScenario) -> Result<RunRequest
             "write --repeat, --dry-run, --json and --lab before the --",
         ));
     }
+    if run.fail_on.is_some() || run.bisect {
+        return Err(refused(
+            "--fail-on and --bisect do not apply to a single try",
+        ));
+    }
     if run.leave_running {
         return Err(Failure::usage(format!(
             "leave-running: the labs of tries are taken down; use harness run --scenario {} --leave-running",
@@ -151,7 +157,9 @@ fn overrides(args: &ScenarioRunArgs, named: &NamedScenario) -> Result<RunRequest
         config: Default::default(),
         ..run.request()
     };
-    Ok(request.with_given("seed", args.seed.as_deref()))
+    Ok(request
+        .with_given("seed", args.seed.as_deref())
+        .with_given("source", args.tries.source.as_deref()))
 }
 
 fn run_tries(
@@ -190,6 +198,32 @@ fn run_tries(
     Ok((ended, trouble))
 }
 
+fn compare(
+    scenario: &ScenarioTries,
+    base: &Base,
+    args: &ScenarioRunArgs,
+    as_json: bool,
+) -> Result<Exit, Failure> {
+    let most = Some(args.repeat as usize).filter(|most| *most > 1);
+    let tried = tries::base::compare(scenario, base, most, &args.tries.options())?;
+    let (ScenarioTries { name, column, .. }, found) = (scenario, tried.comparison);
+    if as_json {
+        let own = Vec::from_iter(&tried.on_change);
+        let mut summary = TryCounts::of(&own).json(&own);
+        (summary["scenario"], summary["column"]) = (json!(name), json!(column));
+        (summary["comparison"], summary["base"]) = (json!(found), json!(base));
+        summary["base"]["tries"] = json!(tried.on_base);
+        crate::json::print(summary);
+    } else {
+        let answer = match found.answer {
+            Answer::AlsoOnBase => "not fixed, also on the base",
+            other => other.words(),
+        };
+        terminal::print(&format!("{name}: {answer}: {found} {}", base.commit));
+    }
+    Ok(tried.exit)
+}
+
 fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> {
     let named = NamedScenario::find(&args.scenario)?;
     let (options, overrides) = (args.tries.options(), overrides(args, &named)?);
@@ -204,9 +238,21 @@ fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> 
     }
     if args.tries.dry_run {
         for scenario in &on_suites {
+            harness_engine::source::check_base(&scenario.request(0), args.base.as_deref())?;
             dry::in_pool(scenario.request(0), as_json)?;
         }
         return Ok(Exit::Valid);
+    }
+    let mut exit = Exit::Valid;
+    for scenario in &mut on_suites {
+        if exit != Exit::Interrupted
+            && let Some(base) = scenario.build(args.base.as_deref())?
+        {
+            exit = exit.worst(compare(scenario, &base, args, as_json)?);
+        }
+    }
+    if args.base.is_some() {
+        return Ok(exit);
     }
     let rounds = 0..u64::from(args.repeat);
     let planned: Vec<_> = rounds
@@ -218,7 +264,6 @@ fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> 
         terminal::print
     };
     let (ended, trouble) = run_tries(&planned, &options, print)?;
-    let mut exit = Exit::Valid;
     for ScenarioTries { column, .. } in &on_suites {
         let own: Vec<_> = ended.iter().filter(|one| one.column == *column).collect();
         let counts = TryCounts::of(&own);

@@ -27,7 +27,7 @@ const LISTED_LIMIT: usize = 20;
 
 pub fn shrink(args: ShrinkArgs) -> Result<Exit, Failure> {
     let options = ShrinkOptions {
-        recorded: args.recorded.choice(),
+        recorded: args.recorded.choice(false)?,
         budget: positive_time("budget", &args.budget)?,
         limits: SearchLimits {
             confidence: args.confidence / 100.0,

@@ -17,11 +17,16 @@ use serde_json::json;
 use super::consent;
 use crate::{args::SweepArgs, terminal};
 
-pub fn sweep(args: SweepArgs) -> Result<Exit, Failure> {
+pub fn sweep(mut args: SweepArgs) -> Result<Exit, Failure> {
     let resumed = args.resume.as_ref();
     let resumed = resumed
         .map(|folder| StoredSweep::open(&args.results, folder))
         .transpose()?;
+    let system = resumed.as_ref().map_or(&args.system, |stored| {
+        let head = stored.journal.head();
+        from_file::of_config(&head.system_config).map_or(&head.system, |loaded| &loaded.key)
+    });
+    args.system = args.choice.build_source(system, args.dry_run)?;
     let request = SweepRequest {
         settle_limit: parse_time("settle-limit", &args.settle_limit)?,
         op_timeout: args.change.timeout()?,
@@ -78,7 +83,7 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
     };
     let head = stored.journal.head();
     let mut system = system(
-        from_file::of_config(&head.system_config).map_or(&head.system, |loaded| &loaded.key),
+        &args.system,
         head.is_at_files() || head.fault.is_simulated_cut(),
     )?;
     if let Some(configured) = (system.descriptor.restore)(&head.system_config) {

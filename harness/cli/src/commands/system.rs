@@ -42,11 +42,9 @@ pub fn system(args: SystemArgs) -> Result<Exit, Failure> {
 }
 
 fn check(args: &SystemCheckArgs) -> Result<Exit, Failure> {
-    let check = system_file::Check::new(
-        &args.file,
-        &args.system_options.0,
-        args.choice.clone().into(),
-    )?;
+    let mut lab = args.choice.clone();
+    lab.build_source(&args.file, args.dry_run)?;
+    let check = system_file::Check::new(&args.file, &args.system_options.0, lab.into())?;
     if args.dry_run {
         terminal::eprint(&format!("{} is well-formed; nothing was tried", args.file));
         return Ok(Exit::Valid);

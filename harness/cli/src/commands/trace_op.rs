@@ -16,9 +16,11 @@ use serde_json::json;
 
 use crate::{args::TraceArgs, terminal};
 
-pub fn trace_operation(args: TraceArgs) -> Result<Exit, Failure> {
+pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
     let name = args.choice.system.as_deref();
-    let name = name.unwrap_or(default_restorable_system());
+    let name = &args
+        .lab
+        .build_source(name.unwrap_or(default_restorable_system()), false)?;
     let system = args
         .choice
         .system_options

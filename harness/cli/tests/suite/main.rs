@@ -15,6 +15,7 @@ mod procedures;
 mod released;
 mod replay;
 mod scenario;
+mod source;
 mod speed;
 mod stored_runs;
 mod support;

@@ -261,6 +261,7 @@ mod tests {
             episode: String::new(),
             rate: harness_core::rate::Rate { seen: 0, tries: 0 },
             is_shrunk: false,
+            comparison: None,
             scenario: PathBuf::new(),
         });
         let summary = campaign.write_reports().unwrap();

@@ -11,7 +11,7 @@ use harness_run::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{trial::Trial, vocabulary::Vocabulary};
+use super::{base::Case, trial::Trial, vocabulary::Vocabulary};
 
 /// Lower than those of `harness shrink`, since all findings share a third of the budget.
 const LIMITS: SearchLimits = SearchLimits {
@@ -31,6 +31,9 @@ pub struct Finding {
     #[serde(rename = "episode")]
     pub trial: Trial,
     pub tries: Vec<FindingTry>,
+    /// Empty without a base.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cases: Vec<Case>,
 }
 
 /// Older files have it as a list, in this order.
@@ -133,7 +136,9 @@ impl Finding {
         let next = search.next(&[]);
         Progress {
             smallest: smallest.unwrap_or_else(|| self.trial.clone()),
-            rate: search.rate(),
+            rate: self
+                .comparison()
+                .map_or(search.rate(), |found| found.change),
             next: next.and_then(|it| offered(&it.candidate).map(|episode| (it, episode))),
         }
     }

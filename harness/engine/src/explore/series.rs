@@ -19,6 +19,7 @@ use rand::Rng;
 
 use super::{
     MAX_EPISODES,
+    base::{self, Case},
     draw::Drawing,
     draw_play::PlayDrawing,
     episode::Episode,
@@ -35,6 +36,7 @@ use crate::{
     },
     failure::Failure,
     observer,
+    paired::{PairedTries, Side},
     pool::{Finished, Labs, Pool, Series},
     recorded::JudgedTry,
     request::RunRequest,
@@ -49,6 +51,12 @@ enum Work {
     Search(Box<CampaignRun>, Trial),
     /// Of the finding with this index.
     Try(usize, Proposal),
+    /// A try on the change or the base. `serial` names its file.
+    Turn {
+        trial: Trial,
+        turn: usize,
+        serial: usize,
+    },
 }
 
 struct Explorer<'a> {
@@ -62,6 +70,7 @@ struct Explorer<'a> {
     has_found: bool,
     /// The number of the next episode, among those of all shards.
     number: usize,
+    turns_started: usize,
     /// The longest episode or try so far.
     longest_ms: u64,
     /// Why no more runs can be started.
@@ -104,6 +113,7 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
         survey: vocabulary.survey(),
         pool,
         has_found: false,
+        turns_started: 0,
         failure: None,
         exploration,
         vocabulary,
@@ -143,6 +153,7 @@ impl Explorer<'_> {
         let name = match work {
             Work::Search(run, _) => format!("episode-{}.yaml", run.number),
             Work::Try(finding, _) => format!("try-{finding}.yaml"),
+            Work::Turn { serial, .. } => format!("turn-{serial}.yaml"),
         };
         self.recorder.campaign.folder.join(name)
     }
@@ -152,7 +163,9 @@ impl Explorer<'_> {
         let mut failure = Condition::default();
         match work {
             // A scenario needs a condition. The search reads the whole verdict.
-            Work::Search(..) => failure.checker = Some("availability".to_owned()),
+            Work::Search(..) | Work::Turn { .. } => {
+                failure.checker = Some("availability".to_owned())
+            }
             Work::Try(at, _) => {
                 failure.signature = Some(self.state.findings[*at].signature.id.clone())
             }
@@ -171,6 +184,11 @@ impl Explorer<'_> {
         if let Some(lab) = &campaign.plan.lab {
             request = request.with("lab", lab.to_string_lossy());
         }
+        if let (Work::Turn { turn, .. }, Some(base)) = (work, &self.exploration.base)
+            && Side::of_turn(*turn) == Side::Base
+        {
+            request = request.with("with-file", base.with_file.as_str());
+        }
         Ok(match work {
             // A lab has one saved cluster, and another setting would replace it.
             Work::Search(run, _) => request
@@ -182,23 +200,46 @@ impl Explorer<'_> {
                         && matches!(trial, Trial::Episode(episode) if episode.setting.is_empty()),
                 )
                 .with("results", campaign.results().to_string_lossy()),
-            Work::Try(..) => request.with("results", campaign.folder.join(TRIES).to_string_lossy()),
+            _ => request.with("results", campaign.folder.join(TRIES).to_string_lossy()),
         })
+    }
+
+    /// Whether one more try beside `busy` others stays within their share of the labs and the budget.
+    fn has_share_for_try(&self, busy: usize) -> bool {
+        let budget_ms = self.recorder.campaign.plan.budget_ms.unwrap_or(0);
+        let share_ms = budget_ms.saturating_mul(self.pool.jobs() as u64) / TRIES_ONE_IN;
+        let needed_ms = self.state.tries_ms + self.longest_ms * (busy as u64 + 1);
+        busy < self.pool.jobs().div_ceil(TRIES_ONE_IN as usize) && needed_ms <= share_ms
+    }
+
+    fn next_turn(&mut self, running: &[&Work]) -> Option<(Work, Trial)> {
+        let busy = Vec::from_iter(running.iter().filter_map(|work| match work {
+            Work::Turn { trial, turn, .. } => Some((trial, *turn)),
+            _ => None,
+        }));
+        let (trial, turn) = base::next_turn(
+            &self.state.findings,
+            &busy,
+            self.has_share_for_try(busy.len()),
+        )?;
+        self.turns_started += 1;
+        Some((
+            Work::Turn {
+                trial: trial.clone(),
+                turn,
+                serial: self.turns_started,
+            },
+            trial.clone(),
+        ))
     }
 
     /// The next try of the new finding that has had the fewest, if their share of the labs and the budget allows one.
     fn next_try(&self, running: &[&Work]) -> Option<(Work, Trial)> {
         let busy = Vec::from_iter(running.iter().filter_map(|work| match work {
             Work::Try(at, _) => Some(*at),
-            Work::Search(..) => None,
+            _ => None,
         }));
-        let budget_ms = self.recorder.campaign.plan.budget_ms?;
-        let share_ms = budget_ms.saturating_mul(self.pool.jobs() as u64) / TRIES_ONE_IN;
-        let needed_ms = self.state.tries_ms + self.longest_ms * (busy.len() as u64 + 1);
-        if !self.exploration.shrinks
-            || busy.len() >= self.pool.jobs().div_ceil(TRIES_ONE_IN as usize)
-            || needed_ms > share_ms
-        {
+        if !self.exploration.shrinks || !self.has_share_for_try(busy.len()) {
             return None;
         }
         let all = &self.state.findings;
@@ -250,7 +291,7 @@ impl Explorer<'_> {
         }
         let running = Vec::from_iter(running.iter().filter_map(|work| match work {
             Work::Search(_, trial) => Some(trial),
-            Work::Try(..) => None,
+            _ => None,
         }));
         let kinds = Vec::from_iter(running.iter().map(|trial| trial.kind()));
         let kind = next_kind(
@@ -343,7 +384,7 @@ impl Explorer<'_> {
         let (at_ms, effective) = (self.recorder.spent_ms(), seen.episode.clone());
         let is_failing = run.verdict == Some(Verdict::Invalid);
         is_new |= self.state.knowledge.learn(seen, is_failing, at_ms / 1000);
-        let (number, findings_before) = (run.number, self.state.new_findings());
+        let number = run.number;
         let added = self.recorder.add(run, &format!("[{number}]"), !is_new, end);
         let campaign = &self.recorder.campaign;
         let found = Some(effective)
@@ -358,14 +399,32 @@ impl Explorer<'_> {
                     versions: run.versions.clone(),
                     trial: found.clone(),
                     tries: Vec::new(),
+                    cases: Vec::from_iter(self.exploration.base.iter().map(|_| Case {
+                        trial: found.clone(),
+                        signature: signature.clone(),
+                        tries: PairedTries::default(),
+                    })),
                 });
             }
         }
-        if self.exploration.stops_at_first && self.state.new_findings() > findings_before {
-            self.has_found = true;
-            self.pool.stop();
-        }
         added
+    }
+
+    fn record_turn(&mut self, trial: &Trial, turn: usize, end: &Finished) {
+        self.state.tries_ms += length::ms(end.elapsed);
+        let (judged, side) = (JudgedTry::read(end), Side::of_turn(turn).words());
+        if let Err(why) = &judged {
+            self.note(&format!("a try on {side} has no verdict: {why}"));
+        }
+        for finding in &mut self.state.findings {
+            if let Some(outcome) = finding.record_turn(trial, turn, judged.as_ref().ok()) {
+                observer::note(&format!(
+                    "try      {} on {side}: {}",
+                    finding.signature.id,
+                    outcome.as_str()
+                ));
+            }
+        }
     }
 
     /// A try counts for each finding of that trial that would have made it next.
@@ -398,7 +457,8 @@ impl Series for Explorer<'_> {
             return None;
         }
         let (work, trial) = self
-            .next_try(running)
+            .next_turn(running)
+            .or_else(|| self.next_try(running))
             .or_else(|| self.next_trial(running))?;
         let request = self.request(&work, &trial);
         Some((work, request.map_err(|it| self.failure = Some(it)).ok()?))
@@ -412,12 +472,21 @@ impl Series for Explorer<'_> {
         if end.exit != Exit::HarnessFailure {
             self.longest_ms = self.longest_ms.max(length::ms(end.elapsed));
         }
+        let findings_before = self.state.new_findings();
         match work {
             Work::Search(run, trial) => self.record_trial(*run, trial, &end)?,
+            Work::Turn { trial, turn, .. } => {
+                self.record_turn(&trial, turn, &end);
+                self.recorder.require_healed(&end)?;
+            }
             Work::Try(at, proposal) => {
                 self.record_try(at, &proposal, &end);
                 self.recorder.require_healed(&end)?;
             }
+        }
+        if self.exploration.stops_at_first && self.state.new_findings() > findings_before {
+            self.has_found = true;
+            self.pool.stop();
         }
         let (state, vocabulary) = (&self.state, &self.vocabulary);
         self.recorder.write_page_if_due(|campaign| {

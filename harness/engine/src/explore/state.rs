@@ -119,17 +119,22 @@ impl SearchState {
         is_first
     }
 
+    /// With a base, those that the change introduced.
     pub fn new_findings(&self) -> usize {
         self.findings
             .iter()
-            .filter(|finding| !finding.is_known)
+            .filter(|finding| {
+                finding.is_introduced() || (finding.cases.is_empty() && !finding.is_known)
+            })
             .count()
     }
 
     /// Adds the finding unless an earlier one covers it.
     pub fn add_finding(&mut self, new: Finding) {
         let covers = |it: &Finding| it.is_known == new.is_known && it.covers(&new.signature);
-        if self.findings.len() < MAX_FINDINGS && !self.findings.iter().any(covers) {
+        if let Some(at) = self.findings.iter().position(covers) {
+            self.findings[at].add_cases(new.cases);
+        } else if self.findings.len() < MAX_FINDINGS {
             self.findings.push(new);
         }
     }
@@ -142,6 +147,13 @@ impl SearchState {
     ) -> Result<(), Failure> {
         let mut findings = Vec::new();
         for finding in &self.findings {
+            // A signature that is known in only some runs has two findings, and one file.
+            let has_its_file = |other: &Finding| {
+                other.signature.id == finding.signature.id && other.is_introduced()
+            };
+            if !finding.is_introduced() && self.findings.iter().any(has_its_file) {
+                continue;
+            }
             let progress = finding.progress(vocabulary);
             let Some(smallest) = progress.smallest.scenario(vocabulary) else {
                 continue;
@@ -163,11 +175,19 @@ impl SearchState {
                 episode: smallest.title,
                 checker: finding.signature.checker.clone(),
                 rate: progress.rate,
+                comparison: finding.comparison(),
                 is_shrunk: progress.rate.seen > 0 && progress.next.is_none(),
                 scenario: crate::results::display_path(&campaign.folder.join(finding.file())),
             });
         }
-        findings.order_by_key(|it| (it.is_known, it.rate.seen == 0, it.found_ms));
+        findings.order_by_key(|finding| {
+            (
+                finding.answer(),
+                finding.is_known,
+                finding.rate.seen == 0,
+                finding.found_ms,
+            )
+        });
         let knowledge = &self.knowledge;
         let curves = [
             ("states of membership", &knowledge.reached.states),

@@ -259,6 +259,7 @@ fn assert_shrinks(
     max_tries: usize,
 ) {
     let mut finding = Finding {
+        cases: Vec::new(),
         signature: Signature::default(),
         is_known: false,
         found_ms: 0,

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use harness_config::options::Values;
 use harness_lab::{
     image::{OwnBuild, Recipe, Software, Suite},
     inventory,
@@ -105,13 +106,26 @@ fn without_own_builds(image: &Recipe) -> Recipe {
     image.with_systems(systems).with_own_builds(Vec::new())
 }
 
-fn chosen_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
+/// A checkout that is not built yet stands in for its build.
+fn chosen_spec(choice: &LabChoice, checkout: Option<&str>) -> Result<LabSpec, Failure> {
     let mut spec = select_spec(choice)?;
-    if !choice.with_file.is_empty() {
-        let image = built_image(&mut spec).ok_or_else(|| Failure::usage("with-file: the harness does not build this lab's image; leave it out, and install your build on the machines"))?;
-        *image = image.with_own_builds(own_builds(&choice.with_file)?);
+    if !choice.with_file.is_empty() || checkout.is_some() {
+        let image = built_image(&mut spec)
+            .ok_or_else(|| without_image(checkout.map_or("with-file", |_| "source")))?;
+        let mut builds = own_builds(&choice.with_file)?;
+        builds.extend(checkout.map(|folder| OwnBuild {
+            path: crate::campaign::absolute(folder.as_ref()),
+            sha256: "unbuilt".to_owned(),
+        }));
+        *image = image.with_own_builds(builds);
     }
     Ok(spec)
+}
+
+pub(crate) fn without_image(option: &str) -> Failure {
+    Failure::usage(format!(
+        "{option}: the harness does not build this lab's image; leave it out, and install your build on the machines"
+    ))
 }
 
 pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
@@ -168,10 +182,37 @@ fn satisfies(up: &LabSpec, requested: &LabSpec) -> bool {
 
 /// The chosen lab, with this software added to the image if the harness builds one.
 pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabSpec, Failure> {
-    if let Some(kept) = software.and_then(|software| kept_lab_with(choice, software)) {
+    spec_with_checkout(choice, software, None)
+}
+
+/// As [`spec_with`], from the options of a run.
+pub(crate) fn spec_of_options(
+    values: &Values,
+    software: Option<&Software>,
+    in_pool: bool,
+) -> Result<LabSpec, Failure> {
+    let choice = LabChoice {
+        lab: values.text("lab").map(PathBuf::from),
+        provider: values.text("provider").map(str::to_owned),
+        nodes: values.count("nodes"),
+        suite: values.text("suite").map(str::to_owned),
+        with_file: crate::source::other_builds(values),
+        ignores_running: in_pool,
+    };
+    spec_with_checkout(&choice, software, values.text("source"))
+}
+
+fn spec_with_checkout(
+    choice: &LabChoice,
+    software: Option<&Software>,
+    checkout: Option<&str>,
+) -> Result<LabSpec, Failure> {
+    if checkout.is_none()
+        && let Some(kept) = software.and_then(|software| kept_lab_with(choice, software))
+    {
         return spec(kept, choice.nodes, None);
     }
-    let mut spec = chosen_spec(choice)?;
+    let mut spec = chosen_spec(choice, checkout)?;
     if let (Some(software), Some(image)) = (software, built_image(&mut spec)) {
         if let Some(suite) = other_suite(choice, image, software) {
             *image = image.on_suite(suite);
@@ -229,8 +270,8 @@ fn kept_lab_with(choice: &LabChoice, software: &Software) -> Option<LabSpec> {
 
 /// A user's file may have the name of a built-in system, and other packages.
 fn is_built_in(software: &Software) -> bool {
-    let mut all = catalog().iter();
-    all.any(|known| (known.name, known.packages) == (software.name, software.packages))
+    Software::named(software.name, catalog())
+        .is_ok_and(|known| (known.name, known.packages) == (software.name, software.packages))
 }
 
 /// Later commands read the lab's recipe without the system's file, so the recipe names its packages.
@@ -270,7 +311,7 @@ pub(crate) fn moved(image: &Recipe, suite: Suite, software: &Software) -> Result
 
 /// The chosen lab with the systems of `--with`, and no others, in its image.
 pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Failure> {
-    let mut spec = chosen_spec(choice)?;
+    let mut spec = chosen_spec(choice, None)?;
     if with.is_empty() {
         if let Some(image) = built_image(&mut spec) {
             complete_for(choice, image)?;

@@ -134,6 +134,21 @@ pub const COMMON: &[OptionSpec] = &[
         "Your own build to install in the image: a .deb file, or a folder to lay over its root; repeatable",
     ),
     OptionSpec::new(
+        "source",
+        Type::Path("DIR"),
+        "A checkout to build in a container and to test, with its uncommitted changes",
+    ),
+    OptionSpec::new(
+        "build-packages",
+        Type::List,
+        "Debian packages of the container that builds --source [default: as in its harness.yaml]",
+    ),
+    OptionSpec::new(
+        "build-command",
+        Type::Text("COMMAND"),
+        "Builds --source and installs it into $DESTDIR [default: as in its harness.yaml]",
+    ),
+    OptionSpec::new(
         "results",
         Type::Path("DIR"),
         "Folder that contains runs/, sweeps/ and campaigns/",
@@ -199,6 +214,7 @@ pub(crate) fn with_paths(
         _ if option == "nemesis" => Some(format!("@{}", replaced(value.strip_prefix('@')?))),
         _ if option == "system" && from_file::is_path(value) => Some(replaced(value)),
         _ if option == "scenario" && !value.contains(['.', '/']) => None,
+        _ if option == "source" && value == super::file::NO_FILE => None,
         Type::Paths(_) => Some(value.split(',').map(replaced).collect::<Vec<_>>().join(",")),
         Type::Path(_) | Type::File => Some(replaced(value)),
         _ => None,

@@ -174,6 +174,7 @@ fn failure_with_logs(error: &ConductError, folder: &RunFolder) -> Failure {
         message += &format!("; logs are in {}", results::display_path(&logs).display());
     }
     match error {
+        ConductError::OtherBuild(_) => Failure::usage(message),
         ConductError::Nemesis(refused) if refused.is_refusal() => Failure::usage(message),
         _ => Failure::harness(message),
     }

@@ -106,15 +106,9 @@ impl PreparedRun {
             ));
         };
         let system = self.config.system;
-        let mut versions = system.software.iter();
-        let version = versions.find(|it| {
-            it.name == name
-                || it
-                    .name
-                    .strip_prefix(system.name)
-                    .and_then(|it| it.strip_prefix('@'))
-                    == Some(name)
-        });
+        let version = system
+            .version(name)
+            .or_else(|| system.version(&format!("{}@{name}", system.name)));
         let plain = before.with_own_builds(Vec::new());
         let image = if let Ok(suite) = name.parse::<Suite>() {
             lab::moved(&plain, suite, software)?

@@ -8,7 +8,11 @@ use std::{
 use harness_core::rate::Rate;
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignRun, RunCounts, SignatureGroup, text::duration};
+use super::{
+    CampaignRun, RunCounts, SignatureGroup,
+    comparison::{Answer, Base, Comparison},
+    text::duration,
+};
 use crate::{number, text::shell_word};
 
 /// Points of one curve, at most.
@@ -89,6 +93,8 @@ pub struct Exploration {
     /// The timers among its options that the user did not give, which settings may vary.
     #[serde(default)]
     pub short_timers: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<Base>,
     #[serde(default)]
     pub omitted: OmittedEpisodes,
     #[serde(flatten)]
@@ -165,6 +171,8 @@ pub struct FindingSummary {
     pub rate: Rate,
     pub is_shrunk: bool,
     pub scenario: PathBuf,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<Comparison>,
 }
 
 impl Curve {
@@ -254,7 +262,26 @@ impl ExplorationResult {
 
 impl FindingSummary {
     pub fn status(&self) -> &'static str {
-        if self.is_known { "known" } else { "new" }
+        self.answer().map_or(self.tone(), Answer::words)
+    }
+
+    pub fn answer(&self) -> Option<Answer> {
+        self.comparison.map(|found| found.answer)
+    }
+
+    /// Whether the change may have caused it, and nothing else explains it.
+    pub(super) fn is_open(&self) -> bool {
+        self.answer() == Some(Answer::Undecided) && !self.is_known
+    }
+
+    /// Its class in the page's style.
+    pub(super) fn tone(&self) -> &'static str {
+        match self.answer() {
+            Some(Answer::Introduced) => "new",
+            None if !self.is_known => "new",
+            _ if self.is_open() => "unknown",
+            _ => "known",
+        }
     }
 
     /// When it was found, and what became of it.
@@ -268,6 +295,14 @@ impl FindingSummary {
             (.., true) => format!("reproduced in {}, and shrunk", self.rate),
             _ => format!("reproduced in {}; it may be smaller", self.rate),
         };
+        let known = if self.is_known {
+            "like a known defect; "
+        } else {
+            ""
+        };
+        let then = self
+            .comparison
+            .map_or(then, |found| format!("{known}{found}"));
         let by = if self.checker.is_empty() { "" } else { " by " };
         format!(
             "found after {} s{by}{}; {then}",

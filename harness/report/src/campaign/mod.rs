@@ -2,6 +2,7 @@
 //!
 //! [`CampaignSummary`] is computed once and stored as `campaign.json`; [`page`] and [`text`] only format it.
 
+pub mod comparison;
 pub mod exploration;
 pub mod page;
 mod summary;

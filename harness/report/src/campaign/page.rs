@@ -112,7 +112,7 @@ pub fn render_with(
         policy: crate::runs::policy_with(None, CSS),
         css: CSS,
         spent: duration(summary.spent_ms),
-        tone: match (summary.new_signatures(), summary.has_gaps()) {
+        tone: match (summary.alarms(), summary.has_gaps()) {
             (1.., _) => Verdict::Invalid,
             (_, true) => Verdict::Unknown,
             _ => Verdict::Valid,

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CampaignPlan, CampaignRun, CampaignState, FORMAT_VERSION, PastCampaign, PastSignature, Shard,
-    SignatureHistory, exploration::Exploration,
+    SignatureHistory,
+    comparison::{Answer, Base},
+    exploration::{Exploration, FindingSummary},
 };
 use crate::signature::Signature;
 
@@ -262,16 +264,34 @@ impl CampaignSummary {
             .count()
     }
 
+    pub(super) fn base(&self) -> Option<&Base> {
+        self.exploration.as_ref()?.base.as_ref()
+    }
+
+    pub(super) fn answered(&self, answer: Answer) -> usize {
+        self.findings()
+            .iter()
+            .filter(|finding| finding.answer() == Some(answer))
+            .count()
+    }
+
+    /// The new signatures, or with a base, the findings that the change introduced.
+    pub(super) fn alarms(&self) -> usize {
+        self.base()
+            .map_or(self.new_signatures(), |_| self.answered(Answer::Introduced))
+    }
+
     /// Whether a failure may have gone unnoticed. Runs that the budget left out are no gap.
     pub fn has_gaps(&self) -> bool {
         self.runs.iter().any(is_gap)
+            || self.findings().iter().any(FindingSummary::is_open)
             || (self.counts.judged() == 0
                 && (self.counts.planned > 0 || self.exploration.is_some()))
             || self.state == CampaignState::Unfinished
     }
 
     pub fn exit(&self, fail_on_known: bool) -> Exit {
-        if self.new_signatures() > 0 || (fail_on_known && self.counts.invalid > 0) {
+        if self.alarms() > 0 || (fail_on_known && self.counts.invalid > 0) {
             Exit::Invalid
         } else if self.counts.errors > self.counts.judged() {
             Exit::HarnessFailure

@@ -4,7 +4,7 @@ use harness_core::rate::Rate;
 
 use super::{
     CampaignRun, CampaignState, CampaignSummary, KnownAs, PastSignature, SignatureGroup,
-    exploration::FindingSummary,
+    comparison::Answer, exploration::FindingSummary,
 };
 use crate::{
     model::warning,
@@ -27,8 +27,16 @@ impl CampaignSummary {
         let new = self.new_signatures() as u64;
         match (new, self.signatures.len() as u64 - new) {
             _ if self.counts.judged() == 0 => "no run was judged".to_owned(),
-            (0, _) if self.mostly_unknown => "most runs are unknown or errors".to_owned(),
+            _ if self.alarms() == 0 && self.mostly_unknown => {
+                "most runs are unknown or errors".to_owned()
+            }
             (0, 0) => "no failure found".to_owned(),
+            _ if self.base().is_some() => format!(
+                "{} introduced by this change, {} also on the base, {} undecided",
+                self.answered(Answer::Introduced),
+                self.answered(Answer::AlsoOnBase),
+                self.answered(Answer::Undecided)
+            ),
             (0, known) => format!("nothing new, {}", counted(known, "known signature")),
             (new, known) => format!("{}, {known} known", counted(new, "new signature")),
         }
@@ -157,6 +165,11 @@ impl CampaignSummary {
             .map_or(&[], |it| &it.result.findings)
     }
 
+    pub(super) fn command_of(&self, finding: &FindingSummary) -> String {
+        let flags = self.base().map(|base| format!(" {}", base.flags));
+        finding.command() + &flags.unwrap_or_default()
+    }
+
     fn exploration_facts(&self) -> Vec<String> {
         let Some(exploration) = self
             .exploration
@@ -191,7 +204,16 @@ impl CampaignSummary {
     }
 
     pub(super) fn facts(&self) -> impl Iterator<Item = String> {
-        let own = [self.totals()].into_iter().chain(self.exploration_facts());
+        let compared = self.base().map(|base| {
+            format!(
+                "the change is {}, and its base {}",
+                base.change, base.commit
+            )
+        });
+        let own = compared
+            .into_iter()
+            .chain([self.totals()])
+            .chain(self.exploration_facts());
         own.chain(self.shortfall())
             .chain(self.comparison())
             .chain(self.warnings())
@@ -304,7 +326,7 @@ pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
         let details = [
             finding.episode.clone(),
             finding.history(),
-            finding.command(),
+            summary.command_of(finding),
         ];
         lines.extend(details.map(|it| format!("       {it}")));
     }
@@ -350,14 +372,23 @@ pub fn markdown(summary: &CampaignSummary) -> String {
         summary.headline()
     );
     text.extend(summary.facts().map(item));
-    for finding in summary.findings().iter().filter(|it| !it.is_known) {
+    let has_base = summary.base().is_some();
+    for finding in summary
+        .findings()
+        .iter()
+        .filter(|finding| has_base || !finding.is_known)
+    {
         let (id, words, episode) = (&finding.id, &finding.words, &finding.episode);
         text += &item(format!(
-            "new {id} {words}: {episode}; {}",
+            "{} {id} {words}: {episode}; {}",
+            finding.status(),
             finding.history()
         ));
+        if finding.answer() == Some(Answer::Introduced) {
+            text += &format!("\n      {}\n\n", one_line(&summary.command_of(finding)));
+        }
     }
-    if !summary.signatures.is_empty() {
+    if !summary.signatures.is_empty() && !has_base {
         text += "\n| status | signature | failure | runs (95 % interval) | before |\n| --- | --- | --- | --- | --- |\n";
         for group in &summary.signatures {
             let status = match &group.known {
@@ -403,7 +434,31 @@ pub fn markdown(summary: &CampaignSummary) -> String {
 pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
     let data = |text: &str| one_line(text).replace('%', "%25");
     let mut lines = Vec::new();
-    for group in &summary.signatures {
+    for finding in summary.findings() {
+        let level = match finding.answer() {
+            None => continue,
+            Some(Answer::Introduced) => "error",
+            _ if finding.is_open() => "warning",
+            _ => "notice",
+        };
+        let text = [
+            finding.words.clone(),
+            finding.history(),
+            summary.command_of(finding),
+        ]
+        .map(|line| data(&line));
+        lines.push(format!(
+            "::{level} title={} {}::{}",
+            finding.status(),
+            data(&finding.id),
+            text.join("%0A")
+        ));
+    }
+    for group in summary
+        .signatures
+        .iter()
+        .filter(|_| summary.base().is_none())
+    {
         lines.push(format!(
             "::{} title={} signature {}::{}%0A{}",
             if group.known.is_some() {

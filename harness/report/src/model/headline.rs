@@ -151,7 +151,11 @@ pub(crate) fn own_version<'a>(
 /// The system's name with its version.
 pub(crate) fn system_line(meta: &Meta) -> String {
     let name = text::clip(&meta.system, 60);
-    let own = own_version(&meta.system, &meta.system_versions);
+    // A checkout replaces files of the package, whose version would mislead.
+    let own = meta
+        .system_versions
+        .get("source")
+        .or(own_version(&meta.system, &meta.system_versions));
     match own {
         Some(version) => format!("{name} {}", text::clip(version, 80)),
         None => name,

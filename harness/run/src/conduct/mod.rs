@@ -71,6 +71,7 @@ mod procedures;
 mod raft;
 mod settle;
 mod skip;
+mod source;
 mod steps;
 
 pub use point::{PointSetup, SettleOutcome};
@@ -149,6 +150,8 @@ pub enum ConductError {
     Membership(String),
     #[error(transparent)]
     Interpreter(#[from] InterpreterError),
+    #[error("source: the nodes do not run your build: {0}")]
+    OtherBuild(String),
     /// A part of the harness panicked.
     #[error("a task of the harness panicked: {0}")]
     Panicked(String),
@@ -385,6 +388,9 @@ impl<'a> ActiveRun<'a> {
 
     /// Runs the load and heal phases on a formed cluster.
     async fn load_and_heal(&mut self) -> Result<(Recorder, HealReport), ConductError> {
+        if !self.load_forms() {
+            self.prove_source().await?;
+        }
         self.provide_releases().await?;
         if self.setup.records_coverage {
             let (programs, setup) = (Arc::new(Programs::default()), &mut self.setup);
@@ -414,6 +420,9 @@ impl<'a> ActiveRun<'a> {
             None => HealReport::default(),
         };
         self.meta.lab_dirty = heal.lab_is_dirty();
+        if self.load_forms() {
+            self.prove_source().await?;
+        }
         Ok((recorder, heal))
     }
 

@@ -185,9 +185,11 @@ fn daemon_options(values: &mut Values) -> Result<DaemonOptions, OptionError> {
 }
 
 fn configured(options: MicroclusterOptions) -> Configured {
-    let mut releases = DESCRIPTOR.software.iter();
     Configured {
-        software: releases.find(|release| Some(release.name) == options.release.as_deref()),
+        software: options
+            .release
+            .as_deref()
+            .and_then(|name| DESCRIPTOR.version(name)),
         stored: json!({ "microcluster": options }),
         make: Arc::new(move |nodes, _| Arc::new(Microcluster::on(nodes, options.clone()))),
     }

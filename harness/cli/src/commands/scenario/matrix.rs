@@ -15,7 +15,13 @@ use crate::{args::scenario::MatrixArgs, terminal};
 pub fn matrix(args: &MatrixArgs, as_json: bool) -> Result<Exit, Failure> {
     let options = args.tries.options();
     let mut rows = matrix::rows(find_all(&args.scenarios)?, &options.results)?;
-    let cells = matrix::requested_cells(&rows, &options)?;
+    let mut cells = matrix::requested_cells_of(&rows, &options, args.tries.source.as_deref())?;
+    for (_, cell) in cells
+        .iter_mut()
+        .filter(|_| args.repeat.is_some() && !args.tries.dry_run)
+    {
+        cell.build(None)?;
+    }
     let missing = matrix::missing_tries(&rows, &cells, args.repeat.unwrap_or_default() as usize);
     if args.tries.dry_run {
         print_missing(&missing, as_json);

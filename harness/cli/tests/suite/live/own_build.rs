@@ -1,4 +1,4 @@
-//! `--with-file`: a user's package and folder reach the nodes, and only those of the run that asked.
+//! `--with-file` and `--source`: a user's builds reach the nodes, and only those of the run that asked.
 
 use std::process::Command;
 
@@ -60,4 +60,62 @@ fn own_builds_are_installed_recorded_and_not_inherited() {
     let plain = run(&["--down"]);
     assert!(!plain["nodes"].to_string().contains("own build"));
     lab(&["image", "remove", own["image_hash"].as_str().unwrap()]);
+}
+
+/// Our program is a script that starts the real daemon. `runs` counts the builds in one copy of the checkout.
+const CHECKOUT: &str = r#"
+mkdir 'my db'; cd 'my db'
+printf '#!/bin/sh\n/usr/bin/dqlite-demo "$@"\n' >daemon
+cat >make <<'END'
+echo >>runs
+install -D /bin/true $DESTDIR/usr/local/bin/idle
+install daemon $DESTDIR/usr/local/bin/dqlite-demo
+END
+echo 'build-command: . ./make' >harness.yaml
+git init; git add .; git -c user.name=t -c user.email=t@t commit -m .
+"#;
+
+#[test]
+fn a_checkout_is_built_apart_and_must_be_what_the_nodes_run() {
+    let folder = Folder::new();
+    let sh = |script: &str| {
+        let output = Command::new("sh")
+            .args(["-ec", script])
+            .current_dir(folder.path())
+            .output()
+            .unwrap();
+        expect_code(&output, 0);
+        stdout(&output)
+    };
+    let source = format!("--source={}/my db", folder.path().display());
+    let run = |flag, code| {
+        let output = run(
+            &folder,
+            &[
+                &source,
+                "--nodes=1",
+                "--workload=set",
+                "--time-limit=1",
+                flag,
+            ],
+        );
+        expect_code(&output, code);
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    sh(CHECKOUT);
+    run("--down", 0);
+    let (meta, commit) = (
+        folder.json("meta.json"),
+        sh("cd my*; git rev-parse HEAD; git status --short"),
+    );
+    assert_eq!(meta["system_versions"]["source"], commit.trim());
+    let proof = meta["environment"]["source in use"].to_string();
+    assert!(proof.contains(&sh("sha256sum my*/daemon")[..64]), "{proof}");
+
+    sh("cd my*; sed -i /daemon/d make; touch -d 2001-01-01 make");
+    assert!(run("--down", 254).contains("no process uses /usr/local/bin/idle"));
+
+    sh("cd my*; echo 'echo build $(wc -l <runs) by $(id -un); false' >>make");
+    assert!(run("--down", 254).contains("build 3 by nobody"));
+    run("--bisect", 125);
 }

@@ -1,0 +1,244 @@
+//! A Go program with another version of a module: a published one, or a checkout.
+//!
+//! The program's library is the first module that its `go.mod` requires. That file is then written anew without its
+//! indirect requirements, so that the chosen version decides them.
+
+use std::{
+    fs,
+    path::Path,
+    sync::{Mutex, PoisonError},
+};
+
+use serde_json::Value;
+
+use super::{
+    Catalog, GoProgram, ImageError, Software, Suite,
+    go::{self, BUILD_FLAGS, CGO_VARIABLES},
+    source::SourceError,
+};
+use crate::{host::HostError, state};
+
+/// Among a program's files: the published version of its library.
+const VERSION_FILE: &str = "library-version";
+/// Where the checkout is, seen from the program, in the container and outside it.
+const CHECKOUT: &str = "../src";
+
+struct Requirement {
+    module: &'static str,
+    version: &'static str,
+    is_direct: bool,
+}
+
+fn without_major(module: &str) -> &str {
+    let split = module
+        .rsplit_once("/v")
+        .filter(|(_, major)| major.parse::<u32>().is_ok());
+    split.map_or(module, |(stem, _)| stem)
+}
+
+fn numbers(version: &str) -> Vec<u32> {
+    let parts = version
+        .trim_start_matches(char::is_alphabetic)
+        .split(['.', '-']);
+    parts.map_while(|part| part.parse().ok()).collect()
+}
+
+impl Software {
+    /// The suite in which its program is built with this Go module. Of two major versions, the first is in use.
+    pub fn suite_with(&self, module: &str) -> Option<Suite> {
+        let program = self.program.as_ref()?;
+        self.packages.iter().map(|(suite, _)| *suite).find(|suite| {
+            let mut modules = program.requirements(*suite).map(|required| required.module);
+            modules.find(|other| without_major(other) == without_major(module)) == Some(module)
+        })
+    }
+
+    /// `NAME@vX.Y.Z`: the program of the first entry of that name and major version, with this version of its library.
+    pub(super) fn published(name: &str, catalog: Catalog) -> Option<&'static Self> {
+        static MADE: Mutex<Vec<&Software>> = Mutex::new(Vec::new());
+        let mut made = MADE.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(software) = made.iter().find(|software| software.name == name) {
+            return Some(software);
+        }
+        let (system, version) = name.rsplit_once("@v")?;
+        let is_plain = version
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || ".-".contains(letter));
+        let wanted = Some(numbers(version)).filter(|numbers| is_plain && numbers.len() >= 3)?;
+        let mut named = catalog
+            .iter()
+            .filter(|software| software.name.split("@v").next() == Some(system));
+        let (program, packages) = named.find_map(|software| {
+            let program = software.program.as_ref()?;
+            let packages = software.packages.iter().find(|(suite, _)| {
+                program
+                    .requirements(*suite)
+                    .next()
+                    .is_some_and(|library| numbers(library.version).first() == wanted.first())
+            });
+            Some((program, packages?))
+        })?;
+        let file = (VERSION_FILE, &*format!("v{version}").leak());
+        made.push(Box::leak(Box::new(Self {
+            name: name.to_owned().leak(),
+            packages: std::slice::from_ref(packages),
+            for_own_build: &[],
+            program: Some(GoProgram {
+                files: [program.files, &[file]].concat().leak(),
+                ..*program
+            }),
+        })));
+        made.last().copied()
+    }
+}
+
+impl GoProgram {
+    fn file(&self, name: &str) -> Option<&'static str> {
+        self.files
+            .iter()
+            .find(|(own, _)| *own == name)
+            .map(|(_, text)| *text)
+    }
+
+    fn requirements(&self, suite: Suite) -> impl Iterator<Item = Requirement> {
+        let go_mod = self
+            .file(&format!("{suite}/go.mod"))
+            .or(self.file("go.mod"));
+        go_mod.unwrap_or_default().lines().filter_map(|line| {
+            let mut words = line.trim_start_matches("require").split_whitespace();
+            let (module, version) = (words.next()?, words.next()?);
+            (module.contains('.') && version.starts_with('v')).then(|| Requirement {
+                module,
+                version,
+                is_direct: words.next().is_none(),
+            })
+        })
+    }
+
+    /// Writes `go.mod` for the program in `folder` and downloads its modules, which runs none of their code.
+    /// Returns the `go` that can build them: the pinned one, unless they need a later one.
+    fn resolve(
+        &self,
+        folder: &Path,
+        suite: Suite,
+        replaced: Option<&str>,
+    ) -> Result<std::path::PathBuf, ImageError> {
+        let pinned = go::download_toolchain(self.toolchain)?;
+        let json = |arguments: &[&str]| {
+            let text = go::run(&pinned, Path::new("/"), &[], arguments);
+            text.map(|text| serde_json::from_str::<Value>(&text).unwrap_or_default())
+        };
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let (mut needed, mut lines) = (numbers(self.toolchain), String::new());
+        let mut published = self.file(VERSION_FILE);
+        for Requirement {
+            module,
+            mut version,
+            ..
+        } in self
+            .requirements(suite)
+            .filter(|required| required.is_direct)
+        {
+            if let Some(chosen) = published.take() {
+                version = chosen;
+                let listed = json(&["list", "-m", "-json", &format!("{module}@{version}")])?;
+                needed = needed.max(numbers(&text(&listed["GoVersion"])));
+            }
+            lines += &format!("require {module} {version}\n");
+        }
+        if let Some(module) = replaced {
+            let checkout = folder.join(CHECKOUT);
+            let own = json(&[
+                "mod",
+                "edit",
+                "-json",
+                &checkout.join("go.mod").to_string_lossy(),
+            ])?;
+            needed = needed.max(numbers(&text(&own["Go"])));
+            lines += &format!("replace {module} => {CHECKOUT}\n");
+            // Go follows only those of the main module.
+            for replacement in own["Replace"].as_array().into_iter().flatten() {
+                let [old, new] = ["Old", "New"].map(|side| {
+                    let path = text(&replacement[side]["Path"]);
+                    let path = if path.starts_with('.') {
+                        format!("{CHECKOUT}/{path}")
+                    } else {
+                        path
+                    };
+                    format!("{path:?} {}", text(&replacement[side]["Version"]))
+                });
+                lines += &format!("replace {old} => {new}\n");
+            }
+            let sums = [folder, &checkout].map(|folder| folder.join("go.sum"));
+            let own_sums = sums
+                .iter()
+                .filter(|file| !file.is_symlink())
+                .flat_map(fs::read);
+            state::write_atomic(&sums[0], 0o644, &Vec::from_iter(own_sums).concat())?;
+        }
+        needed.resize(3, 0);
+        let version = format!("{}.{}.{}", needed[0], needed[1], needed[2]);
+        let go_mod = format!("module {}\ngo {version}\n{lines}", self.name);
+        state::write_atomic(&folder.join("go.mod"), 0o644, go_mod.as_bytes())?;
+        let go = go::download_toolchain(&format!("go{version}"))?;
+        let list = [
+            "list",
+            "-mod=mod",
+            "-buildvcs=false",
+            "-deps",
+            "-tags",
+            self.tags,
+        ];
+        go::run(&go, folder, &CGO_VARIABLES.map(str::to_owned), &list)?;
+        Ok(go)
+    }
+
+    /// Builds it into the image at `rootfs`, which must be absolute.
+    pub(super) fn install(&self, rootfs: &Path, suite: Suite) -> Result<(), ImageError> {
+        let folder = rootfs.join("usr/local/src").join(self.name);
+        self.write_source(&folder, suite)?;
+        let Some(version) = self.file(VERSION_FILE) else {
+            return Ok(self.build(&go::download_toolchain(self.toolchain)?, &folder, rootfs)?);
+        };
+        let built = self
+            .resolve(&folder, suite, None)
+            .and_then(|go| Ok(self.build(&go, &folder, rootfs)?));
+        built.map_err(|error| match error {
+            ImageError::Tool(source @ HostError::Failed { .. }) => ImageError::Version {
+                program: self.name,
+                version,
+                source,
+            },
+            other => other,
+        })
+    }
+
+    /// Makes `folder` the program with a checkout as this module. Returns the command that builds it in the
+    /// container, and the folder that must be `/modules` there.
+    pub(super) fn prepare_for_checkout(
+        &self,
+        folder: &Path,
+        suite: Suite,
+        module: &str,
+    ) -> Result<(String, String), SourceError> {
+        self.write_source(folder, suite)?;
+        let go = self
+            .resolve(folder, suite, Some(module))
+            .map_err(|error| match error {
+                ImageError::Tool(HostError::Failed { detail, .. }) => SourceError::Failed(detail),
+                other => other.into(),
+            })?;
+        let modules = go::run(&go, folder, &[], &["env", "GOMODCACHE"])?
+            .trim()
+            .to_owned();
+        let command = format!(
+            "cd /program; GOMODCACHE=/modules GOPROXY=off GOTOOLCHAIN=local GOGC=400 {} /modules/{} build {} -tags={} -o /out/usr/local/bin/{}",
+            CGO_VARIABLES.join(" "),
+            go.strip_prefix(&modules).unwrap_or(&go).display(),
+            BUILD_FLAGS.join(" "),
+            self.tags,
+            self.name
+        );
+        Ok((command, modules))
+    }
+}
