@@ -87,6 +87,54 @@ reproduced: [checker: crashes]
     assert_eq!(options["not_running_at_end"], serde_json::json!(["n3"]));
 }
 
+/// Returns the backtrace of n2, after SIGABRT to the thread whose id the shell word gives.
+fn abort_thread(thread: &str) -> String {
+    let text = format!("title: n2 aborts
+options: {{nodes: 3, workload: set, rate: 5, restarts: 0}}
+steps:
+  - shell: read -r pid _ </srv/harness/dqlite/pid; kill -ABRT {thread}; while [ -e /proc/$pid ]; do sleep 0.1; done
+    via: n2
+  - wait: 3s
+skip: [recover, final-reads]
+reproduced: [checker: crashes]");
+    let folder = Folder::new();
+    expect_code(&run_scenario(&folder, &text, &[]), 1);
+    for (archive, file) in [("n1/data", "info.yaml"), ("n2/crash", "bin/dqlite-demo")] {
+        let path = folder.latest().join(format!("node-files/{archive}.tar.gz"));
+        let listed = std::process::Command::new("tar")
+            .arg("-tf")
+            .arg(path)
+            .output()
+            .unwrap();
+        assert!(stdout(&listed).contains(file), "{listed:?}");
+    }
+    fs::read_to_string(folder.latest().join("backtraces/n2.txt")).unwrap()
+}
+
+#[test]
+fn a_crash_leaves_data_program_and_backtrace() {
+    assert!(abort_thread("$pid").contains("SIGABRT"));
+}
+
+#[test]
+#[ignore = "needs --full, an idle machine"]
+fn the_backtrace_of_a_core_goes_past_the_signal_handler_of_go() {
+    // dqlite's thread is the one that waits for up to 1,024 events.
+    let backtrace = abort_thread(
+        "$(until grep -l '^[0-9]* [^ ]* [^ ]* 0x400 ' /proc/$pid/task/*/syscall; do true; done | cut -d/ -f5)",
+    );
+    assert!(backtrace.contains(" in uv_run "), "{backtrace}");
+}
+
+#[test]
+#[ignore = "needs --full"]
+fn a_valid_run_through_the_go_driver_keeps_no_node_files() {
+    let folder = Folder::new();
+    let options = "--system=dqlite@app --suite=forky --go-driver --auto-recovery=false --nodes=3 --workload=append --time-limit=3";
+    expect_code(&run(&folder, &Vec::from_iter(options.split(' '))), 0);
+    assert!(!folder.latest().join("node-files").exists());
+}
+
 #[test]
 fn without_the_ledger_a_kill_is_no_crash() {
     let folder = Folder::new();
