@@ -234,11 +234,21 @@ impl Symbols {
         let from = self
             .functions
             .partition_point(|function| function.name.as_str() < wanted);
-        let named: Vec<&Function> = self.functions[from..]
+        let mut named: Vec<&Function> = self.functions[from..]
             .iter()
             .take_while(|function| function.name == wanted)
             .filter(|function| address.is_none_or(|address| function.address == address))
             .collect();
+        if named.is_empty()
+            && let Ok(major) = Regex::new(r"/v[0-9]+([/.])")
+        {
+            // Debian builds Go programs without the major version in a module's path, and a checkout has it.
+            named.extend(
+                self.functions
+                    .iter()
+                    .filter(|function| major.replace(&function.name, "$1") == name),
+            );
+        }
         match named.as_slice() {
             [one] => Ok(one),
             [] => Err(self.not_found(name, wanted)),

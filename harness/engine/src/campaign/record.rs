@@ -203,7 +203,10 @@ fn with_original_files(
 
 #[cfg(test)]
 mod tests {
+    use harness_core::rate::Rate;
     use harness_report::campaign::{
+        CampaignState,
+        comparison::{Base, Comparison},
         exploration::{Exploration, FindingSummary},
         text,
     };
@@ -259,7 +262,7 @@ mod tests {
             found_ms: 0,
             checker: String::new(),
             episode: String::new(),
-            rate: harness_core::rate::Rate { seen: 0, tries: 0 },
+            rate: Rate { seen: 0, tries: 0 },
             is_shrunk: false,
             comparison: None,
             scenario: PathBuf::new(),
@@ -278,5 +281,23 @@ mod tests {
         }
         assert_eq!((summary.counts.valid, summary.counts.invalid), (30, 30));
         assert_eq!(summary.signatures[0].frequency(), "30 of 60 (38–62 %)");
+
+        // With a base, the answer decides, although the signature is new.
+        let mut summary = summary;
+        for (on_change, on_base, exit) in [
+            (5, 0, Exit::Invalid),
+            (1, 0, Exit::Unknown),
+            (5, 1, Exit::Valid),
+        ] {
+            let [change, base] = [on_change, on_base].map(|seen| Rate { seen, tries: 5 });
+            let exploration = summary.exploration.as_mut().unwrap();
+            exploration.base = Some(Base::default());
+            exploration.result.findings[0].comparison =
+                Some(Comparison::of_finding(change, base, false));
+            summary.state = CampaignState::Complete;
+            assert_eq!(summary.exit(false), exit);
+            let has_error = text::annotations(&summary).concat().contains("::error");
+            assert_eq!(has_error, exit == Exit::Invalid);
+        }
     }
 }

@@ -13,7 +13,7 @@ const LEVEL: f64 = 0.01;
 const LEVEL_IF_OLD: f64 = 0.002;
 
 /// What a checkout is compared with.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Base {
     pub commit: String,

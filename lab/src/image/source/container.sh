@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Runs a build in new namespaces: on a read-only image, without privileges, and with the controller's network.
 # Arguments: the workspace, the image, a folder to show as /modules or nothing, the user's id, the command.
+set -e
 cd "$1"
 umask 022
 mkdir -p root points/src points/program points/out points/cache points/modules points/etc/ssl/certs

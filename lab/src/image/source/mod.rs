@@ -304,7 +304,11 @@ fn compile(work: &Path, method: &BuildMethod<'_>, builder: &Image) -> Result<(),
 
 /// The end of a build's output, after its first error if parallel jobs have pushed that out.
 fn last_lines(log: &str) -> String {
-    let lines = Vec::from_iter(log.lines());
+    // Some projects turn the compiler's colours on for any output.
+    let mut parts = log.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    plain.extend(parts.filter_map(|part| Some(part.split_once(char::is_alphabetic)?.1)));
+    let lines = Vec::from_iter(plain.lines());
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(20));
     let error = earlier.iter().find(|line| line.contains(" error: "));
     Vec::from_iter(

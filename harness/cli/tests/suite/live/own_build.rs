@@ -115,7 +115,7 @@ fn a_checkout_is_built_apart_and_must_be_what_the_nodes_run() {
     sh("cd my*; sed -i /daemon/d make; touch -d 2001-01-01 make");
     assert!(run("--down", 254).contains("no process uses /usr/local/bin/idle"));
 
-    sh("cd my*; echo 'echo build $(wc -l <runs) by $(id -un); false' >>make");
+    sh("cd my*; echo 'echo \x1b[1mbuild\x1b[m $(wc -l <runs) by $(id -un); false' >>make");
     assert!(run("--down", 254).contains("build 3 by nobody"));
     run("--bisect", 125);
 }
