@@ -142,7 +142,9 @@ impl GoProgram {
             if let Some(chosen) = published.take() {
                 version = chosen;
                 let listed = json(&["list", "-m", "-json", &format!("{module}@{version}")])?;
-                needed = needed.max(numbers(&text(&listed["GoVersion"])));
+                // The list leaves out a version of Go that is later than its own.
+                let own = json(&["mod", "edit", "-json", &text(&listed["GoMod"])])?;
+                needed = needed.max(numbers(&text(&own["Go"])));
             }
             lines += &format!("require {module} {version}\n");
         }
