@@ -12,7 +12,7 @@ use harness_core::{
 
 use super::{
     FolderState, Rule, Violation,
-    epoch::{Epoch, is_majority, voters},
+    epoch::{Epoch, is_majority, show_each_configuration, voters},
     excuses::Change,
 };
 use crate::words;
@@ -234,6 +234,7 @@ pub(super) fn by_minority<'a>(epoch: &Epoch<'a>, write: &'a Operation) -> Option
         let states = around(node).unwrap_or(epoch.logs_of(node));
         let is_unknown = states.iter().all(|state| state.start_ns < until_ns);
         if is_unknown
+            || !show_each_configuration(states)
             || states
                 .iter()
                 .flat_map(|state| &state.configurations)

@@ -10,7 +10,7 @@ use harness_core::view::{Member, View};
 use super::{
     FolderState, Rule, Violation,
     commits::{Commit, Proof},
-    epoch::{Epoch, is_majority, voters},
+    epoch::{Epoch, is_majority, show_each_configuration, voters},
 };
 
 pub(super) struct Election<'a> {
@@ -141,7 +141,9 @@ fn defeat<'a>(
         .logs_of(node)
         .iter()
         .rfind(|state| state.term < term && state.end_ns <= end_ns)?;
-    let states = epoch.around(node, before.end_ns, end_ns)?;
+    let states = epoch
+        .around(node, before.end_ns, end_ns)
+        .filter(|states| show_each_configuration(states))?;
     let own = states.iter().flat_map(|state| &state.configurations);
     let oldest = committed.map_or(0, FolderState::configuration_index);
     // A snapshot may have a configuration under an earlier index.

@@ -36,6 +36,16 @@ pub(super) fn is_majority(members: &[Member], counts: &dyn Fn(&Member) -> bool) 
     2 * voters(members).filter(|voter| counts(voter)).count() > voters(members).count()
 }
 
+/// Whether successive states show each configuration that their node had. One can pass unseen in entries that a
+/// snapshot replaced between two reads, or that only an excused read had as new.
+pub(super) fn show_each_configuration(states: &[&FolderState]) -> bool {
+    states.windows(2).all(|pair| {
+        let first_new = pair[1].new_entries().next();
+        pair[0].configurations.last() == pair[1].configurations.last()
+            || first_new.is_some_and(|(index, _)| index - 1 <= pair[0].last_index())
+    })
+}
+
 pub(super) fn overlaps(fault: &FaultRecord, from_ns: u64, until_ns: u64) -> bool {
     fault.intended_ns <= until_ns && fault.healed_ns.is_none_or(|ns| from_ns <= ns)
 }

@@ -16,10 +16,11 @@ use crate::selftest::family::{Bug, ExpectedKinds, Family, Judge, SimulatedRun};
 
 const TICK_NS: u64 = 50_000_000;
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-const BUGS: [(&str, ExpectedKinds); 16] = [
+const BUGS: [(&str, ExpectedKinds); 17] = [
     ("commit-alone", &["minority-commit"]),
     ("ack-before-store", &["minority-commit"]),
     ("elected-alone", &["minority-election"]),
+    ("elected-alone-after-change", &["minority-election"]),
     ("second-vote", &["vote-forgotten"]),
     ("no-truncation", &["logs-differ"]),
     ("lasting-flaw", &["malformed-log"]),
@@ -42,6 +43,10 @@ struct Cluster {
     states: [FolderState; 3],
     /// Term and digest of each entry.
     logs: [Vec<(u64, u32)>; 3],
+    /// The index of the configuration, after the first.
+    changed_at: u64,
+    /// How many entries each read leaves out as not new.
+    unseen: usize,
     lines: String,
     events: Vec<Event>,
     faults: Vec<FaultRecord>,
@@ -73,8 +78,12 @@ impl Cluster {
                     .zip(log)
                     .map(|(index, (term, _))| (index..=index, *term))
                     .collect(),
-                digests: log.iter().map(|(_, digest)| *digest).collect(),
-                configurations: vec![(1, members())],
+                digests: log
+                    .iter()
+                    .skip(self.unseen)
+                    .map(|(_, digest)| *digest)
+                    .collect(),
+                configurations: vec![(self.changed_at.max(1), members())],
                 ..self.states[node].clone()
             };
             self.lines += &format!("{}\n", json!(RaftLine::Folder(state)));
@@ -225,6 +234,18 @@ impl Cluster {
         self.briefly(c, self.pick("loss-after-rejoin", 1, 0), shorten);
     }
 
+    /// Entries that no read has may have made the winner the only voter for a while.
+    fn elect_between_changes(&mut self, [a, ..]: [usize; 3]) {
+        for node in 0..3 {
+            self.logs[node].extend([(5, 1), (5, 2), (6, 3), (6, 4)]);
+            (self.states[node].term, self.states[node].vote) = (6, Some(node as u64));
+        }
+        self.changed_at = self.logs[a].len() as u64;
+        self.unseen = self.pick("elected-alone-after-change", 0, self.logs[a].len() - 1);
+        self.read(2);
+        self.unseen = 0;
+    }
+
     /// Figure 8 of the paper: an entry on a majority may be replaced, unless it was committed.
     fn replace_entry(&mut self, [a, b, c]: [usize; 3]) {
         self.write(
@@ -275,7 +296,9 @@ fn simulate(seed: u64, bug: &'static str) -> Option<SimulatedRun> {
     cluster.change_leader(nodes);
     cluster.harm(nodes);
     cluster.replace_entry(nodes);
+    cluster.elect_between_changes(nodes);
     cluster.operation("readdress", 0, EventType::Ok, &|this| {
+        this.changed_at = 0;
         this.logs = [0, 1, 2].map(|digest| vec![(1, digest)]);
     });
     (0..2).for_each(|_| cluster.write(&nodes, EventType::Ok));
