@@ -54,7 +54,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        system: [dqlite@app, incus, microcluster]
+        system: [dqlite@app, incus, microcluster@v3.1.0]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
@@ -65,7 +65,7 @@ jobs:
           path: results/nightly/carried
           key: kept-${{ matrix.system }}-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: kept-${{ matrix.system }}-
-      - run: ./.github/nightly/explore ${{ matrix.system }}
+      - run: ./.github/nightly/explore ${{ matrix.system }} --suite forky
       - if: always()
         uses: actions/cache/save@v4
         with:

@@ -3,7 +3,8 @@ budget: { time: 90m }
 seeds: 3
 known: known.yaml
 options:
-  suite: [bookworm, trixie]
+  # The newest releases. Debian's newest LXD is in trixie.
+  suite: forky
   time-limit: 60s
 matrix:
   # Failures that are known to come. If one is not seen again, it was fixed or the harness has gone blind.
@@ -18,7 +19,7 @@ matrix:
       - { suite: trixie, nemesis: "kill:subject@join/fn=github.com/canonical/lxd/lxd/cluster.Join" }
 
   # A rolling upgrade.
-  - { system: dqlite, suite: bookworm, upgrade-to: trixie, nemesis: partition, priority: 1, seeds: 1 }
+  - { system: dqlite, suite: trixie, upgrade-to: forky, nemesis: partition, priority: 1, seeds: 1 }
 
   # Blocks take turns, and each of the four shards makes every fourth run. With five blocks of at least four
   # configurations, a shard reaches all of them in its first five runs.
@@ -28,10 +29,16 @@ matrix:
     nodes: [5, 7]
 
   - system: dqlite
-    workload: [bank, register, append]
-    nemesis: [partition, "kill:minority"]
+    workload: [set, bank, register, append]
+    interval: 4s
+    # A leader that is cut off, and a power cut of all nodes, show most bugs of commit, truncation and durability.
+    settings:
+      - { nemesis: "partition:leader" }
+      - { nemesis: "lose-writes:all", data-layer: true }
+      - { system: dqlite@app, nemesis: [partition, kill], network-latency: 70ms, voters: 5, snapshot-threshold: 64, snapshot-trailing: 64 }
 
   - system: lxd
+    suite: trixie
     workload: membership
     nemesis: [partition, "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
     # Defaults never enter some paths of recovery, such as replacing a voter without a stand-by.
@@ -41,16 +48,11 @@ matrix:
       - { max-voters: 5, nodes: 7, initial: 5 }
 
   - system: incus
-    suite: trixie
     workload: membership
     nemesis: [partition, "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
     settings: [{}, { max-standby: 0 }]
 
-  - system: microcluster
-    suite: trixie
+  - system: microcluster@v3.1.0
     workload: membership
     rate: 3
     nemesis: [partition, "kill:leader", "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
-exclude:
-  # The largest labs run on one suite only.
-  - { suite: bookworm, nodes: 7 }

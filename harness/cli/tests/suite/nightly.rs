@@ -236,7 +236,7 @@ fn the_shipped_campaigns_are_valid_on_the_nightly_lab() {
     });
     // The nightly must include the two main use cases.
     for wanted in [
-        "dqlite · bookworm · membership · partition",
+        "dqlite · forky · membership · partition",
         "lxd · trixie · membership · kill:subject@join+0ms..1200ms",
     ] {
         assert!(plans[1].contains(wanted), "{wanted} in {}", plans[1]);
@@ -244,7 +244,7 @@ fn the_shipped_campaigns_are_valid_on_the_nightly_lab() {
     // A shard that its budget cuts short still reaches every system.
     for shard in 0..4 {
         let first: Vec<_> = plans[1].lines().skip(shard).step_by(4).take(6).collect();
-        for system in ["  dqlite ·", "  lxd ·", "  incus ·", "  microcluster ·"] {
+        for system in ["  dqlite ·", "  lxd ·", "  incus ·", "  microcluster@"] {
             assert!(first.iter().any(|run| run.contains(system)), "{first:#?}");
         }
     }
