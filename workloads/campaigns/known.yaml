@@ -180,14 +180,25 @@ known:
     ids: { 8e2dc40a: "dqlite raft-rules: unlogged-configuration" }
     version: libraft2 0.15
     needs: { fault: [kill, stop, restart] }
-  - title: An entry of an earlier term is committed, and then overwritten
+  - title: &figure8 An entry of an earlier term is committed, and then overwritten
     link: https://github.com/canonical/raft/issues/220
     ids: { "7ef0a642": "dqlite raft-rules: committed-entry-lost, committed in a later term" }
     version: libraft2 0.15
-  - title: A candidate that has not stored the newest configuration is elected by a minority
+  - title: &outdated A candidate that has not stored the newest configuration is elected by a minority
     link: https://github.com/canonical/raft/issues/386
     ids: { "7cc6524e": "dqlite raft-rules: minority-election, with an outdated configuration" }
     version: libraft2 0.15
+  - title: &unapplied A candidate stores entries without applying their configurations
+    ids: { 8e2dc40a: "dqlite raft-rules: unlogged-configuration" }
+    version: libraft2 0.15
+    needs: { fault: stall-io }
+  - title: *unapplied
+    ids: &split
+      bddf46f6: "dqlite raft-rules: minority-election"
+      b8c3824f: "dqlite set-full: lost"
+    needs: *around
+  - { title: *outdated, ids: *split, needs: *around }
+  - { title: *figure8, words: "set-full: lost", needs: *around }
   - title: &unready A joiner that misses that it was added never becomes ready
     words: member left in raft after a join
     system: dqlite

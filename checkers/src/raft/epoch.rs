@@ -200,7 +200,14 @@ impl<'a> Epoch<'a> {
             return false;
         };
         let next = later.iter().find(|state| state.snapshot != old.snapshot);
+        // When a stall ends, the snapshot that it held back and the next can both be written between two reads.
+        let was_stalled = self.input.faults.iter().any(|fault| {
+            fault.kind == "stall-io"
+                && fault.nodes.contains(&old.node)
+                && overlaps(fault, old.start_ns, later[0].end_ns)
+        });
         old.is_writing_snapshot
+            || was_stalled && later[0].snapshot != old.snapshot
             || next.map_or(later[0].is_writing_snapshot, |next| next.snapshot.1 < term)
     }
 }

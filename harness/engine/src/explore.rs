@@ -146,7 +146,7 @@ pub fn default_jobs(plan: &CampaignPlan, labs: Labs) -> usize {
         })
         && open(plan).is_ok_and(is_cheap)
     {
-        return (labs.default_jobs() * 6 / 5).min(MAX_JOBS);
+        return (labs.default_jobs() * 8 / 5).min(MAX_JOBS);
     }
     labs.default_jobs()
 }

@@ -70,7 +70,7 @@ pub struct ExploreArgs {
     /// Number of runs of all shards together, if the budget lasts
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_EPISODES as u64))]
     pub max_episodes: Option<usize>,
-    /// Runs at once, each in its own lab [default: 2.5 per processor, at most 1 per GiB of free memory; 20 % more on dqlite]
+    /// Runs at once, each in its own lab [default: 2.5 per processor, at most 1 per GiB of free memory; 60 % more on dqlite]
     #[arg(long, short, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS as u64))]
     pub jobs: Option<usize>,
     /// Be the I-th of N explorations that `harness campaign merge` joins

@@ -28,7 +28,13 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ),
     (
         "Faults",
-        &["nemesis", "interval", "restarts", "agent-heals-after"],
+        &[
+            "nemesis",
+            "interval",
+            "restarts",
+            "sync-formed",
+            "agent-heals-after",
+        ],
     ),
     (
         "Lab",

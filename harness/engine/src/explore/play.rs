@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{
     episode::{Change, Victim, step},
-    vocabulary::{CUT, STALL, Vocabulary},
+    vocabulary::{CUT, STALL, Vocabulary, fault_of},
 };
 
 const LEADER: &str = "$leader";
@@ -387,12 +387,17 @@ impl Writer<'_> {
         });
     }
 
-    /// Adds the data layer if the fault needs it.
+    /// Adds the options that the fault needs.
     fn require(&mut self, kind: &str) -> Option<()> {
         let mut settings = self.vocabulary.settings.iter();
         let setting = settings.find(|setting| setting.faults.iter().any(|own| own == kind))?;
         if !setting.label.is_empty() {
             self.file.options.insert("data-layer".into(), true.into());
+        }
+        // Episodes find what forming leaves unsynced. Here it would keep a node down for the rest of each play.
+        if fault_of(kind).is_some_and(|fault| harness_workloads::judges::CUTS.contains(&fault.name))
+        {
+            self.file.options.insert("sync-formed".into(), true.into());
         }
         Some(())
     }

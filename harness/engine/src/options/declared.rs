@@ -96,6 +96,11 @@ pub const COMMON: &[OptionSpec] = &[
         "Passing a bound on the service is invalid, not a warning",
     ),
     OptionSpec::new(
+        "sync-formed",
+        Type::Switch,
+        "Sync the data folders after forming, so that a power cut meets a cluster that is no longer new",
+    ),
+    OptionSpec::new(
         "restarts",
         Type::Count("N"),
         "How often in a row a member that exits by itself is started again; the exit is still reported",

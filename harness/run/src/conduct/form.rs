@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::meta::{Meta, NodeMeta};
+use harness_lab::{Exec, shell::quote};
 use harness_workloads::{systems::System, workload::membership::data};
 
 use super::{ActiveRun, ConductError, membership::MembershipRun};
@@ -70,6 +71,21 @@ impl ActiveRun<'_> {
             system
                 .prepare(members, data::chosen(&**workload).unwrap_or(workload))
                 .await?;
+        }
+        let syncs = self
+            .meta
+            .settings
+            .get("sync-formed")
+            .is_some_and(|setting| setting.value == true);
+        if let Some(data) = system.capabilities().data.filter(|_| syncs) {
+            for node in nodes {
+                // File by file, since the data layer does not see `syncfs`. Some vanish meanwhile.
+                let folder = quote(&data.data_folder(node).to_string_lossy());
+                let script = format!("find {folder}/ -type f,d -exec sync {{}} +");
+                if let Err(error) = node.transport.exec(Exec::shell(script)).await {
+                    tracing::warn!("sync the data folder: {error}");
+                }
+            }
         }
         Ok(())
     }

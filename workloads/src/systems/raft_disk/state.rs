@@ -122,6 +122,21 @@ fn flaws(folder: &Folder) -> Vec<Flaw> {
             true,
         ));
     }
+    if let Some(snapshot) = folder.snapshots.last()
+        && let Ok(meta) = &snapshot.meta
+        && meta.configuration_index > snapshot.id.index
+    {
+        let text = format!(
+            "{} has the configuration of the later index {}",
+            snapshot.id, meta.configuration_index
+        );
+        all.push(flaw(
+            "snapshot precedes its configuration",
+            text,
+            Some(snapshot.id.index),
+            false,
+        ));
+    }
     all.truncate(FLAW_LIMIT);
     all
 }

@@ -298,6 +298,15 @@ async fn a_watch_reports_a_folder_that_raft_would_refuse() {
         fs::copy(path(11_265, 11_270), path(first, end)).unwrap();
         assert_eq!(flaws(&fixture).await[0], kind);
     }
+    let fixture = Fixture::new("bookworm-stopped");
+    for entry in Vec::from_iter(fs::read_dir(fixture.folder.path()).unwrap()) {
+        let path = entry.unwrap().path();
+        fs::rename(&path, path.to_str().unwrap().replace("-11264-", "-11263-")).unwrap();
+    }
+    assert_eq!(
+        flaws(&fixture).await,
+        ["snapshot precedes its configuration"]
+    );
 }
 
 #[tokio::test]
