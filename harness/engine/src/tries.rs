@@ -185,11 +185,12 @@ pub fn run_all(
         let end = match (&child.folder, child.exit) {
             (Some(folder), _) => outcome_of(folder),
             (None, Exit::Interrupted) => return,
-            // The other tries of the same scenario would be refused too.
+            // The other tries of the same scenario would be refused too. After a try that ran, a refusal is an unknown try.
             (None, Exit::Usage)
-                if planned
-                    .iter()
-                    .all(|(other, _)| std::ptr::eq(*other, scenario)) =>
+                if ended.is_empty()
+                    && planned
+                        .iter()
+                        .all(|(other, _)| std::ptr::eq(*other, scenario)) =>
             {
                 return pool.stop();
             }
