@@ -184,7 +184,11 @@ pub(super) fn unlogged_configuration<'a>(epoch: &Epoch<'a>, node: &str) -> Optio
         let (used, mut since) = (roles(same[0].members()?), None);
         for answer in same {
             let differs = |state: &&FolderState| {
-                !state.members().is_empty() && roles(state.members()) != used
+                !state.members().is_empty()
+                    && state
+                        .configurations
+                        .iter()
+                        .all(|(_, all)| roles(all) != used)
             };
             let (first, old) =
                 *since.get_or_insert((answer, epoch.around(node, answer.start_ns, answer.end_ns)));
@@ -199,8 +203,10 @@ pub(super) fn unlogged_configuration<'a>(epoch: &Epoch<'a>, node: &str) -> Optio
                 continue;
             };
             let is_sure = new.last_index() > old.last_index() || answers.last() == Some(answer);
-            if answer.start_ns.saturating_sub(first.end_ns)
-                >= if is_sure { SHORT_WRITE_NS } else { WRITE_NS }
+            // Reads before and after the answers do not show what the log had between them.
+            if new.start_ns > first.end_ns
+                && answer.start_ns.saturating_sub(first.end_ns)
+                    >= if is_sure { SHORT_WRITE_NS } else { WRITE_NS }
             {
                 let list =
                     |all: &BTreeSet<(&str, Option<Role>)>| {

@@ -193,7 +193,7 @@ impl Cluster {
         self.read(1);
         self.logs[a] = self.logs[b].clone();
         self.briefly(a, self.pick("lasting-flaw", 20, 3), flaw);
-        for _ in 0..self.pick("no-rollback", 12, 2) {
+        for _ in 0..self.pick("no-rollback", 12, if a == 0 { 2 } else { 70 }) {
             let view = View {
                 sample: 0,
                 source: Source::Raft,
@@ -205,8 +205,10 @@ impl Cluster {
                 raft: None,
             };
             self.lines += &format!("{}\n", json!(RaftLine::Answer(view)));
-            self.read(1);
+            // Without a read meanwhile, the log may have had that configuration.
+            self.read(self.pick("no-rollback", 1, usize::from(a == 0)));
         }
+        self.read(1);
     }
 
     fn harm(&mut self, [a, b, c]: [usize; 3]) {

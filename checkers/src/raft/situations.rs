@@ -52,6 +52,16 @@ pub(super) fn count(
             in_snapshot += usize::from(epoch.was_taking_snapshot(&new.node, term + 1));
         }
     }
+    // A lost one can also break the log, which then is in no step.
+    for (node, states) in &epoch.states {
+        let overlap = states
+            .iter()
+            .flat_map(|state| state.log.windows(2))
+            .find(|pair| pair[0].1 < pair[1].1 && pair[0].0.contains(pair[1].0.start()));
+        truncated += usize::from(overlap.is_some());
+        in_snapshot +=
+            usize::from(overlap.is_some_and(|pair| epoch.was_taking_snapshot(node, pair[1].1)));
+    }
     let has_uncommitted = |term: u64| {
         let earlier = commits.iter().filter(|commit| commit.by_term < term);
         let committed = earlier.map(|commit| commit.index).max().unwrap_or(u64::MAX);

@@ -29,6 +29,7 @@ use tokio::{
 use super::ActiveRun;
 use crate::{clock::RunClock, collect::unless_lost, heartbeat::Heartbeat, sampler::READ_TIMEOUT};
 
+/// Not scaled on a slow lab, because raft's timers are not.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Elections and truncations follow a step of a fault, so this many pauses after one are half as long.
 const SHORT_PAUSES: u32 = 6;
@@ -143,7 +144,7 @@ impl Shared {
 
     /// Waits until the next read is due. Returns false at the end of the run.
     async fn pause(&self, faults: &mut Vec<ActiveFault>, short_pauses: &mut u32) -> bool {
-        let until = Instant::now() + scaled(INTERVAL) / if *short_pauses > 0 { 2 } else { 1 };
+        let until = Instant::now() + INTERVAL / if *short_pauses > 0 { 2 } else { 1 };
         *short_pauses = short_pauses.saturating_sub(1);
         while Instant::now() < until && !self.is_ending.load(Ordering::Relaxed) {
             sleep(POLL_INTERVAL).await;
