@@ -150,7 +150,7 @@ impl<'a> PlayDrawing<'a> {
                 .moves
                 .push(Move::Request(Request::Transfer(voters.collect())));
         }
-        let stall = self.rng.random_bool(0.7).then(|| self.stall());
+        let stall = (self.rng.random_bool(0.7) && !self.play.has_changes).then(|| self.stall());
         let grow =
             (self.voters == FIRST_VOTERS && self.rng.random_bool(0.5)).then(|| self.assign());
         self.play
@@ -313,7 +313,7 @@ impl<'a> PlayDrawing<'a> {
             .unwrap_or_default();
         let target = match self.rng.random_range(0..10) {
             0 => Victim::Majority,
-            1 => Victim::Leader,
+            1..5 => Victim::Leader,
             _ => Victim::Node(self.member()),
         };
         self.replace(Lasting::Stall, &[target]);
@@ -322,6 +322,9 @@ impl<'a> PlayDrawing<'a> {
 
     fn heal(&mut self) -> Option<Move> {
         let (lasting, _) = *self.active.choose(self.rng)?;
+        // A stall pays by what happens while it lasts.
+        (lasting != Lasting::Stall || !self.has_quorum() || self.rng.random_bool(0.3))
+            .then_some(())?;
         self.replace(lasting, &[]);
         Some(Move::Heal(lasting))
     }
@@ -381,7 +384,12 @@ impl<'a> PlayDrawing<'a> {
 
     /// No node joins twice, since only one that is certainly out may be wiped.
     fn change(&mut self) -> Option<Move> {
-        (self.play.has_changes && self.has_quorum()).then_some(())?;
+        // A change could wait for a stalled leader until its deadline, and the play with it. Episodes try that.
+        let is_stalled = self
+            .active
+            .iter()
+            .any(|(lasting, _)| *lasting == Lasting::Stall);
+        (self.play.has_changes && self.has_quorum() && !is_stalled).then_some(())?;
         let joiner = self.next_joiner;
         Some(Move::Request(match self.rng.random_range(0..6) {
             0 => Request::Change(Change::Remove(self.leaver()?)),
