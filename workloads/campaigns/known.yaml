@@ -202,12 +202,18 @@ known:
   - title: &unready A joiner that misses that it was added never becomes ready
     words: member left in raft after a join
     system: dqlite
-    needs: &repeated { log: "join cluster: server ID already in use", within: 60s, operations: [*unsure], fault: any }
+    needs: { log: &repeated "join cluster: server ID already in use", within: 60s, operations: [*unsure], fault: any }
   - title: *unready
     ids:
       a8717223: "dqlite no-ghost: member left in cache after a remove"
       372e3ca2: "dqlite no-lost: member missing from cache after a join"
-    needs: *repeated
+    # The witness is about another member, which the joiner no longer learns of.
+    needs: { log: *repeated, within: 60s, operations: [{ f: join, of: run, outcome: info }], fault: any }
+  # Without a leader, the other nodes would have witnesses too. A short roles-interval refreshes cluster.yaml in time.
+  - title: &lonely A restarted first member knows only itself
+    ids: &unserved { 2cd9a6b4: "dqlite availability: not-recovered" }
+    needs: { first-member: true, log: &asks-itself 'attempt \d\d+: server {address}:9001: no known leader', options: { system: dqlite } }
+  - { title: *lonely, ids: *unserved, needs: { first-member: true, log: *asks-itself, options: { roles-interval: 10m } } }
   - title: A node that dies in its first start never starts again
     ids:
       59f31112: "dqlite crashes: process exited with code 1"
@@ -216,6 +222,7 @@ known:
   - title: Of members of dqlite-demo that start at once, some exit
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
     needs: { log: "^Error: database is locked", fault: *deaths }
+  - { title: A stand-by that misses its promotion refuses to vote, words: "service: no write while a voter lacks its promotion" }
   - title: A leader whose disk stalls keeps leading, and no write succeeds
     link: https://github.com/canonical/dqlite/issues/589
     ids: { ff674e64: "dqlite service: no write during stall-io of the leader" }

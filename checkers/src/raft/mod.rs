@@ -80,6 +80,29 @@ pub(crate) fn decode(input: &CheckInput<'_>) -> Result<(Vec<FolderState>, Vec<Vi
     Ok((states, answers))
 }
 
+/// Whether, at this time, a configuration made one of `nodes` a voter, and that node's log did not have it yet.
+pub(crate) fn has_unaware_voter(input: &CheckInput<'_>, nodes: &[&str], at_ns: u64) -> bool {
+    let states = decode(input).unwrap_or_default().0;
+    let latest = |node: &&str| {
+        states
+            .iter()
+            .rfind(|state| state.node == *node && state.end_ns <= at_ns && state.has_whole_log())
+    };
+    let (states, epoch) = (
+        Vec::from_iter(nodes.iter().filter_map(latest)),
+        Epoch::new(input, &[], &[], &[]),
+    );
+    states.iter().any(|own| {
+        let votes = |state: &FolderState| {
+            epoch::voters(state.members()).any(|voter| epoch.node_of(voter) == Some(&own.node))
+        };
+        !votes(own)
+            && states.iter().any(|other| {
+                votes(other) && other.configuration_index() > own.configuration_index()
+            })
+    })
+}
+
 impl Checker for RaftRules {
     fn name(&self) -> &str {
         NAME

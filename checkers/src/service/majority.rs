@@ -168,7 +168,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// The untouched nodes that reach one connected and untouched majority throughout this time.
-    fn healthy(&self, from_ns: u64, until_ns: u64) -> Vec<&str> {
+    pub fn healthy(&self, from_ns: u64, until_ns: u64) -> Vec<&str> {
         let during = self
             .touches
             .iter()

@@ -350,11 +350,16 @@ impl Checker for ServiceBounds {
             } else if self.strict {
                 (result.verdict, result.summary) = (Verdict::Invalid, parts.join("; "));
                 let mut facts = WitnessFacts::default();
+                let middle_ns = witness.start_ns.midpoint(witness.end_ns);
+                let healthy = timeline.healthy(witness.start_ns, witness.end_ns);
                 if witness.kind == NO_WRITE
+                    && crate::raft::has_unaware_voter(input, &healthy, middle_ns)
+                {
+                    facts.detail = Some("no write while a voter lacks its promotion".to_owned());
+                } else if witness.kind == NO_WRITE
                     && let Some(leader) = timeline.leader(witness.start_ns)
                 {
                     // A leader that was killed and one whose disk stalls are different defects.
-                    let middle_ns = witness.start_ns.midpoint(witness.end_ns);
                     let fault = input.faults.iter().find(|fault| {
                         let active =
                             fault.asked_ns.unwrap_or(u64::MAX)..fault.healed_ns.unwrap_or(u64::MAX);

@@ -47,6 +47,9 @@ pub(super) struct Needs {
     pub consequence: bool,
     within: Option<String>,
     any_node: bool,
+    /// Left out where false, since the needs are a key in stored campaigns.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    first_member: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -167,6 +170,8 @@ impl Needs {
                 && (self.any_node || defect.member() == symptom.member())
         };
         self.options.iter().all(has_option)
+            && (!self.first_member
+                || symptom.member() == run.meta.nodes.first().map(|node| &*node.name))
             && (self.only_in.is_empty() || is_only_in)
             && self
                 .missing_from

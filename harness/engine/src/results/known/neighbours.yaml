@@ -118,3 +118,16 @@
       - [lost-writes, lost-write, 27, 28, {}, []]
       - [replica-divergence, diverged-table, 0, 0, {}, []]
   new: [[" during a snapshot", ""], ["- [raft-rules", "# "], ["lost, 26", "lost, 2"]]
+- run: |
+    version: dqlite 1.18.7
+    options: {roles-interval: 10m}
+    witnesses: [[availability, not-recovered, 5, 59, {member: n1}, []]]
+    logs: [[n1, 50, "attempt 70: server 10.0.0.1:9001: no known leader"], [n4, 50, "attempt 70: server 10.0.0.4:9001: no known leader"]]
+  new: [["member: n1", "member: n4"], [10m, 1s], [no known leader, refused]]
+- run: |
+    version: dqlite 1.18.7
+    witnesses: [[no-ghost, ghost, 30, 59, {member: n1, detail: member left in cache after a remove}, []]]
+    operations: [[join, {member: n4}, 5, 20, timeout]]
+    faults: [[partition, 6, 9, null]]
+    logs: [[n4, 50, "join cluster: server ID already in use"]]
+  new: [[timeout, null], [already in use, unknown]]
