@@ -3,6 +3,8 @@
 //! A node is touched by a fault other than a partition, by its own exit, and by its join or removal. From the first
 //! procedure on, all are: an upgrade or a recovery may stop the service by design.
 
+use std::collections::BTreeMap;
+
 use harness_core::{
     fault::FaultRecord,
     history::Outcome,
@@ -10,6 +12,10 @@ use harness_core::{
     meta::observed::Observed,
     verdict::CheckInput,
 };
+
+/// The bounds allow for this much of TCP's back-off.
+const ALLOWED_BACK_OFF_NS: u64 = 5_000_000_000;
+const LONGEST_BACK_OFF_NS: u64 = 120_000_000_000;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Touched<'a> {
@@ -33,6 +39,24 @@ fn links(fault: &FaultRecord) -> impl Iterator<Item = Touched<'_>> {
         .iter()
         .flatten()
         .map(|link| Touched::Link(&link.from, &link.to))
+}
+
+/// TCP doubles its pause after each loss, so a link can stay silent after its heal for as long as it was cut.
+/// A further cut in that time adds to it. `touches` are in the order of their starts.
+fn add_back_off(touches: &mut [(u64, u64, Touched<'_>)]) {
+    let mut silent = BTreeMap::new();
+    for (start_ns, end_ns, what) in touches {
+        let Touched::Link(from, to) = *what else {
+            continue;
+        };
+        let (since_ns, until_ns) = silent.entry((from, to)).or_insert((0, 0));
+        if *until_ns < *start_ns {
+            *since_ns = *start_ns;
+        }
+        let pause_ns = end_ns.saturating_sub(*since_ns).min(LONGEST_BACK_OFF_NS);
+        *end_ns = end_ns.saturating_add(pause_ns.saturating_sub(ALLOWED_BACK_OFF_NS));
+        *until_ns = (*end_ns).max(*until_ns);
+    }
 }
 
 fn is_cut(touched: &[Touched<'_>], one: &str, other: &str) -> bool {
@@ -79,6 +103,7 @@ impl<'a> Timeline<'a> {
                     .map(|what| (start_ns, fault.healed_ns.unwrap_or(u64::MAX), what)),
             );
         }
+        add_back_off(&mut touches);
         for node in &meta.nodes {
             let what = Touched::Node(&node.name);
             let zero_ns = meta

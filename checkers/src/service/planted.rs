@@ -82,6 +82,21 @@ fn simulate(seed: u64, bug: Option<usize>) -> SimulatedRun {
         (_, Some(1)) => vec![cut, fault("n3", &["n2"])],
         _ => vec![cut, fault("n3", &[])],
     };
+    if symptom == 0 && matches!(excuse, None | Some(1)) && seed.is_multiple_of(2) {
+        // Only the longer cut explains, by TCP's back-off, the time without a write after its heal.
+        let healed_ns = Some(if excuse.is_some() { 14 } else { 7 } * SECOND);
+        run.faults.truncate(1);
+        run.faults.insert(
+            0,
+            FaultRecord {
+                asked_ns: Some(0),
+                observed_ns: Some(0),
+                heal_asked_ns: healed_ns,
+                healed_ns,
+                ..fault("n3", &["n2"])
+            },
+        );
+    }
     let mut leaders = vec![(0, "n1")];
     for second in (0..40).filter(|second| !(is_idle && (10..30).contains(second))) {
         let is_cut = (5..35).contains(&second);
