@@ -180,6 +180,11 @@ known:
     ids: { 8e2dc40a: "dqlite raft-rules: unlogged-configuration" }
     version: libraft2 0.15
     needs: { fault: [kill, stop, restart] }
+  - title: A node crashes when it rolls back a configuration after a snapshot
+    link: https://github.com/canonical/raft/issues/250
+    ids: { cb98f7f2: "dqlite crashes: process died of SIGSEGV" }
+    version: libraft2 0.15
+    needs: { options: { snapshot-trailing: 4 }, fault: partition }
   - title: &figure8 An entry of an earlier term is committed, and then overwritten
     link: https://github.com/canonical/raft/issues/220
     ids: { "7ef0a642": "dqlite raft-rules: committed-entry-lost, committed in a later term" }

@@ -1,7 +1,8 @@
 //! Draws plays and lanes, without feedback.
 //!
 //! Half of the plays lack about half of the kinds of moves, so that the others come in longer runs (swarm testing,
-//! Groce et al., ISSTA 2012). Most faults of a play go to the leader or to one node, so that they meet.
+//! Groce et al., ISSTA 2012), and some have nothing but cuts.
+//! Most faults of a play go to the leader or to one node, so that they meet.
 
 use std::collections::BTreeSet;
 
@@ -98,10 +99,11 @@ impl<'a> PlayDrawing<'a> {
     pub fn play(mut self) -> Play {
         let workload =
             Some(set::DESCRIPTOR.name).filter(|name| self.vocabulary.workloads.contains(name));
-        let has_changes = self.rng.random_bool(0.15);
+        let only_cuts = self.offers(CUT) && self.rng.random_bool(0.2);
+        let has_changes = !only_cuts && self.rng.random_bool(0.15);
         self.draw_cluster(workload, has_changes);
         // The lists of members are part of the load.
-        if self.play.has_changes || self.rng.random_bool(0.3) {
+        if self.play.has_changes || !only_cuts && self.rng.random_bool(0.3) {
             self.play.rate = [10, 10, 100].choose(self.rng).copied();
         }
         type Draw<T> = fn(&mut T) -> Option<Move>;
@@ -113,7 +115,9 @@ impl<'a> PlayDrawing<'a> {
             (Self::transfer, 1),
             (Self::assign, 2),
         ];
-        if self.rng.random_bool(0.5) {
+        if only_cuts {
+            draws.clear();
+        } else if self.rng.random_bool(0.5) {
             draws.retain(|_| self.rng.random_bool(0.5));
         }
         draws.push((Self::change, 6));
@@ -125,7 +129,7 @@ impl<'a> PlayDrawing<'a> {
             },
             6,
         ));
-        self.open();
+        self.open(only_cuts);
         for _ in 0..ATTEMPTS {
             if self.play.moves.len() == MOVES {
                 break;
@@ -142,7 +146,7 @@ impl<'a> PlayDrawing<'a> {
     }
 
     /// What only sets the scene is of most use at the start.
-    fn open(&mut self) {
+    fn open(&mut self, only_cuts: bool) {
         // Each has then connected to the others. A first connection may wait behind those that a cut blocks.
         if self.vocabulary.capabilities.transfer.is_some() && self.rng.random_bool(0.8) {
             let voters = (0..self.voters.min(self.members.len())).rev();
@@ -150,9 +154,11 @@ impl<'a> PlayDrawing<'a> {
                 .moves
                 .push(Move::Request(Request::Transfer(voters.collect())));
         }
-        let stall = (self.rng.random_bool(0.7) && !self.play.has_changes).then(|| self.stall());
-        let grow =
-            (self.voters == FIRST_VOTERS && self.rng.random_bool(0.5)).then(|| self.assign());
+        let stall = (self.rng.random_bool(if only_cuts { 0.3 } else { 0.7 })
+            && !self.play.has_changes)
+            .then(|| self.stall());
+        let grow = (!only_cuts && self.voters == FIRST_VOTERS && self.rng.random_bool(0.5))
+            .then(|| self.assign());
         self.play
             .moves
             .extend([stall, grow].into_iter().flatten().flatten());
