@@ -177,9 +177,11 @@ known:
   - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error" }
   - title: A node that restarts never rolls back an uncommitted configuration
     link: https://github.com/canonical/raft/issues/250
-    ids: { 8e2dc40a: "dqlite raft-rules: unlogged-configuration" }
+    ids: &unlogged
+      8e2dc40a: "dqlite raft-rules: unlogged-configuration"
+      7283045b: "dqlite raft-rules: malformed-log, snapshot has another configuration"
     version: libraft2 0.15
-    needs: { fault: [kill, stop, restart] }
+    needs: { fault: [kill, stop, restart, lose-writes], within: 2m }
   - title: A node crashes when it rolls back a configuration after a snapshot
     link: https://github.com/canonical/raft/issues/250
     ids: { cb98f7f2: "dqlite crashes: process died of SIGSEGV" }
@@ -194,7 +196,7 @@ known:
     ids: { "7cc6524e": "dqlite raft-rules: minority-election, with an outdated configuration" }
     version: libraft2 0.15
   - title: &unapplied A candidate stores entries without applying their configurations
-    ids: { 8e2dc40a: "dqlite raft-rules: unlogged-configuration" }
+    ids: *unlogged
     version: libraft2 0.15
     needs: { fault: stall-io }
   - title: *unapplied
