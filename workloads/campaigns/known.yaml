@@ -206,6 +206,8 @@ known:
     needs: *around
   - { title: *outdated, ids: *split, needs: *around }
   - { title: *figure8, words: "set-full: lost", needs: *around }
+  # Raft shuts down on the nodes that had committed the entry.
+  - { title: *figure8, words: "availability: not-recovered", needs: { consequence: true, any-node: true, within: 2m } }
   - title: &unready A joiner that misses that it was added never becomes ready
     words: member left in raft after a join
     system: dqlite

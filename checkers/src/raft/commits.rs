@@ -12,6 +12,7 @@ use harness_core::{
 
 use super::{
     FolderState, Rule, Violation,
+    elections::Election,
     epoch::{Epoch, is_majority, show_each_configuration, voters},
     excuses::Change,
 };
@@ -94,19 +95,29 @@ fn inherited_log<'a>(epoch: &Epoch<'a>, read: &'a Operation) -> Option<&'a Folde
         .filter(|_| &*read.f == "read" && read.outcome == Outcome::Ok)?;
     let (from_ns, until_ns) = (read.invoked_ns, read.completed_ns?);
     let own = epoch.around(node, from_ns, until_ns)?[0];
-    let is_same = |node: &&str| {
-        let states = epoch.around(node, from_ns, until_ns);
-        states.is_some_and(|all| {
-            all.iter()
-                .all(|one| (one.last(), one.term) == (own.last(), own.term))
-        })
-    };
+    let is_same = |state: &&FolderState| (state.last(), state.term) == (own.last(), own.term);
+    let around = |node: &str| epoch.around(node, from_ns, until_ns);
     let mut side = epoch.side(node, from_ns, until_ns);
     side.retain(|node| voters(own.members()).any(|voter| epoch.node_of(voter) == Some(node)));
-    (own.last_term() < own.term && side.contains(&node) && side.iter().all(is_same)).then_some(own)
+    // The leader may have been given a write just after the read. Without a majority, that committed nothing.
+    let has_changed = |voter: &Member| {
+        epoch.node_of(voter).is_none_or(|node| {
+            side.contains(&node) && !around(node).is_some_and(|all| all.iter().all(is_same))
+        })
+    };
+    let had_it = |node: &&str| around(node).is_some_and(|all| is_same(&all[0]));
+    (own.last_term() < own.term
+        && side.contains(&node)
+        && side.iter().all(had_it)
+        && !is_majority(own.members(), &has_changed))
+    .then_some(own)
 }
 
-pub(super) fn lost<'a>(epoch: &Epoch<'a>, commits: &[Commit<'a>]) -> Vec<Violation<'a>> {
+pub(super) fn lost<'a>(
+    epoch: &Epoch<'a>,
+    commits: &[Commit<'a>],
+    elections: &[Election<'a>],
+) -> Vec<Violation<'a>> {
     let violation =
         |commit: &Commit<'a>, index: u64, state: &'a FolderState, holder, what: &str| {
             let proof = match commit.proof {
@@ -159,6 +170,20 @@ pub(super) fn lost<'a>(epoch: &Epoch<'a>, commits: &[Commit<'a>]) -> Vec<Violati
         };
         found.extend(commits.iter().find(lacks).map(|commit| {
             let what = format!("has entries of term {} without it", state.last_term());
+            violation(commit, commit.index, state, commit.state, &what)
+        }));
+    }
+    // Followers that know of the commit may shut down, so that such a leader never writes.
+    for state in elections.iter().filter_map(Election::leader) {
+        let contradicts = |commit: &&Commit<'_>| {
+            commit.by_term < state.term
+                && commit.index > epoch.excused_index(state)
+                && state.term_at(commit.index) > Some(commit.term)
+                && !super::logs::is_held(epoch, &state.node, state.start_ns, state.end_ns)
+                && !is_weakened(epoch, commit, state)
+        };
+        found.extend(commits.iter().find(contradicts).map(|commit| {
+            let what = format!("leads term {} without it", state.term);
             violation(commit, commit.index, state, commit.state, &what)
         }));
     }

@@ -22,6 +22,13 @@ pub(super) struct Election<'a> {
     state: &'a FolderState,
 }
 
+impl<'a> Election<'a> {
+    /// The winner's folder in that term, if it named itself.
+    pub fn leader(&self) -> Option<&'a FolderState> {
+        (self.claim.is_some() && self.state.term == self.term).then_some(self.state)
+    }
+}
+
 pub(super) fn known<'a>(epoch: &Epoch<'a>) -> Vec<Election<'a>> {
     let mut all = BTreeMap::new();
     let mut add = |term: u64, end_ns, claim: Option<&'a View>, state| {

@@ -19,7 +19,7 @@ const SHORT_WRITE_NS: u64 = 2_000_000_000;
 const STALE: &str = "an older entry stays";
 
 /// Whether a fault may have held back the node's writes.
-fn is_held(epoch: &Epoch<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
+pub(super) fn is_held(epoch: &Epoch<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
     epoch.input.faults.iter().any(|fault| {
         fault.connections.is_none()
             && overlaps(fault, from_ns, until_ns)

@@ -209,7 +209,7 @@ fn violations<'a>(
         found.extend(logs::unlogged_configuration(epoch, node));
     }
     found.extend(epoch.steps().filter_map(logs::forgotten));
-    found.extend(commits::lost(epoch, &commits));
+    found.extend(commits::lost(epoch, &commits, &elections));
     found.extend(
         writes
             .iter()

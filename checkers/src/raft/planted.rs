@@ -16,7 +16,7 @@ use crate::selftest::family::{Bug, ExpectedKinds, Family, Judge, SimulatedRun};
 
 const TICK_NS: u64 = 50_000_000;
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-const BUGS: [(&str, ExpectedKinds); 17] = [
+const BUGS: [(&str, ExpectedKinds); 18] = [
     ("commit-alone", &["minority-commit"]),
     ("ack-before-store", &["minority-commit"]),
     ("elected-alone", &["minority-election"]),
@@ -33,6 +33,7 @@ const BUGS: [(&str, ExpectedKinds); 17] = [
     ("loss-after-rejoin", &["committed-entry-lost"]),
     ("short-log-wins", &["committed-entry-lost"]),
     ("figure-8", &["committed-entry-lost"]),
+    ("figure-8-then-silence", &["committed-entry-lost"]),
     ("wrong-after-recovery", &["logs-differ"]),
 ];
 
@@ -88,6 +89,20 @@ impl Cluster {
             };
             self.lines += &format!("{}\n", json!(RaftLine::Folder(state)));
         }
+    }
+
+    fn answer(&mut self, node: usize, members: Vec<Member>, leader: Option<usize>) {
+        let view = View {
+            sample: 0,
+            source: Source::Raft,
+            label: Some(ANSWER.into()),
+            node: NODES[node].into(),
+            start_ns: self.tick(),
+            end_ns: self.tick(),
+            reading: Reading::Members(members),
+            raft: serde_json::from_value(json!({ "leader": leader })).ok(),
+        };
+        self.lines += &format!("{}\n", json!(RaftLine::Answer(view)));
     }
 
     fn event(&mut self, event_type: EventType, f: &str, node: usize, value: Value) {
@@ -193,18 +208,8 @@ impl Cluster {
         self.read(1);
         self.logs[a] = self.logs[b].clone();
         self.briefly(a, self.pick("lasting-flaw", 20, 3), flaw);
-        for _ in 0..self.pick("no-rollback", 12, if a == 0 { 2 } else { 70 }) {
-            let view = View {
-                sample: 0,
-                source: Source::Raft,
-                label: Some(ANSWER.into()),
-                node: NODES[a].into(),
-                start_ns: self.tick(),
-                end_ns: self.tick(),
-                reading: Reading::Members(members().split_off(1)),
-                raft: None,
-            };
-            self.lines += &format!("{}\n", json!(RaftLine::Answer(view)));
+        for _ in 0..self.pick("no-rollback", 18, if a == 0 { 2 } else { 70 }) {
+            self.answer(a, members().split_off(1), None);
             // Without a read meanwhile, the log may have had that configuration.
             self.read(self.pick("no-rollback", 1, usize::from(a == 0)));
         }
@@ -263,11 +268,21 @@ impl Cluster {
             this.operation(
                 "read",
                 b,
-                this.pick("figure-8", EventType::Ok, EventType::Fail),
+                if this.bug.starts_with("figure-8") {
+                    EventType::Ok
+                } else {
+                    EventType::Fail
+                },
                 &|_| {},
             );
         });
         self.elect(5, &[a, b, c]);
+        self.read(1);
+        self.answer(a, members(), Some(a));
+        self.read(1);
+        if self.bug == "figure-8-then-silence" {
+            return;
+        }
         self.logs = [a; 3].map(|node| self.logs[node].clone());
         self.write(&[a, b, c], EventType::Ok);
         self.briefly(c, self.pick("second-vote", 1, 0), |state, _| {
@@ -298,7 +313,9 @@ fn simulate(seed: u64, bug: &'static str) -> Option<SimulatedRun> {
     cluster.change_leader(nodes);
     cluster.harm(nodes);
     cluster.replace_entry(nodes);
-    cluster.elect_between_changes(nodes);
+    if bug != "figure-8-then-silence" {
+        cluster.elect_between_changes(nodes);
+    }
     cluster.operation("readdress", 0, EventType::Ok, &|this| {
         this.changed_at = 0;
         this.logs = [0, 1, 2].map(|digest| vec![(1, digest)]);
