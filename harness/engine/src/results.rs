@@ -261,7 +261,7 @@ pub fn model_as(
             node.add_backtrace(name, &text);
         }
     }
-    novelty::add(run, &mut model);
+    novelty::add(run, verdict, &mut model);
     by_hand::add(&run.meta, &mut model);
     let shrunk = scenario::shrunk(run, &model);
     model.commands.extend(shrunk);

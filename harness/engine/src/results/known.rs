@@ -19,6 +19,7 @@ use harness_config::yaml::{Document, YamlError};
 use harness_core::{
     signature::{ID_DIGITS, grouped},
     suggest::nearest,
+    verdict::VerdictFile,
 };
 use harness_lab::image::Suite;
 use harness_report::{campaign::CampaignRun, text};
@@ -154,12 +155,25 @@ impl KnownSignatures {
 
     /// As [`Self::find`], for a run that was loaded with its logs.
     pub fn find_in(&self, stored: &LoadedRun, signature: &Signature) -> Option<&KnownSignature> {
+        self.find_by(stored, stored.verdict.as_ref(), signature)
+    }
+
+    /// As [`Self::find_in`], by a verdict that need not be stored yet.
+    pub(super) fn find_by(
+        &self,
+        stored: &LoadedRun,
+        verdict: Option<&VerdictFile>,
+        signature: &Signature,
+    ) -> Option<&KnownSignature> {
+        let groups = verdict
+            .into_iter()
+            .flat_map(|verdict| grouped(&stored.meta, verdict, &stored.faults));
         let mut run = CampaignRun {
-            signatures: super::signatures::of_run(stored),
+            signatures: groups.map(|group| group.signature).collect(),
             ..CampaignRun::default()
         };
         run.signatures.push(signature.clone());
-        self.record(stored, &mut run);
+        self.record(stored, verdict, &mut run);
         self.find(&run, signature)
     }
 
@@ -169,7 +183,7 @@ impl KnownSignatures {
             && !self.naming(run).is_empty()
             && let Ok(stored) = LoadedRun::load_with_logs(RunFolder::at(&results.join(folder)))
         {
-            self.record(&stored, run);
+            self.record(&stored, stored.verdict.as_ref(), run);
         }
     }
 
@@ -178,7 +192,7 @@ impl KnownSignatures {
         self.known.iter().filter(names).collect()
     }
 
-    fn record(&self, stored: &LoadedRun, run: &mut CampaignRun) {
+    fn record(&self, stored: &LoadedRun, verdict: Option<&VerdictFile>, run: &mut CampaignRun) {
         let entries = self.naming(run);
         run.scenario = scenario_of(stored);
         run.logged.retain(|key| !key.starts_with(NEEDS_KEY));
@@ -201,15 +215,24 @@ impl KnownSignatures {
             };
             LoadedRun::load_within(stored.folder.clone(), &LimitedBudget::start(limits)).ok()
         });
-        record_needs(&entries, whole.flatten().as_ref().unwrap_or(stored), run);
+        if let Some(verdict) = verdict {
+            record_needs(
+                &entries,
+                whole.flatten().as_ref().unwrap_or(stored),
+                verdict,
+                run,
+            );
+        }
     }
 }
 
 /// Records the entries that explain a signature. Each of its witnesses needs one, since each may have another cause.
-fn record_needs(entries: &[&KnownSignature], stored: &LoadedRun, run: &mut CampaignRun) {
-    let Some(verdict) = &stored.verdict else {
-        return;
-    };
+fn record_needs(
+    entries: &[&KnownSignature],
+    stored: &LoadedRun,
+    verdict: &VerdictFile,
+    run: &mut CampaignRun,
+) {
     let groups = grouped(&stored.meta, verdict, &stored.faults);
     // The first pass finds the defects, by title, and the second also their consequences.
     let mut defects: BTreeMap<_, Vec<Symptom<'_>>> = BTreeMap::new();

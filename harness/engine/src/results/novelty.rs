@@ -1,5 +1,6 @@
 //! Whether a run's signatures are known defects, and whether earlier runs have them.
 
+use harness_core::verdict::VerdictFile;
 use harness_report::{
     Model, model::finding::Novelty, number::NS_PER_S, runs::index::IndexedRun, wall,
 };
@@ -11,13 +12,13 @@ use super::{
     signatures::Signature,
 };
 
-pub(super) fn add(run: &LoadedRun, model: &mut Model) {
+pub(super) fn add(run: &LoadedRun, verdict: &VerdictFile, model: &mut Model) {
     if model.findings.is_empty() {
         return;
     }
     let (known, earlier) = (KnownSignatures::built_in(), earlier_runs(run));
     for one in model.findings.iter_mut().flat_map(|it| &mut it.signatures) {
-        let entry = known.find_in(run, &one.signature);
+        let entry = known.find_by(run, Some(verdict), &one.signature);
         one.novelty = Some(Novelty {
             known: entry.map(KnownSignature::name),
             link: entry.and_then(|entry| entry.link.clone()),

@@ -107,9 +107,15 @@ fn new_in(known: &KnownSignatures, text: &str) -> Vec<String> {
     let copy: KnownSignatures =
         serde_yaml::from_str(&serde_yaml::to_string(known).unwrap()).unwrap();
     copy.observe(&mut run, &folder.path().join("pruned"));
+    let mut fresh = LoadedRun::load(RunFolder::at(folder.path())).unwrap();
+    let verdict = fresh.verdict.take();
     let new = run.signatures.iter().filter(|signature| {
         let is_new = copy.find(&run, signature).is_none();
         assert_eq!(is_new, known.find_in(&stored, signature).is_none());
+        assert_eq!(
+            is_new,
+            known.find_by(&fresh, verdict.as_ref(), signature).is_none()
+        );
         is_new
     });
     new.map(|signature| signature.words.clone()).collect()
