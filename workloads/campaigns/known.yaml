@@ -113,6 +113,9 @@ known:
         - { error: server address already in use }
       log: *unaccounted
   - title: *again
+    ids: { 166ed133: "lxd three-source-agreement: member left pending in raft" }
+    needs: { operations: [*leader-left, { f: join, outcome: info }], log: *unaccounted }
+  - title: *again
     ids:
       f42958d5: "lxd no-hang: hung"
       d3d56916: "incus no-hang: hung"
@@ -152,7 +155,9 @@ known:
       a9ceb677: "incus members-online: shown-offline"
       ae37947e: "lxd role-agreement: roles-differ"
       bc26007d: "lxd voter-target: voter-count"
-    needs: { consequence: true, any-node: true, log: *minutes, within: 5m }
+      81de84f3: "lxd three-source-agreement: member left in database+truststore+raft after a join"
+      b6863ca4: "lxd identity-agreement: mixed-identity"
+    needs: { consequence: true, any-node: true, log: *minutes, within: 10m }
 
   - title: A member that has joined ignores cluster.offline_threshold until it restarts
     ids: { 214dde9f: "lxd membership-progress: change-refused" }
@@ -184,7 +189,7 @@ known:
     needs: { fault: [kill, stop, restart, lose-writes], within: 2m }
   - title: A node crashes when it rolls back a configuration after a snapshot
     link: https://github.com/canonical/raft/issues/250
-    ids: { cb98f7f2: "dqlite crashes: process died of SIGSEGV" }
+    words: "crashes: process died of SIGSEGV"
     version: libraft2 0.15
     needs: { options: { snapshot-trailing: 4 }, fault: partition }
   - title: &figure8 An entry of an earlier term is committed, and then overwritten

@@ -1,4 +1,5 @@
 title: A stand-by that misses its promotion refuses to vote
+link: https://github.com/canonical/dqlite/blob/v1.18.7/src/raft/recv_request_vote.c
 summary: >-
   The leader n1 promotes the stand-by n4, but only n2 stores that before n1 dies. The other three nodes run and reach each other.
 symptoms: No leader is elected, and no write succeeds, until n1 returns.

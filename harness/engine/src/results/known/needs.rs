@@ -368,19 +368,22 @@ impl<'a> Symptom<'a> {
             .node(member_of(operation))
             .map(|node| host(&node.address));
         let during = operation.invoked_ns.saturating_sub(SLACK_NS)..=end_ns(operation);
-        let views = self
+        let mut views = self
             .run
             .views
             .iter()
             .filter(|view| during.contains(&view.end_ns));
-        let mut leaders = views.filter_map(|view| {
-            let id = view.raft.as_ref()?.leader?;
-            view.members()?
-                .iter()
-                .find(|member| member.raft_id == Some(id))?
-                .address
-                .as_deref()
-        });
-        leaders.any(|leader| Some(host(leader)) == address)
+        // A leader that removes itself may be named only by views that no longer list it.
+        let own = views
+            .clone()
+            .filter_map(|view| view.members())
+            .flatten()
+            .filter(|member| member.address.as_deref().map(host) == address);
+        let ids = Vec::from_iter(own.filter_map(|member| member.raft_id));
+        views.any(|view| {
+            view.raft
+                .and_then(|raft| raft.leader)
+                .is_some_and(|id| ids.contains(&id))
+        })
     }
 }
