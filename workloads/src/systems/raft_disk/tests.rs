@@ -305,7 +305,7 @@ async fn a_watch_reports_a_folder_that_raft_would_refuse() {
     }
     assert_eq!(
         flaws(&fixture).await,
-        ["snapshot precedes its configuration"]
+        ["a gap", "snapshot precedes its configuration"]
     );
 }
 
