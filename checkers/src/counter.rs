@@ -10,6 +10,9 @@
 //! the latter; the upper bound takes the positive ones instead. Based on Jepsen's counter, extended to
 //! negative adds. Reads are checked one at a time, which is necessary but not sufficient for linearizability.
 //!
+//! With `linearizable: false` a stale read is a warning, unless it is a member's last of the run. Without such
+//! final reads, a stale read cannot be told from a loss, and the verdict is unknown.
+//!
 //! A history with adds but no attempt to read is valid, as in Jepsen, with a warning. The verdict is unknown
 //! if all reads failed or a value is not an integer. `[key, n]` pairs are checked per key (see `keyed`).
 
@@ -20,11 +23,12 @@ use harness_core::{
 };
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    descriptor::CheckerInfo,
-    descriptor::names,
+    descriptor::{CheckerInfo, names, parse_options},
+    final_reads,
     keyed::{self, ValueRole, ValueShape},
     selftest::{
         family::{Bug, Family},
@@ -38,9 +42,9 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "counter",
     about: "each read lies within the bounds that the adds allow",
     aliases: Vec::new,
-    options: names::options::<()>,
+    options: names::options::<Options>,
     models: Vec::new,
-    make: |_, _| Ok(Box::new(Counter)),
+    make: |_, options| Ok(Box::new(parse_options::<Options>(options)?)),
     verifier: Verifier::PerKey {
         has_keys: verify::keys::in_counter,
         each: verify::classics::counter,
@@ -50,6 +54,21 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Options {
+    /// Whether a stale read is invalid, which is the default.
+    linearizable: Option<bool>,
+}
+
+struct OutOfBounds<'a> {
+    read: &'a Operation,
+    seen: i64,
+    bounds: Bounds,
+    /// Leaving out acknowledged adds explains it.
+    lacks_adds: bool,
+}
 
 #[derive(Clone, Copy, Default)]
 struct Bounds {
@@ -87,17 +106,29 @@ impl Checker for Counter {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+        Options::default().check(input, budget)
+    }
+}
+
+impl Checker for Options {
+    fn name(&self) -> &'static str {
+        CHECKER.name
+    }
+
+    fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let roles = [
             ("add", ValueRole::Argument(ValueShape::Integer)),
             ("increment", ValueRole::Argument(ValueShape::Amount)),
             ("decrement", ValueRole::Argument(ValueShape::Amount)),
             ("read", ValueRole::Returns(ValueShape::Integer)),
         ];
-        keyed::judge(self.name(), input, budget, &roles, check_one)
+        keyed::judge(self.name(), input, budget, &roles, |input, budget| {
+            check_one(input, budget, self.linearizable == Some(false))
+        })
     }
 }
 
-fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) -> CheckResult {
     let operations = &input.history.operations;
     let mut steps: Vec<(u64, CounterEvent<'_>)> = Vec::new();
     let (mut reads, mut adds, mut read_attempted) = (0, 0_u64, false);
@@ -144,9 +175,23 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         return CheckResult::unknown(CHECKER.name, format!("{limit} while collecting reads"));
     }
     steps.order_by_key(|(index, _)| *index);
-    let (violations, largest) = walk(steps, reads);
+    let (outside, largest) = walk(steps, reads);
+    let tries = final_reads::last_tries(input).into_values().flatten();
+    let answered = tries.filter(|(_, read)| &*read.f == "read" && read.outcome == Outcome::Ok);
+    let last = Vec::from_iter(answered.map(|(_, read)| read.index));
+    let is_loss = |one: &OutOfBounds<'_>| one.lacks_adds && last.contains(&one.read.index);
+    let (stale, mut violations): (Vec<_>, Vec<_>) = outside
+        .into_iter()
+        .partition(|one| allows_stale && one.lacks_adds && !is_loss(one));
+    violations.order_by_key(|one| !is_loss(one));
     let shown = words::plural(reads, "read", "reads");
-    let (verdict, summary) = if !violations.is_empty() {
+    let (verdict, summary) = if let Some(loss) = violations.first().filter(|one| is_loss(one)) {
+        let (seen, least) = (loss.seen, loss.bounds.low);
+        (
+            Verdict::Invalid,
+            format!("the counter ends at {seen}, but adds of {least} were acknowledged"),
+        )
+    } else if !violations.is_empty() {
         (
             Verdict::Invalid,
             format!(
@@ -161,12 +206,27 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         )
     } else if reads == 0 {
         (Verdict::Unknown, "no read succeeded".to_owned())
+    } else if !stale.is_empty() && last.is_empty() {
+        (
+            Verdict::Unknown,
+            "reads lack acknowledged adds, and no final read shows whether those are lost"
+                .to_owned(),
+        )
+    } else if !stale.is_empty() {
+        let count = words::count(stale.len() as u64);
+        (
+            Verdict::Valid,
+            format!("{count} of {shown} lacked acknowledged adds, which the final reads have"),
+        )
     } else {
         (Verdict::Valid, format!("{shown} within bounds"))
     };
     let mut result = CheckResult::new(CHECKER.name, verdict, summary);
     result.looked_at = reads as u64 + adds;
-    for (read, seen, bounds) in &violations {
+    for one in &violations {
+        let OutOfBounds {
+            read, seen, bounds, ..
+        } = one;
         let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
         let story = format!(
             "Process {} read {seen} between {} and {}; what was added allows {} to {}.",
@@ -176,8 +236,15 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
             bounds.low,
             bounds.high
         );
-        let title = "A read of the counter is out of bounds.";
-        words::add_anomaly(&mut result, "out-of-bounds", title, story, &[read]);
+        let (kind, title) = if is_loss(one) {
+            ("lost", "The counter has lost acknowledged adds.")
+        } else {
+            ("out-of-bounds", "A read of the counter is out of bounds.")
+        };
+        words::add_anomaly(&mut result, kind, title, story, &[read]);
+    }
+    if verdict == Verdict::Valid && !stale.is_empty() {
+        result.note("stale", Severity::Warning, result.summary.clone());
     }
     if !read_attempted {
         result.note(
@@ -188,7 +255,7 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
     }
     if let Some(first) = malformed.first() {
         words::unreadable(&mut result, malformed.len(), first, "a whole number");
-    } else if result.verdict == Verdict::Unknown {
+    } else if result.verdict == Verdict::Unknown && stale.is_empty() {
         words::nothing_judged(&mut result, input.history);
     }
     result.set_figure("read_count", reads);
@@ -199,10 +266,7 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
 }
 
 /// Reads out of bounds, and the largest distance between bounds.
-fn walk(
-    steps: Vec<(u64, CounterEvent<'_>)>,
-    reads: usize,
-) -> (Vec<(&Operation, i64, Bounds)>, i128) {
+fn walk(steps: Vec<(u64, CounterEvent<'_>)>, reads: usize) -> (Vec<OutOfBounds<'_>>, i128) {
     // Sums of the negative (`low`) and positive (`high`) adds that must count, and of those that may.
     let (mut sure, mut possible) = (Bounds::default(), Bounds::default());
     let mut at_begin = vec![Bounds::default(); reads];
@@ -227,7 +291,12 @@ fn walk(
                 };
                 largest = largest.max(bounds.high - bounds.low);
                 if !(bounds.low..=bounds.high).contains(&i128::from(seen)) {
-                    violations.push((operation, seen, bounds));
+                    violations.push(OutOfBounds {
+                        read: operation,
+                        seen,
+                        bounds,
+                        lacks_adds: (possible.low..=possible.high).contains(&i128::from(seen)),
+                    });
                 }
             }
         }

@@ -10,11 +10,12 @@
 //! Without one the verdict is `unknown`. An indeterminate dequeue explains one missing element, an
 //! indeterminate drain any number. An `ok` drain without a list proves no loss and gives `unknown`, unless it
 //! returns null and nothing is missing. Histories of `[key, value]` pairs are checked per key (see `keyed`).
-//! Based on Jepsen's total-queue, which allows duplicates.
+//! A run must also have finished its drain ([`DRAINED`]). Based on Jepsen's total-queue, which allows duplicates.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use harness_core::{
+    facts::UnknownCause,
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -52,6 +53,8 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 /// Error kind of a dequeue that found nothing.
 pub const EMPTY: &str = "empty";
+/// The field of `workload_options` that says whether a run has finished its drain.
+pub const DRAINED: &str = "queue_drained";
 const WITNESSES_PER_KIND: usize = 3;
 /// Estimated memory per value.
 const ENTRY_BYTES: usize = 160;
@@ -237,8 +240,8 @@ impl TotalQueue {
             let short = fate.acknowledged.len().saturating_sub(fate.taken.len());
             missing.extend(std::iter::repeat_n((value, fate), short));
         }
-        let drained =
-            analysis.last_empty.is_some() && analysis.last_empty > analysis.last_acknowledged;
+        let is_cut_short = input.meta.workload_options[DRAINED] == false;
+        let drained = !is_cut_short && analysis.last_empty > analysis.last_acknowledged;
         let excused = analysis.unseen.unwrap_or(usize::MAX);
         let lost = if drained {
             missing.len().saturating_sub(excused)
@@ -260,8 +263,22 @@ impl TotalQueue {
             (Verdict::Invalid, format!("{found} of {elements}"))
         } else if acknowledged == 0 {
             (Verdict::Unknown, "no enqueue was acknowledged".to_owned())
+        } else if is_cut_short {
+            let left = words::count(missing.len() as u64);
+            (
+                Verdict::Unknown,
+                format!("the drain did not finish, and {left} of {elements} had not come out"),
+            )
         } else if !drained {
             (Verdict::Unknown, "no operation found the queue empty after the last acknowledged enqueue: a loss could not be seen".to_owned())
+        } else if !missing.is_empty() {
+            let left = words::count(missing.len() as u64);
+            (
+                Verdict::Valid,
+                format!(
+                    "{left} of {elements} did not come out, but indeterminate dequeues may have taken as many"
+                ),
+            )
         } else {
             (Verdict::Valid, format!("{elements} came out"))
         };
@@ -272,8 +289,12 @@ impl TotalQueue {
         if let Some(first) = opaque {
             let expected = "a list of elements";
             words::unreadable(&mut result, analysis.opaque_drains.len(), first, expected);
+        } else if verdict == Verdict::Unknown && is_cut_short {
+            result.set_cause(UnknownCause::NodeUnread);
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
+        } else if verdict == Verdict::Valid && !missing.is_empty() {
+            result.note("maybe-lost", Severity::Warning, result.summary.clone());
         }
         for (value, fate, early) in unexpected.iter().take(WITNESSES_PER_KIND) {
             let why = match fate.failed {
@@ -329,6 +350,13 @@ impl TotalQueue {
         result.set_figure("missing_count", missing.len());
         result.set_figure("lost_count", lost);
         result.set_figure("duplicated_count", duplicated.len());
+        if self.options.at_least_once {
+            let again = analysis
+                .values
+                .values()
+                .filter(|fate| fate.taken.len() > fate.tried);
+            result.set_figure("redelivered_count", again.count());
+        }
         result.set_figure("unexpected_count", unexpected.len());
         result.set_figure("unseen_dequeue_count", analysis.unseen);
         words::finish(result)

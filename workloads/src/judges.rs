@@ -13,6 +13,7 @@ use harness_core::{
 use serde_json::{Value, json};
 
 use crate::{
+    promise::Promise,
     systems::{self, Symptom, SystemDescriptor},
     workload::{self, Checkers, membership::SingleChange},
 };
@@ -111,6 +112,8 @@ pub fn checker_options(meta: &Meta) -> Checkers {
             .into_iter()
             .flat_map(|system| (system.checkers)(meta)),
     );
+    // A run with a contradiction was refused before it began.
+    let _ = Promise::of(meta).apply(&mut all);
     all
 }
 

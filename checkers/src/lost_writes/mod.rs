@@ -128,7 +128,7 @@ fn assignment(operation: &Operation) -> Option<(i64, i64)> {
 /// Whether it is a write of one of the built-in data workloads.
 pub(crate) fn is_write(operation: &Operation) -> bool {
     match &*operation.f {
-        "add" | "write" | "cas" | "transfer" => true,
+        "add" | "write" | "cas" | "transfer" | "enqueue" => true,
         "txn" => items(&operation.input.read())
             .iter()
             .any(|step| step[0] != "r"),

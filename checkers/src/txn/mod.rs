@@ -105,6 +105,12 @@ pub fn models() -> Vec<&'static str> {
     model::names().collect()
 }
 
+/// Whether every history that satisfies `model` satisfies `weaker`. False if either is unknown.
+pub fn implies(model: &str, weaker: &str) -> bool {
+    let both = Model::named(model).zip(Model::named(weaker));
+    both.is_some_and(|(model, weaker)| model.implies(weaker))
+}
+
 /// The name of each anomaly, with the weakest models that forbid it.
 pub fn anomalies() -> Vec<(String, Vec<&'static str>)> {
     let all = anomaly::Anomaly::all().into_iter();

@@ -9,12 +9,15 @@ use harness_checkers::{
     service::{self, ServiceBounds},
 };
 use harness_config::options::{self, OptionError, OptionOrigin, Values, positive_time};
-use harness_core::seed::Seed;
+use harness_core::{meta::Meta, seed::Seed};
 use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_workloads::{
-    systems::{Configured, SystemDescriptor},
-    workload::{self, Workload, membership::data},
+    systems::{Configured, SystemDescriptor, from_file},
+    workload::{
+        self, Workload,
+        membership::{self, data},
+    },
 };
 use serde_json::Value;
 
@@ -57,6 +60,7 @@ pub struct RunConfig {
     pub fault_off: Duration,
     pub agent_heals_after: Duration,
     sample_interval: Option<Duration>,
+    workload_options: Value,
     pub lab: Option<PathBuf>,
     pub results: PathBuf,
     pub check_timeout: Duration,
@@ -83,12 +87,12 @@ impl RunConfig {
                 system.name
             )));
         }
-        service_bounds(&configured, &values)?;
         let text = |name| values.text(name).unwrap_or_default();
         let time = |name| positive_time(name, text(name));
         let (fault_on, fault_off) = parse_interval(text("interval"))?;
         let check_memory_mib = values.positive_count("check-memory")?.unwrap_or_default() as u64;
         Ok(Self {
+            workload_options: workload_options(system, &configured, &*workload, &values)?,
             system,
             configured,
             skipped_operations: skipped_operations(text("skip-operations"), &*workload)?,
@@ -121,13 +125,7 @@ impl RunConfig {
 
     /// The `workload_options` that a run begins with.
     pub(crate) fn checker_options(&self) -> Value {
-        let mut options = self.workload.options();
-        options[lost_writes::OPTION] = true.into();
-        if !self.system.simulated {
-            options[service::NAME] =
-                serde_json::json!(service_bounds(&self.configured, &self.values).ok());
-        }
-        options
+        self.workload_options.clone()
     }
 
     /// Whether the load is one join or remove: `--only`.
@@ -194,7 +192,7 @@ fn configure_workload(
 ) -> Result<Arc<dyn Workload>, OptionError> {
     let offered = system.offered_workloads();
     values.set_default("workload", offered.first().map(|first| first.name));
-    let find = |option| {
+    let find = |values: &Values, option| {
         let chosen = system::find_workload(values.text(option).unwrap_or_default())
             .map_err(|error| OptionError::new(option, error.message))?;
         if offered.iter().all(|offered| offered.name != chosen.name) {
@@ -208,10 +206,20 @@ fn configure_workload(
         }
         Ok(chosen)
     };
-    let chosen = find("workload")?;
+    let chosen = find(values, "workload")?;
+    // Without `set`, the joins and removes would run beside no data.
+    if chosen.name == membership::DESCRIPTOR.name
+        && values.get("only").is_none()
+        && offered
+            .iter()
+            .all(|own| own.name != workload::set::DESCRIPTOR.name)
+        && let Some(other) = offered.iter().find(|own| own.is_of_files())
+    {
+        values.set_default(data::OPTION, other.name);
+    }
     let beside = values
         .get(data::OPTION)
-        .map(|_| find(data::OPTION))
+        .map(|_| find(values, data::OPTION))
         .transpose()?;
     let others = declared::of_workloads().filter(|(owner, option)| {
         option.name == data::OPTION || beside.is_none_or(|data| data.name != *owner)
@@ -223,6 +231,39 @@ fn configure_workload(
     values.set_default("rate", chosen.rate);
     values.set_defaults(chosen.options);
     (chosen.configure)(values)
+}
+
+/// Refuses a promise that contradicts itself or the workload.
+fn workload_options(
+    system: &SystemDescriptor,
+    configured: &Configured,
+    workload: &dyn Workload,
+    values: &Values,
+) -> Result<Value, OptionError> {
+    let mut meta = Meta {
+        system: system.name.to_owned(),
+        simulated: system.simulated,
+        config: configured.stored.clone(),
+        workload: workload.name().to_owned(),
+        workload_options: workload.options(),
+        ..Meta::default()
+    };
+    let (options, made) = (&mut meta.workload_options, configured.on(&[]));
+    options[lost_writes::OPTION] = true.into();
+    let bounds = service_bounds(configured, values)?;
+    if !system.simulated {
+        options[service::NAME] = serde_json::json!(bounds);
+    }
+    if workload.membership().is_some() && !made.has_clients() && data::chosen(workload).is_none() {
+        options[membership::WITHOUT_DATA] = true.into();
+    }
+    let of_file = from_file::of(system).map(|loaded| loaded.definition.promise());
+    let mut promise = of_file.unwrap_or_default();
+    promise.fresh_reads = promise
+        .fresh_reads
+        .or(made.has_fresh_reads().then_some(true));
+    promise.record(values, &system.offered_workloads(), &mut meta)?;
+    Ok(meta.workload_options)
 }
 
 fn service_bounds(configured: &Configured, values: &Values) -> Result<ServiceBounds, OptionError> {

@@ -97,6 +97,7 @@ impl Registry {
         let _turn = TURN.locked();
         for &workload in &self.workloads {
             let holder = workload::named(workload.name).ok();
+            let holder = holder.filter(|holder| !holder.is_of_files());
             require_free("workload", workload.name, workload, holder)?;
             require_same_types(workload.options)?;
             workload::WORKLOADS.add(workload);

@@ -202,7 +202,7 @@ chart.addEventListener("pointermove", event => {
   if (data.rate.ok[w] !== undefined) lines.push(`ok ${data.rate.ok[w]} /s · fail ${data.rate.fail[w]} /s · info ${data.rate.info[w]} /s`);
   if (data.quantiles_us[0][w] != null) lines.push(`p50 ${length(data.quantiles_us[0][w])} · p95 ${length(data.quantiles_us[1][w])} · p99 ${length(data.quantiles_us[2][w])}`);
   const led = lastBefore(data.led, at);
-  if (led) lines.push("leader " + led[1]);
+  if (led && at <= led[2]) lines.push("leader " + led[1]);
   const lane = lanes.get(event.target.closest(".row")?.id);
   if (lane && at <= lane.until_us) for (const [source, starts] of lane.sources) {
     const stretch = lastBefore(starts, at);

@@ -88,7 +88,7 @@ pub const TERMS: &[Term] = &[
     term(
         "lost",
         "term-lost",
-        "An acknowledged element, or a member that joined, that is missing from a later read.",
+        "An acknowledged element or add, or a member that joined, that is missing from a later read.",
     ),
     term(
         "quantile",

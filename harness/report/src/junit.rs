@@ -24,7 +24,7 @@ use crate::{
 
 pub fn render(model: &Model) -> Result<String, RenderError> {
     let mark = if model.simulated { "SIMULATION " } else { "" };
-    let mut suite = TestSuite::new(format!("{mark}{}", model.headline.line()));
+    let mut suite = TestSuite::new(format!("{mark}{}", model.headline_line()));
     for (name, value) in properties(model) {
         suite.add_property((name, value.as_str()));
     }

@@ -38,7 +38,7 @@ pub fn render(model: &Model) -> String {
         "### {mark}{} {}{warned}: {}",
         model.headline.glyph,
         model.headline.word,
-        markdown(&model.headline.line())
+        markdown(&model.headline_line())
     ));
     lines.push(String::new());
     for alarm in model.alarms.iter().take(3) {

@@ -92,7 +92,7 @@ pub fn render(model: &Model, style: Style) -> String {
     }
     let word = model.headline.word;
     let room = width.saturating_sub(word.len() + 2);
-    let headline = text::clip(&model.headline.line(), room);
+    let headline = text::clip(&model.headline_line(), room);
     line(
         &mut out,
         &format!("{}  {headline}", style.paint(model.verdict, word)),

@@ -17,14 +17,17 @@ use crate::sql::SqlWorkload;
 
 pub mod append;
 pub mod bank;
+pub mod counter;
 pub mod membership;
+pub mod queue;
 pub mod register;
 pub mod set;
 
 /// The built-in workloads, and those that the program added.
-pub static WORKLOADS: Registered<WorkloadDescriptor> = Registered::new(|| BUILT_IN.to_vec());
+pub static WORKLOADS: Registered<WorkloadDescriptor> =
+    Registered::new(|| [BUILT_IN, OF_FILES].concat());
 
-/// The first is the default.
+/// Those that the systems written in Rust offer. The first is the default.
 pub static BUILT_IN: &[&WorkloadDescriptor] = &[
     &membership::DESCRIPTOR,
     &register::DESCRIPTOR,
@@ -32,6 +35,15 @@ pub static BUILT_IN: &[&WorkloadDescriptor] = &[
     &bank::DESCRIPTOR,
     &append::DESCRIPTOR,
 ];
+
+/// Those that only the client of a system's file offers. A program's own workload may take one of these names.
+pub static OF_FILES: &[&WorkloadDescriptor] = &[&queue::DESCRIPTOR, &counter::DESCRIPTOR];
+
+impl WorkloadDescriptor {
+    pub fn is_of_files(&self) -> bool {
+        OF_FILES.iter().any(|own| std::ptr::eq(*own, self))
+    }
+}
 
 /// The default `--rate` of data workloads, in operations per second.
 pub const DATA_RATE: f64 = 100.0;
@@ -66,7 +78,7 @@ pub fn named(name: &str) -> Result<&'static WorkloadDescriptor, OptionError> {
     let found = WORKLOADS
         .all()
         .iter()
-        .find(|workload| workload.name == name);
+        .rfind(|workload| workload.name == name);
     found.copied().ok_or_else(|| {
         OptionError::new(
             "workload",

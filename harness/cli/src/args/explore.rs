@@ -32,7 +32,7 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue an exploration: its folder, its id or "latest"
-    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base"])]
+    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base"])]
     pub resume: Option<PathBuf>,
     /// Try each finding on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
@@ -52,6 +52,10 @@ pub struct ExploreArgs {
     /// [default: 75s; 60s on virtual machines]
     #[arg(of_run())]
     pub change_timeout: Option<String>,
+    #[arg(of_run())]
+    pub model: Option<String>,
+    #[arg(of_run())]
+    pub checker_options: Option<String>,
     /// Start from the episodes that earlier explorations kept in this file, and write it at the end
     #[arg(long, value_name = "FILE")]
     pub kept: Option<PathBuf>,

@@ -54,6 +54,8 @@ const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Checking",
         &[
+            "model",
+            "checker-options",
             "recovery-timeout",
             "service-bounds",
             "strict-service",

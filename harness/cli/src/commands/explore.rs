@@ -97,5 +97,8 @@ fn request(args: &ExploreArgs) -> Result<RunRequest, Failure> {
     for option in system.descriptor.options {
         request = request.with_given(option.name, args.system_options.0.get(option.name).cloned());
     }
-    Ok(request.with_given("change-timeout", args.change_timeout.clone()))
+    Ok(request
+        .with_given("change-timeout", args.change_timeout.clone())
+        .with_given("model", args.model.clone())
+        .with_given("checker-options", args.checker_options.clone()))
 }

@@ -55,6 +55,7 @@ struct RunOutput {
     #[serde(flatten)]
     summary: RunSummary,
     warnings: Vec<Warning>,
+    model: Option<String>,
 }
 
 pub fn print_encoded(results: &impl serde::Serialize) {
@@ -70,7 +71,11 @@ pub fn print_encoded(results: &impl serde::Serialize) {
 pub fn print_results(model: &Model, as_json: bool) {
     if as_json {
         let (summary, warnings) = (RunSummary::new(model), model.warnings());
-        return print_encoded(&RunOutput { summary, warnings });
+        return print_encoded(&RunOutput {
+            summary,
+            warnings,
+            model: model.consistency_model(),
+        });
     }
     terminal::print_coloured(&lines::render(
         model,

@@ -12,6 +12,7 @@ mod membership;
 mod nightly;
 mod offline;
 mod procedures;
+mod promise;
 mod released;
 mod replay;
 mod scenario;

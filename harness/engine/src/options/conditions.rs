@@ -26,7 +26,7 @@ const GENERAL_KINDS: [(&str, &[&str]); 8] = [
     ("stale-read", LINEAR),
     ("future-read", LINEAR),
     ("unwritten-read", LINEAR),
-    ("lost", &["set-full", "total-queue", "no-lost"]),
+    ("lost", &["set-full", "total-queue", "counter", "no-lost"]),
     ("pending", &["no-pending"]),
     ("leader-without-a-vote", &["leader-is-voter"]),
     ("long-fork", &["long-fork"]),

@@ -86,6 +86,16 @@ pub const COMMON: &[OptionSpec] = &[
     )
     .default("60s"),
     OptionSpec::new(
+        "model",
+        Type::Text("NAME"),
+        "Consistency model that the product promises, such as snapshot-isolation or linearizable [default: the system's]",
+    ),
+    OptionSpec::new(
+        "checker-options",
+        Type::Text("JSON"),
+        r#"Options by checker, such as '{"total-queue":{"at_least_once":true}}'; `harness check --help` lists them"#,
+    ),
+    OptionSpec::new(
         "service-bounds",
         Type::List,
         "Bounds on the service during faults, such as no-write=20s,leader-changes=3,cut-off-leader=10s [default: the system's]",

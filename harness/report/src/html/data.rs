@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::{
     model::{
         Model,
-        membership::{MembershipView, lanes::Presence},
+        membership::{MembershipView, lanes::Presence, leader},
         series::SeriesWindow,
     },
     number::{NS_PER_MS, NS_PER_S},
@@ -31,7 +31,8 @@ struct PageData<'a> {
     lanes: Vec<LaneData<'a>>,
     /// Distinct detail texts (which nodes disagree), by index.
     said: Vec<&'a str>,
-    led: Vec<(u64, String)>,
+    /// Start, leader and end.
+    led: Vec<(u64, String, u64)>,
 }
 
 /// An interval's start, its presence index, and its detail index plus 1 (0 for no detail).
@@ -134,7 +135,7 @@ pub(super) fn encode(model: &Model) -> Result<String, serde_json::Error> {
         latency_ms: panel::latency_range_ms(series),
         points,
         held: PRESENCES.map(Presence::words).to_vec(),
-        led: model.membership.as_ref().map_or_else(Vec::new, led),
+        led: led(model),
         lanes,
         said,
     };
@@ -152,9 +153,9 @@ const PRESENCES: [Presence; 7] = [
     Presence::Differ,
 ];
 
-fn led(membership: &MembershipView) -> Vec<(u64, String)> {
-    let led = membership.leaders.iter();
-    led.map(|stretch| (stretch.from_ns / 1_000, stretch.value.words()))
+fn led(model: &Model) -> Vec<(u64, String, u64)> {
+    let led = leader::of_run(model).into_iter();
+    led.map(|one| (one.from_ns / 1_000, one.value.words(), one.to_ns / 1_000))
         .collect()
 }
 

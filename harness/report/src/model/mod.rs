@@ -197,6 +197,29 @@ impl Model {
         self
     }
 
+    /// The model that a run's transactions were checked against, else the one that its product promised.
+    pub fn consistency_model(&self) -> Option<String> {
+        let checks = self
+            .checks
+            .iter()
+            .filter(|check| self.headline.of_a_run && check.name.ends_with("append"));
+        let mut figures = checks.flat_map(|check| &check.figures);
+        let checked = figures.find(|(name, _)| name == "model");
+        checked.map(|(_, model)| model.clone()).or_else(|| {
+            let options = self.rest.parsed_options();
+            Some(crate::text::clip(options["promise"]["model"].as_str()?, 60))
+        })
+    }
+
+    /// [`headline::Headline::line`], with the consistency model.
+    pub(crate) fn headline_line(&self) -> String {
+        let mut headline = self.headline.clone();
+        headline
+            .workload
+            .extend(self.consistency_model().map(|model| format!(" as {model}")));
+        headline.line()
+    }
+
     /// `8,412 ok, 31 fail, 7 info`.
     pub(crate) fn outcomes(&self, between: &str) -> String {
         if !self.history_read {

@@ -22,7 +22,6 @@ use super::{
     escape,
     hatch::Hatch,
     layer::{self, ChartRow, Panel},
-    strip,
 };
 use crate::{
     model::{
@@ -57,7 +56,6 @@ const SHORTEST_PX: f64 = 24.0;
 /// Maximum number of intervals per source in the text for screen readers.
 const DESCRIBED_LIMIT: usize = 8;
 
-/// The lanes, then leader and term.
 pub(super) fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
     let Some(membership) = &model.membership else {
         return Vec::new();
@@ -76,7 +74,6 @@ pub(super) fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
         first.title = "Membership";
         first.caption = caption(membership);
     }
-    rows.extend(strip::leader(model, membership));
     rows
 }
 

@@ -7,7 +7,7 @@ use super::{
     layer::{self, ChartRow, Panel},
 };
 use crate::{
-    model::{Model, fault::FaultRow, membership::MembershipView},
+    model::{Model, fault::FaultRow, membership::leader},
     number,
 };
 
@@ -251,15 +251,16 @@ pub(super) fn time_axis(model: &Model) -> ChartRow {
 }
 
 /// Leader and term, as reported by the nodes.
-pub(super) fn leader(model: &Model, membership: &MembershipView) -> Option<ChartRow> {
-    membership.leaders.first()?;
+pub(super) fn leader(model: &Model) -> Option<ChartRow> {
+    let leaders = leader::of_run(model);
+    leaders.first()?;
     let mut panel = Panel {
         height_px: ROW_PX,
         ..Panel::default()
     };
     let mut descriptions = Vec::new();
     let mut free_px = 0.0_f64;
-    for (index, stretch) in membership.leaders.iter().enumerate() {
+    for (index, stretch) in leaders.iter().enumerate() {
         let class = match (stretch.value.leaders.len(), index % 2) {
             (0, _) => "led none",
             (1, 0) => "led even",

@@ -83,7 +83,7 @@ impl ComparedRun {
             verdict: model.verdict,
             simulated: model.simulated,
             interrupted: model.headline.interrupted,
-            headline: model.headline.line(),
+            headline: model.headline_line(),
             values,
         }
     }

@@ -11,6 +11,7 @@ use std::{
 use harness_checkers::{
     final_reads::{NOT_RUNNING, PHASE, READERS},
     lost_writes::RECEIPTS,
+    total_queue::DRAINED,
 };
 use harness_core::{
     event::{Event, EventType},
@@ -25,7 +26,7 @@ use super::{ActiveRun, ConductError, InterpreterCall, membership::SETTLE};
 use crate::{cancel::Cancel, collect, recorder::Recorder};
 
 /// How long a member may fail a read before it is left out.
-const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The pause between two rounds is the settle time divided by this.
 const ROUNDS_MAX: u64 = 20;
@@ -36,6 +37,9 @@ impl ActiveRun<'_> {
         if self.membership.is_some() && !system.has_clients() && data::chosen(&*workload).is_none()
         {
             return Ok(());
+        }
+        if workload.options().get(DRAINED).is_some() {
+            return self.drain(recorder).await;
         }
         let mut reads = workload.reads_of_all(&recorder.keys());
         let (generator, clients, concurrency) = if reads.is_empty() {
@@ -72,7 +76,10 @@ impl ActiveRun<'_> {
     }
 
     /// The certain members, without those whose process is known to have ended. Records the latter.
-    async fn running_members(&mut self, recorder: &Recorder) -> Result<Vec<Node>, ConductError> {
+    pub(super) async fn running_members(
+        &mut self,
+        recorder: &Recorder,
+    ) -> Result<Vec<Node>, ConductError> {
         let mut members = self.certain_members(recorder)?;
         let Some(start) = &self.setup.system.capabilities().start else {
             return Ok(members);
@@ -138,7 +145,7 @@ impl UntilAgreed {
 }
 
 /// Ignores the order of the outermost list: members may return a set in any order.
-fn digest(answer: &Value) -> u64 {
+pub(super) fn digest(answer: &Value) -> u64 {
     let hash = |value| BuildHasherDefault::<DefaultHasher>::default().hash_one(value);
     match answer {
         Value::Array(items) => items.iter().map(hash).fold(0, u64::wrapping_add),

@@ -60,6 +60,7 @@ use crate::{
 
 mod bootstrap;
 mod daemons;
+mod drain;
 mod final_reads;
 mod finish;
 mod form;

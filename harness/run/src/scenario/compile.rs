@@ -434,7 +434,7 @@ impl StepCompiler<'_> {
                     self.error(kind, "needs a role; add role: voter, stand-by or spare")
                 })?,
             },
-            "send" if !data::operations(self.target.workload).contains(&DATA_WRITE) => {
+            "send" if !data::has_elements(self.target.workload) => {
                 return Err(self.error(
                     kind,
                     "needs the workload set or membership; choose one under options",

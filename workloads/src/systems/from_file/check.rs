@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use harness_capabilities::{Invitation, Kill, Leader, Membership, Start, Stop, Transfer};
+use harness_checkers::total_queue::EMPTY;
 use harness_config::options::Values;
 use harness_core::{sync::Lock, view::Member};
 use harness_lab::{Node, patience::scaled, remedy::chain, shell::quote};
@@ -192,30 +193,53 @@ fn describe(member: &Member) -> String {
     Vec::from_iter(parts.into_iter().flatten()).join(" ")
 }
 
-/// Operations of a workload that a correct client answers with these values on a new cluster.
-fn examples(workload: &str) -> Vec<(&'static str, Value, Option<Value>)> {
-    let echoed = |f, value: Value| (f, value.clone(), Some(value));
+/// Operations of a workload, and how a correct client answers them on a new cluster: `ok` with a value, or `fail`
+/// with the kind of error that a checker depends on.
+fn examples(workload: &str) -> Vec<(&'static str, Value, Result<Value, Option<&'static str>>)> {
+    let echoed = |f, value: Value| (f, value.clone(), Ok(value));
+    let returns = |f, value: Value| (f, Value::Null, Ok(value));
+    let empty = || ("dequeue", Value::Null, Err(Some(EMPTY)));
     match workload {
-        "set" => vec![
-            echoed("add", json!(7)),
-            ("read", Value::Null, Some(json!([7]))),
-        ],
+        "set" => vec![echoed("add", json!(7)), returns("read", json!([7]))],
         "register" => vec![
             echoed("read", json!([1, null])),
             echoed("write", json!([1, 5])),
-            ("cas", json!([1, [4, 9]]), None),
+            ("cas", json!([1, [4, 9]]), Err(None)),
             echoed("cas", json!([1, [5, 6]])),
-            ("read", json!([1, null]), Some(json!([1, 6]))),
+            ("read", json!([1, null]), Ok(json!([1, 6]))),
         ],
         "append" => vec![
             echoed("txn", json!([["append", 1, 5]])),
             (
                 "txn",
                 json!([["append", 1, 6], ["r", 1, null]]),
-                Some(json!([["append", 1, 6], ["r", 1, [5, 6]]])),
+                Ok(json!([["append", 1, 6], ["r", 1, [5, 6]]])),
             ),
         ],
-        "bank" => vec![echoed("transfer", json!({"from": 0, "to": 1, "amount": 1}))],
+        "bank" => vec![
+            echoed("transfer", json!({"from": 0, "to": 1, "amount": 1})),
+            (
+                "transfer",
+                json!({"from": 0, "to": 1, "amount": 10}),
+                Err(None),
+            ),
+            returns(
+                "read",
+                json!({"0": 9, "1": 11, "2": 10, "3": 10, "4": 10, "5": 10, "6": 10, "7": 10}),
+            ),
+        ],
+        "queue" => vec![
+            empty(),
+            echoed("enqueue", json!(7)),
+            returns("dequeue", json!(7)),
+            empty(),
+        ],
+        "counter" => vec![
+            returns("read", json!(0)),
+            echoed("add", json!(2)),
+            echoed("add", json!(3)),
+            returns("read", json!(5)),
+        ],
         _ => Vec::new(),
     }
 }
@@ -336,9 +360,9 @@ impl FileSystem {
                 deadline: scaled(SCRIPT_TIMEOUT),
             };
             let (is_expected, answer) = match client.invoke(invocation).await {
-                Completion::Ok(got) => (Some(&got) == expected.as_ref(), format!("ok {got}")),
+                Completion::Ok(got) => (Ok(&got) == expected.as_ref(), format!("ok {got}")),
                 Completion::Fail(error) => (
-                    expected.is_none(),
+                    expected == Err(None) || expected == Err(Some(&*error.kind)),
                     format!("fail {}: {}", error.kind, error.message),
                 ),
                 Completion::Info(error) => {
@@ -350,10 +374,14 @@ impl FileSystem {
                 answer.clone()
             });
             if !is_expected {
-                let expected =
-                    expected.map_or_else(|| "fail".to_owned(), |value| format!("ok {value}"));
+                let expected = match expected {
+                    Ok(value) => format!("ok {value}"),
+                    Err(Some(kind)) => format!("fail {kind}"),
+                    Err(None) => "fail".to_owned(),
+                };
                 return Err(format!(
-                    "{f} {value} should end as {expected}, and ended as {answer}"
+                    "{f} {value} should end as {expected}, and ended as {answer}, in the workload {}",
+                    descriptor.name
                 ));
             }
         }

@@ -3,7 +3,11 @@
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use harness_checkers::service::ServiceBounds;
-use harness_config::yaml::{Document, LIMIT_BYTES, YamlError, read_text};
+use harness_config::{
+    options::OptionError,
+    yaml::{Document, LIMIT_BYTES, YamlError, read_text},
+};
+use harness_core::meta::Meta;
 use harness_lab::image::Suite;
 use regex_lite::{Regex, RegexBuilder};
 
@@ -12,7 +16,7 @@ use super::{
     template,
     validation::Validation,
 };
-use crate::workload::WorkloadDescriptor;
+use crate::{promise::Promise, workload::WorkloadDescriptor};
 
 pub(super) mod limits;
 
@@ -96,14 +100,44 @@ impl Definition {
             .settle
             .as_deref()
             .map(|text| check.time(&["settle".into()], text));
-        Ok(Self {
+        let definition = Self {
             files: check.files(text_of)?,
             suites: check.suites()?,
             workloads: check.workloads()?,
             settle: settle.transpose()?.unwrap_or(SETTLE),
             document,
             file,
-        })
+        };
+        definition.check_promise().map_err(|error| {
+            let field = [error.option.as_str().into()];
+            definition.document.error(&field, &error.message)
+        })?;
+        Ok(definition)
+    }
+
+    pub fn promise(&self) -> Promise {
+        // A field that is left out has the position of its parent.
+        let field = ["client".into(), "fresh-reads".into()];
+        let is_written = self.document.position(&field) != self.document.position(&field[..1]);
+        let client = self.file.client.as_ref();
+        let mut promise = Promise {
+            model: self.file.model.clone(),
+            fresh_reads: client
+                .map(|client| client.fresh_reads)
+                .filter(|is_fresh| *is_fresh || is_written),
+            ..Promise::default()
+        };
+        promise.add_options(self.file.checker_options.clone());
+        promise
+    }
+
+    fn check_promise(&self) -> Result<(), OptionError> {
+        let promise = self.promise();
+        promise.check_names(&self.workloads)?;
+        for workload in &self.workloads {
+            promise.apply(&mut (workload.checkers)(&Meta::default(), None))?;
+        }
+        Ok(())
     }
 
     pub fn has_client_for(&self, workload: &str) -> bool {

@@ -110,6 +110,11 @@ pub struct SystemFile {
     pub crash_points: Option<String>,
     /// The program that does the operations of data workloads.
     pub client: Option<ClientProgram>,
+    /// The consistency model that the product promises, such as snapshot-isolation or linearizable.
+    pub model: Option<String>,
+    /// Options by checker, such as {total-queue: {at_least_once: true}}.
+    #[serde(default)]
+    pub checker_options: crate::promise::CheckerOptions,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -248,7 +253,7 @@ pub struct ClientProgram {
     pub workloads: Vec<String>,
     #[serde(default)]
     pub at: ClientAt,
-    /// Its reads return every write that was acknowledged before. A stale read of set is then invalid, not a warning.
+    /// Its reads return every write that was acknowledged before. A stale read of set or counter is then invalid, not a warning.
     #[serde(default, rename = "fresh-reads")]
     pub fresh_reads: bool,
 }

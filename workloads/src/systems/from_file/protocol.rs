@@ -256,7 +256,7 @@ impl Client for ProgramClient {
             Outcome::Info => Completion::info(&kind, message),
             Outcome::Ok if !reply.value.is_null() => Completion::Ok(reply.value),
             // Taking the request's value would record a read of nothing.
-            Outcome::Ok if matches!(invocation.f, "read" | "txn") => Completion::info(
+            Outcome::Ok if matches!(invocation.f, "read" | "txn" | "dequeue") => Completion::info(
                 "garbage",
                 self.garbage(r#"expected a value: put what was read into "value""#),
             ),

@@ -4,7 +4,7 @@ use std::{any::Any, collections::BTreeSet, sync::Arc};
 
 use harness_core::{
     generator::{BoxGenerator, OpSpec},
-    membership::{JOIN, LIST, REMOVE},
+    membership::{DATA_WRITE, JOIN, LIST, REMOVE},
 };
 use serde_json::Value;
 
@@ -42,6 +42,12 @@ pub fn operations(workload: &dyn Workload) -> Vec<&'static str> {
         Some(data) => [&[JOIN, REMOVE, LIST], data.descriptor().operations].concat(),
         None => workload.descriptor().operations.to_vec(),
     }
+}
+
+/// Whether its `add` takes an element of a set, as a scenario's `send` needs.
+pub fn has_elements(workload: &dyn Workload) -> bool {
+    let data = chosen(workload).map_or(workload.descriptor(), |data| data.descriptor());
+    data.operations.contains(&DATA_WRITE) && !data.is_of_files()
 }
 
 impl WithData {

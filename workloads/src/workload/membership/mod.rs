@@ -77,7 +77,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         data::OPTION,
         Type::Text("NAME"),
-        "The workload that runs beside the joins and removes, with its options and checkers [default: set]",
+        "The workload that runs beside the joins and removes, with its options and checkers [default: set, else queue or counter]",
     ),
     OptionSpec::new(
         "initial",

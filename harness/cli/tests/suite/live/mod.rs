@@ -21,6 +21,7 @@ mod own_build;
 mod package;
 mod procedures;
 mod process;
+mod queue_counter;
 mod refusals;
 mod released;
 mod runs;

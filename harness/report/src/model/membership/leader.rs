@@ -9,12 +9,14 @@ use std::collections::BTreeMap;
 use harness_core::{
     history::Operation,
     membership::{observations::Observations, procedure::Procedure},
+    meta::observed::Observed,
 };
 
 use super::{
     lanes::ValueInterval,
     roster::{Id, MemberNames},
 };
+use crate::{model::Model, text};
 
 /// Maximum number of intervals. Later ones are dropped, and the last is extended to the end.
 pub const LIMIT: usize = 1_000;
@@ -40,6 +42,33 @@ impl TermLeaders {
             None => who,
         }
     }
+}
+
+/// From the views if they name leaders, else as the run asked for them during its load.
+pub(crate) fn of_run(model: &Model) -> Vec<ValueInterval<TermLeaders>> {
+    if let Some(views) = model
+        .membership
+        .as_ref()
+        .filter(|views| !views.leaders.is_empty())
+    {
+        return views.leaders.clone();
+    }
+    let load = model.axis.phases.iter().find(|phase| phase.name == "load");
+    let end_ns = load
+        .and_then(|load| load.end_ns)
+        .map_or(model.axis.end_ns, i64::unsigned_abs);
+    let changes = Observed::of(&model.rest.parsed_options()).leaders;
+    let ends_ns = changes.iter().skip(1).map(|(at_ns, _)| *at_ns);
+    let intervals = changes.iter().zip(ends_ns.chain([end_ns])).take(LIMIT);
+    Vec::from_iter(intervals.map(|((from_ns, leader), to_ns)| ValueInterval {
+        from_ns: *from_ns,
+        to_ns: to_ns.max(*from_ns),
+        value: TermLeaders {
+            term: None,
+            leaders: leader.iter().map(|name| text::clip(name, 60)).collect(),
+        },
+        detail: None,
+    }))
 }
 
 pub(super) fn leaders_over_time(

@@ -1,0 +1,45 @@
+"""Keeps its data in the working folder. Each bug acts on the first write."""
+
+import fcntl
+import json
+import sys
+import time
+
+BUG = json.loads(input())["options"]["bug"]
+
+
+def answer(data, f, value):
+    if f == "setup":
+        data.clear()
+        data.update(items=[])
+    elif f in ("enqueue", "add"):
+        copies = 1 if "first" in data else {"lose": 0, "late": 0, "unsure": 0, "twice": 2}.get(BUG, 1)
+        data.setdefault("first", value)
+        data["items"] += [value] * copies
+        data["written"] = time.monotonic()
+    elif f == "read":
+        is_stale = BUG == "stale" and data["items"] and data.setdefault("stale", [True])
+        return {"value": 0 if is_stale and is_stale.pop() else sum(data["items"])}
+    elif BUG == "unsure" and data.setdefault("unsure", [True]):
+        data["unsure"].pop()
+        return {"type": "info"}
+    elif data["items"]:
+        return {"value": data["items"].pop(0)}
+    elif BUG == "late" and "first" in data and time.monotonic() > data["written"] + 1:
+        return {"value": data.pop("first")}
+    else:
+        return {"type": "fail", "error": "unavailable" if BUG == "never-empty" else "empty"}
+    return {}
+
+
+print('{"protocol":1}', flush=True)
+for line in sys.stdin:
+    request = json.loads(line)
+    with open("planted.json", "a+") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        file.seek(0)
+        stored = json.loads(file.read() or "{}")
+        reply = answer(stored, request["f"], request["value"])
+        file.truncate(0)
+        json.dump(stored, file)
+    print(json.dumps({"id": request["id"], "type": "ok", **reply}), flush=True)

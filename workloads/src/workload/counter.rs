@@ -1,0 +1,56 @@
+//! One counter that starts at 0. Amounts are positive, so that two lost adds cannot cancel out.
+//!
+//! | f | invoke | ok |
+//! | --- | --- | --- |
+//! | add | `n` | `n` |
+//! | read | `null` | the sum |
+
+use std::sync::Arc;
+
+use harness_checkers::final_reads;
+use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
+use rand::Rng;
+use serde_json::{Value, json};
+
+use super::{DATA_RATE, Load, Workload, WorkloadDescriptor, set::FRESH_READS};
+
+pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
+    name: "counter",
+    description: "adds and reads of a sum, for a system's file that lists it",
+    options: &[],
+    operations: &["add", "read"],
+    also_on: &[],
+    rate: DATA_RATE,
+    configure: |_| Ok(Arc::new(Counter)),
+    checkers: |meta, _| {
+        let options = json!({ "linearizable": meta.workload_options[FRESH_READS] == true });
+        vec![("counter", options), (final_reads::NAME, Value::Null)]
+    },
+};
+
+const READ_ONE_IN: u32 = 4;
+const AMOUNT_MAX: u32 = 5;
+
+#[derive(Debug)]
+struct Counter;
+
+impl Workload for Counter {
+    fn descriptor(&self) -> &'static WorkloadDescriptor {
+        &DESCRIPTOR
+    }
+
+    fn load(&self, load: &Load) -> BoxGenerator {
+        let all = from_fn(load.seed.stream("workload/counter"), |rng, _, _| {
+            if rng.random_ratio(1, READ_ONE_IN) {
+                OpSpec::new("read", ())
+            } else {
+                OpSpec::new("add", rng.random_range(1..=AMOUNT_MAX))
+            }
+        });
+        super::paced(all.boxed(), load)
+    }
+
+    fn reads_of_all(&self, _keys: &[i64]) -> Vec<OpSpec> {
+        vec![OpSpec::new("read", ())]
+    }
+}
