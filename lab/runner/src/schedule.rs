@@ -28,7 +28,8 @@ const IMAGES: [&str; 5] = [
     "--suite trixie --with etcd,nats,ovsdb",
     "--suite bookworm --with dqlite",
 ];
-const FULL_IMAGES: [&str; 6] = [
+const FULL_IMAGES: [&str; 7] = [
+    "--suite forky --with rabbitmq",
     "--suite forky --with dqlite@app",
     "--suite bookworm --with dqlite --bootable",
     "--suite trixie --with dqlite,incus",

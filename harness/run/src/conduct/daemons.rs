@@ -87,9 +87,11 @@ impl ActiveRun<'_> {
         if let Some(DaemonWatchers { stop, tasks }) = self.daemons.take() {
             stop.raise(CancelLevel::Stop);
             let _ = timeout(scaled(MEASURE_TIMEOUT), tasks.join_all()).await;
-            let all = json!(*self.observed.locked());
-            self.record_fact(observed::OPTION, all);
+        } else if self.meta.simulated || self.observed.locked().leaders.is_empty() {
+            return;
         }
+        let all = json!(*self.observed.locked());
+        self.record_fact(observed::OPTION, all);
     }
 }
 

@@ -41,6 +41,22 @@ fn a_loss_is_told_from_a_late_element_and_from_a_stale_read() {
 
 #[test]
 #[ignore = "needs --full"]
+fn rabbitmq_loses_messages_only_without_confirms() {
+    let lab = "suite: forky, with: [rabbitmq]";
+    expect(
+        lab,
+        "system check",
+        "rabbitmq",
+        "| 0 | runs again from copies",
+    );
+    let run = "run --workload=queue --seed=1 --rate=40 --time-limit=30 --interval=15s/5s --system";
+    let cases = "--nemesis=partition:leader | 0 | valid
+        --nemesis=partition:leader --set=confirms=false | 1 | total-queue: lost";
+    expect(lab, run, "rabbitmq", cases);
+}
+
+#[test]
+#[ignore = "needs --full"]
 fn an_excuse_goes_no_further_than_its_reason() {
     let cases = "--set=bug=twice | 1 | 1 duplicated
         --set=bug=unsure | 0 | warning maybe-lost
