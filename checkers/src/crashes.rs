@@ -16,7 +16,10 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     facts::{UnknownCause, WitnessFacts},
-    meta::{NodeData, ProcessExit, observed::Observed},
+    meta::{
+        NodeData, ProcessExit,
+        observed::{Observed, with_process},
+    },
     order::InsertAll,
     text::signal_in,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
@@ -107,7 +110,7 @@ fn signal_name(signal: i32) -> String {
 }
 
 /// Returns the witness kind and a description, or `None` if the exit is not a crash.
-fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
+fn crash(node: &str, process: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
     let dumped = if exit.core { ", and dumped core" } else { "" };
     let own = exit
         .signal
@@ -115,20 +118,14 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
     if let Some((_, name, meaning)) = own {
         return Some((
             "crash",
-            format!(
-                "Process {} on {node} died of {name}: {meaning}{dumped}.",
-                exit.pid
-            ),
+            format!("Process {process} on {node} died of {name}: {meaning}{dumped}."),
         ));
     }
     if exit.expected {
         return exit.core.then(|| {
             (
                 "crash",
-                format!(
-                    "Process {} on {node} dumped core while it was being stopped.",
-                    exit.pid
-                ),
+                format!("Process {process} on {node} dumped core while it was being stopped."),
             )
         });
     }
@@ -136,32 +133,24 @@ fn crash(node: &str, exit: &ProcessExit) -> Option<(&'static str, String)> {
         (Some(9), _) => Some((
             "killed",
             format!(
-                "Process {} on {node} was killed by SIGKILL, but no fault sent it; the kernel's out-of-memory killer may have.",
-                exit.pid
+                "Process {process} on {node} was killed by SIGKILL, but no fault sent it; the kernel's out-of-memory killer may have."
             ),
         )),
         (Some(signal), _) => Some((
             "exit",
             format!(
-                "Process {} on {node} ended by {}, but no fault sent it.",
-                exit.pid,
+                "Process {process} on {node} ended by {}, but no fault sent it.",
                 signal_name(signal)
             ),
         )),
         (None, Some(0)) => None,
         (None, Some(code)) => Some((
             "exit",
-            format!(
-                "Process {} on {node} exited by itself with code {code}.",
-                exit.pid
-            ),
+            format!("Process {process} on {node} exited by itself with code {code}."),
         )),
         (None, None) => Some((
             "exit",
-            format!(
-                "Process {} on {node} is gone, and its exit status is unknown.",
-                exit.pid
-            ),
+            format!("Process {process} on {node} is gone, and its exit status is unknown."),
         )),
     }
 }
@@ -206,6 +195,7 @@ impl Checker for Crashes {
             exits += node.exits.len();
             let damage = NodeDamage::of(input, &node.name);
             for exit in &node.exits {
+                let process = with_process(&exit.pid, meta.process_of(exit));
                 let refused = damage.as_ref().and_then(|damage| damage.refused_by(exit));
                 if let (Some(fault), Some(code)) = (refused, exit.code) {
                     let (name, cause) = (&node.name, damage::describe(fault));
@@ -213,9 +203,10 @@ impl Checker for Crashes {
                         "{name} exited with code {code} after {cause}; a system may refuse such a file"
                     );
                     result.note(damage::REFUSED, Severity::Warning, text);
-                } else if let Some((kind, text)) = crash(&node.name, exit) {
+                } else if let Some((kind, text)) = crash(&node.name, &process, exit) {
                     let mut facts = WitnessFacts::default();
                     facts.pid = Some(exit.pid);
+                    facts.subject = meta.process_of(exit).map(str::to_owned);
                     let is_own = |signal: &i32| CRASH_SIGNALS.iter().any(|own| own.0 == *signal);
                     let signal = exit
                         .signal
@@ -234,8 +225,8 @@ impl Checker for Crashes {
                         "left",
                         Severity::Warning,
                         format!(
-                            "process {} on {} exited unexpectedly with code 0",
-                            exit.pid, node.name
+                            "process {process} on {} exited unexpectedly with code 0",
+                            node.name
                         ),
                     );
                 }

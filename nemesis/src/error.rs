@@ -22,6 +22,12 @@ pub enum PrepareError {
         kind: &'static str,
         missing: Vec<&'static str>,
     },
+    #[error("{kind}/process={name}: {detail}")]
+    Process {
+        kind: &'static str,
+        name: String,
+        detail: String,
+    },
     /// Two nodes behind one address cannot be cut from each other.
     #[error(
         "{first} and {second} have the same address {address}, so no partition can tell them apart"

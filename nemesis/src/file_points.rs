@@ -3,12 +3,14 @@
 //! A probe lives as long as its connection to the layer.
 
 use std::{
+    collections::BTreeSet,
     io,
     path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
+use harness_capabilities::Program;
 use harness_core::sync::Lock;
 use harness_lab::{
     Address, Node, TransportError,
@@ -39,9 +41,39 @@ pub struct FileProbe {
 impl FileProbe {
     /// The reported hits in their order, each with its operation, `KIND:PATH`.
     pub fn hits(&self) -> Vec<(String, ProbeHit)> {
-        let names = self.names.locked().clone();
+        let names = without_random_ends(&self.names.locked());
         names.into_iter().zip(self.probe.progress().hits).collect()
     }
+}
+
+/// Puts `*` for the six letters of `mkstemp`, which no other run has. The layer has put `N` for their digits.
+fn without_random_ends(names: &[String]) -> Vec<String> {
+    let split = |name: &str| {
+        let stem = name
+            .trim_end_matches(|letter: char| letter.is_ascii_alphanumeric())
+            .len();
+        (name[..stem].ends_with(['.', '-', '_']) && name.len() - stem <= 6).then_some(stem)
+    };
+    let all = names
+        .iter()
+        .filter_map(|name| Some(name.split_at(split(name)?)));
+    let is_mixed = |end: &str| {
+        end.contains(char::is_lowercase)
+            && end[1..].contains(|letter: char| letter.is_uppercase() && letter != 'N')
+    };
+    let stems = BTreeSet::from_iter(all.filter(|(_, end)| is_mixed(end)).map(|(stem, _)| stem));
+    Vec::from_iter(
+        names
+            .iter()
+            .map(|name| match split(name).map(|at| name.split_at(at)) {
+                Some((stem, end))
+                    if stems.contains(stem) && (end.len() == 6 || end.contains('N')) =>
+                {
+                    format!("{stem}*")
+                }
+                _ => name.clone(),
+            }),
+    )
 }
 
 /// Watches the operations that match `KIND:GLOB` in the data folder, by the supervised process whose `pid` file is
@@ -52,6 +84,18 @@ pub async fn arm(
     pattern: &str,
     fire: Option<Fire>,
 ) -> Result<FileProbe, PointError> {
+    arm_for(node, folder, None, pattern, fire).await
+}
+
+/// The same for the process of this program.
+pub async fn arm_for(
+    node: &Node,
+    folder: &Path,
+    program: Option<&dyn Program>,
+    pattern: &str,
+    fire: Option<Fire>,
+) -> Result<FileProbe, PointError> {
+    let pid_file = program.and_then(Program::pid_file);
     let name = node.name.to_string();
     let no_layer = |source: io::Error| PointError::NoLayer {
         node: name.clone(),
@@ -72,7 +116,9 @@ pub async fn arm(
     let command = format!(
         "watch {pattern} {} {signal} {}\n",
         fire.map_or(0, |fire| fire.nth),
-        folder.with_file_name("pid").display()
+        pid_file
+            .unwrap_or_else(|| folder.with_file_name("pid"))
+            .display()
     );
     let asking = async {
         writer.write_all(command.as_bytes()).await?;
@@ -150,5 +196,23 @@ fn parse_report(line: &str) -> Option<Report> {
             ))
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_the_names_of_mkstemp_lose_their_end() {
+        let names = [
+            "sync:a.xHQQN",
+            "sync:a.qwerty",
+            "sync:a.old",
+            "sync:b.yamlN",
+            "sync:.",
+        ];
+        assert_eq!(
+            super::without_random_ends(&names.map(str::to_owned)),
+            [&["sync:a.*"; 2], &names[2..]].concat()
+        );
     }
 }

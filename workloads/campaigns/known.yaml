@@ -323,7 +323,9 @@ known:
     needs: { consequence: true, any-node: true, log: "panic: failed to write connection header", within: 60s }
   - title: One connection to dqlite that fails ends the whole daemon
     link: https://github.com/canonical/microcluster/issues/544
-    ids: { 2e2ed17a: "microcluster logs: fatal panic: failed to connect to bind address … dial unix … connect: connection refused" }
+    ids:
+      2e2ed17a: "microcluster logs: fatal panic: failed to connect to bind address … dial unix … connect: connection refused"
+      4effaa65: "microcluster logs: fatal panic: failed to connect to bind address … dial unix … connect: resource temporarily unavailable"
 
   # Systems from files
   - title: An OVSDB joiner that dies after its snapshot never starts again

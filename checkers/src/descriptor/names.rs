@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// What a run records beside its data operations, joins, removes and procedures.
-const OF_THE_HARNESS: [&str; 7] = [
+const OF_THE_HARNESS: [&str; 8] = [
     membership::LIST,
     membership::REMOVED_PROBE,
     membership::WRITE_PROBE,
@@ -31,6 +31,7 @@ const OF_THE_HARNESS: [&str; 7] = [
     crate::lost_writes::RECEIPTS,
     "form",
     "retry-form",
+    "restart-node",
 ];
 pub(crate) const RENAME: &str = "rename";
 const IGNORE: &str = "ignore";

@@ -9,7 +9,7 @@ use harness_core::{
     fault::FaultRecord,
     history::Outcome,
     membership::{self, procedure, shell},
-    meta::observed::Observed,
+    meta::observed::{Observed, with_process},
     verdict::CheckInput,
 };
 
@@ -111,7 +111,8 @@ impl<'a> Timeline<'a> {
                 .saturating_add_signed(node.clock_offset_ns.unwrap_or(0));
             for exit in node.exits.iter().filter(|exit| !exit.expected) {
                 let at_ns = exit.wall_ns.saturating_sub(zero_ns);
-                let mut samples = observed.usage.get(&node.name).into_iter().flatten();
+                let daemon = with_process(&node.name, meta.process_of(exit));
+                let mut samples = observed.usage.get(&daemon).into_iter().flatten();
                 let running = samples.find(|sample| sample.at_ns > at_ns && sample.pid != exit.pid);
                 touches.push((at_ns, running.map_or(u64::MAX, |sample| sample.at_ns), what));
             }

@@ -220,7 +220,7 @@ impl StoredEffects {
                 value.trim_end()
             ));
         }
-        for path in file.data.iter().chain(&file.logs) {
+        for path in file.data.iter().chain(file.all_logs()) {
             self.add(format!("deletes {path}"));
         }
         for name in &file.files {

@@ -22,7 +22,10 @@ use harness_report::campaign::{
     CampaignPlan, Configuration, FORMAT_VERSION,
     exploration::{Exploration, OmittedEpisodes},
 };
-use harness_workloads::systems::from_file;
+use harness_workloads::{
+    systems::from_file,
+    workload::{membership, set},
+};
 
 mod base;
 mod draw;
@@ -58,9 +61,8 @@ use crate::{
 pub const STATE: &str = "search.json";
 pub const MAX_EPISODES: usize = 100_000;
 /// A light load: the fewest clients that the workload takes. Service past its bound is a finding.
-const LOAD: [(&str, &str); 4] = [
+const LOAD: [(&str, &str); 3] = [
     ("strict-service", "true"),
-    ("workload", "membership"),
     ("rate", "5"),
     ("concurrency", "4"),
 ];
@@ -74,13 +76,24 @@ pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<Campaign
         in_pool: true,
         ..with_options(given, &LOAD)
     };
+    let offered = PreparedRun::new(&request)?
+        .config
+        .system
+        .offered_workloads();
+    let offered = Vec::from_iter(offered.iter().map(|workload| workload.name));
+    let best = [membership::DESCRIPTOR.name, set::DESCRIPTOR.name]
+        .into_iter()
+        .find(|name| offered.contains(name));
+    request = request.with_given("workload", best.or(offered.first().copied()));
     let prepared = PreparedRun::new(&request)?;
     let (system, Some(lab)) = (prepared.config.system, &prepared.lab) else {
         return Err(Failure::usage(
             "system: an exploration injects faults, which a simulation does not take; choose another --system",
         ));
     };
-    if !lab.traits().has_machines && !given.options.contains_key("change-timeout") {
+    if prepared.config.workload.membership().is_none() {
+        request = request.with("concurrency", "1n");
+    } else if !lab.traits().has_machines && !given.options.contains_key("change-timeout") {
         request = request.with("change-timeout", CHANGE_TIMEOUT);
     }
     for (name, value) in system.short_timers {

@@ -12,6 +12,7 @@ use harness_config::options::{self, OptionError, OptionOrigin, Values, positive_
 use harness_core::{meta::Meta, seed::Seed};
 use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
+use harness_run::conduct::SingleStart;
 use harness_workloads::{
     systems::{Configured, SystemDescriptor, from_file},
     workload::{
@@ -128,10 +129,34 @@ impl RunConfig {
         self.workload_options.clone()
     }
 
-    /// Whether the load is one join or remove: `--only`.
+    /// Whether the load is one change or start: `--only`.
     pub fn has_single_change(&self) -> bool {
         let parameters = self.workload.membership();
         parameters.is_some_and(|parameters| parameters.only.is_some())
+            || self.only_with_data().is_some()
+    }
+
+    fn only_with_data(&self) -> Option<&str> {
+        let is_own = self
+            .workload
+            .descriptor()
+            .options
+            .iter()
+            .any(|option| option.name == "only");
+        self.values.text("only").filter(|_| !is_own)
+    }
+
+    pub(crate) fn single_start(
+        &self,
+        nodes: &[String],
+    ) -> Result<Option<SingleStart>, OptionError> {
+        self.values.time("change-timeout")?;
+        let parsed = self
+            .only_with_data()
+            .map(|text| SingleStart::parse(text, nodes));
+        parsed
+            .transpose()
+            .map_err(|why| OptionError::new("only", why))
     }
 
     /// Whether a series of runs is faster from a saved cluster.
@@ -167,6 +192,10 @@ impl RunConfig {
 
     /// Rejects a membership workload with too few nodes or clients.
     pub fn check_nodes(&self, names: &[String], lab: Option<&LabSpec>) -> Result<(), Failure> {
+        self.single_start(names)?;
+        if let Some(loaded) = from_file::of(self.system) {
+            loaded.definition.check_nodes(names.len())?;
+        }
         let Some(parameters) = self.workload.membership() else {
             return Ok(());
         };
@@ -224,6 +253,10 @@ fn configure_workload(
     let others = declared::of_workloads().filter(|(owner, option)| {
         option.name == data::OPTION || beside.is_none_or(|data| data.name != *owner)
     });
+    // A single start takes these with any workload.
+    let has_only = values.get("only").is_some() && !system.simulated;
+    let others = others
+        .filter(|(_, option)| !(has_only && ["only", "change-timeout"].contains(&option.name)));
     system::refuse_foreign(values, "workload", chosen.name, chosen.options, others)?;
     if let Some(given) = values.text("fail-by") {
         system.join_failure(Some(given))?;

@@ -134,12 +134,10 @@ impl PreparedRun {
             }
             _ => RequestedFaults::read(&config.nemesis)?,
         };
-        faults.check_workload(&*config.workload)?;
         let lab = match lab {
             Some(chosen) => Some(chosen),
             None => lab_of(&config, &faults.lanes, request.in_pool)?,
         };
-        faults.check_options(&config)?;
         let seed = config.seed.unwrap_or_else(fresh_seed);
         let mut run = Self {
             request: request.clone(),
@@ -152,6 +150,12 @@ impl PreparedRun {
             seed,
         };
         let names = run.node_names();
+        let single = run
+            .config
+            .single_start(&names)?
+            .map(conduct::SingleStart::f);
+        run.faults.check_operations(&*run.config.workload, single)?;
+        run.faults.check_options(&run.config)?;
         run.config.check_nodes(&names, run.lab.as_ref())?;
         run.script = run.compile_steps()?;
         if run.config.has_single_change() && !run.script.steps.is_empty() {
@@ -170,6 +174,11 @@ impl PreparedRun {
         for planned in plan.faults.iter().chain(&of_steps) {
             check_capabilities(&capabilities, planned)
                 .and_then(|()| planned.kind.check_machines(has_machines))
+                .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
+        }
+        for planned in &plan.faults {
+            planned
+                .check_roles(&capabilities, &names)
                 .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
         }
         Ok(run)

@@ -14,7 +14,7 @@ use harness_lab::provider::LabSpec;
 use harness_run::cancel::CancelLevel;
 use harness_workloads::systems::from_file::{
     self, Loaded,
-    check::{Checker, NODES, Part},
+    check::{Checker, Part, nodes_needed},
 };
 
 use crate::{
@@ -46,6 +46,15 @@ pub fn create(folder: &Path, name: &str, from: Option<&str>) -> Result<Vec<PathB
         format!("{name}/system.json"),
         format!("{:#}\n", schema::system()),
     ));
+    let mut files = Vec::from_iter(
+        files
+            .into_iter()
+            .map(|(path, text)| (path, text.into_bytes())),
+    );
+    if let Some(Loaded { definition, .. }) = model {
+        let binaries = definition.all_files().skip(definition.files.len());
+        files.extend(binaries.map(|(path, bytes)| (format!("{name}/{path}"), bytes.to_vec())));
+    }
     let paths = Vec::from_iter(files.iter().map(|(path, _)| folder.join(path)));
     if let Some(taken) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
         return Err(Failure::usage(format!(
@@ -54,9 +63,9 @@ pub fn create(folder: &Path, name: &str, from: Option<&str>) -> Result<Vec<PathB
         )));
     }
     // The YAML file is the first, and is written last.
-    for (path, (_, text)) in paths.iter().zip(&files).rev() {
+    for (path, (_, bytes)) in paths.iter().zip(&files).rev() {
         fs::create_dir_all(path.parent().unwrap_or(folder))
-            .and_then(|()| fs::write(path, text))
+            .and_then(|()| fs::write(path, bytes))
             .map_err(|error| {
                 Failure::usage(format!(
                     "{}: {error}; choose another name or folder",
@@ -81,9 +90,11 @@ impl Check {
         let loaded = file_of(&system)?;
         let spec = lab::spec_with(&choice, system.configured.software)?;
         let nodes = spec.node_names().len();
-        if nodes < NODES {
+        let needed = nodes_needed(loaded.definition);
+        loaded.definition.check_nodes(needed)?;
+        if nodes < needed {
             return Err(Failure::usage(format!(
-                "nodes: the check needs {NODES}, and the lab has {nodes}; give --nodes {NODES}, or a larger --lab"
+                "nodes: the check needs {needed}, and the lab has {nodes}; give --nodes {needed}, or a larger --lab"
             )));
         }
         Ok(Self {

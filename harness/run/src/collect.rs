@@ -6,13 +6,19 @@
 //! - An exit is expected only if explained by an injected fault, a join or remove of its node, or the start
 //!   or end of the run. On a node whose own clock a fault moved, times are not compared.
 
-use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
 use harness_core::{
     event::{Event, EventType},
     fault::FaultRecord,
     membership::{self, procedure::Procedure},
-    meta::{NodeData, NodeMeta, ProcessExit, Unread},
+    meta::{NodeData, NodeMeta, ProcessExit, Unread, observed::exit_key},
+    order::OrderBy,
 };
 use harness_lab::{
     Exec, Node, TransportError, cores, image::OWN_BUILDS_FILE, patience::scaled, remedy,
@@ -184,6 +190,16 @@ pub struct RunCollector<'a> {
 impl RunCollector<'_> {
     /// Fetches exits, core dumps and logs from all nodes concurrently. Records unread data in `metas`.
     pub async fn gather(&self, metas: &mut [NodeMeta], causes: &ExitCauses<'_>) -> CollectProblems {
+        self.gather_named(metas, causes, &mut BTreeMap::new()).await
+    }
+
+    /// Also adds the name of each exit's process to `names`.
+    pub(crate) async fn gather_named(
+        &self,
+        metas: &mut [NodeMeta],
+        causes: &ExitCauses<'_>,
+        names: &mut BTreeMap<String, &'static str>,
+    ) -> CollectProblems {
         let mut gathering = JoinSet::new();
         for (index, node) in self.nodes.iter().enumerate() {
             let one = NodeCollector {
@@ -210,13 +226,18 @@ impl RunCollector<'_> {
                 continue;
             };
             let offset = meta.clock_offset_ns.unwrap_or(0).wrapping_neg();
-            meta.exits = gathered.exits;
-            excuse_stops(&mut meta.exits, offset, &meta.name, causes);
-            for exit in &mut meta.exits {
-                let wall_ns = exit.wall_ns.saturating_add_signed(offset);
-                exit.expected |= wall_ns < causes.started_wall_ns
-                    || wall_ns.saturating_add(EXPLAIN_SLACK_NS) >= causes.ended_wall_ns
-                    || explained(exit, wall_ns, &meta.name, causes);
+            meta.exits.clear();
+            for (process, mut exits) in gathered.exits {
+                excuse(&mut exits, process, offset, &meta.name, causes);
+                names.extend(
+                    exits
+                        .iter()
+                        .filter_map(|exit| Some((exit_key(exit), process?))),
+                );
+                meta.exits.extend(exits);
+                if process.is_some() {
+                    meta.exits.order_by_key(|exit| exit.wall_ns);
+                }
             }
             // Ignore dumps of earlier runs, but leave them: the user may still need them.
             let of_this_run = gathered
@@ -266,6 +287,40 @@ pub(crate) async fn unless_lost<T>(
     match heartbeat {
         Some(heartbeat) => heartbeat.unless_lost(node, work).await,
         None => Ok(work.await),
+    }
+}
+
+/// Marks the exits of one process that are expected. A fault on another process explains none.
+fn excuse(
+    exits: &mut [ProcessExit],
+    process: Option<&str>,
+    offset_ns: i64,
+    node: &str,
+    causes: &ExitCauses<'_>,
+) {
+    let mut faults = causes.faults.to_vec();
+    faults.retain(|fault| {
+        fault
+            .facts()
+            .process
+            .is_none_or(|only| Some(&*only) == process)
+    });
+    let causes = ExitCauses {
+        faults: &faults,
+        ..*causes
+    };
+    excuse_stops(exits, offset_ns, node, &causes);
+    for exit in exits {
+        let wall_ns = exit.wall_ns.saturating_add_signed(offset_ns);
+        // The run ends with SIGKILL. A failure just before that is not its effect.
+        let early_ns = if exit.signal == Some(SIGKILL) {
+            EXPLAIN_SLACK_NS
+        } else {
+            0
+        };
+        exit.expected |= wall_ns < causes.started_wall_ns
+            || wall_ns.saturating_add(early_ns) >= causes.ended_wall_ns
+            || explained(exit, wall_ns, node, &causes);
     }
 }
 
@@ -356,7 +411,8 @@ fn may_have_been_ended(exit: &ProcessExit, node: &str, causes: &ExitCauses<'_>) 
 
 #[derive(Default)]
 struct CollectedData {
-    exits: Vec<ProcessExit>,
+    /// By process, with its name if it has one.
+    exits: Vec<(Option<&'static str>, Vec<ProcessExit>)>,
     core_dumps: Vec<CoreDump>,
     unread: Vec<Unread>,
     harness_failures: Vec<String>,
@@ -374,8 +430,16 @@ struct NodeCollector {
 impl NodeCollector {
     async fn gather(mut self) -> CollectedData {
         let (node, system) = (self.node.clone(), Arc::clone(&self.system));
-        let exits = self.read(NodeData::Exits, system.exits(&node)).await;
-        self.gathered.exits = exits.unwrap_or_default();
+        for (process, _) in system.capabilities().of_each_process() {
+            let exits = match &process {
+                Some(process) => self.read(NodeData::Exits, process.exits(&node)).await,
+                None => self.read(NodeData::Exits, system.exits(&node)).await,
+            };
+            let Some(exits) = exits else { break };
+            self.gathered
+                .exits
+                .push((process.map(|process| process.name()), exits));
+        }
         let dumps = self
             .read(NodeData::CoreDumps, system.core_dumps(&node))
             .await;

@@ -2,6 +2,9 @@
 //!
 //! Coverage never changes a verdict. What cannot be watched is left out, and `problems` says why.
 
+use std::collections::BTreeSet;
+
+use harness_capabilities::Program;
 use harness_core::{meta::Meta, trigger::FILE_POINT};
 use harness_lab::{Node, remedy::chain};
 use harness_nemesis::{
@@ -35,6 +38,9 @@ pub struct Entered {
     pub name: String,
     /// Since the start of the run, in order.
     pub at_ns: Vec<u64>,
+    /// If the system names its processes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
 }
 
 impl Coverage {
@@ -47,29 +53,45 @@ impl Coverage {
     }
 }
 
+/// A node, and a process if that has a name.
+type Watched = (String, Option<&'static str>);
+
 /// Dropping it disarms them.
 #[derive(Default)]
 pub(crate) struct CoverageProbes {
-    functions: Vec<(String, ArmedTrace)>,
-    files: Vec<(String, FileProbe)>,
+    functions: Vec<(Watched, ArmedTrace)>,
+    files: Vec<(Watched, FileProbe)>,
     problems: Vec<String>,
 }
 
 impl CoverageProbes {
     pub async fn arm(system: &dyn System, nodes: &[Node], programs: &Programs) -> Self {
         let mut probes = Self::default();
-        if let Err(error) = probes.arm_functions(system, nodes, programs).await {
-            let problem = format!("functions are not watched: {}", chain(&error));
-            tracing::warn!("coverage: {problem}");
-            probes.problems.push(problem);
-        }
-        if let Some(data) = system.capabilities().data {
-            for node in nodes {
-                // Fails without `--data-layer`.
-                let folder = data.data_folder(node);
-                let armed = file_points::arm(node, &folder, EVERY_OPERATION, None).await;
-                let named = armed.map(|probe| (node.name.to_string(), probe));
-                probes.files.extend(named);
+        for (process, own) in system.capabilities().of_each_process() {
+            let hosts =
+                (0..nodes.len()).filter(|at| process.iter().all(|process| process.runs_on(*at)));
+            let nodes = Vec::from_iter(hosts.map(|at| &nodes[at]));
+            let (process, daemon) = (
+                process.map(|process| process.name()),
+                own.program.as_deref(),
+            );
+            if let Err(error) = probes
+                .arm_functions(system, (process, daemon), &nodes, programs)
+                .await
+            {
+                let problem = format!("functions are not watched: {}", chain(&error));
+                tracing::warn!("coverage: {problem}");
+                probes.problems.push(problem);
+            }
+            if let Some(data) = &own.data {
+                for node in nodes {
+                    // Fails without `--data-layer`.
+                    let folder = data.data_folder(node);
+                    let armed =
+                        file_points::arm_for(node, &folder, daemon, EVERY_OPERATION, None).await;
+                    let named = armed.map(|probe| ((node.name.to_string(), process), probe));
+                    probes.files.extend(named);
+                }
             }
         }
         probes
@@ -78,10 +100,11 @@ impl CoverageProbes {
     async fn arm_functions(
         &mut self,
         system: &dyn System,
-        nodes: &[Node],
+        (process, daemon): (Option<&'static str>, Option<&dyn Program>),
+        nodes: &[&Node],
         programs: &Programs,
     ) -> Result<(), PointError> {
-        let (Some(daemon), Some(first)) = (system.capabilities().program, nodes.first()) else {
+        let (Some(daemon), Some(first)) = (daemon, nodes.first()) else {
             return Ok(());
         };
         let program = programs.read(first, &daemon.program()).await?;
@@ -92,7 +115,8 @@ impl CoverageProbes {
         let functions = Vec::from_iter(named.cloned());
         for node in nodes.iter().filter(|_| !functions.is_empty()) {
             let armed = programs.trace(node, &program, functions.clone(), REPORTED_ENTRIES);
-            self.functions.push((node.name.to_string(), armed.await?));
+            self.functions
+                .push(((node.name.to_string(), process), armed.await?));
         }
         Ok(())
     }
@@ -105,7 +129,7 @@ impl CoverageProbes {
             own_ns.cast_unsigned().saturating_sub(meta.started_wall_ns)
         };
         let mut entered = Vec::new();
-        for (node, trace) in &self.functions {
+        for ((node, process), trace) in &self.functions {
             let mut times = vec![Vec::new(); trace.functions.len()];
             for hit in trace.probe.progress().hits {
                 if let Some(times) = times.get_mut(hit.site as usize) {
@@ -118,21 +142,26 @@ impl CoverageProbes {
                     node: node.clone(),
                     name: function.name.clone(),
                     at_ns,
+                    process: process.map(str::to_owned),
                 }));
             }
         }
-        for (node, probe) in &self.files {
+        for ((node, process), probe) in &self.files {
             entered.extend(probe.hits().into_iter().map(|(operation, hit)| Entered {
                 node: node.clone(),
                 name: format!("{FILE_POINT}{operation}"),
                 at_ns: vec![of_run(node, hit.wall_ns)],
+                process: process.map(str::to_owned),
             }));
         }
-        let watched = self.functions.iter().take(1);
-        let watched = watched.flat_map(|(_, trace)| &trace.functions);
+        let watched = self
+            .functions
+            .iter()
+            .flat_map(|(_, trace)| &trace.functions);
+        let watched = BTreeSet::from_iter(watched.map(|function| function.name.clone()));
         Coverage {
             format_version: FORMAT_VERSION,
-            watched: watched.map(|function| function.name.clone()).collect(),
+            watched: watched.into_iter().collect(),
             entered,
             problems: self.problems,
         }

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use harness_core::meta::{Meta, NodeMeta};
+use harness_core::meta::{Meta, NodeMeta, ProcessExit};
 use harness_lab::{BoxFuture, Exec, Node, patience::scaled, remedy, shell::quote};
 use harness_workloads::systems::System;
 use tokio::task::JoinSet;
@@ -83,10 +83,7 @@ impl NodeFiles {
 
     /// Leaves the files of an earlier call as they are.
     pub(crate) async fn keep_crashes(&self, run: &RunFolder, meta: &Meta) {
-        let Some(program) = self.system.capabilities().program else {
-            return;
-        };
-        let program = program.program().to_string_lossy().into_owned();
+        let capabilities = self.system.capabilities();
         let crashed = self
             .reachable(meta)
             .into_iter()
@@ -96,6 +93,18 @@ impl NodeFiles {
         // Without a core, one copy of the program is enough.
         let archives = with_core.len().clamp(1, CRASHED_NODES_MAX);
         for (index, (node, end)) in with_core.into_iter().chain(others).enumerate() {
+            // Of several processes, the first that dumped core, else the first that crashed.
+            let crashes = end.exits.iter().filter(|exit| is_crash(exit));
+            let name = crashes
+                .min_by_key(|exit| !exit.core)
+                .and_then(|exit| meta.process_of(exit));
+            let Some(program) = capabilities
+                .narrowed(capabilities.process(name).as_ref())
+                .program
+            else {
+                return;
+            };
+            let program = program.program().to_string_lossy().into_owned();
             let archive = archive_path(run, node, "crash");
             if archive.exists() {
                 continue;
@@ -132,11 +141,14 @@ impl NodeFiles {
 }
 
 fn has_crashed(node: &NodeMeta) -> bool {
-    !node.core_dumps.is_empty()
-        || node.exits.iter().any(|exit| match exit.signal {
-            Some(signal) => ![SIGKILL, SIGTERM].contains(&signal),
-            None => !exit.expected && exit.code != Some(0),
-        })
+    !node.core_dumps.is_empty() || node.exits.iter().any(is_crash)
+}
+
+fn is_crash(exit: &ProcessExit) -> bool {
+    match exit.signal {
+        Some(signal) => ![SIGKILL, SIGTERM].contains(&signal),
+        None => !exit.expected && exit.code != Some(0),
+    }
 }
 
 fn archive_path(run: &RunFolder, node: &Node, name: &str) -> PathBuf {

@@ -1,6 +1,9 @@
 //! Actions of a fault on the system's process on one node. [`super::process`] applies them.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError, ProcessEvidence};
@@ -30,11 +33,13 @@ pub(crate) enum HeldState {
     Frozen,
 }
 
-/// The faults that hold one process, by their numbers.
+/// The faults that hold the processes of one node, by their numbers.
 #[derive(Default)]
 pub(crate) struct Holds {
     pub(crate) down: BTreeSet<u32>,
     pub(crate) frozen: BTreeSet<u32>,
+    /// The faults that act on one named process. The others act on all.
+    pub(super) only: BTreeMap<u32, &'static str>,
     /// The fault that wiped the node and must rejoin it.
     pub(crate) wiped: Option<u32>,
     /// Faults that found no process here, so their heal starts none.
@@ -45,9 +50,39 @@ pub(crate) struct Holds {
     pub(crate) late_stop: bool,
 }
 
+pub(crate) fn is_down(fault: u32) -> String {
+    format!("is down already, by fault {fault}")
+}
+
 impl Holds {
-    pub fn already_down(&self) -> Option<String> {
-        Some(format!("is down already, by fault {}", self.down.first()?))
+    fn holders(&self, state: HeldState) -> impl Iterator<Item = u32> {
+        match state {
+            HeldState::Down => self.down.iter().copied(),
+            HeldState::Frozen => self.frozen.iter().copied(),
+        }
+    }
+
+    /// A fault that holds this process; without a name, one that holds all.
+    pub fn holder(&self, state: HeldState, process: Option<&str>) -> Option<u32> {
+        self.holders(state)
+            .find(|other| self.only.get(other).is_none_or(|own| Some(*own) == process))
+    }
+
+    /// A fault that holds all that `fault` acts on.
+    pub fn covering(&self, state: HeldState, fault: u32) -> Option<u32> {
+        self.holder(state, self.only.get(&fault).copied())
+    }
+
+    /// A fault that holds any of it.
+    pub fn overlapping(&self, state: HeldState, fault: u32) -> Option<u32> {
+        match self.only.get(&fault) {
+            Some(process) => self.holder(state, Some(process)),
+            None => self.holders(state).next(),
+        }
+    }
+
+    pub fn already_down(&self, fault: u32) -> Option<String> {
+        self.covering(HeldState::Down, fault).map(is_down)
     }
 
     pub fn already_wiped(&self) -> Option<String> {
@@ -120,17 +155,16 @@ impl Action for Signal {
 
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
         let paused = holds
-            .frozen
-            .first()
+            .covering(HeldState::Frozen, fault)
             .filter(|_| self.state() == HeldState::Frozen);
         let paused = paused.map(|other| format!("is paused already, by fault {other}"));
-        let already = holds.already_down().or(paused);
+        let already = holds.already_down(fault).or(paused);
         holds.in_state(self.state()).insert(fault);
         already.map(Applied::Already)
     }
 
     async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
-        let (capabilities, node) = (process.capabilities, process.node);
+        let (capabilities, node) = (&process.capabilities, process.node);
         let result = match self.0 {
             ProbeSignal::Kill => {
                 call_with_timeout("kill", capabilities.kill.as_ref().map(|it| it.kill(node)))
@@ -140,14 +174,16 @@ impl Action for Signal {
                 capabilities.pause.as_ref().map(|it| it.pause(node)),
             ),
         };
-        process.conclude(self.state(), result.await)
+        let result = result.await;
+        process.conclude(self.state(), result)
     }
 }
 
 /// The process of one node, locked for one fault.
 pub(crate) struct LockedProcess<'a> {
     pub node: &'a Node,
-    pub capabilities: &'a Capabilities,
+    /// For the processes that the fault acts on.
+    pub capabilities: Capabilities,
     pub fault: u32,
     pub holds: &'a mut Holds,
     /// How often the workload had wiped the node when it was locked.

@@ -2,6 +2,8 @@
 //!
 //! Several faults can hold the same process; it comes back when the last of them is healed. Nothing
 //! is started on a node that is no member and ran nothing, nor on one that the workload wiped since.
+//!
+//! If the system names its processes, a fault holds all of a node or one of them, and each comes back by itself.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,11 +14,14 @@ use std::{
     time::Duration,
 };
 
-use harness_capabilities::{Capabilities, Program};
-use harness_core::fault::{Evidence, Heal};
+use harness_capabilities::{Capabilities, NamedProcess};
+use harness_core::{
+    fault::{Evidence, Heal},
+    sync::Lock,
+};
 use harness_lab::{Node, patience::scaled, probe::ProbeSignal};
 use tokio::{
-    sync::Mutex,
+    sync::{Mutex, MutexGuard},
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
@@ -50,6 +55,8 @@ pub(crate) struct Processes {
     pub members: Option<Arc<dyn Members>>,
     /// One for each node; locked while its process is acted on.
     pub holds: Vec<Mutex<Holds>>,
+    /// The faults that act on one named process.
+    narrowed: std::sync::Mutex<BTreeMap<u32, Arc<dyn NamedProcess>>>,
     /// Set when the final heal begins, before it takes the locks: a later injection sees it, and an
     /// earlier one is healed.
     closed: AtomicBool,
@@ -66,8 +73,31 @@ impl Processes {
             nodes,
             capabilities,
             members,
+            narrowed: std::sync::Mutex::default(),
             closed: AtomicBool::new(false),
         })
+    }
+
+    pub fn narrow(&self, fault: u32, process: Arc<dyn NamedProcess>) {
+        self.narrowed.locked().insert(fault, process);
+    }
+
+    /// The only process that the fault acts on; `None` if it acts on all.
+    pub fn name_for(&self, fault: u32) -> Option<&'static str> {
+        Some(self.narrowed.locked().get(&fault)?.name())
+    }
+
+    pub fn capabilities_for(&self, fault: u32) -> Capabilities {
+        self.capabilities
+            .narrowed(self.narrowed.locked().get(&fault))
+    }
+
+    async fn lock(&self, at: usize, fault: u32) -> MutexGuard<'_, Holds> {
+        let mut holds = self.holds[at].lock().await;
+        holds
+            .only
+            .extend(self.name_for(fault).map(|name| (fault, name)));
+        holds
     }
 
     pub fn close(&self) {
@@ -97,24 +127,17 @@ impl Processes {
         })
     }
 
-    pub fn heal_scripts(&self, state: HeldState, nodes: &[usize]) -> Vec<Heal> {
+    pub fn heal_scripts(&self, fault: u32, state: HeldState, nodes: &[usize]) -> Vec<Heal> {
+        let Capabilities { start, pause, .. } = self.capabilities_for(fault);
         heals(&self.nodes, nodes, |node| match state {
-            HeldState::Down => self
-                .capabilities
-                .start
-                .as_ref()
-                .map(|it| it.start_script(node)),
-            HeldState::Frozen => self
-                .capabilities
-                .pause
-                .as_ref()
-                .map(|it| it.resume_script(node)),
+            HeldState::Down => Some(start.as_ref()?.start_script(node)),
+            HeldState::Frozen => Some(pause.as_ref()?.resume_script(node)),
         })
     }
 
     /// Registers a fault whose probe has signalled the process already. Idempotent.
     pub async fn hold(&self, at: usize, state: HeldState, fault: u32) {
-        let mut holds = self.holds[at].lock().await;
+        let mut holds = self.lock(at, fault).await;
         if holds.in_state(state).insert(fault) && state == HeldState::Down {
             holds.wipe_count = self.wipe_count(at);
         }
@@ -154,13 +177,12 @@ impl Processes {
         let agents = nodes
             .iter()
             .all(|at| self.nodes[*at].transport.agent().is_some());
-        let answers = match (action.simultaneity(), self.capabilities.program.clone()) {
-            (Simultaneity::BySignal(signal), Some(program)) if several && agents => {
+        let answers = match (action.simultaneity(), &self.capabilities.program) {
+            (Simultaneity::BySignal(signal), Some(_)) if several && agents => {
                 let sorted = nodes.iter().copied().collect();
                 // As a task, it keeps the locks until it ends even if we stop waiting.
-                let task = tokio::spawn(
-                    Arc::clone(self).signal_together(fault, action, signal, program, sorted),
-                );
+                let task =
+                    tokio::spawn(Arc::clone(self).signal_together(fault, action, signal, sorted));
                 match timeout(scaled(action.limit()), task).await {
                     Ok(Ok(answers)) => answers,
                     _ => nodes.iter().map(|at| (*at, None)).collect(),
@@ -207,7 +229,7 @@ impl Processes {
         for at in nodes.iter().copied() {
             let (this, when) = (Arc::clone(self), instants.get(&at).copied());
             jobs.push((at, async move {
-                let mut holds = this.holds[at].lock().await;
+                let mut holds = this.lock(at, fault).await;
                 match this.claim(action, &mut holds, fault) {
                     Some(settled) => settled,
                     None => {
@@ -226,33 +248,38 @@ impl Processes {
         fault: u32,
         action: &'static dyn Action,
         signal: ProbeSignal,
-        program: Arc<dyn Program>,
         nodes: BTreeSet<usize>,
     ) -> Answers {
         // In ascending order, so that two faults cannot deadlock.
         let mut held = Vec::new();
         for at in nodes {
-            held.push((at, self.holds[at].lock().await));
+            held.push((at, self.lock(at, fault).await));
         }
         let mut answers = Vec::new();
-        let mut lookups = JoinSet::new();
+        let (mut lookups, mut absent) = (JoinSet::new(), BTreeSet::new());
+        let each = self.capabilities_for(fault).of_each_process();
         for (at, holds) in &mut held {
             match self.claim(action, holds, fault) {
                 Some(settled) => answers.push((*at, Some(settled))),
                 None => {
-                    let (at, node, program) = (*at, self.nodes[*at].clone(), Arc::clone(&program));
-                    lookups
-                        .spawn(async move { (at, signal::find_process(&node, &*program).await) });
+                    absent.insert(*at);
+                    for program in each.iter().filter_map(|(_, own)| own.program.clone()) {
+                        let (at, node) = (*at, self.nodes[*at].clone());
+                        lookups.spawn(
+                            async move { (at, signal::find_process(&node, &*program).await) },
+                        );
+                    }
                 }
             }
         }
-        let (mut running, mut absent) = (Vec::new(), Vec::new());
+        let mut running = Vec::new();
         for (at, found) in lookups.join_all().await {
             match found {
                 Ok(Some(process)) => running.push((at, process)),
-                Ok(None) => absent.push(at),
+                Ok(None) => continue,
                 Err(why) => answers.push((at, Some(Applied::Failed(why)))),
             }
+            absent.remove(&at);
         }
         for (at, sent) in signal::send_together(&self.nodes, running, signal).await {
             answers.push((
@@ -292,7 +319,7 @@ impl Processes {
     ) -> LockedProcess<'a> {
         LockedProcess {
             node: &self.nodes[at],
-            capabilities: &self.capabilities,
+            capabilities: self.capabilities_for(fault),
             fault,
             holds,
             wipe_count: self.wipe_count(at),
@@ -323,12 +350,12 @@ impl Processes {
         fault: u32,
         deadline: Instant,
     ) -> Result<String, NodeFailure> {
-        let mut holds = self.holds[at].lock().await;
+        let mut holds = self.lock(at, fault).await;
         holds.in_state(state).remove(&fault);
         if let Some(text) = holds.already_wiped() {
             return Ok(text);
         }
-        if let Some(other) = holds.in_state(state).first() {
+        if let Some(other) = holds.covering(state, fault) {
             return Ok(match state {
                 HeldState::Down => format!("is left down, by fault {other}"),
                 HeldState::Frozen => format!("is left paused, by fault {other}"),
@@ -341,7 +368,7 @@ impl Processes {
             return Ok(WIPED.to_owned());
         }
         loop {
-            match self.start_or_resume(at, state).await {
+            match self.bring_back(at, state, fault, &holds).await {
                 Err(trouble)
                     if trouble.cause == Cause::Lab && Instant::now() + RETRY_PAUSE < deadline =>
                 {
@@ -356,7 +383,7 @@ impl Processes {
     /// works during the final heal.
     pub async fn kill_to_heal(&self, at: usize, fault: u32) -> Result<String, String> {
         let mut holds = self.holds[at].lock().await;
-        let already = holds.already_down();
+        let already = holds.already_down(fault);
         holds.down.insert(fault);
         holds.wipe_count = self.wipe_count(at);
         if let Some(text) = already {
@@ -375,25 +402,56 @@ impl Processes {
     pub(crate) async fn ensure_running(
         &self,
         at: usize,
+        fault: u32,
         wipe_count: u64,
     ) -> Result<String, NodeFailure> {
-        let holds = self.holds[at].lock().await;
-        if let Some(other) = holds.down.first() {
+        let holds = self.lock(at, fault).await;
+        if let Some(other) = holds.covering(HeldState::Down, fault) {
             return Ok(format!("is left down, by fault {other}"));
         }
         if self.wipe_count(at) > wipe_count {
             return Ok(WIPED.to_owned());
         }
-        self.start_or_resume(at, HeldState::Down).await
+        self.bring_back(at, HeldState::Down, fault, &holds).await
     }
 
-    async fn start_or_resume(&self, at: usize, state: HeldState) -> Result<String, NodeFailure> {
+    /// Starts or resumes those processes of the fault that no other one holds.
+    async fn bring_back(
+        &self,
+        at: usize,
+        state: HeldState,
+        fault: u32,
+        holds: &Holds,
+    ) -> Result<String, NodeFailure> {
+        let all = self.capabilities_for(fault);
+        if holds.overlapping(state, fault).is_none() {
+            return self.start_or_resume(at, state, &all).await;
+        }
+        let mut texts = Vec::new();
+        for process in all.processes() {
+            texts.push(match holds.holder(state, Some(process.name())) {
+                Some(other) => format!("{} is left to fault {other}", process.name()),
+                None => {
+                    self.start_or_resume(at, state, &all.narrowed(Some(&process)))
+                        .await?
+                }
+            });
+        }
+        Ok(texts.join("; "))
+    }
+
+    async fn start_or_resume(
+        &self,
+        at: usize,
+        state: HeldState,
+        capabilities: &Capabilities,
+    ) -> Result<String, NodeFailure> {
         let node = &self.nodes[at];
         let name = node.name.as_str();
         let action = async {
             match state {
-                HeldState::Frozen => Some(self.capabilities.pause.as_ref()?.resume(node).await),
-                HeldState::Down => Some(self.capabilities.start.as_ref()?.start(node).await),
+                HeldState::Frozen => Some(capabilities.pause.as_ref()?.resume(node).await),
+                HeldState::Down => Some(capabilities.start.as_ref()?.start(node).await),
             }
         };
         match timeout(scaled(ACTION_LIMIT), action).await {
@@ -430,7 +488,10 @@ impl Processes {
                 if this.wipe_count(at) > holds.wipe_count {
                     return Ok(vec![WIPED.to_owned()]);
                 }
-                Ok(vec![this.start_or_resume(at, HeldState::Down).await?])
+                Ok(vec![
+                    this.start_or_resume(at, HeldState::Down, &this.capabilities)
+                        .await?,
+                ])
             }
         })
         .await

@@ -1,4 +1,4 @@
-//! Rejoins a node that lost its data: a live member removes it by force, and it joins again.
+//! Rejoins a node that lost its data: a live member removes it by force, and it joins again. A fixed member is started again.
 //!
 //! Until then no other fault may touch or start it. Damaged data are healed the same way where
 //! possible, because an older copy lacks what the node has acknowledged since.
@@ -47,8 +47,7 @@ pub(crate) async fn rejoin_damaged(
         troubles.any(|trouble| trouble.cause == Cause::Data && trouble.node == name)
     };
     let damaged: Vec<usize> = (0..nodes.len()).filter(damaged).collect();
-    let Some(capabilities) = capabilities.filter(|it| it.wipe.is_some() && it.membership.is_some())
-    else {
+    let Some(capabilities) = capabilities.filter(|system| system.can_rejoin()) else {
         return;
     };
     if damaged.is_empty() {
@@ -173,14 +172,26 @@ impl Processes {
         }
         let node = &self.nodes[at];
         let name = node.name.as_str();
-        let Some(membership) = &self.capabilities.membership else {
-            return Err(NodeFailure::lab(
-                name,
-                "the system lacks the capability to recover the node",
-            ));
-        };
+        let fixed = self
+            .capabilities
+            .wipe
+            .as_ref()
+            .and_then(|wipe| wipe.fixed_members());
         loop {
-            match self.remove_and_join(node, membership, deadline).await {
+            let left = scaled(CHANGE_LIMIT).min(deadline.saturating_duration_since(Instant::now()));
+            let back = match (&self.capabilities.membership, fixed) {
+                (Some(membership), _) => self.remove_and_join(node, membership, deadline).await,
+                (None, Some(members)) => await_change(left, members.rejoin(node, left))
+                    .await
+                    .map(|()| "started without its data, and accepts a write".to_owned()),
+                (None, None) => {
+                    return Err(NodeFailure::lab(
+                        name,
+                        "the system lacks the capability to recover the node",
+                    ));
+                }
+            };
+            match back {
                 Ok(text) => {
                     holds.wiped = None;
                     return Ok(text);

@@ -15,7 +15,8 @@ use std::{
 
 use harness_capabilities::Capabilities;
 use harness_core::{
-    fault::{Heal, Intent, LedgerStep, Triggered},
+    facts::FaultFacts,
+    fault::{Evidence, Heal, Intent, LedgerStep, Triggered},
     sync::Lock,
     trigger::FaultMoment,
 };
@@ -78,6 +79,8 @@ pub(super) struct OpenFault {
     lane: u32,
     /// For a fault at a crash point: the node with the probe.
     pub probed: Option<usize>,
+    /// For the process that the probe watches.
+    pub watched: Capabilities,
     /// The probe, once armed; replaced if its agent is lost.
     point: Mutex<Option<Arc<Probe>>>,
     observed: AtomicBool,
@@ -114,11 +117,11 @@ impl OpenFault {
     fn heal_scripts(&self) -> Vec<Heal> {
         let Injection { kind, cluster, .. } = &self.injection;
         let mut heals = kind.method.0.heal_scripts(&self.injection);
-        heals.extend(
-            cluster
-                .processes
-                .heal_scripts(HeldState::Frozen, self.frozen()),
-        );
+        heals.extend(cluster.processes.heal_scripts(
+            self.head.id,
+            HeldState::Frozen,
+            self.frozen(),
+        ));
         heals
     }
 }
@@ -208,8 +211,19 @@ impl LaneContext {
             .iter()
             .map(|node| node.name.to_string())
             .collect();
-        let (leader, voters) = self.leader_and_voters(planned).await;
+        let (mut leader, mut voters) = self.leader_and_voters(planned).await;
         let mut members = cluster.processes.members();
+        if let Some(process) = planned.process(&cluster.capabilities) {
+            let hosts = members.get_or_insert_with(|| (0..names.len()).collect());
+            hosts.retain(|at| process.runs_on(*at));
+            leader = leader.filter(|at| !planned.is_drawn || hosts.contains(at));
+            // The voters are servers. Of another process, all count.
+            if !self.is_server(process.name())
+                || voters.iter().flatten().any(|at| !process.runs_on(*at))
+            {
+                voters = Some(hosts.clone());
+            }
+        }
         if target.selector() == Some(&Selector::Other) {
             let open = self.open_faults();
             let spared = members.get_or_insert_with(|| (0..names.len()).collect());
@@ -235,6 +249,13 @@ impl LaneContext {
         let resolved = resolved.map_err(|error| error.to_string())?;
         kind.method.0.permit(cluster, &resolved.nodes).await?;
         Ok(resolved)
+    }
+
+    fn is_server(&self, name: &str) -> bool {
+        self.cluster
+            .capabilities
+            .process(None)
+            .is_some_and(|first| first.name() == name)
     }
 
     /// Asks the system only for what the target needs.
@@ -284,12 +305,15 @@ impl LaneContext {
                 stage: Stage::Injecting,
             });
         }
+        let only = self.cluster.processes.name_for(head.id);
         let intent = Intent {
             kind: head.kind.to_owned(),
             label: head.label.clone(),
             nodes: head.nodes.clone(),
             planned: Some(planned.id),
-            keeps_node_down: Some(planned.kind.keeps_node_down),
+            keeps_node_down: Some(
+                planned.kind.keeps_node_down && only.is_none_or(|name| self.is_server(name)),
+            ),
             hatch: planned.kind.hatch,
             connections: (!cut.is_empty()).then(|| self.cluster.network.connections(cut)),
             heals: fault.heal_scripts(),
@@ -308,11 +332,16 @@ impl LaneContext {
     fn number(&self, planned: &Planned, resolved: Option<&Resolved>) -> OpenFault {
         let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let Resolved { nodes, cut, .. } = resolved.cloned().unwrap_or_default();
+        let process = planned.process(&self.cluster.capabilities);
+        if let Some(process) = process.clone().filter(|_| !planned.only_watches_process()) {
+            self.cluster.processes.narrow(id, process);
+        }
         OpenFault {
+            watched: self.cluster.capabilities.narrowed(process.as_ref()),
             head: FaultHeader {
                 id,
                 kind: planned.kind.name,
-                label: label(planned, resolved),
+                label: label(planned, resolved, process.map(|process| process.name())),
                 nodes: nodes
                     .iter()
                     .map(|at| self.cluster.name(*at).to_owned())
@@ -362,7 +391,17 @@ impl LaneContext {
         let observed = observation.is_ok();
         fault.observed.store(observed, Ordering::Relaxed);
         let (step, stage) = match observation {
-            Ok(evidence) => (LedgerStep::Observed { evidence }, Stage::Observed),
+            Ok(mut evidence) => {
+                let only = self.cluster.processes.name_for(fault.head.id);
+                evidence.extend(
+                    only.zip(fault.head.nodes.first())
+                        .map(|(name, node)| Evidence {
+                            node: node.clone(),
+                            text: FaultFacts::text(|facts| facts.process = Some(name.to_owned())),
+                        }),
+                );
+                (LedgerStep::Observed { evidence }, Stage::Observed)
+            }
             Err(reason) => (LedgerStep::NotObserved { reason }, Stage::NotObserved),
         };
         self.live.stage(fault.head.id, stage);
@@ -417,7 +456,7 @@ impl LaneContext {
     }
 }
 
-fn label(planned: &Planned, resolved: Option<&Resolved>) -> String {
+fn label(planned: &Planned, resolved: Option<&Resolved>, process: Option<&str>) -> String {
     let Some(Resolved { label, .. }) = resolved else {
         return format!("{} {}: no node", planned.kind, planned.target);
     };
@@ -425,10 +464,11 @@ fn label(planned: &Planned, resolved: Option<&Resolved>) -> String {
     let options: Vec<_> = options
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
-    match planned.entry() {
-        Some(entry) => format!("{label} at {}", entry.short_name()),
-        None if options.is_empty() => label.clone(),
-        None => format!("{label}, {}", options.join(" ")),
+    match (planned.entry(), process) {
+        (Some(entry), Some(process)) => format!("{label} at {} in {process}", entry.short_name()),
+        (Some(entry), None) => format!("{label} at {}", entry.short_name()),
+        _ if options.is_empty() => label.clone(),
+        _ => format!("{label}, {}", options.join(" ")),
     }
 }
 

@@ -76,9 +76,15 @@ async fn arm(
 ) -> Result<Probe, PointError> {
     if let (Some(pattern), Some(data)) = (entry.file_operation(), &capabilities.data) {
         let folder = data.data_folder(node);
-        return Ok(file_points::arm(node, &folder, pattern, Some(fire))
-            .await?
-            .probe);
+        return Ok(file_points::arm_for(
+            node,
+            &folder,
+            capabilities.program.as_deref(),
+            pattern,
+            Some(fire),
+        )
+        .await?
+        .probe);
     }
     let program = capabilities
         .program
@@ -99,15 +105,25 @@ pub(super) async fn check(setup: &Setup, planned: &[Planned]) -> Result<(), Prep
         let Some(entry) = planned.entry() else {
             continue;
         };
-        for node in &setup.nodes {
-            let name = node.name.as_str();
-            if !planned.target.may_select(name) || !tried.insert((name, entry.name.as_str())) {
+        let process = planned.process(&setup.capabilities);
+        for (at, node) in setup.nodes.iter().enumerate() {
+            let (name, process) = (node.name.as_str(), process.as_ref());
+            if !planned.target.may_select(name)
+                || process.is_some_and(|process| !process.runs_on(at))
+                || !tried.insert((
+                    name,
+                    entry.name.as_str(),
+                    process.map(|process| process.name()),
+                ))
+            {
                 continue;
             }
             let key = (planned.id, entry.name.clone(), node.name.to_string());
             let (node, entry) = (node.clone(), entry.clone());
-            let (functions, capabilities) =
-                (Arc::clone(&setup.functions), setup.capabilities.clone());
+            let (functions, capabilities) = (
+                Arc::clone(&setup.functions),
+                setup.capabilities.narrowed(process),
+            );
             jobs.push((key, async move {
                 let fire = Fire {
                     nth: 1,
@@ -145,10 +161,7 @@ pub(super) async fn inject(
     progress: &mut TriggerProgress,
     cancel: &mut watch::Receiver<bool>,
 ) -> (Observation, ProbeOutcome) {
-    let (Some(at), Some(program)) = (
-        fault.probed,
-        context.cluster.capabilities.program.as_deref(),
-    ) else {
+    let (Some(at), Some(program)) = (fault.probed, fault.watched.program.as_deref()) else {
         let why = "there is no program with functions to watch".to_owned();
         return (Err(why), ProbeOutcome::NotArmed);
     };
@@ -295,7 +308,7 @@ impl CrashSite<'_> {
         let keep = cluster.guards.keep(self.fault.head.id);
         let armed = arm(
             &**functions,
-            &cluster.capabilities,
+            &self.fault.watched,
             self.node,
             self.entry,
             fire,

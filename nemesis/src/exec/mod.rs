@@ -15,6 +15,7 @@ mod context;
 mod crash_point;
 mod lane;
 mod live;
+mod named;
 mod on_demand;
 pub mod replay;
 mod wait;
@@ -243,6 +244,7 @@ pub fn check_capabilities(
     capabilities: &Capabilities,
     planned: &Planned,
 ) -> Result<(), PrepareError> {
+    planned.check_process(capabilities)?;
     let mut missing = planned
         .kind
         .missing(capabilities, planned.entry().is_some());

@@ -122,11 +122,10 @@ impl Fault {
 
     /// The names of the capabilities that it needs and the system lacks.
     pub fn missing(&self, capabilities: &Capabilities, at_function: bool) -> Vec<&'static str> {
-        let lacking = self
-            .needs
-            .system
-            .iter()
-            .filter(|need| !need.is_in(capabilities));
+        let lacking = self.needs.system.iter().filter(|need| match need {
+            Capability::Membership if self.changes_membership && capabilities.can_rejoin() => false,
+            _ => !need.is_in(capabilities),
+        });
         let mut missing: Vec<_> = lacking.map(|need| need.name()).collect();
         if at_function && capabilities.program.is_none() {
             missing.push("program with functions to watch");
@@ -380,7 +379,7 @@ impl Method for OnProcess {
         fault
             .cluster
             .processes
-            .heal_scripts(self.0.state(), &fault.nodes)
+            .heal_scripts(fault.id, self.0.state(), &fault.nodes)
     }
 
     async fn inject(&self, fault: &Injection) -> Observation {

@@ -107,7 +107,36 @@ pub const fn option(
     }
 }
 
+/// Chooses among a system's named processes.
+pub const PROCESS: OptionInfo = option(
+    "process",
+    OptionType::Pattern,
+    "*",
+    "only this process; otherwise all of a node, or the first at a crash point",
+);
+pub(crate) const ONE_PROCESS: OptionInfo = OptionInfo {
+    meaning: "this process instead of the first",
+    ..PROCESS
+};
+pub(crate) const WATCHED_PROCESS: OptionInfo = OptionInfo {
+    meaning: "wait for the crash point in this process instead of the first",
+    ..PROCESS
+};
+
 impl OptionInfo {
+    /// A fault from another crate may have another option of that name.
+    pub(crate) fn is_process(&self) -> bool {
+        [PROCESS, ONE_PROCESS, WATCHED_PROCESS].contains(self)
+    }
+
+    /// Describes its values, for help and errors.
+    pub fn values(&self) -> String {
+        if self.is_process() {
+            return "a name under processes in the system's file".to_owned();
+        }
+        self.shape.example()
+    }
+
     pub(crate) const fn only_with(
         mut self,
         other: &'static str,
@@ -171,7 +200,7 @@ pub(crate) enum OptionValue {
 pub struct FaultOptions {
     /// As the user wrote them, for labels and `plan.json`.
     pub(crate) given: BTreeMap<String, String>,
-    /// Every declared option, with defaults filled in.
+    /// Every declared option but [`PROCESS`], with defaults filled in.
     pub(crate) values: BTreeMap<&'static str, OptionValue>,
 }
 
@@ -191,9 +220,11 @@ impl FaultOptions {
                 kind,
                 name: option.name.to_owned(),
                 value: text.to_owned(),
-                possible: option.shape.example(),
+                possible: option.values(),
             })?;
-            values.insert(option.name, value);
+            if !option.is_process() {
+                values.insert(option.name, value);
+            }
         }
         let options = Self { given, values };
         for option in declared {

@@ -106,9 +106,8 @@ impl Method for Scripted {
         let undo = self
             .scripts(&fault.options, fault.id, &ScriptEnv::default())
             .heal;
-        let start = fault
-            .cluster
-            .capabilities
+        let capabilities = fault.cluster.processes.capabilities_for(fault.id);
+        let start = capabilities
             .start
             .as_ref()
             .filter(|_| may_end_process(fault));
@@ -243,7 +242,8 @@ async fn inject_node(
     let (cluster, id) = (&fault.cluster, fault.id);
     let mut active = cluster.scripted[at].lock().await;
     claim(&fault, at, &mut active)?;
-    let env = script_env(fault.kind, &cluster.capabilities, &cluster.nodes, at).await?;
+    let capabilities = cluster.processes.capabilities_for(id);
+    let env = script_env(fault.kind, &capabilities, &cluster.nodes, at).await?;
     let scripts = scripted.scripts(&fault.options, id, &env);
     let mut texts = Vec::new();
     if fault.options.word(KILL.name) == "yes" {
@@ -394,7 +394,7 @@ async fn heal_node(
             return Err(trouble);
         }
     } else if may_end_process(&fault) && !is_new {
-        texts.push(processes.ensure_running(at, wipings).await?);
+        texts.push(processes.ensure_running(at, id, wipings).await?);
     }
     active.injected.remove(&id);
     Ok(texts)

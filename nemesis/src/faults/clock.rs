@@ -9,7 +9,7 @@ use harness_lab::doctor::{CLOCK_SERVICES, KernelFeature};
 
 use crate::fault::{
     Capability, Fault, FaultNeeds,
-    options::{FaultOptions, OptionType, option},
+    options::{FaultOptions, ONE_PROCESS, OptionType, option},
     script::{STARTER, ScriptEnv, Scripted, Scripts, print_facts, process, seconds},
 };
 
@@ -50,6 +50,7 @@ pub static FAULT: Fault = Fault {
             "for skew: how much faster or slower the clock runs",
         )
         .only_with("how", &["skew"]),
+        ONE_PROCESS,
     ],
     exclusive: Some("clock"),
     hatch: Some(4),

@@ -3,7 +3,7 @@
 use super::shared::cgroup::{self, CgroupLimit, Controller};
 use crate::fault::{
     Capability, Fault, FaultNeeds,
-    options::{FaultOptions, OptionType, option},
+    options::{FaultOptions, ONE_PROCESS, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
 
@@ -15,12 +15,15 @@ pub static FAULT: Fault = Fault {
         node: "a writable cgroup (v1 or v2) with the cpu controller",
         ..FaultNeeds::system(&[Capability::Program])
     },
-    options: &[option(
-        "share",
-        OptionType::Share,
-        "5%",
-        "share of one CPU; the default is lowered until the process is throttled",
-    )],
+    options: &[
+        option(
+            "share",
+            OptionType::Share,
+            "5%",
+            "share of one CPU; the default is lowered until the process is throttled",
+        ),
+        ONE_PROCESS,
+    ],
     exclusive: Some("cpu cgroup"),
     ..Fault::of_scripts("cpu", &SCRIPTS)
 };

@@ -5,7 +5,7 @@ use harness_core::fault::error_messages;
 use super::shared::met;
 use crate::fault::{
     Capability, Fault, FaultNeeds,
-    options::{FaultOptions, OptionType, option},
+    options::{FaultOptions, ONE_PROCESS, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts, process, read_notes},
 };
 
@@ -17,12 +17,15 @@ pub static FAULT: Fault = Fault {
         node: "prlimit",
         ..FaultNeeds::system(&[Capability::Program])
     },
-    options: &[option(
-        "spare",
-        OptionType::Count,
-        "0",
-        "how many more files the process may open",
-    )],
+    options: &[
+        option(
+            "spare",
+            OptionType::Count,
+            "0",
+            "how many more files the process may open",
+        ),
+        ONE_PROCESS,
+    ],
     exclusive: Some("file descriptors"),
     ..Fault::of_scripts("fds", &SCRIPTS)
 };
@@ -31,8 +34,13 @@ static SCRIPTS: Scripted = Scripted::new(check, render);
 
 /// Prints the lowest unused file descriptor. With that as the limit, the next open fails.
 const LOWEST_FREE: &str = "free() { n=0; while [ -e \"/proc/$1/fd/$n\" ] || [ -L \"/proc/$1/fd/$n\" ]; do n=$((n+1)); done; echo $n; }\n";
-/// The limits of a process's open files, soft then hard.
-const LIMITS: &str = "limits() { awk '/^Max open files/ { print $4, $5 }' \"/proc/$1/limits\"; }\n";
+/// Reads and sets the limits of a process's open files, soft then hard. Without `CAP_SYS_RESOURCE` only its own user may set them.
+const LIMITS: &str = r#"limits() { awk '/^Max open files/ { print $4, $5 }' "/proc/$1/limits"; }
+limit() {
+  set -- prlimit --pid $pid --nofile=$1
+  "$@" 2>/dev/null || setpriv $(stat -c '--reuid %u --regid %g' /proc/$pid) --clear-groups "$@"
+}
+"#;
 
 fn check(_env: &ScriptEnv) -> String {
     "command -v prlimit >/dev/null || lacks 'the node has no prlimit' 'install util-linux'\n"
@@ -48,7 +56,7 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
                 "{}{LOWEST_FREE}{LIMITS}old=$(limits $pid)\nset -- $old\n\
              to=$(( $(free $pid) + {spare} ))\n[ \"$1\" = unlimited ] || [ \"$to\" -le \"$1\" ] || to=$1\n\
              echo \"$pid $start $1 $2 $to\" >\"$notes/process\" || exit 1\n\
-             prlimit --pid $pid --nofile=$to:$2 || exit 1\n\
+             limit $to:$2 || exit 1\n\
              echo \"process $pid may have files open up to number $to, before up to $1\"\n",
                 process(env)
             ),
@@ -61,12 +69,12 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
              if [ $n -ge $to ]; then echo \"seen all $to numbers that process $pid may use are in use: the next open fails (EMFILE)\"; exit 0; fi\n\
              echo \"unseen process $pid may still open files: $n is free below $to\"\n\
              n=$((n + {spare})); [ $n -lt $to ] || exit 0\n\
-             echo \"$pid $start $soft $hard $n\" >\"$notes/process\" && prlimit --pid $pid --nofile=$n:$hard\n",
+             echo \"$pid $start $soft $hard $n\" >\"$notes/process\" && limit $n:$hard\n",
             read_notes("soft hard to")
         ),
         heal: format!(
             "{}{LIMITS}if [ -n \"$there\" ]; then\n\
-             prlimit --pid $pid --nofile=$soft:$hard || [ -z \"$(begun $pid)\" ] || fail 'prlimit refused'\n\
+             limit $soft:$hard || [ -z \"$(begun $pid)\" ] || fail 'prlimit refused'\n\
              set -- $(limits $pid)\n\
              [ -z \"$1\" ] || [ \"$1\" = \"$soft\" ] || fail \"the limit is still $1\"\n\
              echo \"process $pid may have files open up to number $soft again\"\n\

@@ -9,13 +9,17 @@ use tokio::time::Instant;
 use super::shared::machine;
 use crate::{
     cluster::report::HealOutcome,
-    fault::{AtFunction, Fault, FaultNeeds, Injection, Method, NodeAbsence, Observation, Offer},
+    fault::{
+        AtFunction, Fault, FaultNeeds, Injection, Method, NodeAbsence, Observation, Offer,
+        options::WATCHED_PROCESS,
+    },
 };
 
 pub static FAULT: Fault = Fault {
     summary: "halts the whole virtual machine; unlike with pause, its kernel acknowledges no packet either",
     evidence: "the machine's process is in state T, and still is before the heal",
     heal: "lets the machine continue, with its clocks jumping forward; confirmed when the node answers",
+    options: &[WATCHED_PROCESS],
     needs: FaultNeeds {
         node: machine::NODE_NEEDS,
         ..FaultNeeds::NOTHING

@@ -8,7 +8,7 @@ use super::shared::{
 };
 use crate::fault::{
     AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds,
-    options::{FaultOptions, OptionType, option},
+    options::{FaultOptions, OptionType, WATCHED_PROCESS, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
 
@@ -29,6 +29,7 @@ pub static FAULT: Fault = Fault {
             "no",
             "keep each file's unsynced changes up to a sector boundary within its last write",
         ),
+        WATCHED_PROCESS,
     ],
     at_function: AtFunction::WhileFrozen,
     needs: FaultNeeds {

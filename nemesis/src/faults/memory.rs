@@ -3,7 +3,7 @@
 use super::shared::cgroup::{self, CgroupLimit, Controller};
 use crate::fault::{
     Capability, ExitAfterFault, Fault, FaultNeeds,
-    options::{FaultOptions, OptionType, option},
+    options::{FaultOptions, ONE_PROCESS, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
 
@@ -15,12 +15,15 @@ pub static FAULT: Fault = Fault {
         node: "a writable cgroup (v1 or v2) with the memory controller",
         ..FaultNeeds::system(&[Capability::Program, Capability::Start])
     },
-    options: &[option(
-        "limit",
-        OptionType::Bytes,
-        "1MiB",
-        "how much more memory the process may allocate; the default is lowered until the process meets it",
-    )],
+    options: &[
+        option(
+            "limit",
+            OptionType::Bytes,
+            "1MiB",
+            "how much more memory the process may allocate; the default is lowered until the process meets it",
+        ),
+        ONE_PROCESS,
+    ],
     exclusive: Some("memory cgroup"),
     explains_exit: ExitAfterFault::killed_before_healed,
     ..Fault::of_scripts("memory", &SCRIPTS)

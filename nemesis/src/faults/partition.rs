@@ -17,7 +17,9 @@ use crate::{
         report::{HealOutcome, reason},
     },
     error::PrepareError,
-    fault::{AtFunction, Fault, FaultNeeds, Injection, Method, Observation},
+    fault::{
+        AtFunction, Fault, FaultNeeds, Injection, Method, Observation, options::WATCHED_PROCESS,
+    },
     targeting::Targets,
 };
 
@@ -25,6 +27,7 @@ pub static FAULT: Fault = Fault {
     summary: "drops all packets between groups of nodes, on established connections too; the controller is never cut off",
     evidence: "each node dropped packets of every peer that it is cut off from",
     heal: "removes the rules; confirmed when they are gone and every separated pair connects as it did before the load",
+    options: &[WATCHED_PROCESS],
     needs: FaultNeeds {
         node: "nftables",
         traffic: true,

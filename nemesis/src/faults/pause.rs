@@ -4,13 +4,14 @@ use harness_lab::probe::ProbeSignal;
 
 use crate::{
     cluster::action::Signal,
-    fault::{AtFunction, Capability, Fault, FaultNeeds, OnProcess},
+    fault::{AtFunction, Capability, Fault, FaultNeeds, OnProcess, options::PROCESS},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "freezes the system's process (SIGSTOP); its connections stay open",
     evidence: "the process is in state T",
     heal: "resumes the process (SIGCONT); confirmed when it has left state T",
+    options: &[PROCESS],
     needs: FaultNeeds::system(&[Capability::Pause]),
     keeps_node_down: true,
     at_function: AtFunction::Signal(ProbeSignal::Stop),

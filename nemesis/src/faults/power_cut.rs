@@ -13,7 +13,7 @@ use crate::{
     cluster::{action::HeldState, report::HealOutcome},
     fault::{
         AtFunction, Capability, Fault, FaultNeeds, Injection, Method, NodeAbsence, Observation,
-        Offer,
+        Offer, options::WATCHED_PROCESS,
     },
 };
 
@@ -21,6 +21,7 @@ pub static FAULT: Fault = Fault {
     summary: "cuts the power of virtual machines, at one instant; what their kernels have not written to the disk is lost",
     evidence: "the machine's process is gone, and still is before the heal",
     heal: "turns the machine on and starts the system; confirmed when its process runs",
+    options: &[WATCHED_PROCESS],
     needs: FaultNeeds {
         node: machine::NODE_NEEDS,
         ..FaultNeeds::system(&[Capability::Start])
@@ -47,7 +48,7 @@ impl Method for PowerCut {
 
     fn heal_scripts(&self, fault: &Injection) -> Vec<Heal> {
         let processes = &fault.cluster.processes;
-        processes.heal_scripts(HeldState::Down, &fault.nodes)
+        processes.heal_scripts(fault.id, HeldState::Down, &fault.nodes)
     }
 
     async fn inject(&self, fault: &Injection) -> Observation {

@@ -4,14 +4,17 @@ use async_trait::async_trait;
 
 use super::stop;
 use crate::{
-    cluster::action::{Action, Applied, Holds, LockedProcess, Simultaneity, call_with_timeout},
-    fault::{Capability, Fault, FaultNeeds, OnProcess},
+    cluster::action::{
+        Action, Applied, Holds, LockedProcess, Simultaneity, call_with_timeout, is_down,
+    },
+    fault::{Capability, Fault, FaultNeeds, OnProcess, options::PROCESS},
 };
 
 pub static FAULT: Fault = Fault {
     summary: "stops the system (SIGTERM) and starts it as soon as it has exited",
     evidence: "the process is gone, and another one runs",
     heal: "starts the system if it is not running; confirmed when its process runs",
+    options: &[PROCESS],
     needs: FaultNeeds::system(&[Capability::Stop, Capability::Start]),
     explains_exit: stop::explains_exit,
     ..Fault::new("restart", &OnProcess(&Restart))
@@ -27,9 +30,10 @@ impl Action for Restart {
 
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
         let refusal = holds
-            .already_down()
+            .overlapping(self.state(), fault)
+            .map(is_down)
             .map(Applied::Failed)
-            .or_else(|| stop::refuse_frozen(holds));
+            .or_else(|| stop::refuse_frozen(holds, fault));
         if refusal.is_none() {
             holds.down.insert(fault);
         }

@@ -3,14 +3,17 @@
 use async_trait::async_trait;
 
 use crate::{
-    cluster::action::{Action, Applied, Holds, LockedProcess, Simultaneity},
-    fault::{AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds, OnProcess},
+    cluster::action::{Action, Applied, HeldState, Holds, LockedProcess, Simultaneity},
+    fault::{
+        AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds, OnProcess, options::PROCESS,
+    },
 };
 
 pub static FAULT: Fault = Fault {
     summary: "stops the system gracefully (SIGTERM)",
     evidence: "the process is gone, with its exit code",
     heal: "starts the system; confirmed when its process runs",
+    options: &[PROCESS],
     needs: FaultNeeds::system(&[Capability::Stop, Capability::Start]),
     keeps_node_down: true,
     explains_exit,
@@ -40,9 +43,9 @@ impl Action for StopAction {
 
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
         let settled = holds
-            .already_down()
+            .already_down(fault)
             .map(Applied::Already)
-            .or_else(|| refuse_frozen(holds));
+            .or_else(|| refuse_frozen(holds, fault));
         holds.down.insert(fault);
         settled
     }
@@ -54,8 +57,8 @@ impl Action for StopAction {
 }
 
 /// A frozen process would act on SIGTERM when it resumes, perhaps after our heal found it running.
-pub(super) fn refuse_frozen(holds: &Holds) -> Option<Applied> {
-    let other = holds.frozen.first()?;
+pub(super) fn refuse_frozen(holds: &Holds, fault: u32) -> Option<Applied> {
+    let other = holds.overlapping(HeldState::Frozen, fault)?;
     Some(Applied::Failed(format!(
         "is paused by fault {other}, and a process in state T does not act upon SIGTERM"
     )))

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::{
     cluster::{
         FaultCluster,
-        action::{Action, Applied, Holds, LockedProcess},
+        action::{Action, Applied, Holds, LockedProcess, is_down},
         node::{heal_each, heals},
         rejoin,
         report::HealOutcome,
@@ -24,7 +24,7 @@ use crate::{
 pub static FAULT: Fault = Fault {
     summary: "kills the system's process and removes its data, as if the disk were lost; not available with the membership workload",
     evidence: "the process and its data are gone",
-    heal: "a live member removes the node by force, and it joins again; confirmed when the join succeeds",
+    heal: "a live member removes the node by force, and it joins again; a fixed member is started again; confirmed when it serves as a member",
     needs: FaultNeeds::system(&[Capability::Wipe, Capability::Membership]),
     targets: Targets::Nodes(&TARGETS),
     keeps_node_down: true,
@@ -92,7 +92,7 @@ impl Action for WipeMethod {
     }
 
     async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
-        rejoin::wipe(process.capabilities, process.node).await
+        rejoin::wipe(&process.capabilities, process.node).await
     }
 }
 
@@ -100,5 +100,5 @@ impl Action for WipeMethod {
 fn refusal(holds: &Holds) -> Option<String> {
     let paused = holds.frozen.first();
     let paused = paused.map(|other| format!("is paused by fault {other}"));
-    holds.already_down().or(paused)
+    holds.down.first().copied().map(is_down).or(paused)
 }

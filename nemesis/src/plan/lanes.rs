@@ -222,9 +222,12 @@ fn lanes_of(document: Document, raw: &RawFile) -> Result<LaneFile, YamlError> {
     let names: Vec<String> = (1..)
         .zip(&raw.lanes)
         .map(|(number, lane)| {
-            lane.name
-                .clone()
-                .unwrap_or_else(|| format!("{}-{number}", lane.fault))
+            lane.name.clone().unwrap_or_else(|| {
+                format!(
+                    "{}-{number}",
+                    lane.fault.split('/').next().unwrap_or_default()
+                )
+            })
         })
         .collect();
     let lanes: Result<Vec<NamedLane>, YamlError> = raw

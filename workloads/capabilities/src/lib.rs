@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use harness_core::{
     event::OpError,
     membership::FailBy,
+    meta::ProcessExit,
     view::{RaftPosition, Reading, Role, Source},
 };
 use harness_lab::{Node, TransportError};
@@ -40,6 +41,53 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
+    /// Empty unless the system names its processes. The capabilities themselves act on all of a node's.
+    pub fn processes(&self) -> Vec<Arc<dyn NamedProcess>> {
+        self.program
+            .iter()
+            .flat_map(|program| program.processes())
+            .collect()
+    }
+
+    /// The process of this name; without a name, the first.
+    pub fn process(&self, name: Option<&str>) -> Option<Arc<dyn NamedProcess>> {
+        self.processes()
+            .into_iter()
+            .find(|process| name.is_none_or(|name| name == process.name()))
+    }
+
+    /// The same, but acting only on that process.
+    #[must_use]
+    pub fn narrowed(&self, process: Option<&Arc<dyn NamedProcess>>) -> Self {
+        process.map_or_else(
+            || self.clone(),
+            |process| Self {
+                start: Some(process.clone()),
+                stop: Some(process.clone()),
+                kill: Some(process.clone()),
+                pause: Some(process.clone()),
+                program: Some(process.clone()),
+                ..self.clone()
+            },
+        )
+    }
+
+    /// Those of each named process, or else the system's own.
+    pub fn of_each_process(&self) -> Vec<(Option<Arc<dyn NamedProcess>>, Self)> {
+        let mut all = Vec::from_iter(self.processes().into_iter().map(Some));
+        all.resize(all.len().max(1), None);
+        all.into_iter()
+            .map(|one| (one.clone(), self.narrowed(one.as_ref())))
+            .collect()
+    }
+
+    /// Whether a wiped node can get back into its cluster.
+    pub fn can_rejoin(&self) -> bool {
+        self.wipe
+            .as_ref()
+            .is_some_and(|wipe| self.membership.is_some() || wipe.fixed_members().is_some())
+    }
+
     /// For a system that implements every capability.
     pub fn all<T>(system: &Arc<T>, peer_port: u16) -> Self
     where
@@ -173,6 +221,18 @@ pub trait Wipe: Send + Sync {
 
     /// The same as a script (see [`Start::start_script`]). Leaves a clean non-member.
     fn wipe_script(&self, node: &Node) -> String;
+
+    /// `None` if a wiped node returns through [`Membership`].
+    fn fixed_members(&self) -> Option<&dyn FixedMembers> {
+        None
+    }
+}
+
+/// A cluster whose members are never removed.
+#[async_trait]
+pub trait FixedMembers: Send + Sync {
+    /// Starts a wiped member again, and waits until it accepts a write. Can be repeated.
+    async fn rejoin(&self, node: &Node, deadline: Duration) -> Result<(), ChangeError>;
 }
 
 /// Leadership transfer.
@@ -191,6 +251,28 @@ pub trait Program: Send + Sync {
 
     /// The pid most recently started on the node, even if it has exited.
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError>;
+
+    /// The file that starts with that pid; `None` for `pid` beside the data folder.
+    fn pid_file(&self) -> Option<PathBuf> {
+        None
+    }
+
+    /// The system's processes if it names them, the server first.
+    fn processes(&self) -> Vec<Arc<dyn NamedProcess>> {
+        Vec::new()
+    }
+}
+
+/// One of several kinds of processes. On a node that does not run it, each call finds no process and starts none.
+#[async_trait]
+pub trait NamedProcess: Start + Stop + Kill + Pause + Program {
+    fn name(&self) -> &'static str;
+
+    /// Whether the node at this position in the cluster, from 0, runs it.
+    fn runs_on(&self, position: usize) -> bool;
+
+    /// Its exits so far, oldest first. `expected` is set only for an exit by design.
+    async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, CapabilityError>;
 }
 
 pub trait DataFolder: Send + Sync {
@@ -336,6 +418,11 @@ pub trait Membership: Send + Sync {
         force: bool,
         deadline: Duration,
     ) -> Result<(), ChangeError>;
+
+    /// Whether a member can be the `via` of its own removal.
+    fn can_leave(&self) -> bool {
+        true
+    }
 
     /// Whether it offers [`Membership::remove_directly`] and [`Membership::assign`].
     fn exposes_raft(&self) -> bool {

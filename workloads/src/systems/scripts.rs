@@ -17,6 +17,8 @@ use harness_lab::shell::{PROCESS_MARK, kill_marked, quote};
 pub const KILL_WAIT_S: u32 = 10;
 /// How long SIGSTOP and SIGCONT may take to change the process state.
 pub const PAUSE_WAIT_S: u32 = 5;
+/// Between a system's folder and the name of a process that is not its first. They share the first one's data folder.
+pub(super) const OTHER_PROCESS: &str = ".process-";
 /// The usual command for [`stop`].
 pub const TERM: &str = "kill -TERM \"$pid\"";
 
@@ -57,16 +59,22 @@ pub(super) fn sync() -> String {
     format!("[ ! -e {POWER_CUT_FLAG} ] || sync")
 }
 
+/// Sets `$base`, and mounts what its data folder needs.
+pub(super) fn mount(base: &str) -> String {
+    format!(
+        "base={}\n{MOUNT_DATA}{MOUNT_LAYER}mount_data && mount_layer || exit 1\n",
+        quote(base)
+    )
+}
+
 /// Runs a command that changes the data of a stopped system, so that no power cut undoes it, real or simulated.
 pub(super) fn change_data(base: &str, command: &str) -> String {
     format!(
-        r#"base={base}
-{MOUNT_DATA}{MOUNT_LAYER}mount_data && mount_layer || exit 1
-{command}
+        r#"{mount}{command}
 [ ! -e "$base/data.layer/agent" ] || "$base/data.layer/agent" layer-tell "$base/data" keep || exit 1
 {sync}
 "#,
-        base = quote(base),
+        mount = mount(base),
         sync = sync(),
     )
 }
@@ -210,8 +218,10 @@ fi
 if alive; then echo "running $pid $state"; exit 0; fi
 {kill_marked}[ -z "$pid" ] || kill_marked "$pid $start" || {{ echo "process $marked does not end" >&2; exit 1; }}
 {altered}
+own=$base base=${{base%{OTHER_PROCESS}*}}
 {mount}mount_data || {{ echo "the file system of $base/data cannot be mounted" >&2; exit 1; }}
 {layer}mount_layer || {{ echo "there is no layer over $base/data" >&2; exit 1; }}
+base=$own
 if [ -s "$base/exit.json" ]; then cat "$base/exit.json" >>"$base/exits.jsonl"; echo >>"$base/exits.jsonl"; rm -f "$base/exit.json"; fi
 echo absent
 "#,

@@ -56,7 +56,7 @@ impl SharedFlag for Arg {
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("change").args(["only", "op"]))]
 pub struct ChangeFlags {
-    /// One of join, remove, form (the first node's bootstrap), failed-join, or a procedure such as upgrade or recover
+    /// One of join, remove, form (the first node's bootstrap, or the start of all fixed members), restart, failed-join, or a procedure such as upgrade or recover
     #[arg(of_run())]
     only: Option<String>,
     #[arg(of_run(), requires = "change")]

@@ -21,7 +21,7 @@ pub struct SweepArgs {
     #[command(flatten)]
     pub change: ChangeFlags,
     /// One of kill, pause+partition (pause at the point, partition, then resume), power-cut, lose-writes,
-    /// lose-writes/names=lost or lose-writes/tear=yes. The target is subject (the node that the change is about), leader,
+    /// lose-writes/names=lost or lose-writes/tear=yes; append /process=NAME for the points of that process. The target is subject (the node that the change is about), leader,
     /// follower or issuer (of the token) [default: kill:subject; lose-writes:subject with --at files]
     #[arg(of_run(), value_name = "FAULT[:TARGET]", conflicts_with_all = ["fault", "victim"])]
     pub nemesis: Option<String>,

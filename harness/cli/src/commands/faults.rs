@@ -175,7 +175,7 @@ fn to_json(fault: &Fault, support: &LabSupport) -> Value {
         .map(|option| {
             json!({
                 "name": option.name, "default": option.default, "meaning": option.meaning,
-                "values": option.shape.example(),
+                "values": option.values(),
             })
         })
         .collect();
@@ -257,7 +257,7 @@ fn details(fault: &Fault, support: &LabSupport, columns: usize) -> String {
         page += "\nOptions, with their defaults:\n";
     }
     for option in fault.options {
-        let text = format!("{} ({})", option.meaning, option.shape.example());
+        let text = format!("{} ({})", option.meaning, option.values());
         page += &row(&format!("/{}={}", option.name, option.default), &text);
     }
     page += "\nTargets (the first is the default):\n";

@@ -24,6 +24,13 @@ pub fn sweep(mut args: SweepArgs) -> Result<Exit, Failure> {
         .transpose()?;
     let system = resumed.as_ref().map_or(&args.system, |stored| {
         let head = stored.journal.head();
+        // The journal has only the digests of binary files. If they are gone, the upload says so.
+        let pairs = head.system_arguments.as_chunks().0.iter();
+        for [_, path] in
+            pairs.filter(|[flag, path]| flag == "--system" && std::path::Path::new(path).is_file())
+        {
+            let _ = from_file::load(path);
+        }
         from_file::of_config(&head.system_config).map_or(&head.system, |loaded| &loaded.key)
     });
     args.system = args.choice.build_source(system, args.dry_run)?;
@@ -109,8 +116,8 @@ fn print_plan(
         "functions"
     };
     let options = json!({
-        "system": head.system, "only": head.op, "fail-by": head.fail_by, "initial": head.members,
-        "nemesis": format!("{}:{}", head.fault, head.victim), "interval": length::write(request.fault_on),
+        "system": head.system, "only": head.operation(), "fail-by": head.fail_by, "initial": head.members,
+        "nemesis": format!("{}:{}", head.nemesis(), head.victim), "interval": length::write(request.fault_on),
         "change-timeout": length::write(request.op_timeout), "settle-limit": length::write(request.settle_limit),
         "sample-interval": length::write(request.sample_interval), "no-repairs": !request.try_repairs,
         "at": at, "match": head.pattern, "first": request.first, "jobs": jobs,
@@ -133,7 +140,10 @@ fn print_plan(
     }
     terminal::print(&format!("lab: {}", lab.summary()));
     terminal::print(&match named {
-        [] => format!("points: from a trace of the {} on the lab", head.op),
+        [] => format!(
+            "points: from a trace of the {} on the lab",
+            head.operation()
+        ),
         _ => format!("points: {}", named.join(", ")),
     });
     Ok(Exit::Valid)

@@ -83,7 +83,7 @@ fn print_table(traced: &OperationTrace) {
 fn print_json(head: &SweepHead, traced: &OperationTrace) {
     let about = json!({
         "format_version": crate::json::FORMAT_VERSION, "system": head.system, "system_versions": head.system_versions,
-        "op": head.op, "members": head.members, "pattern": head.pattern, "nodes": traced.nodes,
+        "op": head.operation(), "members": head.members, "pattern": head.pattern, "nodes": traced.nodes,
         "outcome": traced.outcome, "took_ms": traced.took_ns.map(ms),
         "watched": traced.functions, "idle": traced.idle,
     });
@@ -112,7 +112,7 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
     let mut lines = vec![
         format!(
             "{} on {}: {}{took}{why}",
-            head.op,
+            head.operation(),
             of.join(", "),
             traced.outcome.end
         ),
@@ -145,7 +145,7 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
     if !has_intended_outcome(head.op, &traced.outcome) {
         lines.push(format!(
             "the {} had an unexpected outcome; the trace shows what happened instead",
-            head.op
+            head.operation()
         ));
     }
     lines

@@ -245,6 +245,42 @@ fn what_the_file_leaves_out_is_not_offered() {
 }
 
 #[test]
+fn processes_and_what_names_them_are_checked_before_the_lab() {
+    // The text to replace, its replacement, the command, and a part of the error.
+    let cases = "\
+        name: proxy | name: server | run | processes[1].name: is the name of another
+        nodes: 3- | nodes: 3-2 | run | processes[1].nodes: is no list of positions
+        nodes: 3- | nodes: 4 | run --nodes=5 | node 5 of 5 runs none of them
+        user: nobody | user: a;b | run | processes[1].user: is no user's name
+        files: [tools] | start: x | run | start: stands beside processes
+        files: [tools] | form: [{start: true, process: server}] | run | form: never starts proxy
+        process: server | process: serve | run | lists.peers.process: is not among the file's processes; there are server, proxy
+        {node}\\n | {nod} | run | processes[1].config-once.starts: {nod} has no value
+        files: [tools] | files: [tools/empty] | run | files[0]: has no files
+        | | run --nodes=2 | they need 3 nodes
+        | | run --nemesis=kill/process=prox | write server or proxy
+        | | run --nemesis=kill/process=proxy:n1 | n1 does not run it; name n3, n4 or n5
+        | | run --nemesis=partition/process=proxy | acts on a whole node
+        | | run --only=restart:n9 | there is no node
+        | | sweep --only=join | has fixed members; write form or restart
+        | | sweep --only=restart --nemesis=kill/process=x | has no process";
+    for case in cases.lines() {
+        let parts = Vec::from_iter(case.split('|').map(str::trim));
+        let folder = with_file(&include_str!("live/proxied.yaml").replacen(parts[0], parts[1], 1));
+        fs::create_dir_all(folder.path().join("mine/tools/empty")).unwrap();
+        fs::write(folder.path().join("mine/tools/key"), [0xff, 0]).unwrap();
+        let words = Vec::from_iter(
+            parts[2]
+                .split(' ')
+                .chain(["--system=mine.yaml", "--dry-run"]),
+        );
+        let output = within(&folder, &words);
+        expect_code(&output, 254);
+        assert!(stderr(&output).contains(parts[3]), "{}", stderr(&output));
+    }
+}
+
+#[test]
 fn files_from_windows_give_the_same_system() {
     let stored = |saved: fn(&str) -> String| {
         let folder = with_file(&saved(&format!("{FILE}files: [a.sh]\n")));
@@ -266,6 +302,7 @@ fn new_writes_a_well_formed_system_and_replaces_nothing() {
         &["--from=etcd"],
         &["--from=ovsdb"],
         &["--from=nats"],
+        &["--from=valkey"],
     ] {
         let folder = Folder::new();
         let new = || within(&folder, &[&["system", "new", "mine"], from].concat());

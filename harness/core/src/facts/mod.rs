@@ -30,7 +30,7 @@ pub struct WitnessFacts {
     pub missing_from: Vec<Source>,
     /// The change that left the member so.
     pub change: Option<ChangeKind>,
-    /// What else the witness is about: a procedure, an attribute, a table.
+    /// What else the witness is about: a procedure, an attribute, a table, a named process.
     pub subject: Option<String>,
     /// Distinguishes failures of one kind. It is part of the signature's id, so it names no node or time.
     pub detail: Option<String>,
@@ -99,6 +99,8 @@ pub struct FaultFacts {
     pub restored: Option<bool>,
     /// Whether the node's own clock was set, rather than that of one process.
     pub node_clock: bool,
+    /// The only one of the system's named processes that it acted on.
+    pub process: Option<String>,
 }
 
 impl FaultFacts {

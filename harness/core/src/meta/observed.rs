@@ -1,12 +1,32 @@
 //! What a run observed of its daemons: who led and voted, what each used, and which were started again.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt::Display};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::{Meta, ProcessExit};
+
 /// The field of `workload_options` that holds [`Observed`]. Older runs lack it.
 pub const OPTION: &str = "observed";
+/// The field of `workload_options` with the name of each exit's process, if the system names them.
+pub const EXITED: &str = "exited_processes";
+
+/// An exit's key in [`EXITED`].
+pub fn exit_key(exit: &ProcessExit) -> String {
+    format!("{}@{}", exit.pid, exit.wall_ns)
+}
+
+/// `n1 (sentinel)` or `812 (sentinel)`: a node or a pid, with the name of the process if it has one.
+pub fn with_process(what: &dyn Display, process: Option<&str>) -> String {
+    process.map_or_else(|| what.to_string(), |name| format!("{what} ({name})"))
+}
+
+impl Meta {
+    pub fn process_of(&self, exit: &ProcessExit) -> Option<&str> {
+        self.workload_options.get(EXITED)?[exit_key(exit)].as_str()
+    }
+}
 
 /// Times are nanoseconds of the history, and each list is in their order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -18,7 +38,7 @@ pub struct Observed {
     pub voters: Vec<(u64, Vec<String>)>,
     /// Nodes whose daemon had exited by itself.
     pub restarts: Vec<(u64, String)>,
-    /// By node.
+    /// By node, [with the process](with_process).
     pub usage: BTreeMap<String, Vec<Usage>>,
 }
 

@@ -86,9 +86,10 @@ pub(super) fn crash_point(
 
 /// How a process ended, for a witness of `crashes`.
 pub(super) fn process_end(facts: &WitnessFacts) -> Option<String> {
+    let process = facts.subject.as_deref().unwrap_or("process");
     Some(match &facts.signal {
-        Some(signal) => format!("process died of {signal}"),
-        None => format!("process exited with code {}", facts.exit_code?),
+        Some(signal) => format!("{process} died of {signal}"),
+        None => format!("{process} exited with code {}", facts.exit_code?),
     })
 }
 

@@ -108,6 +108,9 @@ pub const AT_FILES: [&str; 2] = ["--at", "files"];
 /// The last point of such a sweep: just after the operation has completed.
 pub const ACKNOWLEDGED: &str = "acknowledged";
 
+/// An operation that [`SweepOp`] does not name. It follows `--only` among those arguments.
+pub const RESTART: &str = "restart";
+
 words! {
     /// Repairs, in the order in which they are tried. Every point includes the restart.
     RepairKind {
@@ -124,6 +127,7 @@ words! {
 
 /// The parameters of a sweep.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct SweepHead {
     /// [`FORMAT_VERSION`].
     pub format_version: u32,
@@ -141,6 +145,7 @@ pub struct SweepHead {
     /// Suite of the nodes' image; empty if they have none of ours.
     #[serde(default)]
     pub suite: String,
+    /// Also [`SweepOp::Form`] for a restart: see [`SweepHead::operation`].
     pub op: SweepOp,
     /// How the join is made to fail; `None` for other operations. Absent in older files, which used
     /// [`FailBy::NameClash`]: see [`SweepHead::fails_by`].
@@ -164,7 +169,60 @@ pub struct SweepHead {
     pub unchanged_ms: u64,
 }
 
+impl Serialize for SweepHead {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.operation() != RESTART {
+            return Self::serialize(self, serializer);
+        }
+        let mut head = Self::serialize(self, serde_json::value::Serializer)
+            .map_err(serde::ser::Error::custom)?;
+        head["op"] = RESTART.into();
+        head.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for SweepHead {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut head = serde_json::Value::deserialize(deserializer)?;
+        if head["op"] == RESTART {
+            head["op"] = SweepOp::Form.as_str().into();
+        }
+        Self::deserialize(head).map_err(serde::de::Error::custom)
+    }
+}
+
 impl SweepHead {
+    fn argument(&self, flag: &str) -> Option<&str> {
+        let mut pairs = self.system_arguments.as_chunks().0.iter();
+        pairs.find_map(|[own, value]| (own == flag).then_some(value.as_str()))
+    }
+
+    /// The value of `--only`.
+    pub fn operation(&self) -> &'static str {
+        match self.argument("--only") {
+            Some(RESTART) => RESTART,
+            _ => self.op.as_str(),
+        }
+    }
+
+    /// The data workload, if the members are fixed and the points are judged by their data.
+    pub fn workload(&self) -> Option<&str> {
+        self.argument("--workload")
+    }
+
+    /// The named process that has the points; `None` for the first or only one.
+    pub fn process(&self) -> Option<&str> {
+        self.argument("--process")
+    }
+
+    /// The value of `--nemesis`, without the target.
+    pub fn nemesis(&self) -> String {
+        self.process().map_or_else(
+            || self.fault.to_string(),
+            |name| format!("{}/process={name}", self.fault),
+        )
+    }
+
     /// Whether its points are file operations.
     pub fn is_at_files(&self) -> bool {
         self.system_arguments.chunks(2).any(|pair| pair == AT_FILES)

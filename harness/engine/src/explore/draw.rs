@@ -11,7 +11,7 @@ use super::{
     episode::{Change, Cue, Episode, FAMILIES, Injection, MAX_FAULTS, MAX_ROUNDS, Victim},
     feedback::Point,
     knowledge::Knowledge,
-    vocabulary::{DURATIONS_MS, MAX_DELAY_MS, Vocabulary},
+    vocabulary::{DURATIONS_MS, MAX_DELAY_MS, Vocabulary, split_process, with_process},
 };
 
 /// Draws that may be refused in a row.
@@ -85,7 +85,7 @@ impl<R: Rng> Drawing<'_, R> {
                 .choose(&mut self.rng)
                 .map(|it| it.0.clone());
             let fault = match point.filter(|_| self.rng.random_bool(AT_POINT)) {
-                Some(point) => self.fault(&episode, Victim::Node(point.node), point.cue)?,
+                Some(point) => self.fault_at(&episode, &point)?,
                 None => self.timed_fault(&episode, change)?,
             };
             episode.rounds[round].faults.push(fault);
@@ -132,7 +132,7 @@ impl<R: Rng> Drawing<'_, R> {
         };
         let (round, point) = contenders.min_by_key(|(_, point)| rank(point))?.clone();
         let mut episode = self.knowledge.kept[parent].episode.clone();
-        let fault = self.fault(&episode, Victim::Node(point.node), point.cue.clone())?;
+        let fault = self.fault_at(&episode, &point)?;
         episode.rounds.get_mut(round)?.faults.push(fault);
         // Later rounds may rely on a change that can now fail.
         if !self.vocabulary.offers(&episode) {
@@ -146,14 +146,33 @@ impl<R: Rng> Drawing<'_, R> {
         Some((episode, parent))
     }
 
-    fn fault(&mut self, episode: &Episode, target: Victim, cue: Cue) -> Option<Injection> {
+    fn fault_at(&mut self, episode: &Episode, point: &Point) -> Option<Injection> {
+        self.fault(
+            episode,
+            Victim::Node(point.node),
+            point.cue.clone(),
+            point.process.as_deref(),
+        )
+    }
+
+    /// `process` is the one in which the cue is an entry.
+    fn fault(
+        &mut self,
+        episode: &Episode,
+        target: Victim,
+        cue: Cue,
+        process: Option<&str>,
+    ) -> Option<Injection> {
         let kinds = &self.vocabulary.setting(episode)?.faults;
         let kind = match self.rng.random_bool(FIRST_KIND) {
             true => kinds.first(),
             false => kinds.choose(&mut self.rng),
         };
         Some(Injection {
-            kind: kind?.clone(),
+            kind: match cue {
+                Cue::Entry(..) => with_process(kind?, process),
+                _ => self.vocabulary.draw_process(kind?, target, &mut self.rng),
+            },
             target,
             cue,
             duration_ms: *DURATIONS_MS.choose(&mut self.rng)?,
@@ -179,7 +198,7 @@ impl<R: Rng> Drawing<'_, R> {
             // Changes take from milliseconds to seconds, so each order of magnitude is as likely.
             _ => Cue::During((MAX_DELAY_MS as f64).powf(self.rng.random()) as u64),
         };
-        self.fault(episode, target, cue)
+        self.fault(episode, target, cue, None)
     }
 
     fn add_timed_fault(&mut self, episode: &mut Episode) -> Option<()> {
@@ -207,7 +226,12 @@ impl<R: Rng> Drawing<'_, R> {
     /// Gives the last fault another kind and duration.
     fn change_fault(&mut self, episode: &mut Episode) -> Option<()> {
         let (round, last) = episode.faults().last()?;
-        let changed = self.fault(episode, last.target, last.cue.clone())?;
+        let changed = self.fault(
+            episode,
+            last.target,
+            last.cue.clone(),
+            split_process(&last.kind).1,
+        )?;
         episode.rounds[round]
             .faults
             .last_mut()

@@ -16,7 +16,7 @@ use rand::{
 use super::{
     episode::{Change, Victim},
     play::{Lasting, Move, Play, Request, ends_stall},
-    vocabulary::{CUT, STALL, Vocabulary, fault_of},
+    vocabulary::{CUT, STALL, Vocabulary, WIPE, fault_of},
 };
 
 const MOVES: usize = 16;
@@ -78,13 +78,18 @@ impl<'a> PlayDrawing<'a> {
         } else {
             60
         });
-        for _ in 0..2 {
-            let Some(kind) = self.fault_kind(&[]) else {
+        for except in [&[][..], &[WIPE]] {
+            let Some(kind) = self.fault_kind(except) else {
                 break;
             };
-            self.kinds
-                .retain(|other| *other != kind && !(needs_layer(other) && needs_layer(&kind)));
+            self.kinds.retain(|other| {
+                *other != kind && kind != WIPE && !(needs_layer(other) && needs_layer(&kind))
+            });
             let target = self.rng.random_bool(0.4).then_some(Victim::Leader);
+            let target = target.filter(|target| self.vocabulary.fits(&kind, *target));
+            let kind = self
+                .vocabulary
+                .draw_process(&kind, target.unwrap_or(Victim::All), self.rng);
             // The longest outlasts the bounds of service.
             let duration_s = [2, 2, 7, 7, 18][self.rng.random_range(0..5)];
             self.play.moves.push(Move::Lane {
@@ -99,11 +104,13 @@ impl<'a> PlayDrawing<'a> {
     pub fn play(mut self) -> Play {
         let workload =
             Some(set::DESCRIPTOR.name).filter(|name| self.vocabulary.workloads.contains(name));
+        let workload = workload.or_else(|| self.vocabulary.workloads.choose(self.rng).copied());
         let only_cuts = self.offers(CUT) && self.rng.random_bool(0.2);
         let has_changes = !only_cuts && self.rng.random_bool(0.15);
         self.draw_cluster(workload, has_changes);
         // The lists of members are part of the load.
-        if self.play.has_changes || !only_cuts && self.rng.random_bool(0.3) {
+        if self.play.has_changes || !self.play.can_send() || !only_cuts && self.rng.random_bool(0.3)
+        {
             self.play.rate = [10, 10, 100].choose(self.rng).copied();
         }
         type Draw<T> = fn(&mut T) -> Option<Move>;
@@ -162,7 +169,7 @@ impl<'a> PlayDrawing<'a> {
         self.play
             .moves
             .extend([stall, grow].into_iter().flatten().flatten());
-        if self.play.workload.is_some() && self.has_quorum() {
+        if self.play.can_send() && self.has_quorum() {
             self.play
                 .moves
                 .push(Move::Request(Request::Write(self.many_writes())));
@@ -172,7 +179,7 @@ impl<'a> PlayDrawing<'a> {
     fn draw_cluster(&mut self, workload: Option<&str>, has_changes: bool) {
         let vocabulary = self.vocabulary;
         self.play.workload = workload.map(str::to_owned);
-        self.play.has_changes = has_changes || workload.is_none();
+        self.play.has_changes = vocabulary.has_changes && (has_changes || workload.is_none());
         self.next_joiner = if self.play.has_changes {
             vocabulary.settings[0].initial
         } else {
@@ -268,7 +275,7 @@ impl<'a> PlayDrawing<'a> {
         }
         let request = match self.rng.random_range(0..10) {
             _ if side[0] != Victim::Leader => None,
-            0..6 => self.play.workload.as_ref().map(|_| Request::Write(1)),
+            0..6 => self.play.can_send().then_some(Request::Write(1)),
             6..8 if self.exposes_raft() && self.play.has_changes => {
                 self.leaver().map(Request::RemoveDirectly)
             }
@@ -287,7 +294,7 @@ impl<'a> PlayDrawing<'a> {
     }
 
     fn fault(&mut self) -> Option<Move> {
-        let kind = self.fault_kind(&[CUT, STALL])?;
+        let kind = self.fault_kind(&[CUT, STALL, WIPE])?;
         let is_crash =
             kind == "kill" || harness_workloads::judges::CUTS.contains(&fault_of(&kind)?.name);
         let target = match self.rng.random_range(0..if is_crash { 10 } else { 6 }) {
@@ -303,7 +310,7 @@ impl<'a> PlayDrawing<'a> {
             self.replace(Lasting::Stall, &[]);
         }
         Some(Move::Fault {
-            kind,
+            kind: self.vocabulary.draw_process(&kind, target, self.rng),
             target,
             stays,
             elects: self.has_quorum(),
@@ -341,7 +348,7 @@ impl<'a> PlayDrawing<'a> {
     }
 
     fn write(&mut self) -> Option<Move> {
-        self.play.workload.as_ref()?;
+        self.play.can_send().then_some(())?;
         let is_many = self.has_quorum() && self.rng.random_bool(0.6);
         Some(Move::Request(Request::Write(if is_many {
             self.many_writes()
@@ -400,7 +407,7 @@ impl<'a> PlayDrawing<'a> {
         Some(Move::Request(match self.rng.random_range(0..6) {
             0 => Request::Change(Change::Remove(self.leaver()?)),
             1 if self.exposes_raft() => Request::RemoveDirectly(self.leaver()?),
-            1 => Request::Change(Change::Leave(self.leaver()?)),
+            1 if self.vocabulary.can_leave() => Request::Change(Change::Leave(self.leaver()?)),
             _ => {
                 self.vocabulary.nodes.get(joiner)?;
                 self.next_joiner += 1;

@@ -35,6 +35,19 @@ const TAIL_NS: u64 = 1_000_000_000;
 pub struct Point {
     pub node: usize,
     pub cue: Cue,
+    /// Of an entry, if the system names its processes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+}
+
+impl Point {
+    pub fn new(node: usize, cue: Cue) -> Self {
+        Self {
+            node,
+            cue,
+            process: None,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -121,7 +134,8 @@ impl Observation {
                 let first = within.position(|at_ns| windows.round_at(*at_ns) == Some(round));
                 self.points.extend(node.zip(first).map(|(node, before)| {
                     let cue = Cue::Entry(entered.name.clone(), before as u64 + 1);
-                    (round, Point { node, cue })
+                    let process = entered.process.clone();
+                    (round, Point { node, cue, process })
                 }));
             }
             if !entered.name.starts_with(FILE_POINT) {
@@ -146,7 +160,7 @@ impl Observation {
                     && let Some(words) = phrase(&text)
                 {
                     let cue = Cue::Log(node, words.to_owned());
-                    self.points.insert((round, Point { node, cue }));
+                    self.points.insert((round, Point::new(node, cue)));
                 }
             }
         }
@@ -170,7 +184,7 @@ impl Observation {
                         && windows.round_at(view.start_ns) == Some(round)
                     {
                         let cue = Cue::View(view.source, subject, state);
-                        self.points.insert((round, Point { node, cue }));
+                        self.points.insert((round, Point::new(node, cue)));
                     }
                 }
             }
@@ -346,6 +360,7 @@ mod tests {
                 node: String::new(),
                 name: format!("io={name}"),
                 at_ns: Vec::new(),
+                process: None,
             });
         let coverage = Coverage {
             entered: entered.collect(),

@@ -4,13 +4,16 @@
 
 use harness_core::view::Role;
 use harness_run::scenario::file::{Expected, Pick, ScenarioFile, WrittenStep};
-use harness_workloads::workload::membership::{self, data};
+use harness_workloads::workload::{
+    membership::{self, data},
+    set,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
     episode::{Change, Victim, step},
-    vocabulary::{CUT, STALL, Vocabulary, fault_of},
+    vocabulary::{CUT, STALL, Vocabulary, fault_of, split_process},
 };
 
 const LEADER: &str = "$leader";
@@ -97,6 +100,11 @@ impl Lasting {
 }
 
 impl Play {
+    /// Whether steps can write. Other workloads have only their load.
+    pub fn can_send(&self) -> bool {
+        self.workload.as_deref() == Some(set::DESCRIPTOR.name)
+    }
+
     pub fn has_lanes(&self) -> bool {
         matches!(self.moves.first(), Some(Move::Lane { .. }))
     }
@@ -105,7 +113,7 @@ impl Play {
     pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
         let mut writer = Writer {
             vocabulary,
-            can_write: self.workload.is_some(),
+            can_write: self.can_send(),
             faults: Vec::new(),
             file: ScenarioFile::default(),
         };
@@ -390,7 +398,8 @@ impl Writer<'_> {
     /// Adds the options that the fault needs.
     fn require(&mut self, kind: &str) -> Option<()> {
         let mut settings = self.vocabulary.settings.iter();
-        let setting = settings.find(|setting| setting.faults.iter().any(|own| own == kind))?;
+        let setting = settings
+            .find(|setting| setting.has(kind) && self.vocabulary.fits(kind, Victim::All))?;
         if !setting.label.is_empty() {
             self.file.options.insert("data-layer".into(), true.into());
         }
@@ -427,5 +436,5 @@ impl Writer<'_> {
 
 /// A stop would wait for the stalled writes, and two faults of one disk exclude each other.
 pub fn ends_stall(kind: &str) -> bool {
-    !["kill", "pause"].contains(&kind)
+    !["kill", "pause"].contains(&split_process(kind).0)
 }

@@ -58,8 +58,7 @@ fn observe(episode: &Episode, function: &str) -> Observation {
     seen.functions.insert(function.to_owned());
     if matches!(episode.rounds[0].change, Change::Join(..)) {
         seen.functions.insert(name.to_owned());
-        seen.points
-            .extend(cues.map(|cue| (0, Point { node: 3, cue })));
+        seen.points.extend(cues.map(|cue| (0, Point::new(3, cue))));
     }
     seen
 }
@@ -133,6 +132,8 @@ fn a_run_accepts_every_trial_on_every_system() {
         "etcd",
         "nats",
         "ovsdb",
+        "valkey",
+        "rabbitmq",
     ] {
         let vocabulary = vocabulary(system);
         let episodes = search(&vocabulary, 40, |number| number.to_string())
@@ -151,6 +152,8 @@ fn a_run_accepts_every_trial_on_every_system() {
                 "{}",
                 scenario.title
             );
+            let leaves = scenario.title.contains("via itself");
+            assert!(!(leaves && system == "nats"), "its removal stops the node");
             scenario.reproduced = vec![Condition {
                 checker: Some("availability".to_owned()),
                 ..Condition::default()
@@ -162,6 +165,27 @@ fn a_run_accepts_every_trial_on_every_system() {
             let refusal = PreparedRun::new(&request).err().map(|it| it.message);
             assert_eq!(refusal, None, "{system}: {}", scenario.title);
         }
+    }
+}
+
+#[test]
+fn fixed_members_get_faults_on_each_process_and_a_wipe_alone() {
+    let vocabulary = vocabulary("valkey");
+    let plays = (0..60).map(|number| play(&vocabulary, number, number < 40));
+    let titles = Vec::from_iter(plays.map(|play| play.scenario(&vocabulary).unwrap().title));
+    for wanted in [
+        "kill/process=sentinel",
+        "kill/process=server",
+        "counter",
+        "wipe",
+    ] {
+        assert!(
+            titles.iter().any(|title| title.contains(wanted)),
+            "{wanted}"
+        );
+    }
+    for title in titles.iter().filter(|title| title.contains("wipe")) {
+        assert_eq!(title.matches(" for ").count(), 1, "{title}");
     }
 }
 

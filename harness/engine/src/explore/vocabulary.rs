@@ -9,13 +9,17 @@ use std::{
 use harness_capabilities::Capabilities;
 use harness_core::membership::{FailBy, procedure::Procedure};
 use harness_nemesis::{
-    fault::{AtFunction, Fault},
+    fault::{AtFunction, Fault, options::PROCESS},
     faults,
     plan::parse_trigger,
 };
 use harness_report::campaign::{Configuration, exploration::Exploration};
 use harness_run::scenario::file::ScenarioFile;
-use harness_workloads::{systems::OptionValues, workload::membership};
+use harness_workloads::{
+    systems::{OptionValues, from_file},
+    workload::membership,
+};
+use rand::{Rng, RngCore, seq::IndexedRandom as _};
 use serde_json::Value;
 
 use super::episode::{Change, Cue, Episode, Injection, Victim};
@@ -25,6 +29,9 @@ use crate::{
 
 pub const CUT: &str = "partition";
 pub const STALL: &str = "stall-io";
+/// Only for fixed members, and as the only fault of a run: a member that forgets what it promised may cost data.
+pub const WIPE: &str = "wipe";
+const OF_PROCESS: &str = "/process=";
 /// Those that the system, the lab and the setting allow are used.
 const DEFAULT_FAULTS: [&str; 7] = [
     "kill",
@@ -40,8 +47,8 @@ const LAYER: OptionValues = &[("data-layer", "true")];
 /// Settings of any system.
 const COMMON_SETTINGS: [OptionValues; 3] = [LAYER, &[("initial", "1")], &[("initial", "2")]];
 const INITIAL: usize = 3;
-/// Two members, a joiner and the canary.
-const FEWEST_NODES: usize = 4;
+/// Two members and a joiner besides the canary, or three fixed members.
+const FEWEST_NODES: usize = 3;
 pub const DURATIONS_MS: [u64; 3] = [1000, 2500, 6000];
 pub const MAX_DELAY_MS: u64 = 2000;
 
@@ -73,6 +80,8 @@ pub struct Vocabulary {
     /// The most that the plain setting has.
     pub voters: usize,
     pub capabilities: Capabilities,
+    /// Whether members can join and leave. Otherwise all nodes are members.
+    pub has_changes: bool,
 
     /// Without the canary, which the run needs for its final probes.
     pub nodes: Vec<String>,
@@ -103,6 +112,29 @@ pub fn fault_of(kind: &str) -> Option<&'static Fault> {
     kind.split('/').next().and_then(faults::named)
 }
 
+/// The kind without its last option, if that names a process, and the name.
+pub fn split_process(kind: &str) -> (&str, Option<&str>) {
+    let split = kind
+        .split_once(OF_PROCESS)
+        .filter(|(_, name)| !name.contains('/'));
+    split.map_or((kind, None), |(kind, name)| (kind, Some(name)))
+}
+
+pub fn with_process(kind: &str, process: Option<&str>) -> String {
+    match process {
+        Some(name) if !kind.contains(OF_PROCESS) => format!("{kind}{OF_PROCESS}{name}"),
+        _ => kind.to_owned(),
+    }
+}
+
+impl Setting {
+    pub fn has(&self, kind: &str) -> bool {
+        self.faults
+            .iter()
+            .any(|own| own == kind || own == split_process(kind).0)
+    }
+}
+
 /// Whether the fault can be injected while a process stands at a function.
 pub fn acts_at_entries(kind: &str) -> bool {
     fault_of(kind).is_some_and(|fault| !matches!(fault.at_function, AtFunction::Refused(_)))
@@ -119,27 +151,36 @@ impl Vocabulary {
         let request = plan::request(configuration, 0, lab);
         let prepared = PreparedRun::new(&request)?;
         let mut nodes = prepared.node_names();
-        if nodes.len() < FEWEST_NODES {
+        let has_changes = prepared.config.workload.membership().is_some();
+        let fewest = FEWEST_NODES + usize::from(has_changes);
+        if nodes.len() < fewest {
             return Err(Failure::usage(format!(
-                "nodes: an exploration needs at least {FEWEST_NODES}, and the lab has {}; give it more",
+                "nodes: an exploration needs at least {fewest}, and the lab has {}; give it more",
                 nodes.len()
             )));
         }
-        nodes.pop();
-        let initial = INITIAL.min(nodes.len() - 1);
-        let request = request.with("initial", initial);
+        let (request, initial) = if has_changes {
+            nodes.pop();
+            let initial = INITIAL.min(nodes.len() - 1);
+            (request.with("initial", initial), initial)
+        } else {
+            (request, nodes.len())
+        };
+        let system = prepared.config.system;
+        let rejoins =
+            from_file::of(system).is_some_and(|loaded| loaded.definition.file.rejoin.is_some());
         let kinds = match faults {
-            [] => DEFAULT_FAULTS.map(str::to_owned).to_vec(),
+            [] => Vec::from_iter(
+                DEFAULT_FAULTS
+                    .into_iter()
+                    .chain(rejoins.then_some(WIPE))
+                    .map(str::to_owned),
+            ),
             given => given.to_vec(),
         };
         let with_fault = |request: &RunRequest, kind: &str| {
-            PreparedRun::new(
-                &request
-                    .clone()
-                    .with("nemesis", format!("{kind}:{}", nodes[0])),
-            )
+            PreparedRun::new(&request.clone().with("nemesis", format!("{kind}:one")))
         };
-        let system = prepared.config.system;
         let is_fixed = |(name, _): &(&str, &str)| {
             configuration.options.contains_key(*name)
                 && exploration.short_timers.iter().all(|timer| timer != name)
@@ -198,7 +239,7 @@ impl Vocabulary {
                 .iter()
                 .all(|setting| !setting.faults.contains(kind))
             {
-                if fault_of(kind).is_some_and(|fault| fault.changes_membership) {
+                if has_changes && fault_of(kind).is_some_and(|fault| fault.changes_membership) {
                     return Err(Failure::usage(format!(
                         "nemesis: {kind} changes the membership, as the exploration does itself; leave it out"
                     )));
@@ -217,6 +258,7 @@ impl Vocabulary {
             .into_iter()
             .map(|workload| workload.name);
         Ok(Self {
+            has_changes,
             settings,
             variations,
             all_nodes: prepared.node_names(),
@@ -224,6 +266,18 @@ impl Vocabulary {
             capabilities: prepared.config.configured.on(&[]).capabilities(),
             workloads: workloads
                 .filter(|name| *name != membership::DESCRIPTOR.name)
+                // A model rules some out.
+                .filter(|name| {
+                    PreparedRun::new(&request.clone().with(
+                        if has_changes {
+                            membership::data::OPTION
+                        } else {
+                            "workload"
+                        },
+                        *name,
+                    ))
+                    .is_ok()
+                })
                 .collect(),
             join_failures,
             procedures: Procedure::ALL.iter().filter(is_offered).copied().collect(),
@@ -246,6 +300,47 @@ impl Vocabulary {
         self.settings.iter().find(|it| it.label == episode.setting)
     }
 
+    /// Whether the target is one that the system can name, and runs the process that the fault is for.
+    pub fn fits(&self, kind: &str, target: Victim) -> bool {
+        let name = split_process(kind).1;
+        match (
+            self.capabilities.process(name).filter(|_| name.is_some()),
+            target,
+        ) {
+            (None, _) if name.is_some() => false,
+            (_, Victim::Leader) if self.capabilities.leader.is_none() => false,
+            (Some(process), Victim::Node(node)) => process.runs_on(node),
+            (Some(process), Victim::Leader) => {
+                self.capabilities.process(None).is_some_and(|server| {
+                    (0..self.all_nodes.len())
+                        .all(|node| process.runs_on(node) || !server.runs_on(node))
+                })
+            }
+            _ => true,
+        }
+    }
+
+    /// Limits two of three faults to one of the system's named processes.
+    pub fn draw_process(&self, kind: &str, target: Victim, rng: &mut dyn RngCore) -> String {
+        let processes = self.capabilities.processes();
+        let is_limited = processes.len() > 1
+            && fault_of(kind).is_some_and(|fault| fault.options.contains(&PROCESS))
+            && rng.random_ratio(2, 3);
+        let each = processes
+            .iter()
+            .filter(|_| is_limited)
+            .map(|process| with_process(kind, Some(process.name())));
+        let fitting = Vec::from_iter(each.filter(|kind| self.fits(kind, target)));
+        fitting.choose(rng).map_or(kind, String::as_str).to_owned()
+    }
+
+    pub fn can_leave(&self) -> bool {
+        self.capabilities
+            .membership
+            .iter()
+            .any(|membership| membership.can_leave())
+    }
+
     /// Every change of this node, whatever its standing.
     pub fn changes_of(&self, node: usize) -> impl Iterator<Item = Change> {
         let failed = self
@@ -262,6 +357,9 @@ impl Vocabulary {
             .chain(plain)
             .chain(failed)
             .chain(procedures)
+            .filter(|change| {
+                self.has_changes && (self.can_leave() || !matches!(change, Change::Leave(_)))
+            })
     }
 
     /// Each change once, the repairs after a failed join and a dead member, and each setting with a join, a failed
@@ -312,6 +410,9 @@ impl Vocabulary {
                 all.extend(change.map(|change| Episode::of(&setting.label, change)));
             }
         }
+        if !self.has_changes {
+            all.extend(self.recoveries());
+        }
         // Families and settings take turns, so that a short search has seen some of each.
         let (mut turns, mut ordered) = (BTreeMap::new(), BTreeMap::new());
         for episode in all.into_iter().filter(|episode| self.offers(episode)) {
@@ -330,6 +431,21 @@ impl Vocabulary {
         ordered.into_values().collect()
     }
 
+    /// Each fault once on the first node, which leads a new cluster. With fixed members, only a recovery has new triggers.
+    fn recoveries(&self) -> impl Iterator<Item = Episode> {
+        self.faults().into_iter().filter_map(|kind| {
+            let setting = self.settings.iter().find(|setting| setting.has(&kind))?;
+            let mut episode = Episode::of(&setting.label, Change::Idle);
+            episode.rounds[0].faults.push(Injection {
+                kind,
+                target: Victim::Node(0),
+                cue: Cue::Before,
+                duration_ms: DURATIONS_MS[2],
+            });
+            Some(episode)
+        })
+    }
+
     /// Whether the episode can run here. One that is not offered, as from another's file, must not be used.
     pub fn offers(&self, episode: &Episode) -> bool {
         let Some(setting) = self.setting(episode) else {
@@ -341,14 +457,16 @@ impl Vocabulary {
         };
         episode.is_permitted(setting.initial, self.nodes.len())
             && episode.rounds.iter().all(|round| has_change(round.change))
-            && episode
-                .faults()
-                .all(|(_, fault)| self.offers_fault(setting, fault))
+            && episode.faults().all(|(_, fault)| {
+                self.offers_fault(setting, fault)
+                    && (fault.kind != WIPE || episode.faults().count() == 1)
+            })
     }
 
     fn offers_fault(&self, setting: &Setting, fault: &Injection) -> bool {
         let fits_target = match fault.target {
             Victim::Mute(_) | Victim::Deaf(_) => fault.kind == CUT,
+            Victim::All | Victim::Majority if fault.kind == WIPE => false,
             Victim::All => fault.kind != CUT,
             _ => true,
         };
@@ -361,7 +479,8 @@ impl Vocabulary {
             }
             _ => true,
         };
-        setting.faults.contains(&fault.kind)
+        setting.has(&fault.kind)
+            && self.fits(&fault.kind, fault.target)
             && fits_target
             && fits_cue
             && is_writable(&fault.cue)

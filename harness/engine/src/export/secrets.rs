@@ -292,6 +292,8 @@ impl Secrets {
         let context = FieldContext::of_file(name);
         match extension(name) {
             "html" => None,
+            // It may be a key.
+            _ if name.starts_with("system") && text::decode(bytes).is_err() => None,
             _ if COMPRESSED.iter().any(|magic| bytes.starts_with(magic)) => None,
             "json" => Some(self.redact_json(bytes, context, found)),
             "jsonl" => {

@@ -98,7 +98,16 @@ impl RequestedFaults {
 
     /// Refuses faults that conflict with the workload, or that wait for an operation it never runs.
     pub fn check_workload(&self, workload: &dyn Workload) -> Result<(), Failure> {
-        let operations = data::operations(workload);
+        self.check_operations(workload, None)
+    }
+
+    /// `single` is the only operation of the load, if it is none of the workload's.
+    pub(crate) fn check_operations(
+        &self,
+        workload: &dyn Workload,
+        single: Option<&'static str>,
+    ) -> Result<(), Failure> {
+        let operations = single.map_or_else(|| data::operations(workload), |f| vec![f]);
         let name = workload.name();
         for lane in &self.lanes {
             if lane.kind.changes_membership && workload.membership().is_some() {

@@ -111,6 +111,17 @@ impl PreparedRun {
         if self.config.workload.membership().is_none() {
             options["live_nodes"] = json!(names);
         }
+        if let (Ok(Some(start)), Some(options)) = (
+            self.config.single_start(&self.node_names()),
+            options.as_object_mut(),
+        ) {
+            options.insert(
+                harness_run::conduct::SingleStart::STORED_AS.to_owned(),
+                json!(start),
+            );
+            // No client writes during the fault.
+            options.remove(harness_checkers::service::NAME);
+        }
         let image = record
             .and_then(|record| record.image.clone())
             .unwrap_or_default();

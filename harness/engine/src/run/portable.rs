@@ -25,12 +25,23 @@ impl PreparedRun {
             copies.push((format!("system/{name}"), text));
         }
         // The current folder is searched first, so only equal files may have the same path there.
-        let inputs = format!("inputs-{}", digest(&serde_json::json!(copies).to_string()));
-        for (name, text) in copies {
+        let mut contents = serde_json::json!(copies).to_string();
+        contents.extend(
+            system
+                .iter()
+                .flat_map(|system| system.digests().into_values()),
+        );
+        let inputs = format!("inputs-{}", digest(&contents));
+        let texts = copies
+            .into_iter()
+            .map(|(name, text)| (name, text.as_bytes()));
+        let all = system.iter().flat_map(|system| system.all_files());
+        for (name, bytes) in texts.chain(all.map(|(name, bytes)| (format!("system/{name}"), bytes)))
+        {
             let (path, owner) = (folder.join(&inputs).join(name), FileOwner::from_sudo());
             if !path.exists() {
                 files::make_folder(path.parent().unwrap_or(folder), owner)
-                    .and_then(|()| files::write_atomic(&path, text.as_bytes(), owner))
+                    .and_then(|()| files::write_atomic(&path, bytes, owner))
                     .map_err(unwritable(&path))?;
             }
         }

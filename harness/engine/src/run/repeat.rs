@@ -76,11 +76,15 @@ impl PreparedRun {
         for input in self.inputs() {
             folder.write(&input.file, input.text.as_bytes())?;
         }
-        for (name, text) in self.own_system().iter().flat_map(|system| &system.files) {
+        for (name, bytes) in self
+            .own_system()
+            .into_iter()
+            .flat_map(Definition::all_files)
+        {
             let name = format!("system/{name}");
             // If this fails, so does the write.
             let _ = folder.path(&name).parent().map(std::fs::create_dir_all);
-            folder.write(&name, text.as_bytes())?;
+            folder.write(&name, bytes)?;
         }
         origin::mark(folder.folder());
         Ok(())

@@ -10,7 +10,7 @@ use harness_core::{
     fault::{self, FaultRecord},
     meta::NodeMeta,
     order::OrderBy,
-    sweep::{SweepOp, Victim},
+    sweep::Victim,
 };
 use harness_lab::{Node, lab::Lab, state::StateFolder};
 use harness_nemesis::exec::{JournalClock, Ledger, heal_ledger};
@@ -63,10 +63,12 @@ impl Cell {
     pub(super) async fn victim(&self, request: &SweepRequest) -> Result<Node, SweepError> {
         let subject = request.subject(&self.nodes);
         let (victim, system) = (request.head.victim, &*self.system);
-        if matches!(
-            victim,
-            Victim::Joiner | Victim::Removed | Victim::First | Victim::Subject
-        ) {
+        if request.forms()
+            || matches!(
+                victim,
+                Victim::Joiner | Victim::Removed | Victim::First | Victim::Subject
+            )
+        {
             return Ok(subject.clone());
         }
         let leadership = needed("leader", system, system.capabilities().leader)?;
@@ -78,7 +80,12 @@ impl Cell {
         let voters = leadership
             .voters(self.members(request))
             .await
-            .unwrap_or_default();
+            .unwrap_or_else(|| {
+                request
+                    .head
+                    .workload()
+                    .map_or_else(Vec::new, |_| self.nodes.clone())
+            });
         voters
             .into_iter()
             .find(|voter| voter.name != leader.name && voter.name != subject.name)
@@ -90,7 +97,7 @@ impl Cell {
         let began = Instant::now();
         // A restore would keep the logs and exits of earlier points.
         saved::wipe(&self.system, &self.nodes).await?;
-        if request.head.op != SweepOp::Form {
+        if !request.forms() {
             self.saved(request)?.restore().await?;
         }
         Ok(began.elapsed())
@@ -187,17 +194,12 @@ pub(super) async fn make_ready(
 
 async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepError> {
     let request = &context.request;
-    needed(
-        "membership",
-        &*cell.system,
-        cell.system.capabilities().membership,
-    )?;
     let (described, remarks) = collect::describe(&cell.nodes, &cell.system).await;
     for remark in remarks {
         tracing::warn!("{remark}");
     }
     cell.described = described;
-    if request.head.op == SweepOp::Form {
+    if request.forms() {
         return Ok(cell);
     }
     let saved = cell.saved(request)?;

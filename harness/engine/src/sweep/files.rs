@@ -5,7 +5,7 @@
 
 use harness_core::{
     order::OrderBy,
-    sweep::{ACKNOWLEDGED, CrashPoint, Trace},
+    sweep::{ACKNOWLEDGED, CrashPoint, RESTART, Trace},
     trigger::FILE_POINT,
 };
 use harness_nemesis::{
@@ -28,7 +28,7 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
         context.check_cancelled()?;
         observer::status(&format!(
             "trace: a {}, {number} of {}",
-            request.head.op,
+            request.head.operation(),
             trace::TRACES
         ));
         cell.restore(request).await?;
@@ -64,7 +64,9 @@ fn check_name(name: &str) -> Result<(), SweepError> {
 async fn trace_once(context: &SweepContext, cell: &Cell, name: &str) -> Result<Trace, SweepError> {
     let (system, victim) = (&*cell.system, cell.victim(&context.request).await?);
     let folder = needed("data folder", system, system.capabilities().data)?.data_folder(&victim);
-    let watch = file_points::arm(&victim, &folder, EVERY_OPERATION, None).await?;
+    let program = context.request.watched(system).program;
+    let watch =
+        file_points::arm_for(&victim, &folder, program.as_deref(), EVERY_OPERATION, None).await?;
     let done = point::conduct(context, cell, name, None).await?;
     watch.probe.disarm().await?;
 
@@ -72,7 +74,12 @@ async fn trace_once(context: &SweepContext, cell: &Cell, name: &str) -> Result<T
     let (invoked_ns, completed_ns) = done.span_ns;
     let took_ns = completed_ns.saturating_sub(invoked_ns);
     let zero_ns = (done.run.meta.started_wall_ns + invoked_ns).saturating_add_signed(offset_ns);
-    let timed = watch.hits().into_iter().map(|(operation, hit)| {
+    let mut hits = watch.hits();
+    // Data is written before a restart.
+    hits.retain(|(_, hit)| {
+        context.request.head.operation() != RESTART || hit.wall_ns.cast_unsigned() >= zero_ns
+    });
+    let timed = hits.into_iter().map(|(operation, hit)| {
         (
             format!("{FILE_POINT}{operation}"),
             hit.wall_ns.cast_unsigned().saturating_sub(zero_ns),

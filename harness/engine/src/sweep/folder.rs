@@ -50,7 +50,7 @@ impl StoredSweep {
         let kind = format!(
             "{}-{}{by}-{}-{}{}",
             head.system,
-            head.op,
+            head.operation(),
             head.victim,
             head.fault,
             if head.is_at_files() { "-files" } else { "" }

@@ -15,17 +15,20 @@ use harness_core::{
     membership::{FailBy, procedure::Procedure},
     meta::FunctionEntry,
     sweep::{
-        ACKNOWLEDGED, CrashPoint, OpEnd, PointResult, RepairAttempt, RepairKind, SweepOp, Victim,
-        short_name,
+        ACKNOWLEDGED, CrashPoint, OpEnd, PointResult, RESTART, Remains, RepairAttempt, RepairKind,
+        SweepOp, Victim, short_name,
     },
     trigger::{Moment, OperationPhase, Trigger},
     verdict::Verdict,
 };
 use harness_lab::{Node, provider::LabSpec};
-use harness_nemesis::plan::{Schedule, lanes::recorded::RecordedLane};
+use harness_nemesis::{
+    fault::options::PROCESS,
+    plan::{Schedule, lanes::recorded::RecordedLane},
+};
 use harness_run::{
     clock,
-    conduct::{self, PointSetup, RunSetup, SettleOutcome},
+    conduct::{self, PointSetup, RunSetup, SettleOutcome, SingleStart},
     live::LiveProgress,
     load::LoadedRun,
 };
@@ -36,8 +39,13 @@ use harness_workloads::{
 
 use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, repair};
 use crate::{
-    failure::Failure, lab::Afterwards, options::SAMPLE_INTERVAL_MIN, recorded::lanes_text,
-    request::RunRequest, results, run::PreparedRun,
+    failure::Failure,
+    lab::Afterwards,
+    options::SAMPLE_INTERVAL_MIN,
+    recorded::lanes_text,
+    request::RunRequest,
+    results,
+    run::{PreparedRun, RunEnd},
 };
 
 /// How far from a log's end the reason of a failed start is looked for, and how much of it is shown.
@@ -67,11 +75,19 @@ fn single_change(op: SweepOp) -> SingleChange {
     }
 }
 
+/// The kind of the operation in the history.
+fn operation_kind(request: &SweepRequest) -> &'static str {
+    match request.head.operation() {
+        RESTART => SingleStart::RESTART,
+        _ => single_change(request.head.op).f(),
+    }
+}
+
 /// The plan of one fault at one point, on one node.
 fn plan(request: &SweepRequest, victim: &str, point: &CrashPoint) -> Schedule {
     let (kind, options) = request.fault();
     let phase = |moment| OperationPhase {
-        f: single_change(request.head.op).f().to_owned(),
+        f: operation_kind(request).to_owned(),
         moment,
         delay_ms: 0,
     };
@@ -89,7 +105,14 @@ fn plan(request: &SweepRequest, victim: &str, point: &CrashPoint) -> Schedule {
     let (on_ms, nodes) = (length::ms(request.fault_on), request.nodes_per_cluster());
     let mut plan = Schedule::at_function(kind, victim, entry, on_ms, nodes);
     for fault in &mut plan.faults {
-        fault.options = kind.parse_options(options).unwrap_or_default();
+        // Without a crash point, only a kill can be limited to a process.
+        let process = request
+            .head
+            .process()
+            .filter(|_| point.function != ACKNOWLEDGED || kind.options.contains(&PROCESS));
+        let process = process.map(|name| format!("{}={name}", PROCESS.name));
+        let options = [options, process.as_deref().as_slice()].concat();
+        fault.options = kind.parse_options(&options).unwrap_or_default();
         if point.function == ACKNOWLEDGED {
             fault.trigger = Some(Trigger::Phase(phase(Moment::Completed)));
         }
@@ -98,23 +121,31 @@ fn plan(request: &SweepRequest, victim: &str, point: &CrashPoint) -> Schedule {
 }
 
 /// The run of the operation without faults, on the system with its default options.
-fn run_request(request: &SweepRequest, issuer: Option<&str>) -> RunRequest {
-    let f = single_change(request.head.op).f();
-    let only = issuer.map_or_else(|| f.to_owned(), |issuer| format!("{f}:{issuer}"));
+/// `node` issues the token, or restarts.
+fn run_request(request: &SweepRequest, node: Option<&str>) -> RunRequest {
+    let f = request
+        .head
+        .workload()
+        .map_or(operation_kind(request), |_| request.head.operation());
+    let only = node.map_or_else(|| f.to_owned(), |node| format!("{f}:{node}"));
     // A sweep takes shorter times than a run does.
     let time = |time: Duration| length::write(time.max(SAMPLE_INTERVAL_MIN));
     let mut run = RunRequest::default()
         .with("system", request.system.key())
-        .with("workload", "membership")
         .with("only", only)
-        .with("initial", request.head.members)
-        .with("saved-cluster", request.head.op != SweepOp::Form)
-        .with("concurrency", 1)
+        .with("saved-cluster", !request.forms())
         .with("seed", 0)
         .with("time-limit", time(request.fault_on))
         .with("change-timeout", time(request.op_timeout))
-        .with("sample-interval", time(request.sample_interval))
         .with_given("fail-by", request.head.fails_by().map(|by| by.as_str()));
+    run = match request.head.workload() {
+        Some(data) => run.with("workload", data).with("concurrency", "1n"),
+        None => run
+            .with("workload", "membership")
+            .with("initial", request.head.members)
+            .with("concurrency", 1)
+            .with("sample-interval", time(request.sample_interval)),
+    };
     if let Some((name, release)) = request.options().find(|(name, _)| *name == "upgrade-to") {
         run = run.with(name, release);
     }
@@ -156,8 +187,11 @@ fn prepare(
     }
 }
 
-/// Refuses a procedure that the system or the lab lacks.
+/// Refuses roles or a procedure that the system or the lab lacks.
 pub(super) fn check(request: &SweepRequest, lab: &LabSpec) -> Result<(), Failure> {
+    if let Some(loaded) = harness_workloads::systems::from_file::of(request.system.descriptor) {
+        loaded.definition.check_nodes(request.nodes_per_cluster())?;
+    }
     if request.head.op.procedure().is_none() {
         return Ok(());
     }
@@ -178,7 +212,8 @@ pub(super) async fn conduct(
 ) -> Result<OperationRun, SweepError> {
     let request = &context.request;
     let victim = cell.victim(request).await?;
-    let issuer = (request.head.victim == Victim::Issuer).then_some(&victim);
+    let issuer = (request.head.victim == Victim::Issuer || request.head.operation() == RESTART)
+        .then_some(&victim);
     let leader = match request.head.fails_by() {
         Some(FailBy::UnreachableMember) => Some(cell.leader(request).await?),
         _ => None,
@@ -199,15 +234,17 @@ pub(super) async fn conduct(
         setup.meta.repeat.clear();
     }
     let name_of = |node: &Node| node.name.to_string();
-    let setup = RunSetup {
-        workload: Arc::new(MembershipParameters {
+    if let Some(parameters) = setup.workload.membership().cloned() {
+        setup.workload = Arc::new(MembershipParameters {
             only: Some(SingleChange {
                 issuer: issuer.map(name_of),
                 leader: leader.as_ref().map(name_of),
                 ..single_change(request.head.op)
             }),
-            ..setup.workload.membership().cloned().unwrap_or_default()
-        }),
+            ..parameters
+        });
+    }
+    let setup = RunSetup {
         point: Some(PointSetup {
             ready: Some(cell.described.clone()),
             unchanged: request.unchanged(),
@@ -222,7 +259,7 @@ pub(super) async fn conduct(
     let run = tokio::task::spawn_blocking(move || LoadedRun::load(folder)).await??;
     let mut operations = run.history.operations.iter();
     let found = operations
-        .find(|operation| *operation.f == *single_change(request.head.op).f())
+        .find(|operation| *operation.f == *operation_kind(request))
         .ok_or_else(|| SweepError::Refused("the operation is not in the history".to_owned()))?;
     Ok(OperationRun {
         prepared,
@@ -271,6 +308,23 @@ fn last_error(log: &[u8]) -> Option<String> {
     Some(message.chars().take(ERROR_CHARS).collect())
 }
 
+/// What a point leaves of a cluster with fixed members.
+fn failures(run: &LoadedRun, end: &RunEnd) -> Remains {
+    let judged = LoadedRun::load_without_history(run.folder.clone());
+    let found = judged.iter().flat_map(results::signatures::of_run);
+    let undecided = end
+        .checkers_with(Verdict::Unknown)
+        .into_iter()
+        .filter(|_| end.verdict() == Verdict::Unknown);
+    Remains {
+        odd: found
+            .map(|signature| signature.words)
+            .chain(undecided.map(|name| format!("{name}: unknown")))
+            .collect(),
+        ..Remains::default()
+    }
+}
+
 /// Tries one point.
 pub(super) async fn attempt(
     context: &SweepContext,
@@ -294,9 +348,21 @@ pub(super) async fn attempt(
         .prepared
         .judge(&run.folder, done.prepared.seed, Some(files))
         .await?;
-    let mut left = inspect::left(request, cell, &run.views);
-    let failed_start = failed_start(cell, &run).await?;
+    let is_fixed = request.head.workload().is_some();
+    let (mut left, failed_start) = if is_fixed {
+        (failures(&run, &end), None)
+    } else {
+        (
+            inspect::left(request, cell, &run.views),
+            failed_start(cell, &run).await?,
+        )
+    };
     left.odd.extend(failed_start.clone());
+    let agrees = if is_fixed {
+        left.is_clean()
+    } else {
+        left.agrees()
+    };
     let fault = run.faults.iter().find(|fault| fault.planned == Some(1));
     let struck = fault.is_some_and(|fault| fault.observed_ns.is_some());
     let evidence = fault.map_or_else(
@@ -321,10 +387,10 @@ pub(super) async fn attempt(
         mends.push(RepairAttempt {
             kind: RepairKind::Retry,
             outcome: Some(OpEnd::of(retry)),
-            agrees: left.agrees(),
+            agrees,
             left: left.clone(),
         });
-    } else if request.try_repairs && struck && !is_procedure {
+    } else if request.try_repairs && struck && !is_procedure && !is_fixed {
         mends = repair::try_repairs(context, cell, &left, failed_start.as_ref()).await?;
     }
     let invalid = end.checkers_with(Verdict::Invalid).into_iter();
@@ -334,9 +400,9 @@ pub(super) async fn attempt(
         struck,
         evidence,
         outcome: done.operation,
-        settled: settled.is_some_and(|settled| settled.unchanged),
+        settled: settled.map_or(is_fixed, |settled| settled.unchanged),
         settle_ms: settled.map_or(0, |settled| length::ms(settled.took)),
-        agrees: left.agrees(),
+        agrees,
         left,
         verdict: end.verdict(),
         invalid: invalid.map(str::to_owned).collect(),

@@ -2,15 +2,22 @@
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
+use harness_capabilities::Capabilities;
 use harness_config::yaml::read_text;
 use harness_core::{
     length,
-    sweep::{FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
+    sweep::{FORMAT_VERSION, RESTART, SweepFault, SweepHead, SweepOp, Victim},
 };
 use harness_lab::{Node, lab::Lab, provider::LabSpec};
 use harness_nemesis::{fault::Fault, faults};
 use harness_run::{clock, conduct::PointSetup};
-use harness_workloads::{systems::alterations, workload::membership::SINGLE_CHANGE_MEMBERS_MIN};
+use harness_workloads::{
+    systems::{System, alterations, from_file},
+    workload::{
+        membership::{self, SINGLE_CHANGE_MEMBERS_MIN},
+        set,
+    },
+};
 use regex::Regex;
 
 use crate::{
@@ -54,8 +61,47 @@ impl SweepChoice<'_> {
         Ok(one_of("at", at, &["functions", "files"], |word| word)? == "files")
     }
 
+    /// The fault without its option `process`, and that option.
+    fn fault_and_process(&self) -> (Option<String>, Option<&str>) {
+        let pieces = self.fault.iter().flat_map(|given| given.split('/'));
+        let others = Vec::from_iter(
+            pieces
+                .clone()
+                .filter(|piece| !piece.starts_with("process=")),
+        );
+        (
+            self.fault.map(|_| others.join("/")),
+            pieces
+                .filter_map(|piece| piece.strip_prefix("process="))
+                .next_back(),
+        )
+    }
+
+    /// The data workload, if the operation leaves the members as they are.
+    fn workload(&self, system: &ChosenSystem) -> Result<Option<&'static str>, Failure> {
+        let offered = system.descriptor.offered_workloads();
+        let mut data = Vec::from_iter(offered.iter().map(|workload| workload.name));
+        data.retain(|name| *name != membership::DESCRIPTOR.name);
+        let problem = match (
+            self.op,
+            data.iter()
+                .min_by_key(|name| **name != set::DESCRIPTOR.name),
+        ) {
+            (op, _) if op != RESTART && data.len() < offered.len() => return Ok(None),
+            (RESTART | membership::FORM, Some(name)) => return Ok(Some(name)),
+            (RESTART, None) => {
+                "has no data workload, by which a restart is judged; sweep a join or a remove"
+            }
+            _ => "has fixed members; write form or restart",
+        };
+        Err(Failure::usage(format!(
+            "only: {} {problem}",
+            system.descriptor.name
+        )))
+    }
+
     fn fault(&self) -> Result<SweepFault, Failure> {
-        match self.fault {
+        match self.fault_and_process().0.as_deref() {
             // As `run` spells them.
             Some("lose-writes/names=lost") => Ok(SweepFault::LoseNames),
             Some("lose-writes/tear=yes") => Ok(SweepFault::TearWrites),
@@ -113,7 +159,14 @@ impl SweepRequest {
         choice: &SweepChoice<'_>,
         lab: LabChoice,
     ) -> Result<Self, Failure> {
-        let op = one_of("only", choice.op, SweepOp::ALL, SweepOp::as_str)?;
+        let all = Vec::from_iter(
+            SweepOp::ALL
+                .iter()
+                .map(|op| (*op, op.as_str()))
+                .chain([(SweepOp::Form, RESTART)]),
+        );
+        let (op, _) = one_of("only", choice.op, &all, |(_, word)| word)?;
+        let is_fixed = choice.workload(&system)?.is_some();
         let fail_by = match (op, choice.fail_by) {
             (SweepOp::FailedJoin, given) => Some(system.descriptor.join_failure(given)?),
             (_, None) => None,
@@ -123,7 +176,7 @@ impl SweepRequest {
                 )));
             }
         };
-        let victim = victim(op, choice.victim)?;
+        let victim = victim(op, choice, is_fixed)?;
         let fault = choice.fault()?;
         match (op, choice.upgrade_to) {
             (SweepOp::Upgrade, None) => {
@@ -139,6 +192,10 @@ impl SweepRequest {
             }
         }
         let members = choice.members.unwrap_or(match op {
+            _ if is_fixed => from_file::of(system.descriptor)
+                .map(|loaded| loaded.definition)
+                .filter(|file| file.check_nodes(MEMBERS_JOIN).is_err())
+                .map_or(MEMBERS_JOIN, |file| file.fewest_nodes()),
             SweepOp::Form => 1,
             SweepOp::Remove => MEMBERS_REMOVE,
             _ => MEMBERS_JOIN,
@@ -170,15 +227,24 @@ impl SweepRequest {
 
     /// The sweep that a journal began.
     pub fn of_head(system: ChosenSystem, head: SweepHead, lab: LabChoice) -> Result<Self, Failure> {
-        if head.op == SweepOp::Form && head.members != 1 {
+        let is_alone = head.op == SweepOp::Form && head.workload().is_none();
+        if is_alone && head.members != 1 {
             return Err(Failure::usage(
                 "initial: form makes a cluster of one; leave it out",
             ));
         }
-        if head.op != SweepOp::Form && head.members < SINGLE_CHANGE_MEMBERS_MIN {
+        if !is_alone && head.members < SINGLE_CHANGE_MEMBERS_MIN {
             return Err(Failure::usage(format!(
                 "initial: {} is too few; use at least {SINGLE_CHANGE_MEMBERS_MIN}",
                 head.members
+            )));
+        }
+        let processes = system.configured.on(&[]).capabilities().processes();
+        let names = Vec::from_iter(processes.iter().map(|process| process.name()));
+        if let Some(name) = head.process().filter(|name| !names.contains(name)) {
+            let others = String::from_iter(names.iter().map(|name| format!(", or write {name}")));
+            return Err(Failure::usage(format!(
+                "nemesis: the system has no process {name:?}; leave it out{others}"
             )));
         }
         let points = match &head.pattern {
@@ -251,7 +317,33 @@ impl SweepRequest {
 
     /// The node of a cell that joins, is removed, or forms the cluster.
     pub(super) fn subject<'a>(&self, nodes: &'a [Node]) -> &'a Node {
-        &nodes[self.nodes_per_cluster() - 1]
+        let mut hosts = (0..self.nodes_per_cluster())
+            .filter(|at| self.head.workload().is_none() || self.has_points(*at));
+        let at = if self.head.victim == Victim::First {
+            hosts.next()
+        } else {
+            hosts.next_back()
+        };
+        &nodes[at.unwrap_or(0)]
+    }
+
+    /// Whether the node at this position of a cell runs the process that has the points.
+    fn has_points(&self, at: usize) -> bool {
+        let capabilities = self.system.configured.on(&[]).capabilities();
+        capabilities
+            .process(self.head.process())
+            .is_none_or(|process| process.runs_on(at))
+    }
+
+    /// For the process that has the points.
+    pub(super) fn watched(&self, system: &dyn System) -> Capabilities {
+        let all = system.capabilities();
+        all.narrowed(all.process(self.head.process()).as_ref())
+    }
+
+    /// Whether the operation begins on empty nodes.
+    pub(super) fn forms(&self) -> bool {
+        self.head.operation() == membership::FORM
     }
 
     /// The lab of a sweep, and the number of its clusters.
@@ -279,7 +371,7 @@ impl SweepRequest {
             count if count > nodes / needed => Err(Failure::usage(format!(
                 "nodes: a sweep of {} with {} members, {count} at once, needs {} nodes ({needed} for each cluster), and the lab has {nodes}; \
                  use a larger lab, a smaller --{flag}, or a smaller --initial",
-                self.head.op,
+                self.head.operation(),
                 self.head.members,
                 needed.saturating_mul(count)
             ))),
@@ -293,7 +385,8 @@ impl SweepRequest {
         if nodes < needed {
             return Err(Failure::usage(format!(
                 "nodes: a {} with {} members needs {needed}; the lab has {nodes}",
-                self.head.op, self.head.members
+                self.head.operation(),
+                self.head.members
             )));
         }
         super::point::check(self, &spec).map(|()| spec)
@@ -316,18 +409,21 @@ fn one_of<T: Copy>(
     })
 }
 
-fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
+fn victim(op: SweepOp, choice: &SweepChoice<'_>, is_fixed: bool) -> Result<Victim, Failure> {
     let own = match op {
+        _ if choice.op == RESTART => Victim::Subject,
         SweepOp::Form => Victim::First,
         SweepOp::Remove => Victim::Removed,
         SweepOp::Join | SweepOp::FailedJoin => Victim::Joiner,
         _ => Victim::Subject,
     };
-    let victim = match given {
+    let victim = match choice.victim {
         None | Some("subject") => own,
         Some(given) => one_of("nemesis", given, Victim::ALL, Victim::as_str)?,
     };
     let offered: &[Victim] = match op {
+        _ if choice.op == RESTART => &[own, Victim::Leader, Victim::Follower],
+        _ if is_fixed => &[own, Victim::Follower],
         SweepOp::Form | SweepOp::Recover => &[own],
         SweepOp::Join | SweepOp::FailedJoin => {
             &[own, Victim::Leader, Victim::Follower, Victim::Issuer]
@@ -337,7 +433,8 @@ fn victim(op: SweepOp, given: Option<&str>) -> Result<Victim, Failure> {
     if !offered.contains(&victim) {
         let names: Vec<&str> = offered.iter().map(|victim| victim.as_str()).collect();
         return Err(Failure::usage(format!(
-            "nemesis: a {op} has no {victim}; there are {}",
+            "nemesis: a {} has no {victim}; there are {}",
+            choice.op,
             names.join(", ")
         )));
     }
@@ -363,6 +460,9 @@ fn stored_arguments(
     }
     add("at", choice.is_at_files()?.then_some("files"));
     add("upgrade-to", choice.upgrade_to);
+    add("only", (choice.op == RESTART).then_some(RESTART));
+    add("workload", choice.workload(system)?);
+    add("process", choice.fault_and_process().1);
     Ok(arguments)
 }
 

@@ -17,7 +17,7 @@ use harness_capabilities::Program;
 use harness_core::{
     membership::{procedure::Procedure, refusal::NoAnswer},
     order::OrderBy,
-    sweep::{CrashPoint, OpEnd, SweepOp, Trace},
+    sweep::{CrashPoint, OpEnd, RESTART, SweepOp, Trace},
 };
 use harness_lab::Node;
 use harness_nemesis::{
@@ -105,7 +105,7 @@ pub(super) async fn on_all_nodes(
         tracer.learn_idle(&cell.nodes).await?;
     }
     tracer
-        .restore(&format!("a {}", context.request.head.op))
+        .restore(&format!("a {}", context.request.head.operation()))
         .await?;
     tracer.operation(&cell.nodes, TRACE_PREFIX).await
 }
@@ -129,7 +129,10 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
     let mut traces = Vec::new();
     for number in 1..=TRACES {
         tracer
-            .restore(&format!("a {}, {number} of {TRACES}", request.head.op))
+            .restore(&format!(
+                "a {}, {number} of {TRACES}",
+                request.head.operation()
+            ))
             .await?;
         let (victim, name) = (
             cell.victim(request).await?,
@@ -202,9 +205,13 @@ impl<'a> Tracer<'a> {
         let daemon = needed(
             "program with functions to watch",
             system,
-            system.capabilities().program,
+            context.request.watched(system).program,
         )?;
         observer::status("trace: reading the program");
+        // A fresh node has the programs of all processes.
+        if context.request.head.process().is_some() {
+            system.wipe(&cell.nodes[0]).await?;
+        }
         let program = context
             .programs
             .read(&cell.nodes[0], &daemon.program())
@@ -253,11 +260,10 @@ impl<'a> Tracer<'a> {
 
     async fn learn_idle(&mut self, nodes: &[Node]) -> Result<(), SweepError> {
         let (request, system) = (&self.context.request, &*self.cell.system);
-        if request.head.op == SweepOp::Form {
+        if request.forms() {
             return Ok(());
         }
-        let sources = needed("sources", system, system.capabilities().sources)?;
-        let membership = needed("membership", system, system.capabilities().membership)?;
+        let capabilities = system.capabilities();
         let mut watches = Vec::new();
         for node in nodes {
             watches.push(self.watch(node, 1).await?);
@@ -265,10 +271,14 @@ impl<'a> Tracer<'a> {
         let until = Instant::now() + request.unchanged();
         while Instant::now() < until {
             self.context.check_cancelled()?;
-            inspect::views(&self.cell.nodes, &sources).await?;
+            if let Some(sources) = &capabilities.sources {
+                inspect::views(&self.cell.nodes, sources).await?;
+            }
             for node in self.cell.members(request) {
-                // Only the functions that it enters matter, not the answer.
-                let _ = membership.list(node, LIST_LIMIT).await;
+                if let Some(membership) = &capabilities.membership {
+                    // Only the functions that it enters matter, not the answer.
+                    let _ = membership.list(node, LIST_LIMIT).await;
+                }
             }
             sleep(IDLE_PAUSE).await;
         }
@@ -314,7 +324,12 @@ impl<'a> Tracer<'a> {
             let reported = progress.hits.iter().map(|hit| ReportedEntry {
                 site: hit.site,
                 at_ns: hit.wall_ns.saturating_sub(zero_ns),
-                nth: hit.hit,
+                // The probe of a restart is armed only after the data was written.
+                nth: if context.request.head.operation() == RESTART {
+                    1
+                } else {
+                    hit.hit
+                },
                 pid: hit.pid,
             });
             let sites = entries(reported, &daemons, signed(took_ns));
@@ -369,7 +384,7 @@ fn role(context: &SweepContext, cell: &Cell, node: &Node, leader: Option<&Node>)
     let request = &context.request;
     if node.name == request.subject(&cell.nodes).name {
         return match request.head.op {
-            SweepOp::Form => "first",
+            SweepOp::Form if request.forms() => "first",
             SweepOp::Remove => "removed",
             SweepOp::Join | SweepOp::FailedJoin => "joiner",
             _ => "subject",

@@ -1,6 +1,6 @@
 //! The nodes: versions, clocks, how processes ended, core dumps, and log excerpts.
 
-use harness_core::meta::{NodeData, NodeMeta, ProcessExit};
+use harness_core::meta::{Meta, NodeData, NodeMeta, ProcessExit, observed::with_process};
 
 use super::{
     ReportInput,
@@ -86,7 +86,7 @@ pub(super) fn nodes(
                 .take(LOG_LIMIT)
                 .map(|log| log::excerpt(log, clock, &moments))
                 .collect();
-            row(node, clock, excerpts, anchors)
+            row(input.meta, node, clock, excerpts, anchors)
         })
         .collect();
     let foreign = input
@@ -136,7 +136,13 @@ fn unread(node: &NodeMeta, what: NodeData) -> Option<String> {
     Some(format!("not read: {}", text::clip(&unread.why, 200)))
 }
 
-fn row(node: &NodeMeta, clock: LogClock, excerpts: Vec<Excerpt>, anchors: &mut Anchors) -> NodeRow {
+fn row(
+    meta: &Meta,
+    node: &NodeMeta,
+    clock: LogClock,
+    excerpts: Vec<Excerpt>,
+    anchors: &mut Anchors,
+) -> NodeRow {
     let name = text::clip(&node.name, 40);
     NodeRow {
         anchor: anchors.claim(&format!("node-{}", text::slug(&name))),
@@ -162,7 +168,7 @@ fn row(node: &NodeMeta, clock: LogClock, excerpts: Vec<Excerpt>, anchors: &mut A
             .take(EXIT_LIMIT)
             .map(|exit| ExitRow {
                 at: number::instant_signed(clock.of_run(exit.wall_ns)),
-                words: exit_words(exit),
+                words: exit_words(exit, meta.process_of(exit)),
                 expected: exit.expected,
             })
             .collect(),
@@ -209,7 +215,7 @@ fn signal_name(signal: i32) -> String {
     name.to_owned()
 }
 
-fn exit_words(exit: &ProcessExit) -> String {
+fn exit_words(exit: &ProcessExit, process: Option<&str>) -> String {
     let how = match (exit.signal, exit.code) {
         (Some(signal), _) => format!("ended by {}", signal_name(signal)),
         (None, Some(code)) => format!("exited with code {code}"),
@@ -221,5 +227,8 @@ fn exit_words(exit: &ProcessExit) -> String {
     } else {
         "unexpected"
     };
-    format!("process {} {how}{core}; {why}", exit.pid)
+    format!(
+        "process {} {how}{core}; {why}",
+        with_process(&exit.pid, process)
+    )
 }

@@ -57,8 +57,8 @@ pub fn title(head: &SweepHead) -> String {
         "{} {} · {}{by} · {}{at} · {} of {members}",
         head.system,
         version.map_or("", String::as_str),
-        head.op,
-        head.fault,
+        head.operation(),
+        head.nemesis(),
         head.victim,
     )
 }
@@ -143,7 +143,9 @@ pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
         .map_or_else(String::new, |by| format!(" --fail-by {by}"));
     let words: Vec<_> = head
         .system_arguments
-        .iter()
+        .chunks(2)
+        .filter(|pair| !["--only", "--process", "--workload"].contains(&&*pair[0]))
+        .flatten()
         .map(|word| shell_word(word))
         .collect();
     let system = match words.is_empty() {
@@ -152,8 +154,8 @@ pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
     };
     format!(
         "harness sweep {system} --only {}{by} --nemesis {}:{} --initial {} --match {}",
-        head.op,
-        head.fault,
+        head.operation(),
+        head.nemesis(),
         head.victim,
         head.members,
         shell_word(&pattern)
@@ -173,6 +175,20 @@ mod tests {
     };
 
     use super::*;
+
+    #[test]
+    fn a_restart_of_one_process_is_stored_and_repeated_as_that() {
+        let head = serde_json::json!({
+            "format_version": 1, "system": "mine", "op": "restart", "victim": "subject", "fault": "kill", "members": 3,
+            "system_arguments": ["--system", "mine", "--only", "restart", "--workload", "set", "--process", "proxy"],
+        });
+        let head: SweepHead = serde_json::from_value(head).unwrap();
+        assert_eq!(serde_json::json!(head)["op"], "restart");
+        assert_eq!(
+            command(&head, &result(1, "f", false).point),
+            "harness sweep --system mine --only restart --nemesis kill/process=proxy:subject --initial 3 --match '^f$'"
+        );
+    }
 
     fn held(holds: ListedOn, pending: bool) -> SubjectEntry {
         SubjectEntry {

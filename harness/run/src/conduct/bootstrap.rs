@@ -15,7 +15,7 @@ use harness_workloads::{
 };
 use serde_json::Value;
 
-use super::{ActiveRun, ConductError, InterpreterCall};
+use super::{ActiveRun, ConductError, InterpreterCall, SingleStart};
 use crate::{cancel::Cancel, recorder::Recorder};
 
 const LIST_LIMIT: Duration = Duration::from_secs(3);
@@ -60,6 +60,7 @@ impl ActiveRun<'_> {
             .membership()
             .and_then(|it| it.only.as_ref());
         only.is_some_and(|only| only.kind == SingleKind::Form)
+            || self.single_start() == Some(SingleStart::Form)
     }
 
     pub(super) fn form_clients(&self) -> Arc<dyn Clients> {

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use harness_capabilities::{Capabilities, NamedProcess};
 use harness_core::{
     event::EventType,
     length,
@@ -13,7 +14,7 @@ use harness_core::{
 };
 use harness_lab::{Exec, Node, patience::scaled, shell::quote};
 use harness_nemesis::exec::{Executor, Members};
-use harness_workloads::{systems::System, workload::membership::SingleChange};
+use harness_workloads::systems::System;
 use serde_json::json;
 use tokio::{task::JoinSet, time::timeout};
 
@@ -52,6 +53,9 @@ pub(super) struct DaemonWatchers {
 struct DaemonWatcher {
     node: Node,
     system: Arc<dyn System>,
+    process: Option<Arc<dyn NamedProcess>>,
+    /// For that process.
+    capabilities: Capabilities,
     executor: Option<Arc<Executor>>,
     members: Option<Arc<dyn Members>>,
     recorder: Recorder,
@@ -62,22 +66,26 @@ struct DaemonWatcher {
 impl ActiveRun<'_> {
     pub(super) fn watch_daemons(&mut self, recorder: &Recorder) {
         // A single change is judged by the state that it leaves.
-        if self.meta.simulated || SingleChange::is_of(&self.meta) {
+        if self.meta.simulated || self.setup.point.is_some() {
             return;
         }
         let (stop, mut tasks) = (Cancel::new(), JoinSet::new());
         let restarts = self.meta.settings.get("restarts");
         for node in &self.setup.nodes {
-            let watcher = DaemonWatcher {
-                node: node.clone(),
-                system: Arc::clone(&self.setup.system),
-                executor: self.executor.clone(),
-                members: self.membership.as_ref().map(MembershipRun::members),
-                recorder: recorder.clone(),
-                observed: Arc::clone(&self.observed),
-                restart_limit: restarts.and_then(|limit| limit.value.as_u64()).unwrap_or(0),
-            };
-            tasks.spawn(watcher.run(stop.clone()));
+            for (process, capabilities) in self.setup.system.capabilities().of_each_process() {
+                let watcher = DaemonWatcher {
+                    process,
+                    capabilities,
+                    node: node.clone(),
+                    system: Arc::clone(&self.setup.system),
+                    executor: self.executor.clone(),
+                    members: self.membership.as_ref().map(MembershipRun::members),
+                    recorder: recorder.clone(),
+                    observed: Arc::clone(&self.observed),
+                    restart_limit: restarts.and_then(|limit| limit.value.as_u64()).unwrap_or(0),
+                };
+                tasks.spawn(watcher.run(stop.clone()));
+            }
         }
         self.daemons = Some(DaemonWatchers { stop, tasks });
     }
@@ -97,9 +105,10 @@ impl ActiveRun<'_> {
 
 impl DaemonWatcher {
     async fn run(self, stop: Cancel) {
-        let Some(program) = self.system.capabilities().program else {
+        let Some(program) = &self.capabilities.program else {
             return;
         };
+        let process = self.process.as_ref().map(|process| process.name());
         let (mut kept_one_in, mut tries, mut last_try_ns, mut left_down) = (2, 0, 0, None);
         for round in 0_u64.. {
             let is_last = timeout(INTERVAL, stop.reached(CancelLevel::Stop))
@@ -123,7 +132,7 @@ impl DaemonWatcher {
                     let mut observed = self.observed.locked();
                     let samples = observed
                         .usage
-                        .entry(self.node.name.to_string())
+                        .entry(observed::with_process(&self.node.name, process))
                         .or_default();
                     if samples.len() >= SAMPLES_MAX {
                         *samples = samples.iter().copied().step_by(2).collect();
@@ -171,9 +180,9 @@ impl DaemonWatcher {
         let mut script = format!("pid={}\n{MEASURE}", usage.pid);
         // A fault may stall, fill or unmount the folder.
         if let Some(data) = self
-            .system
-            .capabilities()
+            .capabilities
             .data
+            .as_ref()
             .filter(|_| !self.has_fault())
         {
             script += &format!(
@@ -210,20 +219,18 @@ impl DaemonWatcher {
     /// Returns whether it tried.
     async fn restart(&self, pid: u32) -> bool {
         let Some(start) = self
-            .system
-            .capabilities()
+            .capabilities
             .start
+            .as_ref()
             .filter(|_| self.should_run())
         else {
             return false;
         };
-        let exit = self
-            .system
-            .exits(&self.node)
-            .await
-            .unwrap_or_default()
-            .pop();
-        let has_failed = exit.is_some_and(|exit| {
+        let exits = match &self.process {
+            Some(process) => process.exits(&self.node).await.ok(),
+            None => self.system.exits(&self.node).await.ok(),
+        };
+        let has_failed = exits.unwrap_or_default().pop().is_some_and(|exit| {
             exit.pid == pid
                 && !exit.expected
                 && exit.code != Some(0)

@@ -1,6 +1,6 @@
 //! The phases after healing: recovery, shutdown and collection.
 
-use std::{fmt::Display, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, sync::Arc, time::Duration};
 
 use harness_core::{
     event::Event,
@@ -8,7 +8,7 @@ use harness_core::{
     generator::{
         BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec, ThreadSet, each_thread, repeat,
     },
-    meta::{NodeData, Unread},
+    meta::{NodeData, Unread, observed::EXITED},
 };
 use harness_workloads::{client::Clients, replicas};
 use tokio::task::JoinSet;
@@ -171,14 +171,22 @@ impl ActiveRun<'_> {
             run: &self.setup.folder,
             heartbeat: self.heartbeat.as_ref(),
         };
+        let mut changes = collect::change_spans(&self.changes);
+        changes.extend(self.own_stop.get().cloned());
         let causes = collect::ExitCauses {
             faults: faults.as_deref().unwrap_or_default(),
-            changes: &collect::change_spans(&self.changes),
+            changes: &changes,
             began_wall_ns,
             started_wall_ns: self.meta.started_wall_ns,
             ended_wall_ns,
         };
-        let problems = collecting.gather(&mut self.meta.nodes, &causes).await;
+        let mut names = BTreeMap::new();
+        let problems = collecting
+            .gather_named(&mut self.meta.nodes, &causes, &mut names)
+            .await;
+        if !names.is_empty() {
+            self.record_fact(EXITED, serde_json::json!(names));
+        }
         if let Err(why) = faults {
             // Without the faults, an exit that one of them caused would count as a crash.
             for node in &mut self.meta.nodes {

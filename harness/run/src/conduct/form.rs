@@ -66,7 +66,7 @@ impl ActiveRun<'_> {
         for remark in remarks {
             tracing::warn!("{remark}");
         }
-        if !self.load_forms() {
+        if !self.load_forms() && self.single_start().is_none() {
             let workload = &self.setup.workload;
             system
                 .prepare(members, data::chosen(&**workload).unwrap_or(workload))

@@ -13,7 +13,7 @@ use harness_workloads::{
 };
 use tokio::{sync::watch, task::JoinSet};
 
-use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
+use super::{ActiveRun, ConductError, InterpreterCall, SingleStart, membership::MembershipRun};
 use crate::{cancel::CancelLevel, clock::RunClock, deadlines::Deadlines, recorder::Recorder};
 
 impl ActiveRun<'_> {
@@ -89,10 +89,33 @@ impl ActiveRun<'_> {
         }
     }
 
+    pub(super) fn load_call(&self, parameters: &Load, recorder: &Recorder) -> InterpreterCall {
+        let (clients, deadlines) = (self.clients(), self.deadlines());
+        let mut load = self.setup.workload.load(parameters);
+        let writers = self
+            .setup
+            .system
+            .clients(&self.setup.nodes, &data::of(&self.setup.workload));
+        if !(writers.keeps_receipts() || self.meta.simulated) {
+            load = self.setup.workload.without_receipts(load);
+        }
+        InterpreterCall {
+            generator: super::skip::without(load, &self.setup.skipped_operations),
+            clients,
+            concurrency: self.setup.concurrency,
+            deadlines,
+            recorder: recorder.clone(),
+            cancel: self.cancel.clone(),
+        }
+    }
+
     /// Runs clients and faults concurrently, starting at the same time.
     pub(super) async fn load(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let is_timed = self.setup.script.steps.is_empty();
         self.begin_phase("load", is_timed.then_some(self.setup.time_limit))?;
+        if let Some(SingleStart::Restart(_)) = self.single_start() {
+            self.write_data(recorder).await?;
+        }
         let (load_ended, faults_end) = watch::channel(false);
         let faults = self
             .executor
@@ -111,22 +134,9 @@ impl ActiveRun<'_> {
             self.wait_until_armed().await?;
         }
         let watching = self.watch_leader(recorder);
-        let (clients, deadlines) = (self.clients(), self.deadlines());
-        let mut load = self.setup.workload.load(&self.load_parameters());
-        let writers = self
-            .setup
-            .system
-            .clients(&self.setup.nodes, &data::of(&self.setup.workload));
-        if !(writers.keeps_receipts() || self.meta.simulated) {
-            load = self.setup.workload.without_receipts(load);
-        }
-        let call = InterpreterCall {
-            generator: super::skip::without(load, &self.setup.skipped_operations),
-            clients,
-            concurrency: self.setup.concurrency,
-            deadlines,
-            recorder: recorder.clone(),
-            cancel: self.cancel.clone(),
+        let call = match self.single_start() {
+            Some(start) => self.start_call(start.f(), recorder),
+            None => self.load_call(&self.load_parameters(), recorder),
         };
         let may_fail = self.setup.script.changes_that_may_fail();
         if !may_fail.is_empty() {

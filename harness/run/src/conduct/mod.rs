@@ -15,7 +15,7 @@
 
 use std::{
     path::PathBuf,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -44,6 +44,7 @@ use self::membership::MembershipRun;
 use crate::{
     cancel::{Cancel, CancelLevel},
     clock::{self, RunClock},
+    collect::ChangeSpan,
     coverage::CoverageProbes,
     deadlines::Deadlines,
     heartbeat::{Heartbeat, HeartbeatTiming},
@@ -71,11 +72,13 @@ mod point;
 mod procedures;
 mod raft;
 mod settle;
+mod single_start;
 mod skip;
 mod source;
 mod steps;
 
 pub use point::{PointSetup, SettleOutcome};
+pub use single_start::SingleStart;
 
 /// Timeout of the final heal.
 pub const FINAL_HEAL_LIMIT: Duration = Duration::from_secs(120);
@@ -262,6 +265,8 @@ struct ActiveRun<'a> {
     observed: SharedObserved,
     /// Joins and removes, once all are recorded.
     changes: Vec<Event>,
+    /// The stop within a single restart.
+    own_stop: Arc<OnceLock<ChangeSpan>>,
     settled: Option<SettleOutcome>,
 }
 
@@ -283,6 +288,7 @@ impl<'a> ActiveRun<'a> {
             daemons: None,
             observed: Arc::default(),
             changes: Vec::new(),
+            own_stop: Arc::default(),
             settled: None,
         }
     }

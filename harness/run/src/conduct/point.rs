@@ -78,7 +78,9 @@ impl ActiveRun<'_> {
             None => self.form().await?,
         }
         let (recorder, heal) = self.load_and_heal().await?;
-        if !self.cancel.is_raised() {
+        if let Some(start) = self.single_start().filter(|_| !self.cancel.is_raised()) {
+            self.finish_start(start, &recorder).await?;
+        } else if !self.cancel.is_raised() {
             if self.load_forms() {
                 self.finish_forming(&recorder).await?;
             }

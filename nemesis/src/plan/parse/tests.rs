@@ -151,7 +151,7 @@ fn errors_list_the_alternatives() {
             &["\"1mbit\" is not an option", "rate/bw=256kbit"],
         ),
         ("rate/bw=1mbit/bw=2mbit", &["bw twice"]),
-        ("kill/bw=1mbit:one", &["kill has no options"]),
+        ("wipe/bw=1mbit:one", &["wipe has no options"]),
         ("los/share=3%", &["\"los\""]),
         ("memory:halves", &["only other faults"]),
         ("fds:n1@fn=main.run", &["use partition, kill, pause, "]),

@@ -16,7 +16,8 @@ pub fn by_hand(
     action: &str,
     node: &NodeMeta,
 ) -> Option<Vec<(&'static str, String)>> {
-    let file = &of_config(config)?.definition.file;
+    let definition = of_config(config)?.definition;
+    let file = &definition.file;
     let steps = match action {
         "join" => file.join.as_ref(),
         "remove" => file.remove.as_ref(),
@@ -28,8 +29,15 @@ pub fn by_hand(
     values.insert("address".to_owned(), node.address.clone());
     let mut rows = Vec::new();
     for step in steps {
-        let command = step.run.as_ref().or(step.start.then_some(&file.start));
-        let texts = step.set.values().chain(command);
+        let started = definition
+            .processes
+            .iter()
+            .filter(|process| step.start && step.is_about(process));
+        let starts = started
+            .skip(step.run.iter().len())
+            .map(|process| &process.start);
+        let commands = step.run.iter().chain(starts);
+        let texts = step.set.values().chain(commands.clone());
         for name in texts.flat_map(|text| template::names(text)) {
             values.entry(name.to_owned()).or_insert(name.to_uppercase());
         }
@@ -41,7 +49,7 @@ pub fn by_hand(
             At::Via => "a member",
             At::Leader => "the leader",
         };
-        let needed = command.filter(|_| !step.harmless || !step.capture.is_empty());
+        let needed = commands.filter(|_| !step.harmless || !step.capture.is_empty());
         rows.extend(needed.map(|command| (place, template::shell(command.trim(), &values))));
     }
     Some(rows)

@@ -22,12 +22,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Definition, FileSystem, assignments, definition::limits, format::ClientAt, template::Variables,
+    Definition, FileSystem, assignments,
+    definition::{files::Binary, limits},
+    format::ClientAt,
+    template::Variables,
+    validation::is_below,
 };
 use crate::{
     membership::digest,
     systems::{
         Configured, SystemDescriptor,
+        scripts::OTHER_PROCESS,
         storage::{self, Storage},
         supervised::Supervised,
     },
@@ -36,6 +41,8 @@ use crate::{
 
 /// The key of its settings in a run's `config`.
 pub const STORED: &str = "system_file";
+/// The key in those settings of the digests of binary files.
+const BINARIES: &str = "binary_files";
 /// Path and text of each file in `workloads/systems`.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/systems.rs"));
 /// Each read starts a process or two.
@@ -69,7 +76,10 @@ pub struct Loaded {
     /// The value of `--system` that means it in this process.
     pub key: String,
     pub is_built_in: bool,
+    /// The server. Its folder is the system's.
     pub process: Supervised,
+    /// One for each of the definition's.
+    pub(super) processes: Vec<Supervised>,
 }
 
 static BUILT_IN: LazyLock<Vec<&'static Loaded>> = LazyLock::new(|| {
@@ -79,8 +89,8 @@ static BUILT_IN: LazyLock<Vec<&'static Loaded>> = LazyLock::new(|| {
         let files = FILES.iter().filter_map(|(path, text)| {
             Some((path.strip_prefix(folder)?.strip_prefix('/')?, *text))
         });
-        let definition =
-            of_texts(path, text, &files.collect()).expect("a built-in system is valid");
+        let definition = of_texts(path, text, &files.collect(), &BTreeMap::new())
+            .expect("a built-in system is valid");
         describe(definition, folder.to_owned(), true)
     });
     read.collect()
@@ -90,15 +100,33 @@ static OTHERS: Mutex<Vec<&'static Loaded>> = Mutex::new(Vec::new());
 fn of_texts(
     name: &str,
     text: &str,
-    files: &BTreeMap<&str, &str>,
+    texts: &BTreeMap<&str, &str>,
+    digests: &BTreeMap<&str, &str>,
 ) -> Result<Definition, harness_config::yaml::YamlError> {
-    let text_of = |name: &str| {
-        files
-            .get(name)
-            .map(|text| (*text).to_owned())
-            .ok_or_else(|| "is missing".to_owned())
-    };
-    Definition::new(Document::from_text(name, text)?, text_of)
+    Definition::with_files(Document::from_text(name, text)?, &|files, item| {
+        let is_named =
+            |(path, _): &(&&str, &&str)| is_below(path) && Path::new(path).starts_with(item);
+        for (path, text) in texts.iter().filter(is_named) {
+            files.add_text(path, (*text).to_owned())?;
+        }
+        for (path, sha256) in digests.iter().filter(is_named) {
+            let others = OTHERS.locked();
+            let mut read = others
+                .iter()
+                .flat_map(|loaded| loaded.definition.binaries.values());
+            let bytes = read
+                .find_map(|other| other.bytes.as_ref().filter(|_| other.sha256 == *sha256))
+                .cloned();
+            files.binaries.insert(
+                (*path).to_owned(),
+                Binary {
+                    sha256: (*sha256).to_owned(),
+                    bytes,
+                },
+            );
+        }
+        Ok(texts.iter().chain(digests).filter(is_named).count())
+    })
 }
 
 pub fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
@@ -142,19 +170,27 @@ pub fn of(system: &SystemDescriptor) -> Option<&'static Loaded> {
     find(|loaded| ptr::eq(&loaded.descriptor, system))
 }
 
-/// The file that a run, a ledger or a sweep has in its `config`.
+/// The file that a run, a ledger or a sweep has in its `config`. It has a binary file only if a file with the same one was loaded before.
 pub fn of_config(config: &Value) -> Option<&'static Loaded> {
     let stored = &config[STORED];
     let Some(text) = stored["text"].as_str() else {
         return find(|loaded| loaded.is_built_in && stored["name"] == loaded.key);
     };
+    let digests = BTreeMap::<&str, &str>::deserialize(&stored[BINARIES]).unwrap_or_default();
     let key = format!(
         "/stored/{}.yaml",
-        digest(&format!("{text}{}", stored["files"]))
+        digest(&format!(
+            "{text}{}{}",
+            stored["files"],
+            String::from_iter(digests.values().copied())
+        ))
     );
     find(|loaded| loaded.key == key).or_else(|| {
         let files = BTreeMap::deserialize(&stored["files"]).ok()?;
-        Some(add(of_texts("system.yaml", text, &files).ok()?, key))
+        Some(add(
+            of_texts("system.yaml", text, &files, &digests).ok()?,
+            key,
+        ))
     })
 }
 
@@ -186,18 +222,26 @@ fn describe(definition: Definition, key: String, is_built_in: bool) -> &'static 
             Ok(loaded.configured(loaded.settings(values)?))
         })
     };
-    let process = Supervised {
-        program: &file.program,
-        base: format!("/srv/harness/{}", file.name).leak(),
-        log: format!("{}.log", file.name).leak(),
+    let (system, all) = (&file.name, definition.processes.iter().enumerate());
+    let processes = Vec::from_iter(all.map(|(index, process)| Supervised {
+        program: &process.program,
+        base: match index {
+            0 => format!("/srv/harness/{system}").leak(),
+            _ => format!("/srv/harness/{system}{OTHER_PROCESS}{}", process.name).leak(),
+        },
+        log: match &*process.name {
+            "" => format!("{system}.log").leak(),
+            name => format!("{system}.{name}.log").leak(),
+        },
         stop_wait_s: STOP_WAIT_S,
-    };
+    }));
     Box::leak(Box::new(Loaded {
         definition,
         descriptor,
         key,
         is_built_in,
-        process,
+        process: processes[0],
+        processes,
     }))
 }
 
@@ -298,6 +342,9 @@ impl Loaded {
         if !self.is_built_in {
             stored["text"] = json!(self.definition.document.text());
             stored["files"] = json!(self.definition.files);
+        }
+        if !self.definition.binaries.is_empty() {
+            stored[BINARIES] = json!(self.definition.digests());
         }
         Configured {
             software: self.descriptor.software.first(),

@@ -1,27 +1,31 @@
-//! `harness system check`: tries each part of a file in turn, on a cluster of three and one further node.
+//! `harness system check`: tries each part of a file in turn, on a cluster of three and one further node, or on the nodes that its processes name.
 
 use std::{sync::Arc, time::Duration};
 
-use harness_capabilities::{Invitation, Kill, Leader, Membership, Start, Stop, Transfer};
+use harness_capabilities::{
+    FixedMembers, Invitation, Kill, Leader, Membership, NamedProcess, Transfer,
+};
 use harness_checkers::total_queue::EMPTY;
 use harness_config::options::Values;
 use harness_core::{sync::Lock, view::Member};
-use harness_lab::{Node, patience::scaled, remedy::chain, shell::quote};
+use harness_lab::{Node, patience::scaled, remedy::chain};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    FileSystem, Loaded, SCRIPT_TIMEOUT,
+    Definition, FileSystem, Loaded, SCRIPT_TIMEOUT,
     catalog::Settings,
     format::Reader,
     membership::{FORM_TIMEOUT, cause},
 };
 use crate::{
     client::{Completion, Invocation},
-    systems::{Configured, System, SystemError, save_restore::SaveRestore, supervised},
+    systems::{Configured, System, SystemError, save_restore::SaveRestore},
     workload::{Workload, WorkloadDescriptor},
 };
+
+mod processes;
 
 const MEMBERS: usize = 3;
 pub const NODES: usize = MEMBERS + 1;
@@ -52,11 +56,25 @@ type Tried = Result<String, String>;
 
 pub struct Checker<'a> {
     system: FileSystem,
+    members: usize,
     on_part: &'a mut dyn FnMut(Part),
 }
 
+fn has_fixed_roles(definition: &Definition) -> bool {
+    definition.file.join.is_none() && !definition.file.processes.is_empty()
+}
+
+/// How many nodes the check uses.
+pub fn nodes_needed(definition: &Definition) -> usize {
+    match definition.fewest_nodes() {
+        fewest if !has_fixed_roles(definition) => fewest.max(NODES),
+        _ if definition.check_nodes(MEMBERS).is_ok() => MEMBERS,
+        fewest => fewest,
+    }
+}
+
 impl<'a> Checker<'a> {
-    /// Needs at least [`NODES`] nodes.
+    /// Needs at least [`nodes_needed`] nodes.
     pub fn new(
         loaded: &Loaded,
         configured: &Configured,
@@ -64,8 +82,10 @@ impl<'a> Checker<'a> {
         on_part: &'a mut dyn FnMut(Part),
     ) -> Self {
         let settings = Settings::of_config(&configured.stored).unwrap_or_default();
+        let count = nodes_needed(loaded.definition);
         Self {
-            system: FileSystem::new(loaded, settings, &nodes[..NODES]),
+            members: count - usize::from(!has_fixed_roles(loaded.definition)),
+            system: FileSystem::new(loaded, settings, &nodes[..count]),
             on_part,
         }
     }
@@ -86,7 +106,7 @@ impl<'a> Checker<'a> {
         if !works {
             for ended in self
                 .system
-                .describe_ended(&self.system.nodes[..MEMBERS])
+                .describe_ended(&self.system.nodes[..self.members])
                 .await
             {
                 if !detail.contains(&ended) {
@@ -106,15 +126,19 @@ impl<'a> Checker<'a> {
     async fn parts(&mut self) -> Option<()> {
         let system = self.system.clone();
         let (file, all) = (system.file, &system.nodes[..]);
-        let members = &all[..MEMBERS];
+        let members = &all[..self.members];
         self.part("program", system.try_program()).await?;
+        let before = system.processes_before(members).await;
         let forming = if file.bootstrap.is_some() {
             "bootstrap"
         } else {
             "form"
         };
         self.part(forming, system.try_form(members)).await?;
-        self.part("start", system.try_process(&all[0])).await?;
+        for process in system.all_processes() {
+            self.part(&process.field("start"), process.try_identity(members))
+                .await?;
+        }
         let sources = file
             .sources
             .iter()
@@ -139,9 +163,25 @@ impl<'a> Checker<'a> {
             self.part("client", system.try_client(workload, members))
                 .await?;
         }
-        self.part("stop", system.try_restart(members, true)).await?;
-        self.part("start", system.try_restart(members, false))
-            .await?;
+        for process in system
+            .all_processes()
+            .filter(|process| !process.name().is_empty())
+        {
+            self.part(&process.field("stop"), process.try_restart(members))
+                .await?;
+        }
+        for (field, is_graceful) in [("stop", true), ("start", false)] {
+            let field = if file.processes.is_empty() {
+                field
+            } else {
+                "processes"
+            };
+            self.part(field, system.try_restart(members, is_graceful, &before))
+                .await?;
+        }
+        if file.rejoin.is_some() {
+            self.part("rejoin", system.try_rejoin(members)).await?;
+        }
         if file.transfer.is_some() {
             self.part("transfer", system.try_transfer(members)).await?;
         }
@@ -249,14 +289,17 @@ impl FileSystem {
         for node in &self.nodes {
             System::wipe(self, node).await.map_err(text)?;
         }
-        let versions = self.versions(&self.nodes[0]).await.map_err(text)?;
+        let versions = self
+            .versions(&self.host_for(None, &self.nodes[0]))
+            .await
+            .map_err(text)?;
         let package = versions
             .iter()
             .next()
             .map(|(package, version)| format!(", from {package} {version}"));
         Ok(format!(
             "{} is installed{}",
-            self.file.program,
+            self.process.program,
             package.unwrap_or_default()
         ))
     }
@@ -266,36 +309,12 @@ impl FileSystem {
             SystemError::NotFormed { detail, .. } => detail,
             other => text(other),
         })?;
-        Ok(format!("each of {MEMBERS} members accepts a write"))
-    }
-
-    /// Faults act on the process that the harness started, so that must be the server.
-    async fn try_process(&self, node: &Node) -> Tried {
-        let pid = self
-            .process
-            .running(node)
-            .await
-            .map_err(text)?
-            .unwrap_or_default();
-        let script = format!(
-            "readlink /proc/{pid}/exe; readlink -f \"$(command -v {})\"; ps -o comm= --ppid {pid} || true",
-            quote(&self.file.program)
-        );
-        let found = supervised::script(node, "look at its process", script, SCRIPT_TIMEOUT)
-            .await
-            .map_err(text)?;
-        match Vec::from_iter(found.lines())[..] {
-            [runs, program, _, ..] if runs != program => Err(format!(
-                "process {pid} is {runs}, and the server is its child; put exec before {}",
-                self.file.program
-            )),
-            [_, ..] => Ok(format!("process {pid} on {} is the server", node.name)),
-            [] => Err("the process has ended; keep the server in the foreground".to_owned()),
-        }
+        Ok(format!("each of {} members accepts a write", members.len()))
     }
 
     /// Waits, for the settle time, until the reader shows exactly these members on each of them.
     async fn try_reader(&self, field: &str, reader: &Reader, members: &[Node]) -> Tried {
+        let members = &self.hosts(reader.process.as_ref(), members);
         let until = Instant::now() + self.settings.settle;
         let mut wanted = Vec::from_iter(members.iter().map(|node| Some(&node.name)));
         wanted.sort_unstable();
@@ -335,11 +354,18 @@ impl FileSystem {
     async fn try_leader(&self, members: &[Node]) -> Tried {
         let mut said = Vec::new();
         for node in members {
-            let leader = self
-                .leader_named_by(node)
-                .await
-                .map_err(|error| error.message)?;
-            said.push(format!("{} names {}", node.name, leader.name));
+            match self.leader_named_by(node).await {
+                Ok(leader) => said.push(format!("{} names {}", node.name, leader.name)),
+                // With roles, some nodes may have nothing to ask.
+                Err(_)
+                    if self
+                        .file
+                        .processes
+                        .iter()
+                        .any(|process| process.nodes.is_some())
+                        && self.leader(members).await.is_some() => {}
+                Err(error) => return Err(error.message),
+            }
         }
         Ok(said.join(", "))
     }
@@ -388,19 +414,15 @@ impl FileSystem {
         Ok(format!("it does the operations of {}", descriptor.name))
     }
 
-    async fn try_restart(&self, members: &[Node], is_graceful: bool) -> Tried {
-        let node = &members[MEMBERS - 1];
-        let ended = if is_graceful {
-            self.stop(node, None).await
-        } else {
-            self.kill(node).await
-        };
-        let ended = ended.map_err(text)?;
-        self.start(node).await.map_err(text)?;
+    async fn try_rejoin(&self, members: &[Node]) -> Tried {
+        let node = self.host_for(None, &members[members.len() - 1]);
+        self.rejoin(&node, scaled(FORM_TIMEOUT))
+            .await
+            .map_err(|error| cause(error).message)?;
         self.wait_until_formed(members).await.map_err(text)?;
         Ok(format!(
-            "{}: {}; after a start it accepts a write",
-            node.name, ended.detail
+            "{} was wiped, and accepts a write again",
+            node.name
         ))
     }
 
@@ -428,7 +450,7 @@ impl FileSystem {
     }
 
     async fn try_join(&self, readers: &[(String, &Reader)]) -> Tried {
-        let (via, node) = (&self.nodes[0], &self.nodes[MEMBERS]);
+        let (via, node) = (&self.nodes[0], &self.nodes[self.nodes.len() - 1]);
         self.stand_by(node).await.map_err(text)?;
         let joined = self
             .join(via, node, &Invitation { token: None }, scaled(FORM_TIMEOUT))
@@ -439,14 +461,15 @@ impl FileSystem {
     }
 
     async fn try_remove(&self, readers: &[(String, &Reader)], force: bool) -> Tried {
-        let (via, node) = (&self.nodes[0], &self.nodes[MEMBERS]);
+        let (via, node) = (&self.nodes[0], &self.nodes[self.nodes.len() - 1]);
         if force {
             self.kill(node).await.map_err(text)?;
         }
         self.remove(via, node, force, scaled(FORM_TIMEOUT))
             .await
             .map_err(|error| cause(error).message)?;
-        self.try_readers(readers, &self.nodes[..MEMBERS]).await?;
+        self.try_readers(readers, &self.nodes[..self.nodes.len() - 1])
+            .await?;
         let when = if force { " while it was down" } else { "" };
         Ok(format!(
             "{} was removed{when}, and is in no source",

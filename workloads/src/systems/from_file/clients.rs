@@ -37,7 +37,9 @@ const BROKEN: [&str; 2] = ["garbage", "client-died"];
 
 pub(super) struct ProgramClients {
     system: FileSystem,
+    /// For each of `all`, itself or a node that runs the server.
     nodes: Vec<Node>,
+    all: Vec<Node>,
     workload: Arc<dyn Workload>,
     /// The system's files on the controller.
     files: OnceCell<(TempDir, Cleanup)>,
@@ -54,7 +56,11 @@ impl ProgramClients {
     pub fn new(system: &FileSystem, nodes: &[Node], workload: &Arc<dyn Workload>) -> Self {
         Self {
             system: system.clone(),
-            nodes: nodes.to_vec(),
+            nodes: nodes
+                .iter()
+                .map(|node| system.host_for(None, node))
+                .collect(),
+            all: nodes.to_vec(),
             workload: workload
                 .membership()
                 .map_or_else(|| workload.clone(), |_| set::workload()),
@@ -77,7 +83,7 @@ impl ProgramClients {
                 .map_err(|error| chain(&error)),
         };
         let all = self
-            .nodes
+            .all
             .iter()
             .map(|node| json!({ "node": node.name, "address": node.member_address() }));
         let facts = json!({
@@ -104,10 +110,10 @@ impl ProgramClients {
             "rm -rf -- {}",
             quote(&folder.path().to_string_lossy())
         ))?;
-        for (name, text) in &self.system.definition.files {
+        for (name, bytes) in self.system.definition.all_files() {
             let path = folder.path().join(name);
             fs::create_dir_all(path.parent().unwrap_or(folder.path()))?;
-            fs::write(&path, text)?;
+            fs::write(&path, bytes)?;
             for made in path
                 .ancestors()
                 .take_while(|it| it.starts_with(folder.path()))

@@ -119,18 +119,21 @@ impl FileSystem {
         if lacking(values).is_none() {
             return limits::check_filled(text, values).map_err(not_begun);
         }
-        let script = node
-            .transport
-            .read_file(Path::new(&self.start_file()), 0, KEPT_BYTES)
-            .await
-            .unwrap_or_default();
-        let line = script
-            .split(|byte| *byte == b'\n')
-            .next()
-            .and_then(|line| line.strip_prefix(b"# "));
-        let kept: Variables = serde_json::from_slice(line.unwrap_or_default()).unwrap_or_default();
-        for (name, value) in kept {
-            values.entry(name).or_insert(value);
+        for process in self.processes_on(node) {
+            let script = node
+                .transport
+                .read_file(Path::new(&process.start_file()), 0, KEPT_BYTES)
+                .await
+                .unwrap_or_default();
+            let line = script
+                .split(|byte| *byte == b'\n')
+                .next()
+                .and_then(|line| line.strip_prefix(b"# "));
+            let kept: Variables =
+                serde_json::from_slice(line.unwrap_or_default()).unwrap_or_default();
+            for (name, value) in kept {
+                values.entry(name).or_insert(value);
+            }
         }
         limits::check_filled(text, values).map_err(not_begun)?;
         lacking(values).map_or(Ok(()), |name| {

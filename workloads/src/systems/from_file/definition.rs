@@ -5,19 +5,21 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 use harness_checkers::service::ServiceBounds;
 use harness_config::{
     options::OptionError,
-    yaml::{Document, LIMIT_BYTES, YamlError, read_text},
+    yaml::{Document, YamlError},
 };
 use harness_core::meta::Meta;
 use harness_lab::image::Suite;
 use regex_lite::{Regex, RegexBuilder};
 
+use self::files::{Binary, Files};
 use super::{
-    format::{Step, SystemFile},
+    format::{Process, Step, SystemFile},
     template,
     validation::Validation,
 };
 use crate::{promise::Promise, workload::WorkloadDescriptor};
 
+pub(super) mod files;
 pub(super) mod limits;
 
 const NAME_CHARS: usize = 32;
@@ -32,8 +34,10 @@ pub const ID: &str = "id";
 pub struct Definition {
     pub document: Document,
     pub file: SystemFile,
-    /// The text of each of `file.files`.
+    /// The text files that `file.files` names.
     pub files: BTreeMap<String, String>,
+    pub(super) binaries: BTreeMap<String, Binary>,
+    pub(super) processes: Vec<Process>,
     pub suites: Vec<Suite>,
     /// The first is the default.
     pub workloads: Vec<&'static WorkloadDescriptor>,
@@ -66,23 +70,24 @@ impl Definition {
     /// Reads `NAME.yaml`, and its files from the folder `NAME`.
     pub fn read(path: &Path) -> Result<Self, YamlError> {
         let folder = path.with_extension("");
-        Self::new(Document::read(path)?, |name| {
-            let path = folder.join(name);
-            // Opening a pipe would wait for a writer.
-            if path.metadata().is_ok_and(|found| !found.is_file()) {
-                return Err(format!(
-                    "{} is not a regular file; name a text file",
-                    path.display()
-                ));
-            }
-            let text = read_text(&path, LIMIT_BYTES).map_err(|error| error.to_string())?;
-            Ok(text.replace("\r\n", "\n"))
+        Self::with_files(Document::read(path)?, &|files, name| {
+            files.read(&folder, name)
         })
     }
 
     pub fn new(
         document: Document,
         text_of: impl Fn(&str) -> Result<String, String>,
+    ) -> Result<Self, YamlError> {
+        Self::with_files(document, &|files, name| {
+            files.add_text(name, text_of(name)?).map(|()| 1)
+        })
+    }
+
+    /// `add` takes an item of `files`, and returns how many files it stands for.
+    pub(super) fn with_files(
+        document: Document,
+        add: &dyn Fn(&mut Files, &str) -> Result<usize, String>,
     ) -> Result<Self, YamlError> {
         let file: SystemFile = document.parse()?;
         limits::check_counts(&document, &file)?;
@@ -92,16 +97,20 @@ impl Definition {
             file: &file,
         };
         check.names()?;
+        check.processes()?;
         check.commands()?;
         check.operations()?;
         check.readers()?;
         service_bounds(&document, &file)?;
+        let files = check.files(add)?;
         let settle = file
             .settle
             .as_deref()
             .map(|text| check.time(&["settle".into()], text));
         let definition = Self {
-            files: check.files(text_of)?,
+            files: files.texts,
+            binaries: files.binaries,
+            processes: file.all_processes(),
             suites: check.suites()?,
             workloads: check.workloads()?,
             settle: settle.transpose()?.unwrap_or(SETTLE),
@@ -145,10 +154,34 @@ impl Definition {
         offered.any(|name| name == workload)
     }
 
+    /// Path and contents of the text files, and of the binary ones that were read.
+    pub fn all_files(&self) -> impl Iterator<Item = (&String, &[u8])> {
+        let binaries = self
+            .binaries
+            .iter()
+            .filter_map(|(name, binary)| Some((name, binary.bytes.as_deref()?)));
+        self.files
+            .iter()
+            .map(|(name, text)| (name, text.as_bytes()))
+            .chain(binaries)
+    }
+
+    /// The SHA-256 of each binary file.
+    pub fn digests(&self) -> BTreeMap<&str, &str> {
+        self.binaries
+            .iter()
+            .map(|(name, binary)| (&**name, &*binary.sha256))
+            .collect()
+    }
+
     /// Every command with the field that has it.
     pub fn commands(&self) -> Vec<(&'static str, &str)> {
         let file = &self.file;
-        let mut all = vec![("start", &file.start)];
+        let mut all = Vec::from_iter(
+            self.processes
+                .iter()
+                .map(|process| ("start", &process.start)),
+        );
         all.extend(file.single_commands());
         for (field, steps) in file.operations() {
             all.extend(
@@ -178,6 +211,11 @@ impl SystemFile {
             ("certificate", self.certificate.as_ref()),
         ]
         .into_iter()
+        .chain(
+            self.processes
+                .iter()
+                .map(|process| ("stop", process.stop.as_ref())),
+        )
         .filter_map(|(field, command)| Some((field, command?)))
     }
 
@@ -198,6 +236,12 @@ impl SystemFile {
             .chain(set)
             .chain(lists)
             .chain(&self.config)
+            .chain(&self.config_once)
+            .chain(
+                self.processes
+                    .iter()
+                    .flat_map(|process| &process.config_once),
+            )
     }
 
     pub(super) fn operations(&self) -> impl Iterator<Item = (&'static str, &[Step])> {
@@ -207,6 +251,7 @@ impl SystemFile {
             ("join", &self.join),
             ("remove", &self.remove),
             ("force-remove", &self.force_remove),
+            ("rejoin", &self.rejoin),
             ("transfer", &self.transfer),
             ("recover", &self.recover),
             ("readdress", &self.readdress),

@@ -21,11 +21,12 @@ pub struct SystemFile {
     #[serde(default)]
     pub suites: Vec<String>,
     /// The server's executable, by path or through PATH.
+    #[serde(default)]
     pub program: String,
     /// Its TCP ports. The first is the one at which members reach each other.
     #[serde(default)]
     pub ports: Vec<u16>,
-    /// Text files in the folder that is named like this file. Commands find them in {files}.
+    /// Files and folders in the folder that is named like this file. Commands find them in {files}.
     #[serde(default)]
     pub files: Vec<String>,
     /// Values with their defaults, which --set changes.
@@ -40,6 +41,9 @@ pub struct SystemFile {
     /// Files that are written to {run} before each start, by name.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
+    /// Files that are written to {data} only if they are not there, for a program that rewrites them.
+    #[serde(default)]
+    pub config_once: BTreeMap<String, String>,
     /// Data folders at fixed paths. Each is deleted, and replaced by a link into {data}.
     #[serde(default)]
     pub data: Vec<String>,
@@ -48,7 +52,13 @@ pub struct SystemFile {
     pub logs: Vec<String>,
 
     /// The command that runs the server in the foreground.
+    #[serde(default)]
     pub start: String,
+    /// The user that runs it. The default is root.
+    pub user: Option<String>,
+    /// In place of program and start: several processes, in the order in which they start. The first is the server.
+    #[serde(default)]
+    pub processes: Vec<Process>,
     /// A command that asks the process {pid} to end. The default sends SIGTERM.
     pub stop: Option<String>,
     /// A command that removes state outside the data folders.
@@ -66,6 +76,8 @@ pub struct SystemFile {
     pub remove: Option<Vec<Step>>,
     /// Steps that remove a node that may be down. The default is remove.
     pub force_remove: Option<Vec<Step>>,
+    /// Without join: steps that bring back a member whose data is lost. {via} accepts writes. The default only starts it.
+    pub rejoin: Option<Vec<Step>>,
     /// Steps that make the node the leader, which is {via}.
     pub transfer: Option<Vec<Step>>,
 
@@ -117,10 +129,33 @@ pub struct SystemFile {
     pub checker_options: crate::promise::CheckerOptions,
 }
 
+/// Fields mean the same as those of a file with one process.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct Process {
+    /// As in kill/process=NAME.
+    pub name: String,
+    /// The nodes that run it, by their position in the lab: 1-3, 4- or 1,5. The default is all.
+    pub nodes: Option<String>,
+    pub program: String,
+    pub start: String,
+    pub stop: Option<String>,
+    pub user: Option<String>,
+    #[serde(default)]
+    pub ports: Vec<u16>,
+    #[serde(default)]
+    pub logs: Vec<String>,
+    #[serde(default)]
+    pub config_once: BTreeMap<String, String>,
+}
+
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
     pub of: ListOf,
+    /// Only those that run this process.
+    pub process: Option<String>,
     /// An item, with {node}, {address} and {number}.
     pub each: String,
     /// Between two items. The default is a comma.
@@ -148,6 +183,8 @@ pub struct Step {
     pub start: bool,
     /// Stops the server; in a removal, for good.
     pub stop: bool,
+    /// Starts or stops only this process. Any other step is done only for the nodes that run it.
+    pub process: Option<String>,
 
     pub at: At,
     /// Values from the output: a pattern with one group for each.
@@ -188,6 +225,8 @@ pub struct Reader {
     /// Distinguishes several stores of one kind.
     pub label: Option<String>,
     pub run: String,
+    /// It is read on the nodes that run this process, and lists those. The default is the first.
+    pub process: Option<String>,
     /// With leader, each node's reading is taken from the leader that it names.
     #[serde(default)]
     pub at: At,

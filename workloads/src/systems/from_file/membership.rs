@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use harness_capabilities::{
-    CapabilityError, ChangeError, Invitation, Leader, Membership, NOT_OFFERED, ProcessEvidence,
-    Start, Transfer, Wipe,
+    CapabilityError, ChangeError, FixedMembers, Invitation, Leader, Membership, NOT_OFFERED,
+    ProcessEvidence, Start, Transfer, Wipe,
 };
 use harness_core::{
     event::{ANSWERED_ERROR, OpError},
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{
     FileSystem, SCRIPT_TIMEOUT,
     definition::ID,
-    format::Step,
+    format::{At, Step},
     reader::Entry,
     steps::{Operation, left},
 };
@@ -34,6 +34,13 @@ pub(super) fn cause(error: ChangeError) -> OpError {
     cause
 }
 
+fn only_start() -> [Step; 1] {
+    [Step {
+        start: true,
+        ..Step::default()
+    }]
+}
+
 fn not_formed(began: Instant, error: OpError) -> SystemError {
     SystemError::NotFormed {
         waited: began.elapsed(),
@@ -43,9 +50,14 @@ fn not_formed(began: Instant, error: OpError) -> SystemError {
 
 impl FileSystem {
     pub(super) async fn write(&self, node: &Node, timeout: Duration) -> Result<(), OpError> {
-        self.ask("write", node, &self.file.write, timeout)
-            .await
-            .map(drop)
+        self.ask(
+            "write",
+            &self.host_for(None, node),
+            &self.file.write,
+            timeout,
+        )
+        .await
+        .map(drop)
     }
 
     fn entry_of<'a>(&self, entries: &'a [Entry], node: &Node) -> Option<&'a Entry> {
@@ -69,6 +81,8 @@ impl FileSystem {
             Some(entry) => !as_members || entry.member.state.is_some(),
             None => as_members,
         };
+        let reader = self.file.list.iter().chain(&self.file.sources).next();
+        let nodes = self.hosts(reader.and_then(|reader| reader.process.as_ref()), nodes);
         nodes.iter().find(is_wrong).map_or(Ok(()), |node| {
             let state = if as_members {
                 "does not list"
@@ -97,10 +111,7 @@ impl FileSystem {
     }
 
     pub(super) async fn form_cluster(&self, nodes: &[Node]) -> Result<(), SystemError> {
-        let only_start = [Step {
-            start: true,
-            ..Step::default()
-        }];
+        let only_start = only_start();
         let (field, steps, founders) = match (&self.file.bootstrap, &self.file.form) {
             (Some(steps), _) => ("bootstrap", &steps[..], nodes.len().min(1)),
             (None, steps) => ("form", steps.as_deref().unwrap_or(&only_start), nodes.len()),
@@ -214,7 +225,50 @@ pub(super) fn offered<'a>(
 }
 
 #[async_trait]
+impl FixedMembers for FileSystem {
+    async fn rejoin(&self, node: &Node, deadline: Duration) -> Result<(), ChangeError> {
+        let (until, only_start) = (Instant::now() + deadline, only_start());
+        let not_begun =
+            |message| ChangeError::Refused(op_error(NoAnswer::NotBegun.as_str(), message));
+        // An earlier attempt may have left something.
+        Wipe::wipe(self, node)
+            .await
+            .map_err(|error| not_begun(chain(&error)))?;
+        // Without steps, it starts as it did when the cluster was formed.
+        let mut via = self
+            .nodes
+            .first()
+            .filter(|_| self.file.rejoin.is_none())
+            .cloned();
+        for other in self.hosts(None, &self.nodes) {
+            if via.is_none()
+                && other.name != node.name
+                && self.write(&other, scaled(POLL_TIMEOUT)).await.is_ok()
+            {
+                via = Some(other);
+            }
+        }
+        let via = via.ok_or_else(|| not_begun("no other member accepts a write".to_owned()))?;
+        let mut operation = Operation::new(self, "rejoin", (node, &via), &self.nodes, until);
+        operation.recall_start().await?;
+        operation
+            .steps(self.file.rejoin.as_deref().unwrap_or(&only_start))
+            .await?;
+        while let Err(error) = self.write(node, scaled(POLL_TIMEOUT)).await {
+            operation.pause(error, until).await?;
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
 impl Membership for FileSystem {
+    /// Not if a step is done to the node itself: that may stop it, or be the whole removal.
+    fn can_leave(&self) -> bool {
+        let mut steps = self.file.remove.iter().flatten();
+        steps.all(|step| step.at != At::Node || !step.set.is_empty())
+    }
+
     async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         Wipe::wipe(self, node).await
     }
@@ -267,7 +321,22 @@ impl Membership for FileSystem {
             )));
         }
         operation.steps(offered(steps, field)?).await?;
-        while let Err(error) = self.require_committed(via, member, false).await {
+        // A member that has removed itself can confirm nothing.
+        let mut witnesses = self
+            .nodes
+            .iter()
+            .filter(|node| {
+                if via.name == member.name {
+                    node.name != via.name
+                } else {
+                    node.name == via.name
+                }
+            })
+            .cycle();
+        while let Err(error) = self
+            .require_committed(witnesses.next().unwrap_or(via), member, false)
+            .await
+        {
             operation
                 .pause(error, until)
                 .await

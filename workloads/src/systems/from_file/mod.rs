@@ -13,9 +13,9 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_capabilities::{Capabilities, CapabilityError};
+use harness_capabilities::{Capabilities, CapabilityError, NamedProcess};
 use harness_checkers::service::ServiceBounds;
-use harness_core::{meta::ProcessExit, sync::Lock};
+use harness_core::{meta::ProcessExit, order::OrderBy, sync::Lock};
 use harness_lab::{Exec, Node, doctor::SystemNeeds, shell::quote};
 use regex_lite::Regex;
 
@@ -37,14 +37,17 @@ mod catalog;
 pub mod check;
 mod clients;
 mod command;
+mod data;
 mod definition;
 mod draft;
 pub mod format;
 mod membership;
+mod node;
 mod procedures;
 mod process;
 pub mod protocol;
 mod reader;
+mod roles;
 mod sources;
 mod steps;
 pub(super) mod template;
@@ -67,7 +70,9 @@ struct FileSystem(Arc<Shared>);
 struct Shared {
     definition: &'static Definition,
     file: &'static SystemFile,
+    /// The first of `supervised`.
     process: Supervised,
+    supervised: Vec<Supervised>,
     settings: Settings,
     nodes: Vec<Node>,
     stores: Vec<harness_capabilities::SourceStore>,
@@ -95,6 +100,7 @@ impl FileSystem {
             definition: loaded.definition,
             file,
             process: loaded.process,
+            supervised: loaded.processes.clone(),
             settings,
             nodes: nodes.to_vec(),
             stores: file.sources.iter().map(format::Reader::store).collect(),
@@ -122,7 +128,13 @@ impl FileSystem {
         let lists = self.file.lists.iter().filter(|(_, list)| list.of == of);
         lists
             .map(|(name, list)| {
-                let items = nodes
+                let hosts = list
+                    .process
+                    .as_ref()
+                    .map(|name| self.hosts(Some(name), nodes));
+                let items = hosts
+                    .as_deref()
+                    .unwrap_or(nodes)
                     .iter()
                     .map(|node| template::fill(&list.each, &self.values_of_item(node)));
                 (
@@ -159,9 +171,8 @@ impl System for FileSystem {
             program: Some(this.clone()),
             data: Some(this.clone()),
             log_files: Some(this.clone()),
-            peer_port: file.ports.first().copied(),
-            // A wiped member has to be removed and joined again.
-            wipe: with(file.join.is_some()).map(|it| it as _),
+            peer_port: file.all_ports().next(),
+            wipe: Some(this.clone()),
             membership: with(file.join.is_some()).map(|it| it as _),
             transfer: with(file.transfer.is_some()).map(|it| it as _),
             leader: with(file.leader.is_some()).map(|it| it as _),
@@ -204,10 +215,13 @@ impl System for FileSystem {
     fn needs(&self) -> Option<SystemNeeds> {
         Some(SystemNeeds {
             name: self.file.name.clone(),
-            programs: vec![self.file.program.clone()],
+            programs: self
+                .all_processes()
+                .map(|process| process.written.program.clone())
+                .collect(),
             install: format!("apt-get install {}", self.file.packages.join(" ")),
             version: None,
-            ports: self.file.ports.clone(),
+            ports: self.file.all_ports().collect(),
             folder: self.process.base.into(),
         })
     }
@@ -225,26 +239,31 @@ impl System for FileSystem {
     }
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
-        let query = format!(
-            "path=$(command -v {}) || exit 3\n\
+        let mut versions = BTreeMap::new();
+        for process in self.processes_on(node) {
+            let program = &process.written.program;
+            let query = format!(
+                "path=$(command -v {}) || exit 3\n\
              dpkg -S \"$(readlink -f \"$path\")\" 2>/dev/null | cut -d: -f1 | xargs -r dpkg-query -W -f '${{Package}} ${{Version}}\\n'; true",
-            quote(&self.file.program)
-        );
-        let output = node.transport.exec(Exec::shell(query)).await;
-        let output = output.map_err(CapabilityError::from)?;
-        if !output.status.success() {
-            return Err(SystemError::NotInstalled {
+                quote(program)
+            );
+            let output = node.transport.exec(Exec::shell(query)).await;
+            let output = output.map_err(CapabilityError::from)?;
+            if !output.status.success() {
+                return Err(SystemError::NotInstalled {
                 node: node.name.to_string(),
-                program: self.file.program.clone(),
+                program: program.clone(),
                 remedy: "name its package under packages, or give your build with --with-file; on machines of your own, install it".to_owned(),
             });
-        }
-        let mut versions = packages(&output.stdout_text());
-        // Reports look for the system's name.
-        if let Some((package, version)) = versions.first_key_value()
-            && !package.contains(self.name())
-        {
-            versions.insert(self.name().to_owned(), version.clone());
+            }
+            versions.extend(packages(&output.stdout_text()));
+            // Reports look for the system's name.
+            if let Some((package, version)) = versions.first_key_value()
+                && process.index == 0
+                && !package.contains(self.name())
+            {
+                versions.insert(self.name().to_owned(), version.clone());
+            }
         }
         Ok(versions)
     }
@@ -286,10 +305,12 @@ impl System for FileSystem {
     }
 
     async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, SystemError> {
-        let mut exits = self.process.read_exits(node).await?;
-        let by_design = self.ended_by_design(node).await?;
-        for exit in &mut exits {
-            exit.expected = exit.code.is_some() && by_design.contains(&exit.pid);
+        let mut exits = Vec::new();
+        for process in self.processes_on(node) {
+            exits.extend(process.exits(node).await?);
+            if process.index > 0 {
+                exits.order_by_key(|exit| exit.wall_ns);
+            }
         }
         Ok(exits)
     }

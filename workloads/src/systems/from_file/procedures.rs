@@ -46,13 +46,7 @@ impl FileSystem {
             .iter()
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         operation.values.extend(given);
-        let kept = [&self.file.start]
-            .into_iter()
-            .chain(self.file.config.values());
-        for text in kept {
-            let completed = self.complete(node, text, &mut operation.values).await;
-            completed.map_err(ChangeError::Refused)?;
-        }
+        operation.recall_start().await?;
         for (index, step) in offered(self.steps_of(procedure), field)?.iter().enumerate() {
             if step.start {
                 // From here on a fault's heal must start it, and the sampler read it, as the new member.

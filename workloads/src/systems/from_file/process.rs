@@ -1,7 +1,7 @@
-//! The server's process and data on a node.
+//! One process of a file on a node.
 //!
-//! The step that starts a node writes the script `start` there, with all values in it. Every later start runs that
-//! script, also from the ledger. A node without it stands by.
+//! The step that starts it writes a script there, with all values in it. Every later start runs that script, also from
+//! the ledger. Without the script, the process stands by.
 
 use std::{
     collections::BTreeSet,
@@ -10,23 +10,23 @@ use std::{
 
 use async_trait::async_trait;
 use harness_capabilities::{
-    CapabilityError, DataFolder, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop,
-    Transfer, Wipe,
+    CapabilityError, Kill, NamedProcess, Pause, ProcessEvidence, Program, Start, Stop,
 };
+use harness_core::meta::ProcessExit;
 use harness_lab::{Node, shell::quote};
 
 use super::{
     FileSystem, SCRIPT_TIMEOUT,
-    definition::limits,
+    format::Process,
     template::{self, Variables},
 };
 use crate::systems::{
-    SystemError,
-    save_restore::{self, SaveRestore},
     scripts,
-    supervised::{self, kill_other_systems},
+    supervised::{self, Supervised},
 };
 
+/// In the system's folder: the script, or if processes have names, a folder of them.
+pub(super) const START: &str = "start";
 /// With a pid, the line of the log after which that process writes.
 const STARTED: &str = "harness: started process";
 
@@ -60,187 +60,190 @@ fn excused_processes(found: &str) -> BTreeSet<u32> {
     excused
 }
 
-impl FileSystem {
-    pub(super) fn start_file(&self) -> String {
-        self.path("start")
+#[derive(Clone)]
+pub(super) struct FileProcess {
+    pub system: FileSystem,
+    /// Among the file's processes.
+    pub index: usize,
+    pub written: &'static Process,
+    pub supervised: Supervised,
+}
+
+impl FileProcess {
+    /// For messages.
+    pub fn noun(&self) -> &'static str {
+        if self.name().is_empty() {
+            "process"
+        } else {
+            self.name()
+        }
     }
 
-    fn own_logs(&self, node: &Node) -> Vec<String> {
-        let values = self.values(node);
-        self.file
-            .logs
-            .iter()
-            .map(|path| template::fill(path, &values))
-            .collect()
+    /// As `system check` names it.
+    pub fn field(&self, name: &str) -> String {
+        if self.name().is_empty() {
+            name.to_owned()
+        } else {
+            format!("processes[{}].{name}", self.index)
+        }
     }
 
-    /// Shell commands that leave empty data folders. The mount point of `data` stays.
-    fn empty_data(&self, node: &Node) -> String {
-        let (data, base) = (self.path("data"), self.process.base);
-        let mut lines = vec![
-            format!(
-                "rm -rf {data}/* {data}/.[!.]* {} {base}/stopping",
-                self.start_file()
-            ),
-            format!("mkdir -p {data} {}", self.path("run")),
-        ];
-        for (index, folder) in self.file.data.iter().enumerate() {
-            let (link, real) = (
-                quote(folder.trim_end_matches('/')),
-                format!("{data}/folder-{}", index + 1),
-            );
-            lines.push(format!("mkdir -p {real} \"$(dirname {link})\" && rm -rf {link} && ln -s {real} {link} || exit 1"));
+    pub fn start_file(&self) -> String {
+        match self.name() {
+            "" => self.system.path(START),
+            name => self.system.path(&format!("{START}/{name}")),
         }
-        if let Some(command) = &self.file.wipe {
-            let script = template::shell(command, &self.values(node));
-            lines.push(format!("sh -c {} >&2 || exit 1", quote(&script)));
-        }
-        lines.join("\n")
     }
 
-    /// Removes all that an earlier run left, and uploads the system's files.
-    pub(super) async fn install(&self, node: &Node) -> Result<(), CapabilityError> {
-        let logs = self
-            .own_logs(node)
-            .into_iter()
-            .map(|path| format!("rm -f {}\n", quote(&path)));
-        self.settings
-            .storage
-            .wipe(node, &self.process, &String::from_iter(logs))
-            .await?;
-        for (name, text) in &self.definition.files {
-            let path = Path::new(&self.path("files")).join(name);
-            node.transport
-                .write_file(&path, 0o755, text.as_bytes())
-                .await?;
-        }
-        self.process.release(node, &self.empty_data(node)).await
-    }
-
-    fn start_text(&self, command: &str, values: &Variables) -> String {
-        let mut text = format!("# {}\necho \"{STARTED} $$\"\n", serde_json::json!(values));
-        for (name, content) in &self.file.config {
-            let path = format!("{}/{name}", self.path("run"));
-            text += &format!(
-                "printf %s {} >{}\n",
-                quote(&template::fill(content, values)),
-                quote(&path)
-            );
-        }
-        text + &scripts::marked(
-            self.process.base,
-            &template::replacing_shell(command, values),
+    /// Makes [`Program::program`] of a process other than the first, and sets `$own` to it and `$program` to the installed one.
+    /// A probe sees all processes of one file, so a program that an earlier process has too is copied.
+    pub fn provide_program(&self) -> String {
+        let earlier = self.system.definition.processes[..self.index].iter();
+        format!(
+            r#"own={own} program=$(readlink -f "$(command -v {program})") is_shared=
+for other in {others}; do [ ! "$(command -v "$other")" -ef "$program" ] || is_shared=yes; done
+if [ -n "$is_shared" ] && unshare -m true 2>/dev/null; then cmp -s "$program" $own || cp "$program" $own
+elif [ -n "$program" ]; then ln -sfn "$program" $own; fi
+"#,
+            own = self.program().display(),
+            program = quote(&self.written.program),
+            others = Vec::from_iter(earlier.map(|other| quote(&other.program))).join(" "),
         )
     }
 
-    /// Makes the node one that runs, and starts it, with `first` in place of the file's command if that is given.
-    pub(super) async fn start_with(
+    fn start_text(&self, command: &str, values: &Variables) -> String {
+        let (run, mut text) = (
+            self.system.path("run"),
+            format!("# {}\necho \"{STARTED} $$\"\n", serde_json::json!(values)),
+        );
+        for (name, content) in &self.system.file.config {
+            let (content, path) = (
+                quote(&template::fill(content, values)),
+                quote(&format!("{run}/{name}")),
+            );
+            text += &match self.name() {
+                "" => format!("printf %s {content} >{path}\n"),
+                // Another process may be reading it.
+                _ => format!("printf %s {content} >{path}.$$ && mv {path}.$$ {path}\n"),
+            };
+        }
+        let mut script = template::replacing_shell(command, values);
+        if let Some(user) = &self.written.user {
+            script = format!(
+                "cd {run}; export USER={user} LOGNAME={user} HOME=\"$(getent passwd {user} | cut -d: -f6)\"\n\
+                 exec setpriv --reuid {user} --regid \"$(id -g {user})\" --init-groups /bin/sh -c {}",
+                quote(&script)
+            );
+        }
+        if self.index > 0 {
+            // The copy keeps the program's path, by which it may find its other files.
+            script = format!(
+                "{}set -- /bin/sh -c {}\n[ -f $own ] && [ ! -L $own ] || exec \"$@\"\n\
+                 exec unshare -m --propagation slave sh -c 'mount --bind \"$0\" \"$1\" && shift && exec \"$@\"' $own \"$program\" \"$@\"",
+                self.provide_program(),
+                quote(&script)
+            );
+        }
+        text + &scripts::marked(self.supervised.base, &script)
+    }
+
+    /// Makes it a process that runs on this node: writes its `config-once`, so that no power cut undoes that, and its script.
+    pub async fn enable(&self, node: &Node, values: &Variables) -> Result<(), CapabilityError> {
+        let (system, user) = (&self.system, self.written.user.as_deref().unwrap_or("root"));
+        for (name, content) in &self.written.config_once {
+            let (new, path) = (
+                system.path("config.new"),
+                quote(&system.path(&format!("data/{name}"))),
+            );
+            node.transport
+                .write_file(
+                    Path::new(&new),
+                    0o600,
+                    template::fill(content, values).as_bytes(),
+                )
+                .await?;
+            let data = system.path("data");
+            let script = format!(
+                "{}[ -e {path} ] || {{ install -m 644 -o {user} {new} {path} && sync {path} {data}; }}",
+                scripts::mount(system.process.base)
+            );
+            supervised::script(node, "write config-once", script, SCRIPT_TIMEOUT).await?;
+        }
+        let script = self.start_text(&self.written.start, values);
+        Ok(node
+            .transport
+            .write_file(Path::new(&self.start_file()), 0o600, script.as_bytes())
+            .await?)
+    }
+
+    /// Starts it, with `first` in place of the file's command if that is given.
+    pub async fn start_with(
         &self,
         node: &Node,
         first: Option<&str>,
         values: &Variables,
     ) -> Result<(), CapabilityError> {
-        for text in self.file.config.values().chain([&self.file.start]) {
-            limits::check_filled(text, values)
-                .map_err(|detail| CapabilityError::failed("start", node, detail))?;
-        }
-        let script = self.start_text(&self.file.start, values);
-        node.transport
-            .write_file(Path::new(&self.start_file()), 0o600, script.as_bytes())
-            .await?;
-        let command = first.unwrap_or(&self.file.start);
+        let command = first.unwrap_or(&self.written.start);
         let argv = ["/bin/sh", "-c", &self.start_text(command, values)].map(str::to_owned);
-        let started = self.process.start(node, argv.into(), Vec::new()).await;
-        self.record(
-            "start",
-            node,
-            &template::replacing_shell(command, values),
-            || match &started {
+        let started = self.supervised.start(node, argv.into(), Vec::new()).await;
+        let shown = template::replacing_shell(command, values);
+        self.system
+            .record(&self.field("start"), node, &shown, || match &started {
                 Ok(evidence) => evidence.detail.clone(),
                 Err(error) => error.to_string(),
-            },
-        );
+            });
         started.map(drop)
     }
 
-    /// A server that ignores the request, as a paused one does, is killed.
-    pub(super) async fn stop_step(
-        &self,
-        node: &Node,
-        is_for_good: bool,
-    ) -> Result<(), CapabilityError> {
-        let _ = self.stop(node, None).await;
-        match is_for_good {
-            true => self.retire(node).await,
-            false => self.kill(node).await.map(drop),
-        }
-    }
-
-    /// Kills the process of a removed node, and keeps it from being started. Its data stays.
-    pub(super) async fn retire(&self, node: &Node) -> Result<(), CapabilityError> {
+    /// Kills it, and keeps it from being started. Its data stays.
+    pub async fn retire(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         let script = format!(
             "rm -f {}\n{}\n{}",
             self.start_file(),
             scripts::sync(),
-            scripts::kill(self.process.base)
+            scripts::kill(self.supervised.base)
         );
-        self.process
+        self.supervised
             .end(node, "SIGKILL", script, scripts::KILL_WAIT_S)
             .await
-            .map(drop)
     }
 
-    /// The processes that logged the file's `expected-exit`.
-    pub(super) async fn ended_by_design(
-        &self,
-        node: &Node,
-    ) -> Result<BTreeSet<u32>, CapabilityError> {
-        let Some(pattern) = &self.file.expected_exit else {
+    /// The pids that logged the file's `expected-exit`.
+    async fn ended_by_design(&self, node: &Node) -> Result<BTreeSet<u32>, CapabilityError> {
+        let Some(pattern) = &self.system.file.expected_exit else {
             return Ok(BTreeSet::new());
         };
-        let script = search_for_exits(pattern, &self.process.log_file());
+        let script = search_for_exits(pattern, &self.supervised.log_file());
         let lines = supervised::script(node, "search its log", script, SCRIPT_TIMEOUT).await?;
         Ok(excused_processes(&lines))
-    }
-
-    /// Those of the nodes whose process was started and has ended, each with the end of its log.
-    pub(super) async fn describe_ended(&self, nodes: &[Node]) -> Vec<String> {
-        let mut ended = Vec::new();
-        for node in nodes {
-            if matches!(self.is_running(node).await, Ok(false))
-                && matches!(self.process.newest(node).await, Ok(Some(_)))
-            {
-                let log = self.process.log_tail(node).await;
-                ended.push(format!("the process of {} has ended; {log}", node.name));
-            }
-        }
-        ended
     }
 
     async fn has_ended_by_design(&self, node: &Node) -> Result<bool, CapabilityError> {
         let ended = self.ended_by_design(node).await?;
         Ok(!ended.is_empty()
             && self
-                .process
-                .newest(node)
+                .newest_process(node)
                 .await?
                 .is_some_and(|pid| ended.contains(&pid)))
     }
 
-    fn clear_script(&self, node: &Node) -> String {
-        let base = self.process.base;
-        format!(
-            "said=$({})\necho \"$said\"\ncase \"$said\" in alive*) exit 0 ;; esac\n{}",
-            scripts::kill(base),
-            scripts::change_data(base, &self.empty_data(node))
-        )
+    /// With the end of its log, if it was started and has ended.
+    pub async fn describe_end(&self, node: &Node) -> Option<String> {
+        self.is_running(node).await.ok().filter(|runs| !runs)?;
+        self.newest_process(node).await.ok()??;
+        let log = self.supervised.log_tail(node).await;
+        Some(format!(
+            "the {} of {} has ended; {log}",
+            self.noun(),
+            node.name
+        ))
     }
 }
 
 #[async_trait]
-impl Start for FileSystem {
+impl Start for FileProcess {
     async fn start(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        if let Some(running) = self.process.prepare_start(node).await? {
+        if let Some(running) = self.supervised.prepare_start(node).await? {
             return Ok(running);
         }
         let script = self.start_file();
@@ -250,11 +253,8 @@ impl Start for FileSystem {
         {
             return Ok(stands_by("it is in no cluster"));
         }
-        match self
-            .process
-            .launch(node, vec!["/bin/sh".to_owned(), script], Vec::new())
-            .await
-        {
+        let argv = vec!["/bin/sh".to_owned(), script];
+        match self.supervised.launch(node, argv, Vec::new()).await {
             Err(_) if self.has_ended_by_design(node).await? => {
                 Ok(stands_by("its log says that it is no member"))
             }
@@ -263,135 +263,77 @@ impl Start for FileSystem {
     }
 
     fn start_script(&self, _node: &Node) -> String {
-        let (at, script) = (self.process, self.start_file());
+        let (at, script) = (self.supervised, self.start_file());
         let unless_standing_by = format!("[ -e {script} ] || {{ echo 'stands by'; exit 0; }}");
         at.start_script(&[], &["/bin/sh".to_owned(), script], &unless_standing_by)
     }
 
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
-        Ok(self.process.running_by_files(node).await?.is_some())
+        Ok(self.supervised.running_by_files(node).await?.is_some())
     }
 }
 
 #[async_trait]
-impl Stop for FileSystem {
+impl Stop for FileProcess {
     async fn stop(
         &self,
         node: &Node,
         at_ns: Option<i64>,
     ) -> Result<ProcessEvidence, CapabilityError> {
+        let (system, process) = (&self.system, self.supervised);
         let (Some(command), Some(pid)) =
-            (&self.file.stop, self.process.running_by_files(node).await?)
+            (&self.written.stop, process.running_by_files(node).await?)
         else {
-            return self
-                .process
-                .stop(node, "SIGTERM", scripts::TERM, at_ns)
-                .await;
+            return process.stop(node, "SIGTERM", scripts::TERM, at_ns).await;
         };
-        let mut values = self.values(node);
+        let mut values = system.values(node);
         values.insert("pid".to_owned(), pid.to_string());
-        self.complete(node, command, &mut values)
-            .await
-            .map_err(|error| CapabilityError::failed("stop", node, error.message))?;
+        let completed = system.complete(node, command, &mut values).await;
+        completed.map_err(|error| CapabilityError::failed("stop", node, error.message))?;
         let script = template::shell(command, &values);
-        self.record("stop", node, &script, String::new);
+        system.record(&self.field("stop"), node, &script, String::new);
         let script = format!("sh -c {} >&2", quote(&script));
-        self.process
-            .stop(node, "its stop command", &script, at_ns)
-            .await
+        process.stop(node, "its stop command", &script, at_ns).await
     }
 }
 
-supervised::signal_faults!(FileSystem, |this| this.process);
+supervised::signal_faults!(FileProcess, |this| this.supervised);
 
 #[async_trait]
-impl Wipe for FileSystem {
-    async fn wipe(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.process
-            .end(
-                node,
-                "SIGKILL",
-                self.clear_script(node),
-                scripts::KILL_WAIT_S,
-            )
-            .await
-    }
-
-    fn wipe_script(&self, node: &Node) -> String {
-        // If the process survives, the script keeps its data and fails.
-        format!(
-            "said=$(\n{}\n) || exit 1\ncase \"$said\" in *alive*) echo \"$said\" >&2; exit 1 ;; esac\n",
-            self.clear_script(node)
-        )
-    }
-}
-
-#[async_trait]
-impl Program for FileSystem {
+impl Program for FileProcess {
     fn program(&self) -> PathBuf {
-        self.process.program.into()
+        match self.index {
+            0 => self.supervised.program.into(),
+            _ => Path::new(self.supervised.base).join("program"),
+        }
     }
 
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
-        self.process.newest(node).await
+        self.supervised.newest(node).await
     }
-}
 
-impl DataFolder for FileSystem {
-    fn data_folder(&self, _node: &Node) -> PathBuf {
-        self.path("data").into()
-    }
-}
-
-impl LogFiles for FileSystem {
-    fn log_files(&self, node: &Node) -> Vec<PathBuf> {
-        let own = self.own_logs(node).into_iter().map(PathBuf::from);
-        [self.process.log_file()].into_iter().chain(own).collect()
+    fn pid_file(&self) -> Option<PathBuf> {
+        Some(self.supervised.pid_file())
     }
 }
 
 #[async_trait]
-impl SaveRestore for FileSystem {
-    async fn save(&self, node: &Node, stamp: &str) -> Result<(), CapabilityError> {
-        self.kill(node).await?;
-        save_restore::save(
-            node,
-            &self.file.name,
-            (&self.path("data"), Some(&self.start_file())),
-            stamp,
-        )
-        .await
+impl NamedProcess for FileProcess {
+    fn name(&self) -> &'static str {
+        &self.written.name
     }
 
-    async fn saved_stamp(&self, node: &Node) -> Result<Option<String>, CapabilityError> {
-        save_restore::saved_stamp(node, &self.file.name).await
+    fn runs_on(&self, position: usize) -> bool {
+        self.written.runs_on(position)
     }
 
-    async fn restore(&self, node: &Node) -> Result<(), CapabilityError> {
-        self.kill(node).await?;
-        kill_other_systems(node).await?;
-        let put_back = save_restore::restore_command(
-            &self.file.name,
-            (&self.path("data"), Some(&self.start_file())),
-        );
-        self.process
-            .release(node, &format!("{}\n{put_back}", self.empty_data(node)))
-            .await?;
-        self.start(node).await.map(drop)
-    }
-
-    async fn ready(&self, members: &[Node]) -> Result<(), SystemError> {
-        self.wait_until_formed(members).await
-    }
-
-    async fn prefer_leader(&self, members: &[Node], wanted: &Node) {
-        // The caller checks which member leads afterwards.
-        let _ = self.transfer(members, wanted).await;
-    }
-
-    /// Saving has to wait for the settle time.
-    fn saves_time(&self) -> bool {
-        false
+    async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, CapabilityError> {
+        let mut exits = self.supervised.read_exits(node).await?;
+        let by_design = self.ended_by_design(node).await?;
+        for exit in &mut exits {
+            exit.expected = exit.code.is_some() && by_design.contains(&exit.pid);
+        }
+        Ok(exits)
     }
 }
 

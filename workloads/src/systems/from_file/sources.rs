@@ -92,7 +92,7 @@ impl FileSystem {
         let until = Instant::now() + timeout;
         let place = match reader.at {
             At::Leader => self.leader_named_by(node).await?,
-            At::Node | At::Via => node.clone(),
+            At::Node | At::Via => self.host_for(reader.process.as_ref(), node),
         };
         self.entries_on(field, reader, &place, left(until)).await
     }
@@ -188,10 +188,13 @@ impl Sources for FileSystem {
             kind,
             message: message.to_owned(),
         };
-        let is_stopped = async || matches!(self.is_running(node).await, Ok(false));
+        let is_stopped = async |index: usize| {
+            let process = self.process_named(self.file.sources[index].process.as_ref());
+            matches!(process.is_running(node).await, Ok(false))
+        };
         let reading = match self.0.stores.iter().position(|own| own == store) {
             None => unread(UnreadKind::Error, "the system has no such source"),
-            Some(_) if is_stopped().await => {
+            Some(index) if is_stopped(index).await => {
                 unread(UnreadKind::Stopped, "its process does not run")
             }
             Some(index) => match self
@@ -238,6 +241,10 @@ impl Leader for FileSystem {
     }
 
     async fn voters(&self, nodes: &[Node]) -> Option<Vec<Node>> {
+        let servers = self.hosts(None, nodes);
+        if servers.len() < nodes.len() {
+            return Some(servers);
+        }
         let leader = self.leader(nodes).await?;
         let entries = self.listed(&leader, scaled(LEADER_TIMEOUT)).await?.ok()?;
         let members = entries.iter().map(|entry| &entry.member);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness_capabilities::{ChangeError, Start};
+use harness_capabilities::ChangeError;
 use harness_config::options::positive_time;
 use harness_core::{
     event::{ANSWERED_ERROR, OpError},
@@ -15,6 +15,7 @@ use super::{
     FileSystem,
     command::{Answer, excerpt},
     format::{At, ListOf, Step},
+    process::FileProcess,
     template::{self, Variables},
 };
 use crate::client::op_error;
@@ -37,7 +38,7 @@ pub(super) struct Operation<'a> {
     pub values: Variables,
     until: Instant,
     may_have_effect: bool,
-    has_started: bool,
+    started: Vec<FileProcess>,
 }
 
 impl<'a> Operation<'a> {
@@ -60,7 +61,7 @@ impl<'a> Operation<'a> {
             values,
             until,
             may_have_effect: false,
-            has_started: false,
+            started: Vec::new(),
         }
     }
 
@@ -74,10 +75,10 @@ impl<'a> Operation<'a> {
 
     /// Waits before the next attempt. Fails with `last` if there is to be none.
     pub async fn pause(&self, last: OpError, until: Instant) -> Result<(), ChangeError> {
-        if self.has_started && matches!(self.system.is_running(self.node).await, Ok(false)) {
-            let log = self.system.process.log_tail(self.node).await;
-            let message = format!("the process of {} has ended; {log}", self.node.name);
-            return Err(self.failure(op_error(NoAnswer::NotRunning.as_str(), message)));
+        for process in &self.started {
+            if let Some(message) = process.describe_end(self.node).await {
+                return Err(self.failure(op_error(NoAnswer::NotRunning.as_str(), message)));
+            }
         }
         if left(until) < ATTEMPT_MIN {
             return Err(self.failure(last));
@@ -93,7 +94,29 @@ impl<'a> Operation<'a> {
         Ok(())
     }
 
+    /// Adds the values with which the node was started, for steps that start it again.
+    pub async fn recall_start(&mut self) -> Result<(), ChangeError> {
+        for process in self.system.processes_on(self.node) {
+            let step = Step {
+                process: Some(process.written.name.clone()),
+                ..Step::default()
+            };
+            for (_, text) in self.system.file.start_texts(&step) {
+                let completed = self
+                    .system
+                    .complete(self.node, text, &mut self.values)
+                    .await;
+                completed.map_err(ChangeError::Refused)?;
+            }
+        }
+        Ok(())
+    }
+
     pub async fn step(&mut self, index: usize, step: &Step) -> Result<(), ChangeError> {
+        let processes = self.system.processes_of(step, self.node);
+        if processes.is_empty() {
+            return Ok(());
+        }
         let patterns = [
             &step.run,
             &step.done,
@@ -120,21 +143,20 @@ impl<'a> Operation<'a> {
         );
         self.values.extend(set);
         if step.start {
-            (self.may_have_effect, self.has_started) = (true, true);
-            let started = self
-                .system
-                .start_with(self.node, step.run.as_deref(), &self.values)
-                .await;
+            self.may_have_effect = true;
+            self.started.extend(processes);
+            let started = self.system.start_step(self.node, step, &self.values).await;
             return started.map_err(|error| {
                 self.failure(op_error(NoAnswer::NotRunning.as_str(), chain(&error)))
             });
         }
         if step.stop {
             self.may_have_effect = true;
-            self.has_started = false;
+            self.started
+                .retain(|process| !step.is_about(process.written));
             let stopped = self
                 .system
-                .stop_step(self.node, self.field.ends_with("remove"))
+                .stop_step(self.node, step, self.field.ends_with("remove"))
                 .await;
             return stopped.map_err(|error| {
                 self.failure(op_error(NoAnswer::ConnectionLost.as_str(), chain(&error)))

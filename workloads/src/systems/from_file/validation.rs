@@ -1,7 +1,7 @@
 //! The rules of a system's file that its types do not express. Each error names its field.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fmt::Display,
     path::{Component, Path},
     time::Duration,
@@ -9,14 +9,14 @@ use std::{
 
 use harness_config::{
     options::positive_time,
-    yaml::{Document, LIMIT_BYTES, YamlError, YamlStep},
+    yaml::{Document, YamlError, YamlStep},
 };
 use harness_core::{membership::procedure::Procedure, suggest::nearest};
 use harness_lab::image::{Recipe, Suite};
 use regex_lite::Regex;
 
 use super::{
-    definition::{ID, check_name, regex},
+    definition::{ID, check_name, files::Files, regex},
     format::{At, ListOf, Reader, Step, SystemFile},
     reader::FIELDS,
     template::{self, Variables},
@@ -25,6 +25,8 @@ use crate::{
     systems::rest_daemon::check_state_folder,
     workload::{self, WorkloadDescriptor},
 };
+
+mod processes;
 
 /// Values that describe a node, and those that every command has besides.
 const OF_NODE: [&str; 3] = ["node", "address", "number"];
@@ -38,7 +40,7 @@ fn makes_a_member(operation: &str) -> bool {
 /// The values that an operation on a member begins with.
 fn values_of(operation: &str) -> &'static [&'static str] {
     match operation {
-        "recover" => &[],
+        "recover" | "rejoin" => &[],
         "readdress" => &[ID, "new-address"],
         "rename" => &[ID, "new-name"],
         "rotate-certificate" => &[ID, "new-certificate", "new-key"],
@@ -53,7 +55,7 @@ fn below<'a>(field: &Field<'a>, step: impl Into<YamlStep<'a>>) -> Vec<YamlStep<'
     [field, &[step.into()]].concat()
 }
 
-fn is_below(path: &str) -> bool {
+pub(super) fn is_below(path: &str) -> bool {
     !path.is_empty()
         && Path::new(path)
             .components()
@@ -203,6 +205,10 @@ impl<'a> Validation<'a> {
             .chain(file.options.keys().map(String::as_str))
             .collect();
         for (name, list) in &file.lists {
+            self.process_name(
+                &["lists".into(), name.as_str().into()],
+                list.process.as_ref(),
+            )?;
             self.template(
                 &["lists".into(), name.as_str().into(), "each".into()],
                 &list.each,
@@ -214,22 +220,13 @@ impl<'a> Validation<'a> {
 
     pub fn commands(&self) -> Result<(), YamlError> {
         let (file, fixed, kept) = (self.file, self.fixed(), self.kept());
-        for (field, text) in [
-            ("program", &file.program),
-            ("start", &file.start),
-            ("write", &file.write),
-        ] {
-            self.require(
-                !text.trim().is_empty(),
-                &[field.into()],
-                "is empty; name a program",
-            )?;
-        }
-        self.template(&["program".into()], &file.program, &Names::new())?;
+        self.require(
+            !file.write.trim().is_empty(),
+            &["write".into()],
+            "is empty; name a program",
+        )?;
         self.template(&["write".into()], &file.write, &kept)?;
-        let with_pid = kept.iter().copied().chain(["pid"]).collect();
         for (field, command, known) in [
-            ("stop", &file.stop, &with_pid),
             ("wipe", &file.wipe, &fixed),
             ("leader", &file.leader, &kept),
             ("local-data", &file.local_data, &kept),
@@ -244,27 +241,12 @@ impl<'a> Validation<'a> {
         if let Some(client) = &file.client {
             self.template(&["client".into(), "run".into()], &client.run, &fixed)?;
         }
-        for (index, path) in file.logs.iter().enumerate() {
-            let field = ["logs".into(), index.into()];
-            self.template(&field, path, &fixed)?;
-            self.require(
-                path.starts_with(['/', '{']),
-                &field,
-                "is relative; begin it with {run}/ or /",
-            )?;
-        }
+        self.logs(&["logs".into()], &file.logs)?;
         for (index, path) in file.data.iter().enumerate() {
             check_state_folder(Path::new(path))
                 .map_err(|why| self.document.error(&["data".into(), index.into()], why))?;
         }
-        for name in file.config.keys() {
-            let is_plain = is_below(name) && !name.contains('/');
-            self.require(
-                is_plain,
-                &["config".into(), name.as_str().into()],
-                "is a path; write a file's name",
-            )?;
-        }
+        self.config(&["config".into()], &file.config)?;
         for (kind, pattern) in &file.crashes {
             self.pattern(
                 &["crashes".into(), kind.as_str().into()],
@@ -294,6 +276,11 @@ impl<'a> Validation<'a> {
         needs("bootstrap", !has("form"), message)?;
         let message = "needs join for the other members; add that, or write form";
         needs("bootstrap", has("join"), message)?;
+        needs(
+            "rejoin",
+            !has("join"),
+            "is for fixed members, and this file has join; leave it out",
+        )?;
         needs("join", has("remove"), "needs remove too; add that")?;
         needs("remove", has("join"), "needs join too; add that")?;
         needs("force-remove", has("remove"), "needs remove too; add that")?;
@@ -315,7 +302,7 @@ impl<'a> Validation<'a> {
             self.in_steps(own)
         };
         if file.form.is_none() && file.bootstrap.is_none() {
-            self.start("form", &before_steps("form"))?;
+            self.start("form", &Step::default(), &before_steps("form"))?;
         }
         for (operation, steps) in file.operations() {
             let mut known = before_steps(operation);
@@ -329,28 +316,24 @@ impl<'a> Validation<'a> {
                     starts == stops,
                     "has only one of `stop: true` and `start: true`; add the other",
                 ),
-                None if makes_a_member(operation) => (
+                None if makes_a_member(operation) || operation == "rejoin" => (
                     starts,
                     "never starts the server; add the step `start: true`",
                 ),
                 None => (
                     !starts,
-                    "starts the server; only form, bootstrap, join and procedures do that",
+                    "starts the server; only form, bootstrap, join, rejoin and procedures do that",
                 ),
             };
             self.require(is_right, &[operation.into()], message)?;
+            self.starts_all(operation, steps)?;
         }
         Ok(())
     }
 
     /// Checks that an operation has the values which `start` and `config` use.
-    fn start(&self, operation: &str, known: &Names<'_>) -> Result<(), YamlError> {
-        let config = self
-            .file
-            .config
-            .iter()
-            .map(|(name, text)| (vec!["config".into(), name.as_str().into()], text));
-        for (field, text) in config.chain([(vec!["start".into()], &self.file.start)]) {
+    fn start(&self, operation: &str, step: &Step, known: &Names<'_>) -> Result<(), YamlError> {
+        for (field, text) in self.file.start_texts(step) {
             let place = format!("in {operation}, unless a step sets it");
             self.template_in(&place, &field, text, known)?;
         }
@@ -405,6 +388,7 @@ impl<'a> Validation<'a> {
             "has fields that only a command has; move them to a step with run",
         )?;
         self.at(&field, step.at)?;
+        self.process_name(&field, step.process.as_ref())?;
         self.template(
             &below(&field, "run"),
             step.run.as_deref().unwrap_or_default(),
@@ -419,7 +403,7 @@ impl<'a> Validation<'a> {
             self.time(&below(&field, "timeout"), text)?;
         }
         if step.start {
-            self.start(operation, known)?;
+            self.start(operation, step, known)?;
         }
         let taken = self.in_steps(self.fixed());
         for (name, text) in &step.set {
@@ -479,6 +463,7 @@ impl<'a> Validation<'a> {
             "write node or leader",
         )?;
         self.at(field, reader.at)?;
+        self.process_name(field, reader.process.as_ref())?;
         if let Some(pattern) = &reader.no_answer {
             self.pattern(&below(field, "no-answer"), pattern, &Names::new())?;
         }
@@ -506,9 +491,9 @@ impl<'a> Validation<'a> {
 
     pub fn files(
         &self,
-        text_of: impl Fn(&str) -> Result<String, String>,
-    ) -> Result<BTreeMap<String, String>, YamlError> {
-        let (mut files, mut bytes) = (BTreeMap::new(), 0);
+        add: &dyn Fn(&mut Files, &str) -> Result<usize, String>,
+    ) -> Result<Files, YamlError> {
+        let mut files = Files::default();
         for (index, name) in self.file.files.iter().enumerate() {
             let field = ["files".into(), index.into()];
             self.require(
@@ -516,14 +501,8 @@ impl<'a> Validation<'a> {
                 &field,
                 "leaves the system's folder; move the file into it",
             )?;
-            let text = text_of(name).map_err(|why| self.document.error(&field, why))?;
-            bytes += text.len() as u64;
-            self.require(
-                bytes <= LIMIT_BYTES,
-                &field,
-                "the files have more than 1 MiB together; install large ones with --with-file",
-            )?;
-            files.insert(name.clone(), text);
+            let count = add(&mut files, name).map_err(|why| self.document.error(&field, why))?;
+            self.require(count > 0, &field, "has no files; leave it out")?;
         }
         Ok(files)
     }

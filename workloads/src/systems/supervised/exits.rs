@@ -97,12 +97,12 @@ impl Supervised {
         &self,
         node: &Node,
     ) -> Result<Vec<CoreDump>, CapabilityError> {
-        // The supervisor starts the program in `/`; a relative `core_pattern` puts dumps there.
+        // The supervisor starts the program in `/`, and one that is not root's goes to `run`; a relative `core_pattern` puts dumps there.
         let found = script(
             node,
             "look for core dumps",
             format!(
-                "find / {} /var/crash /var/lib/systemd/coredump -xdev -maxdepth 1 -type f {FIND_NAMES} -printf '%T@ %p\\n' 2>/dev/null || true",
+                "find / {0} {0}/run /var/crash /var/lib/systemd/coredump -xdev -maxdepth 1 -type f {FIND_NAMES} -printf '%T@ %p\\n' 2>/dev/null || true",
                 self.base
             ),
             SCRIPT_TIMEOUT * 2,

@@ -120,7 +120,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "only",
         Type::Text("CHANGE"),
-        "Make one change in place of the load; it is join, remove, form, a procedure, or join:NODE for a token from that member",
+        "Make one change in place of the load; it is join, remove, form, a procedure, or join:NODE for a token from that member; with a data workload, form, restart or restart:NODE",
     ),
     OptionSpec::new(
         "change-timeout",

@@ -122,7 +122,7 @@ impl FromStr for SingleChange {
             (_, Some((JOIN, issuer))) => (SingleKind::Join, Some(issuer.to_owned())),
             _ => {
                 let procedure = procedures::named(text).ok_or_else(|| format!(
-                    "unknown change {text:?}; write join, remove, form, a procedure such as recover, or join:n2 for a token from n2"
+                    "unknown change {text:?}; write join, remove, form, a procedure such as recover, or join:n2 for a token from n2; restart needs a --workload with data"
                 ))?;
                 let released = Procedure::from_word(text).map(SingleKind::Procedure);
                 (released.unwrap_or(SingleKind::Added(procedure.name)), None)

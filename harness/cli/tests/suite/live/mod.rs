@@ -16,6 +16,7 @@ mod lxd;
 mod machines;
 mod matrix;
 mod microcluster;
+mod named_processes;
 mod nodes;
 mod own_build;
 mod package;

@@ -14,7 +14,8 @@ use crate::systems::from_file::{
 
 const MAX_STEPS: usize = 10_000;
 /// Limit on values, patterns, sources, files and the like, each.
-const MAX_ITEMS: usize = 1_000;
+pub(super) const MAX_ITEMS: usize = 1_000;
+const MAX_PROCESSES: usize = 16;
 /// The most text in all commands, patterns and values, after values are inserted.
 const MAX_TEXT_BYTES: usize = 16 << 20;
 
@@ -55,6 +56,20 @@ pub fn check_counts(document: &Document, file: &SystemFile) -> Result<(), YamlEr
         let message = format!("the file has more than {limit} {what}; use fewer");
         Err(document.error(&[field.into()], message))
     };
+    add(
+        "processes",
+        "processes",
+        file.processes.len(),
+        MAX_PROCESSES,
+    )?;
+    for process in &file.processes {
+        add(
+            "processes",
+            "paths",
+            process.config_once.len() + process.logs.len(),
+            MAX_ITEMS,
+        )?;
+    }
     for (field, what, count) in [
         ("options", "values", file.options.len()),
         ("lists", "values", file.lists.len()),
@@ -63,6 +78,7 @@ pub fn check_counts(document: &Document, file: &SystemFile) -> Result<(), YamlEr
         ("packages", "packages", file.packages.len()),
         ("files", "paths", file.files.len()),
         ("config", "paths", file.config.len()),
+        ("config-once", "paths", file.config_once.len()),
         ("data", "paths", file.data.len()),
         ("logs", "paths", file.logs.len()),
     ] {
@@ -98,10 +114,10 @@ impl TextSizes<'_> {
     }
 
     fn add_start(&mut self, file: &SystemFile) -> Result<(), YamlError> {
-        for (name, text) in &file.config {
-            self.add(&["config".into(), name.as_str().into()], text)?;
-        }
-        self.add(&["start".into()], &file.start).map(drop)
+        let texts = file.start_texts(&Step::default());
+        texts
+            .iter()
+            .try_for_each(|(field, text)| self.add(field, text).map(drop))
     }
 }
 
@@ -146,7 +162,7 @@ pub fn check_text(
         .chain(readers)
         .chain(file.list.iter().map(|reader| ("list", &reader.run)))
         .chain(file.client.iter().map(|client| ("client", &client.run)))
-        .chain(file.logs.iter().map(|path| ("logs", path)));
+        .chain(file.all_logs().map(|path| ("logs", path)));
     for (field, text) in others {
         sizes.add(&[field.into()], text)?;
     }

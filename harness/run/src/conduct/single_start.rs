@@ -1,0 +1,258 @@
+//! `--only form` and `--only restart` with a data workload: all nodes are members, and one start takes the place of the load.
+//!
+//! ```text
+//! form:              arm ──► form    ──► heal ──► form again ──► recover ──► data ──► final reads
+//! restart:  data ──► arm ──► restart ──► heal ─────────────────► recover ───────────► final reads
+//! ```
+//!
+//! The checkers are those of an ordinary run, so lost data, a second cluster and a process that no longer starts are invalid.
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use harness_checkers::stats;
+use harness_core::{
+    generator::{Combine as _, OpSpec},
+    meta::Meta,
+};
+use harness_lab::{Node, patience::scaled, remedy::chain};
+use harness_workloads::{
+    client::{Client, Completion, Invocation, PerNode},
+    systems::{System, SystemError},
+    workload::{
+        Load,
+        membership::{CHANGE_TIMEOUT, FORM, RETRY_FORM},
+    },
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use super::{ActiveRun, ConductError, InterpreterCall};
+use crate::{
+    clock::RunClock,
+    collect::{ChangeSpan, SIGKILL},
+    recorder::Recorder,
+};
+
+const DATA_TIME: Duration = Duration::from_secs(2);
+/// How long a cluster that is formed may take to show that.
+const FORMED_LIMIT: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum SingleStart {
+    Form,
+    /// Of the node at this position.
+    Restart(usize),
+}
+
+impl SingleStart {
+    /// The key in a run's `workload_options`.
+    pub const STORED_AS: &str = "single_start";
+    /// The operation of a restart in the history. A program's own procedure may be called `restart`.
+    pub const RESTART: &str = "restart-node";
+
+    pub fn parse(text: &str, nodes: &[String]) -> Result<Self, String> {
+        match (text, text.strip_prefix("restart:")) {
+            (FORM, _) => Ok(Self::Form),
+            ("restart", _) => Ok(Self::Restart(nodes.len().saturating_sub(1))),
+            (_, Some(name)) => {
+                let found = nodes
+                    .iter()
+                    .position(|node| node == name)
+                    .map(Self::Restart);
+                found.ok_or_else(|| {
+                    format!("there is no node {name:?}; there are {}", nodes.join(", "))
+                })
+            }
+            _ => Err(format!(
+                "{text:?} does not go with a data workload; write form, restart or restart:NODE, or use --workload membership"
+            )),
+        }
+    }
+
+    pub fn of(meta: &Meta) -> Option<Self> {
+        Self::deserialize(&meta.workload_options[Self::STORED_AS]).ok()
+    }
+
+    pub fn f(self) -> &'static str {
+        match self {
+            Self::Form => FORM,
+            Self::Restart(_) => Self::RESTART,
+        }
+    }
+}
+
+#[derive(Clone)]
+struct StartClient {
+    system: Arc<dyn System>,
+    nodes: Vec<Node>,
+    node: Node,
+    clock: RunClock,
+    stop: Arc<OnceLock<ChangeSpan>>,
+}
+
+impl StartClient {
+    async fn wait_until_ready(&self) -> Result<(), SystemError> {
+        match self.system.save_restore() {
+            Some(cluster) => cluster.ready(&self.nodes).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn is_formed(&self) -> bool {
+        for (process, own) in self.system.capabilities().of_each_process() {
+            for (at, node) in self.nodes.iter().enumerate() {
+                if let Some(start) = &own.start
+                    && process.iter().all(|process| process.runs_on(at))
+                    && !start.is_running(node).await.unwrap_or(false)
+                {
+                    return false;
+                }
+            }
+        }
+        matches!(
+            timeout(scaled(FORMED_LIMIT), self.wait_until_ready()).await,
+            Ok(Ok(()))
+        )
+    }
+
+    async fn restart(&self) -> Result<Completion, SystemError> {
+        let (capabilities, node) = (self.system.capabilities(), &self.node);
+        let (Some(stop), Some(start)) = (capabilities.stop, capabilities.start) else {
+            return Ok(Completion::info(
+                "not-offered",
+                "the system cannot be stopped and started",
+            ));
+        };
+        let (earlier, start_ns) = (self.system.exits(node).await?.len(), self.clock.now_ns());
+        let stopped = stop.stop(node, None).await;
+        let _ = self.stop.set(ChangeSpan {
+            node: node.name.to_string(),
+            start_ns,
+            end_ns: self.clock.now_ns(),
+            stops: true,
+        });
+        stopped?;
+        let exits = self.system.exits(node).await?;
+        if exits
+            .iter()
+            .skip(earlier)
+            .any(|exit| exit.signal == Some(SIGKILL))
+        {
+            return Ok(Completion::info(
+                "killed",
+                "a fault ended it while it stopped, and holds it down",
+            ));
+        }
+        start.start(node).await?;
+        self.wait_until_ready()
+            .await
+            .map(|()| Completion::Ok(Value::Null))
+    }
+}
+
+#[async_trait]
+impl Client for StartClient {
+    async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
+        let ended = match invocation.f {
+            SingleStart::RESTART => self.restart().await,
+            RETRY_FORM if self.is_formed().await => Ok(Completion::Ok(Value::Null)),
+            _ => self
+                .system
+                .form(&self.nodes)
+                .await
+                .map(|()| Completion::Ok(Value::Null)),
+        };
+        ended.unwrap_or_else(|error| Completion::info("not-formed", chain(&error)))
+    }
+}
+
+impl ActiveRun<'_> {
+    pub(super) fn single_start(&self) -> Option<SingleStart> {
+        SingleStart::of(&self.meta)
+    }
+
+    pub(super) fn start_call(&mut self, f: &'static str, recorder: &Recorder) -> InterpreterCall {
+        let may_fail = [FORM, RETRY_FORM, SingleStart::RESTART];
+        if !self.setup.plan.faults.is_empty() {
+            self.record_fact(stats::MAY_FAIL, json!(may_fail));
+        }
+        let at = match self.single_start() {
+            Some(SingleStart::Restart(at)) => at,
+            _ => 0,
+        };
+        let nodes = &self.setup.nodes;
+        let client = StartClient {
+            system: Arc::clone(&self.setup.system),
+            nodes: nodes.clone(),
+            node: nodes[at].clone(),
+            clock: recorder.clock(),
+            stop: Arc::clone(&self.own_stop),
+        };
+        let given = self
+            .meta
+            .settings
+            .get("change-timeout")
+            .and_then(|setting| setting.value.as_str());
+        InterpreterCall {
+            generator: OpSpec::new(f, ()).once().boxed(),
+            clients: Arc::new(PerNode::new(&nodes[at..=at], move |_, _| {
+                Box::new(client.clone())
+            })),
+            concurrency: 1,
+            deadlines: given
+                .and_then(harness_core::length::parse)
+                .unwrap_or(CHANGE_TIMEOUT)
+                .into(),
+            recorder: recorder.clone(),
+            cancel: self.cancel.clone(),
+        }
+    }
+
+    pub(super) async fn write_data(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
+        self.setup
+            .system
+            .prepare(&self.setup.nodes, &self.setup.workload)
+            .await?;
+        let load = Load {
+            time_limit: scaled(DATA_TIME),
+            ..self.load_parameters()
+        };
+        self.interpret(self.load_call(&load, recorder)).await
+    }
+
+    /// What follows the heal.
+    pub(super) async fn finish_start(
+        &mut self,
+        start: SingleStart,
+        recorder: &Recorder,
+    ) -> Result<(), ConductError> {
+        if start == SingleStart::Form {
+            let call = self.start_call(RETRY_FORM, recorder);
+            self.interpret(call).await?;
+        } else if let (SingleStart::Restart(at), Some(system)) =
+            (start, self.setup.system.capabilities().start)
+        {
+            // The heal has started only the process that the fault hit. `crashes` judges one that does not start.
+            let _ = system.start(&self.setup.nodes[at]).await;
+        }
+        self.recover(recorder).await?;
+        if start == SingleStart::Form {
+            match self.write_data(recorder).await {
+                // `availability` judges a cluster that did not form.
+                Err(ConductError::System(error)) => {
+                    tracing::warn!("{}", chain(&error));
+                    return Ok(());
+                }
+                written => written?,
+            }
+        }
+        self.final_reads(recorder).await
+    }
+}
