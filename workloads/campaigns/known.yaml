@@ -300,7 +300,7 @@ known:
     ids:
       3aaa3270: "microcluster crashes: process exited with code 1"
       64e939c2: "microcluster availability: not-recovered"
-    needs: { log: "re-establish cluster connection: .*no available dqlite leader" }
+    needs: { log: "re-establish cluster connection: (.*no available dqlite leader|Failed to begin transaction: context deadline)" }
   - title: A change of the certificate that fails on one member splits the cluster
     ids:
       1077d393: "microcluster procedures: the rotate-certificate of a member cannot be finished"
@@ -328,6 +328,10 @@ known:
       4effaa65: "microcluster logs: fatal panic: failed to connect to bind address … dial unix … connect: resource temporarily unavailable"
 
   # Systems from files
+  - title: A failover of Valkey loses what the old primary acknowledged, by design
+    link: https://valkey.io/topics/sentinel/
+    ids: { 18ca146c: "valkey set-full: lost", 031ab78d: "valkey counter: lost" }
+    needs: { log: '\+promoted-slave', any-node: true, fault: any, within: 2m }
   - title: An OVSDB joiner that dies after its snapshot never starts again
     ids: { 39b66341: "ovsdb crashes: process exited with code 1" }
     needs: { log: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }

@@ -15,6 +15,7 @@ processes:
     config-once:
       valkey.conf: |
         protected-mode no
+        log-timestamp-format iso8601
         dir {data}
         appendonly yes
         appendfsync {appendfsync}
@@ -28,6 +29,7 @@ processes:
     config-once:
       sentinel.conf: |
         protected-mode no
+        log-timestamp-format iso8601
         sentinel monitor harness {primary} 6379 {quorum}
         sentinel down-after-milliseconds harness {down-after-ms}
         sentinel failover-timeout harness {failover-ms}
@@ -69,7 +71,7 @@ settle: 25s
 # A primary that is cut off serves for as long as that lasts.
 service-bounds: {cut-off-leader: 24h}
 
-crashes: {bug-report: 'BUG REPORT START'}
+crashes: {assertion: '==> .* is not true|Guru Meditation'}
 crash-points: '^(sentinel(Failover|StartFailover|AbortFailover|Vote|FlushConfig|Reset|SendReplicaOf)|replication(Set|Unset|Cache|Resurrect|Create|Attach)|syncWithPrimary|readSyncBulkPayload|rewriteConfigOverwriteFile|(start|stop)AppendOnly|loadAppendOnlyFiles|persistAofManifest|aof(Open|Del)|background\w+DoneHandler|finishShutdown)'
 client:
   at: node

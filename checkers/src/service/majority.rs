@@ -206,7 +206,12 @@ impl<'a> Timeline<'a> {
                 .all(|what| !touched.contains(what))
         };
         let mut nodes = Vec::from_iter(self.nodes().filter(is_untouched));
-        for mut voters in self.voters(from_ns) {
+        let roles = self
+            .observed
+            .roles
+            .iter()
+            .map(|names| names.iter().map(String::as_str).collect());
+        for mut voters in self.voters(from_ns).into_iter().chain(roles) {
             let may_vote = self
                 .nodes()
                 .filter(|node| voters.contains(node) || touched.contains(&Touched::Changing(node)));

@@ -119,6 +119,12 @@ fn simulate(seed: u64, bug: Option<usize>) -> SimulatedRun {
         }
     }
     run.meta.workload_options = json!({ observed::OPTION: {"leaders": leaders} });
+    // Only the loss of a role's majority excuses.
+    if symptom == 0 && matches!(excuse, None | Some(2)) && !seed.is_multiple_of(2) {
+        run.faults.truncate(1);
+        let role = [if excuse.is_some() { "n1" } else { "n3" }, "n2"];
+        run.meta.workload_options[observed::OPTION]["roles"] = json!([role]);
+    }
     if (symptom, excuse) == (1, Some(0)) {
         let transfers = leaders[1..]
             .iter()

@@ -36,6 +36,9 @@ pub struct Observed {
     /// Each change of the leader that most nodes name during the load; `None` if they name none.
     pub leaders: Vec<(u64, Option<String>)>,
     pub voters: Vec<(u64, Vec<String>)>,
+    /// For each named process that only some nodes run, those nodes. Service may need a majority of each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<Vec<String>>,
     /// Nodes whose daemon had exited by itself.
     pub restarts: Vec<(u64, String)>,
     /// By node, [with the process](with_process).

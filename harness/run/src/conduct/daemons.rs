@@ -69,6 +69,15 @@ impl ActiveRun<'_> {
         if self.meta.simulated || self.setup.point.is_some() {
             return;
         }
+        for process in self.setup.system.capabilities().processes() {
+            let nodes = &self.setup.nodes;
+            let hosts = (0..nodes.len()).filter(|at| process.runs_on(*at));
+            let names = Vec::from_iter(hosts.map(|at| nodes[at].name.to_string()));
+            self.observed
+                .locked()
+                .roles
+                .extend((names.len() < nodes.len()).then_some(names));
+        }
         let (stop, mut tasks) = (Cancel::new(), JoinSet::new());
         let restarts = self.meta.settings.get("restarts");
         for node in &self.setup.nodes {

@@ -415,7 +415,10 @@ impl FileSystem {
     }
 
     async fn try_rejoin(&self, members: &[Node]) -> Tried {
-        let node = self.host_for(None, &members[members.len() - 1]);
+        let node = self
+            .hosts(None, members)
+            .pop()
+            .ok_or("no member runs the server")?;
         self.rejoin(&node, scaled(FORM_TIMEOUT))
             .await
             .map_err(|error| cause(error).message)?;

@@ -60,6 +60,19 @@ impl FileSystem {
         .map(drop)
     }
 
+    async fn other_that_writes(&self, node: &Node, until: Instant) -> Option<Node> {
+        let mut others = self.hosts(None, &self.nodes);
+        others.retain(|other| other.name != node.name);
+        for other in others.iter().cycle() {
+            match self.write(other, scaled(POLL_TIMEOUT)).await {
+                Ok(()) => return Some(other.clone()),
+                Err(_) if Instant::now() >= until => break,
+                Err(_) => sleep(POLL_INTERVAL).await,
+            }
+        }
+        None
+    }
+
     fn entry_of<'a>(&self, entries: &'a [Entry], node: &Node) -> Option<&'a Entry> {
         entries.iter().find(|entry| {
             self.node_of(&entry.member)
@@ -234,20 +247,11 @@ impl FixedMembers for FileSystem {
         Wipe::wipe(self, node)
             .await
             .map_err(|error| not_begun(chain(&error)))?;
-        // Without steps, it starts as it did when the cluster was formed.
-        let mut via = self
-            .nodes
-            .first()
-            .filter(|_| self.file.rejoin.is_none())
-            .cloned();
-        for other in self.hosts(None, &self.nodes) {
-            if via.is_none()
-                && other.name != node.name
-                && self.write(&other, scaled(POLL_TIMEOUT)).await.is_ok()
-            {
-                via = Some(other);
-            }
-        }
+        let via = match self.file.rejoin {
+            // It starts as it did when the cluster was formed.
+            None => self.nodes.first().cloned(),
+            Some(_) => self.other_that_writes(node, until).await,
+        };
         let via = via.ok_or_else(|| not_begun("no other member accepts a write".to_owned()))?;
         let mut operation = Operation::new(self, "rejoin", (node, &via), &self.nodes, until);
         operation.recall_start().await?;

@@ -76,6 +76,7 @@ fn a_fault_on_one_process_neither_hits_nor_excuses_another() {
     );
     assert!(printed.contains("faults 4 of 4 observed"), "{printed}");
     let page = fs::read_to_string(folder.path().join("runs/latest/report.html")).unwrap();
+    assert!(page.contains("The proxy on n3 is killed at the entry of time.Now"));
     assert!(page.contains("(proxy) ended by SIGKILL; caused by the harness"));
 }
 

@@ -458,7 +458,8 @@ impl<'a> Evidence<'a> {
         let planned = self.record(row).and_then(|fault| fault.planned);
         let mut plan = self.input.plan.faults.iter();
         let is_leader = plan.any(|fault| Some(fault.id) == planned && fault.target == "leader");
-        let text = fault_words(row, is_leader, self.function(row));
+        let process = self.record(row).and_then(|fault| fault.facts().process);
+        let text = fault_words(row, is_leader, self.function(row), process);
         let mut draft = Draft::new(Some(at_ns), text, &row.anchor, format!("fault {}", row.id));
         draft.step.action = Action::new(&row.kind, &row.nodes);
         draft
@@ -569,7 +570,12 @@ fn repair(member: Id, membership: &MembershipView) -> Option<Draft> {
 }
 
 /// `n4 is killed as it enters cluster.Join, and runs again at 11.00 s.`
-fn fault_words(row: &FaultRow, is_leader: bool, function: Option<String>) -> String {
+fn fault_words(
+    row: &FaultRow,
+    is_leader: bool,
+    function: Option<String>,
+    process: Option<String>,
+) -> String {
     let healed = row.healed_ns.map(number::instant);
     let participle = match row.kind.as_str() {
         "kill" => "killed",
@@ -585,8 +591,11 @@ fn fault_words(row: &FaultRow, is_leader: bool, function: Option<String>) -> Str
     if is_leader {
         nodes += ", the leader,";
     }
-    let (is, runs) = match row.nodes.len() {
-        1 => ("is", "runs"),
+    if let Some(name) = &process {
+        nodes = format!("The {} on {nodes}", text::clip(name, text::VALUE_CHARS));
+    }
+    let (is, runs) = match (row.nodes.len(), process) {
+        (1, _) | (_, Some(_)) => ("is", "runs"),
         _ => ("are", "run"),
     };
     let place = function.map_or_else(String::new, |name| format!(" at the entry of {name}"));
