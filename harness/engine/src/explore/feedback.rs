@@ -289,11 +289,15 @@ fn file_classes(coverage: &Coverage) -> BTreeSet<String> {
 /// The first stretch of whole words that is long enough to wait for.
 fn phrase(line: &str) -> Option<&str> {
     let stretches = line.split(|it: char| !it.is_ascii_alphanumeric() && it != ' ');
-    let stretches = stretches.flat_map(|it| it.split(|it: char| it.is_ascii_digit()));
-    // A single letter is what a name such as n4 leaves.
-    let whole = stretches.map(|it| match it.rsplit_once(' ') {
-        Some((words, rest)) if rest.len() < 2 => words.trim(),
-        _ => it.trim(),
+    let is_digit = |it: char| it.is_ascii_digit();
+    // A word with a digit is a name or an id, whose letters may differ in the next run too.
+    let whole = stretches.flat_map(|stretch| {
+        let last = stretch.matches(is_digit).count();
+        stretch.split(is_digit).enumerate().map(move |(at, part)| {
+            part.trim_start_matches(|it| at > 0 && it != ' ')
+                .trim_end_matches(|it| at < last && it != ' ')
+                .trim()
+        })
     });
     whole
         .into_iter()
@@ -377,6 +381,7 @@ mod tests {
             )
         };
         assert_eq!(phrase(&line(1)), Some("Failed to reach"));
+        assert_eq!(phrase("3fe was removed by dae41"), Some("was removed by"));
         assert_eq!(phrase("a.*(b|c) $HOME, 12"), None);
     }
 }
