@@ -332,6 +332,9 @@ known:
     link: https://valkey.io/topics/sentinel/
     ids: { 18ca146c: "valkey set-full: lost", 031ab78d: "valkey counter: lost" }
     needs: { log: '\+promoted-slave', any-node: true, fault: any, within: 2m }
+  - title: A RabbitMQ node does not start after a crash and a power cut
+    ids: { 59eabf18: "rabbitmq crashes: process exited with code 1" }
+    needs: { log: not_a_dets_file, fault: [power-cut, lose-writes], within: 10m }
   - title: An OVSDB joiner that dies after its snapshot never starts again
     ids: { 39b66341: "ovsdb crashes: process exited with code 1" }
     needs: { log: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }

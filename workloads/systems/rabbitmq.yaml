@@ -4,6 +4,7 @@ description: RabbitMQ with a quorum queue that has a replica on each member
 packages: [rabbitmq-server, python3-pika]
 suites: [forky]
 program: /usr/lib/rabbitmq/bin/rabbitmq-server
+user: rabbitmq
 ports: [25672, 5672, 4369]
 files: [client.py, node.sh]
 options:
@@ -30,7 +31,7 @@ write: python3 -I {files}/client.py write
 form:
   - set: {discovery: "{founders}"}
   - start: true
-  - &booted {run: "{files}/node.sh {address} eval 'rabbit:is_running()'", until: 'true', harmless: true}
+  - &booted {run: "{files}/node.sh {address} eval 'rabbit:is_running()'", until: 'true', harmless: true, timeout: 2m}
   - run: python3 -I {files}/client.py declare
 join:
   - set: {discovery: ""}
@@ -64,6 +65,8 @@ sources:
     pattern: '@(?<address>[\d.]+)'
 leader: "{files}/node.sh {address} leader %2F_harness"
 settle: 10s
+# A node takes seconds to boot, and meanwhile waits for each member that is cut off.
+service-bounds: {no-write: 45s}
 
 client: {run: "python3 -I {files}/client.py", workloads: [queue], at: node}
 # A message whose acknowledgement is lost is delivered again.

@@ -6,8 +6,9 @@ shift 2
 run=${0%/*/*}/run
 cookie=$(cat "$run/cookie")
 export RABBITMQ_NODENAME="rabbit@$address" RABBITMQ_USE_LONGNAME=true HOME="$run" LC_ALL=C.UTF-8
-# Few threads and no busy waiting, because the nodes share their processors. A silent peer is down after 8 s, not 60 s.
-flags="-setcookie $cookie +S 1:1 +SDio 4 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false -kernel net_ticktime 8"
+# Few threads and no busy waiting, because the nodes share their processors.
+# A silent peer is down after 8 s, not 60 s, and a try to connect ends after 2 s, not 7 s.
+flags="-setcookie $cookie +S 1:1 +SDio 4 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false -kernel net_ticktime 8 -kernel net_setuptime 2"
 
 # Unlike rabbitmqctl, erl_call starts no virtual machine.
 evaluate() {

@@ -233,9 +233,11 @@ fn describe(member: &Member) -> String {
     Vec::from_iter(parts.into_iter().flatten()).join(" ")
 }
 
-/// Operations of a workload, and how a correct client answers them on a new cluster: `ok` with a value, or `fail`
-/// with the kind of error that a checker depends on.
-fn examples(workload: &str) -> Vec<(&'static str, Value, Result<Value, Option<&'static str>>)> {
+/// `ok` with a value, or `fail` with the kind of error that a checker depends on.
+type Answer = Result<Value, Option<&'static str>>;
+
+/// Operations of a workload, and how a correct client answers them on a new cluster.
+fn examples(workload: &str) -> Vec<(&'static str, Value, Answer)> {
     let echoed = |f, value: Value| (f, value.clone(), Ok(value));
     let returns = |f, value: Value| (f, Value::Null, Ok(value));
     let empty = || ("dequeue", Value::Null, Err(Some(EMPTY)));

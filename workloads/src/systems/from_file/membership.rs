@@ -19,7 +19,7 @@ use super::{
     definition::ID,
     format::{At, Step},
     reader::Entry,
-    steps::{Operation, left},
+    steps::{Operation, left, own_limit},
 };
 use crate::{client::op_error, systems::SystemError};
 
@@ -130,7 +130,8 @@ impl FileSystem {
             (None, steps) => ("form", steps.as_deref().unwrap_or(&only_start), nodes.len()),
         };
         let ((founders, others), began) = (nodes.split_at(founders), Instant::now());
-        let until = began + scaled(FORM_TIMEOUT);
+        let longest = steps.iter().filter_map(own_limit).max();
+        let until = began + scaled(FORM_TIMEOUT) + longest.unwrap_or_default();
         let mut operations = Vec::from_iter(
             founders
                 .iter()

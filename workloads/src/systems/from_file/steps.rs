@@ -24,6 +24,10 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Nothing is repeated with less time left, so that an operation ends with an answer rather than a timeout.
 const ATTEMPT_MIN: Duration = Duration::from_secs(2);
 
+pub(super) fn own_limit(step: &Step) -> Option<Duration> {
+    positive_time("", step.timeout.as_deref()?).ok()
+}
+
 pub(super) fn left(until: Instant) -> Duration {
     until.saturating_duration_since(Instant::now())
 }
@@ -205,11 +209,8 @@ impl<'a> Operation<'a> {
         step: &Step,
         command: &str,
     ) -> Result<Answer, ChangeError> {
-        let own_limit = step
-            .timeout
-            .as_deref()
-            .and_then(|text| positive_time("", text).ok());
-        let until = own_limit.map_or(self.until, |limit| self.until.min(Instant::now() + limit));
+        let until =
+            own_limit(step).map_or(self.until, |limit| self.until.min(Instant::now() + limit));
         loop {
             let Some(place) = self.place(step.at).await else {
                 let message = format!("{field}: {} names no leader", self.via.name);

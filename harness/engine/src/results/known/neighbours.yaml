@@ -131,3 +131,9 @@
     faults: [[partition, 6, 9, null]]
     logs: [[n4, 50, "join cluster: server ID already in use"]]
   new: [[timeout, null], [already in use, unknown]]
+- run: |
+    version: valkey 8.1.1
+    witnesses: [[set-full, lost, 7, 30, {}, []]]
+    faults: [[lose-writes, 6, 12, null]]
+    logs: [[n2, 9, "+promoted-slave slave 10.0.0.3:6379"]]
+  new: [[+promoted-slave, +sdown], ["faults:", "#"]]
