@@ -12,6 +12,7 @@ use std::{io::Write, process::ExitCode};
 
 use harness_core::text::needs_escape;
 use harness_engine::{elevate, observer, pool, source};
+use harness_run::unformed;
 
 use crate::args::{Cli, Command};
 
@@ -55,9 +56,10 @@ pub fn main(registry: &Registry) -> ExitCode {
     }
     let is_bisecting = cli.is_bisecting();
     let ended = commands::dispatch(cli);
-    let is_untestable = ended
-        .as_ref()
-        .map_or_else(source::is_failed_build, |exit| *exit == Exit::Unknown);
+    let is_untestable = ended.as_ref().map_or_else(
+        |failure| source::is_failed_build(failure) || unformed::is_cause_of(&failure.message),
+        |exit| *exit == Exit::Unknown,
+    );
     observer::clear();
     let exit = ended.unwrap_or_else(|failure| report_failure(&failure));
     // A closed pipe is not an error.

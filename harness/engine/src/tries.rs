@@ -18,6 +18,7 @@ use harness_run::{
         outcome::{self, Reproduction, TryOutcome},
     },
     store::RunFolder,
+    unformed,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -92,6 +93,7 @@ pub struct ScenarioTries {
     /// What is tested, as the matrix names it.
     pub column: String,
     simulated: bool,
+    looks_for_unformed: bool,
     first_seed: Seed,
     request: RunRequest,
 }
@@ -128,6 +130,7 @@ impl ScenarioTries {
             name: named.name(),
             column: prepared.column(),
             simulated: prepared.config.system.simulated,
+            looks_for_unformed: named.scenario.looks_for_unformed(),
             first_seed: prepared.seed,
             request,
         })
@@ -140,6 +143,15 @@ impl ScenarioTries {
             (self.column, self.request) = (PreparedRun::new(&request)?.column(), request);
         }
         Ok(base)
+    }
+
+    /// The outcome of a try that ended with this error, and has no verdict.
+    fn unjudged(&self, error: String) -> TryOutcome {
+        let mut end = TryOutcome::unknown(error);
+        if self.looks_for_unformed && unformed::is_cause_of(&end.why) {
+            end.outcome = Reproduction::Reproduced;
+        }
+        end
     }
 
     fn seed(&self, round: u64) -> Seed {
@@ -194,7 +206,7 @@ pub fn run_all(
             {
                 return pool.stop();
             }
-            (None, _) => TryOutcome::unknown(child.error.clone()),
+            (None, _) => scenario.unjudged(child.error.clone()),
         };
         let one = EndedTry {
             column: scenario.column.clone(),
@@ -216,6 +228,9 @@ pub fn run_all(
     if let Some(failed) = exited(Exit::Usage).or(exited(Exit::HarnessFailure))
         && !interrupted
         && ends.iter().all(|child| child.folder.is_none())
+        && ended
+            .iter()
+            .all(|one| one.end.outcome == Reproduction::Unknown)
     {
         return Err(Failure {
             exit: failed.exit,

@@ -25,6 +25,7 @@ pub mod scenario;
 pub mod shrink;
 pub mod signals;
 pub mod store;
+pub mod unformed;
 pub mod utc;
 
 use harness_interpreter::worker;

@@ -103,6 +103,11 @@ impl<'a> Recorder<'a> {
         self.require_healed(end)
     }
 
+    /// The errors so far may be the product's, so they do not count against the machine.
+    pub(crate) fn forget_errors(&mut self) {
+        self.errors_in_a_row = 0;
+    }
+
     fn is_covered(&self, run: &CampaignRun) -> bool {
         let has_examples = |signature: &Signature| {
             let is_known = |run: &CampaignRun| self.campaign.known.find(run, signature).is_some();

@@ -9,7 +9,7 @@ use harness_report::{
     campaign::comparison::{Answer, Comparison},
     signature::Signature,
 };
-use harness_run::shrink::search::Recurrence;
+use harness_run::{shrink::search::Recurrence, unformed};
 use serde::{Deserialize, Serialize};
 
 use super::{finding::Finding, trial::Trial};
@@ -68,6 +68,13 @@ impl Finding {
             .is_some_and(|found| found.answer == Answer::Introduced)
     }
 
+    /// Whether it is a cluster that has not formed in any try with the change, and has not failed to on the base.
+    pub fn never_forms(&self) -> bool {
+        let is_clear =
+            |found: Comparison| found.base.seen == 0 && found.change.seen == found.change.tries;
+        self.signature.id == unformed::ID && self.comparison().is_some_and(is_clear)
+    }
+
     /// Cases that another shard has tried are always taken.
     pub fn add_cases(&mut self, cases: Vec<Case>) {
         for case in cases {
@@ -92,6 +99,7 @@ impl Finding {
         trial: &Trial,
         turn: usize,
         judged: Option<&JudgedTry>,
+        unformed: Option<&Signature>,
     ) -> Option<Recurrence> {
         let outcome = match judged {
             Some(run)
@@ -103,6 +111,9 @@ impl Finding {
                 Recurrence::Reproduced
             }
             Some(run) => run.recurrence(&self.signature),
+            None if unformed.is_some_and(|signature| self.covers(signature)) => {
+                Recurrence::Reproduced
+            }
             None => Recurrence::Undecided,
         };
         self.cases

@@ -13,6 +13,7 @@ use harness_run::{
     scenario::file::{Condition, ScenarioFile},
     shrink::{candidate::Proposal, search::Recurrence},
     store::RunFolder,
+    unformed,
 };
 
 use rand::Rng;
@@ -146,6 +147,16 @@ impl Explorer<'_> {
         let campaign = &self.recorder.campaign;
         let omitted = campaign.plan.exploration.as_ref().map(|it| &it.omitted);
         campaign.runs.len() + omitted.map_or(0, |it| it.counts.planned)
+    }
+
+    fn has_no_verdict(&self) -> bool {
+        let runs = &self.recorder.campaign.runs;
+        runs.len() == self.ended() && runs.values().all(|run| run.verdict.is_none())
+    }
+
+    /// Whether searching is pointless, because the change seems to form no cluster. Only the comparison goes on.
+    fn is_blocked(&self) -> bool {
+        self.state.findings.iter().any(Finding::never_forms) && self.has_no_verdict()
     }
 
     /// The input of a run. The run keeps its own copy.
@@ -286,7 +297,8 @@ impl Explorer<'_> {
     }
 
     fn next_trial(&mut self, running: &[&Work]) -> Option<(Work, Trial)> {
-        if self.number > self.exploration.max_episodes.unwrap_or(MAX_EPISODES) {
+        if self.number > self.exploration.max_episodes.unwrap_or(MAX_EPISODES) || self.is_blocked()
+        {
             return None;
         }
         let running = Vec::from_iter(running.iter().filter_map(|work| match work {
@@ -387,11 +399,20 @@ impl Explorer<'_> {
         let number = run.number;
         let added = self.recorder.add(run, &format!("[{number}]"), !is_new, end);
         let campaign = &self.recorder.campaign;
-        let found = Some(effective)
+        let unformed = self
+            .exploration
+            .base
+            .as_ref()
+            .and_then(|_| unformed::signature(&end.error));
+        // If nothing has formed yet, the shortest episode will show it.
+        let shortest = self.survey.first().filter(|_| self.has_no_verdict());
+        let found = shortest
+            .cloned()
+            .or(Some(effective))
             .filter(|it| self.vocabulary.offers(it))
             .map_or(trial, Trial::Episode);
         for run in campaign.runs.get(&number).into_iter() {
-            for signature in &run.signatures {
+            for signature in run.signatures.iter().chain(&unformed) {
                 self.state.add_finding(Finding {
                     is_known: campaign.known.find(run, signature).is_some(),
                     signature: signature.clone(),
@@ -407,17 +428,25 @@ impl Explorer<'_> {
                 });
             }
         }
+        if self.is_blocked() {
+            self.recorder.forget_errors();
+        }
         added
     }
 
     fn record_turn(&mut self, trial: &Trial, turn: usize, end: &Finished) {
         self.state.tries_ms += length::ms(end.elapsed);
         let (judged, side) = (JudgedTry::read(end), Side::of_turn(turn).words());
+        let unformed = unformed::signature(&end.error);
         if let Err(why) = &judged {
+            // Without the try's folder, equal errors make one note.
+            let why = why.split("; logs are in").next().unwrap_or(why);
             self.note(&format!("a try on {side} has no verdict: {why}"));
         }
         for finding in &mut self.state.findings {
-            if let Some(outcome) = finding.record_turn(trial, turn, judged.as_ref().ok()) {
+            if let Some(outcome) =
+                finding.record_turn(trial, turn, judged.as_ref().ok(), unformed.as_ref())
+            {
                 observer::note(&format!(
                     "try      {} on {side}: {}",
                     finding.signature.id,

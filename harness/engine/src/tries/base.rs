@@ -2,10 +2,7 @@
 
 use harness_core::exit::Exit;
 use harness_report::campaign::comparison::{Answer, Base, Comparison};
-use harness_run::{
-    scenario::outcome::{Reproduction, TryOutcome},
-    shrink::search::Recurrence,
-};
+use harness_run::{scenario::outcome::Reproduction, shrink::search::Recurrence};
 
 use super::{EndedTry, ScenarioTries, TryOptions, outcome_of};
 use crate::{
@@ -106,7 +103,7 @@ impl Series for Turns<'_> {
         let end = child
             .folder
             .as_deref()
-            .map_or_else(|| TryOutcome::unknown(child.error), outcome_of);
+            .map_or_else(|| self.scenario.unjudged(child.error), outcome_of);
         self.tries.record(
             turn,
             match end.outcome {

@@ -26,11 +26,11 @@ impl CampaignSummary {
     pub fn headline(&self) -> String {
         let new = self.new_signatures() as u64;
         match (new, self.signatures.len() as u64 - new) {
-            _ if self.counts.judged() == 0 => "no run was judged".to_owned(),
+            _ if self.alarms() == 0 && self.counts.judged() == 0 => "no run was judged".to_owned(),
             _ if self.alarms() == 0 && self.mostly_unknown => {
                 "most runs are unknown or errors".to_owned()
             }
-            (0, 0) => "no failure found".to_owned(),
+            (0, 0) if self.alarms() == 0 => "no failure found".to_owned(),
             _ if self.base().is_some() => format!(
                 "{} introduced by this change, {} also on the base, {} undecided",
                 self.answered(Answer::Introduced),

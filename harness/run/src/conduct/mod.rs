@@ -134,7 +134,7 @@ pub struct RunSetup {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConductError {
-    #[error("the system could not be made ready")]
+    #[error("{}", crate::unformed::NOT_READY)]
     System(#[from] SystemError),
     /// The nemesis cannot execute its plan in this lab.
     #[error("the faults cannot be injected")]

@@ -175,6 +175,12 @@ impl Scenario {
         self.field("steps", |variant| &variant.steps, &self.file.steps)
     }
 
+    /// Whether its failure is that [no cluster forms](crate::unformed).
+    pub fn looks_for_unformed(&self) -> bool {
+        let mut conditions = self.reproduced().0.iter();
+        conditions.any(|condition| condition.signature.as_deref() == Some(crate::unformed::ID))
+    }
+
     fn reproduced(&self) -> (&Vec<Condition>, FieldPath) {
         self.field(
             "reproduced",

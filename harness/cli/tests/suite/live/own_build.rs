@@ -119,3 +119,36 @@ fn a_checkout_is_built_apart_and_must_be_what_the_nodes_run() {
     assert!(run("--down", 254).contains("build 3 by nobody"));
     run("--bisect", 125);
 }
+
+#[test]
+#[ignore = "needs --full"]
+fn a_change_with_which_no_cluster_forms_is_blamed_only_if_its_base_forms() {
+    let folder = Folder::new();
+    let sh = |script: &str, code| {
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).arg(harness().get_program());
+        let output = shell.current_dir(folder.path()).output().unwrap();
+        expect_code(&output, code);
+        stdout(&output)
+    };
+    let explore = r#"cd my*; "$0" explore --source . --base HEAD --budget 8m --jobs 3"#;
+    sh(CHECKOUT, 0);
+    sh("cd my*; sed -i '1a exit 2' daemon", 0);
+    let answer = sh(explore, 1);
+    assert!(
+        answer.contains("introduced  f0000000  the cluster does not form"),
+        "{answer}"
+    );
+    sh(
+        r#"cd my*; "$0" scenario run results/campaigns/latest/finding-f0000000.yaml --source ."#,
+        1,
+    );
+    sh(r#"cd my*; "$0" run --source . --bisect --down"#, 125);
+
+    sh(
+        "cd my*; git -c user.name=t -c user.email=t@t commit -am .; echo >>daemon",
+        0,
+    );
+    let answer = sh(explore, 255);
+    assert!(answer.contains("also on the base  f0000000"), "{answer}");
+}

@@ -1,0 +1,23 @@
+//! A cluster that does not form. Such a run has no verdict, because the lab may be the cause. Beside a base that forms in the
+//! same lab, it is a failure like any other, so it has a signature for comparisons and their scenarios.
+
+use harness_core::signature::Signature;
+
+/// The same for every system.
+pub const ID: &str = "f0000000";
+/// How the run's error begins.
+pub(crate) const NOT_READY: &str = "the system could not be made ready";
+
+/// Whether a run that ended with this error had no cluster to test.
+pub fn is_cause_of(error: &str) -> bool {
+    error.starts_with(NOT_READY)
+}
+
+pub fn signature(error: &str) -> Option<Signature> {
+    is_cause_of(error).then(|| Signature {
+        id: ID.to_owned(),
+        words: "the cluster does not form".to_owned(),
+        kind: "not-formed".to_owned(),
+        ..Signature::default()
+    })
+}
