@@ -93,12 +93,15 @@ pub fn minimal(sweep: &Sweep) -> String {
     }
     for result in distinct(sweep) {
         let outcome = PointSummary::of(result);
+        let own = match outcome.own.as_str() {
+            "" => String::new(),
+            own => format!("; own view: {own}"),
+        };
         out.push_str(&format!(
-            "# {}: {}, {}; own view: {}; repaired by {}\n{}\n",
+            "# {}: {}, {}{own}; repaired by {}\n{}\n",
             crate::text::function(&result.point.function),
             outcome.outcome,
             left(&outcome),
-            outcome.own,
             match repaired_by(sweep, &outcome) {
                 "" => "nothing (no fault)",
                 by => by,
