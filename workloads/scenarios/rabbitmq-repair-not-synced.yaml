@@ -1,4 +1,5 @@
 title: A RabbitMQ node does not start after a crash and a power cut
+link: https://github.com/rabbitmq/ra/blob/main/src/ra_log_meta.erl
 summary: A follower is killed under load and started again. Once it has repaired meta.dets, it loses its unsynced writes.
 symptoms: Each later start ends with BOOT FAILED and not_a_dets_file.
 root-cause: >-
