@@ -265,6 +265,33 @@ fn a_stopped_campaign_resumes_without_repeating_a_run() {
 }
 
 #[test]
+fn a_run_that_is_just_starting_ends_with_its_killed_campaign() {
+    let of_process = |pid: &str, file: &str| {
+        fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default()
+    };
+    let is_run = |pid: &str| of_process(pid, "cmdline").contains("--child-of-pool");
+    for _ in 0..5 {
+        let folder = Folder::with_campaign("matrix: {time-limit: 2m}");
+        let mut campaign = folder.in_folder("campaign c.yaml").spawn().unwrap();
+        let pid = campaign.id().to_string();
+        let run = loop {
+            assert!(campaign.try_wait().unwrap().is_none());
+            let children = of_process(&pid, &format!("task/{pid}/children"));
+            if let Some(run) = children.split_whitespace().find(|pid| is_run(pid)) {
+                break run.to_owned();
+            }
+        };
+        campaign.kill().unwrap();
+        campaign.wait().unwrap();
+        let has_ended = (0..3000).any(|_| {
+            std::thread::sleep(Duration::from_millis(20));
+            !is_run(&run)
+        });
+        assert!(has_ended, "process {run} outlives its campaign");
+    }
+}
+
+#[test]
 fn the_time_budget_ends_a_run_which_then_does_not_count() {
     let folder = Folder::with_campaign("budget: {time: 1s}\nseeds: 3\nmatrix: {time-limit: 5m}");
     let summary = folder.campaign("c.yaml --jobs 1", 2);

@@ -49,7 +49,6 @@ pub fn interruptible(
     on_signal: OnSignal,
     work: impl AsyncFnOnce(&Cancel) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
-    slots::end_with_pool();
     let (runtime, cancel) = (runtime()?, Cancel::new());
     let exit = runtime.block_on(async {
         let report = move |name, level| observer::note(on_signal(name, level));
@@ -68,9 +67,11 @@ pub fn with_lab(
     request: &LabRequest<'_>,
     work: impl AsyncFnOnce(&StateFolder, &Lab, &Cancel) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
+    // The lock outlives the runtime, whose threads may still be starting nodes after a signal.
+    let mut held = None;
     interruptible(request.on_signal, async |cancel| {
         let state = state()?;
-        let lock = lock(&state, request.command)?;
+        let lock = &*held.insert(lock(&state, request.command)?);
         let open = open_faults(&state);
         if let Some(fault) = open.iter().find(|fault| fault.blocks_a_run()) {
             return Err(Failure::usage(format!(
@@ -87,9 +88,9 @@ pub fn with_lab(
         let coming_up = async {
             let _turn = slots::turn_to_come_up(&spec, &state).await;
             let Some(larger) = larger_lab(&state, &spec, &options) else {
-                return bring_up(&state, &lock, &spec, &options).await;
+                return bring_up(&state, lock, &spec, &options).await;
             };
-            let whole = bring_up(&state, &lock, &larger, &options).await?;
+            let whole = bring_up(&state, lock, &larger, &options).await?;
             let part = whole.first_nodes(spec.node_names().len()).await;
             part.map_err(|error| failure(&error))
         };
@@ -98,12 +99,12 @@ pub fn with_lab(
             () = cancel.reached(CancelLevel::Stop) => return Ok(Exit::Interrupted),
         };
         if request.afterwards == Afterwards::Keep {
-            lab::keep(&state, &lock).map_err(|error| failure(&error))?;
+            lab::keep(&state, lock).map_err(|error| failure(&error))?;
         }
         let exit = work(&state, &up, cancel).await;
         up.close().await;
         if request.afterwards == Afterwards::Down {
-            down_after_run(&state, &lock, request.spec).await?;
+            down_after_run(&state, lock, request.spec).await?;
         }
         exit
     })

@@ -6,7 +6,10 @@
 use std::{
     fs::File,
     io::{self, Write as _},
-    os::unix::{fs::FileExt as _, process::CommandExt as _},
+    os::unix::{
+        fs::FileExt as _,
+        process::{CommandExt as _, parent_id},
+    },
     path::PathBuf,
     process::{self, Command, ExitStatus},
     sync::Mutex,
@@ -23,7 +26,7 @@ use harness_run::cancel::CancelLevel;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
-use super::slots::{Claim, SLOT_VARIABLE};
+use super::slots::{self, Claim, SLOT_VARIABLE};
 use crate::{
     failure::Failure,
     lab,
@@ -59,6 +62,7 @@ pub(super) enum Work {
 struct Task {
     work: Work,
     timeout_scale: u32,
+    pool_pid: u32,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -111,6 +115,7 @@ impl Child {
             let task = Task {
                 work,
                 timeout_scale: patience::scale(),
+                pool_pid: process::id(),
             };
             let [stdin, stdout, stderr] = [(); 3].map(|()| tempfile::tempfile());
             let (stdin, stdout, stderr) = (stdin?, stdout?, stderr?);
@@ -267,10 +272,17 @@ fn work(answer: &mut Answer) -> Result<Exit, Failure> {
         .map_err(|error| Failure::because("the pool's task cannot be read", &error))?;
     patience::set_scale(task.timeout_scale);
     match task.work {
-        Work::Run(request) => PreparedRun::new(&request)?.execute(1, &mut |mut end| {
-            answer.folder = end.report.map(|_| display_path(end.folder.folder()));
-            answer.error = end.problems.pop();
-        }),
+        Work::Run(request) => {
+            slots::end_with_pool();
+            // A pool that died before that request causes no signal.
+            if parent_id() != task.pool_pid {
+                return Ok(Exit::Interrupted);
+            }
+            PreparedRun::new(&request)?.execute(1, &mut |mut end| {
+                answer.folder = end.report.map(|_| display_path(end.folder.folder()));
+                answer.error = end.problems.pop();
+            })
+        }
         Work::RemoveLab { forget } => {
             let state = lab::state()?;
             let lock = lab::lock(&state, "lab down")?;
