@@ -12,7 +12,7 @@ use super::{
 use crate::words;
 
 /// How long an undisturbed node may take to bring its files in line.
-const WRITE_NS: u64 = 5_000_000_000;
+pub(super) const WRITE_NS: u64 = 5_000_000_000;
 /// The same for a configuration, if the disk is seen to work, or the run ends.
 const SHORT_WRITE_NS: u64 = 2_000_000_000;
 

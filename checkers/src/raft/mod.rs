@@ -15,6 +15,8 @@ mod logs;
 mod planted;
 mod record;
 mod situations;
+#[cfg(test)]
+mod tests;
 mod violation;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +25,7 @@ use harness_core::{
     facts::{UnknownCause, WitnessFacts},
     history::Operation,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, WITNESS_LIMIT},
-    view::{Source, View},
+    view::{Member, Source, View},
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -80,27 +82,33 @@ pub(crate) fn decode(input: &CheckInput<'_>) -> Result<(Vec<FolderState>, Vec<Vi
     Ok((states, answers))
 }
 
-/// Whether, at this time, a configuration made one of `nodes` a voter, and that node's log did not have it yet.
+/// Whether, at this time, `nodes` could elect a leader only with the vote of a node whose log lacks its own promotion.
+/// Such a node refuses to vote.
 pub(crate) fn has_unaware_voter(input: &CheckInput<'_>, nodes: &[&str], at_ns: u64) -> bool {
-    let states = decode(input).unwrap_or_default().0;
+    let all = decode(input).unwrap_or_default().0;
     let latest = |node: &&str| {
-        states
-            .iter()
+        all.iter()
             .rfind(|state| state.node == *node && state.end_ns <= at_ns && state.has_whole_log())
     };
-    let (states, epoch) = (
-        Vec::from_iter(nodes.iter().filter_map(latest)),
-        Epoch::new(input, &[], &[], &[]),
-    );
-    states.iter().any(|own| {
-        let votes = |state: &FolderState| {
-            epoch::voters(state.members()).any(|voter| epoch.node_of(voter) == Some(&own.node))
-        };
-        !votes(own)
-            && states.iter().any(|other| {
-                votes(other) && other.configuration_index() > own.configuration_index()
+    let states = Vec::from_iter(nodes.iter().filter_map(latest));
+    let epoch = Epoch::new(input, &[], &[], &[]);
+    let is_node = |member: &Member, state: &FolderState| epoch.node_of(member) == Some(&state.node);
+    let is_aware =
+        |state: &FolderState| epoch::voters(state.members()).any(|voter| is_node(voter, state));
+    let recency = |state: &FolderState| (state.last_term(), state.last_index());
+    let can_elect = |is_willing: &dyn Fn(&FolderState) -> bool| {
+        let mut candidates = states.iter().filter(|state| is_aware(state));
+        candidates.any(|candidate| {
+            epoch::is_majority(candidate.members(), &|voter| {
+                states.iter().any(|state| {
+                    is_node(voter, state)
+                        && recency(state) <= recency(candidate)
+                        && is_willing(state)
+                })
             })
-    })
+        })
+    };
+    can_elect(&|_| true) && !can_elect(&is_aware)
 }
 
 impl Checker for RaftRules {

@@ -39,6 +39,10 @@ pub struct FolderState {
     pub configurations: Vec<(u64, Vec<Member>)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub flaws: Vec<Flaw>,
+    /// Whether an open segment with entries is no longer the one that raft writes. `None` in runs of releases that did
+    /// not look.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_segment_left_open: Option<bool>,
 }
 
 /// Something that a well-formed folder has for a moment at most, while raft replaces files.

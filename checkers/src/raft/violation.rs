@@ -3,7 +3,11 @@
 use harness_core::{fault::FaultRecord, history::Operation, verdict::Witness};
 use serde_json::{Value, json};
 
-use super::{FolderState, epoch::Epoch};
+use super::{
+    FolderState,
+    epoch::{Epoch, overlaps},
+    logs::WRITE_NS,
+};
 use crate::words;
 
 /// Entries that are shown on each side of the first difference.
@@ -101,24 +105,21 @@ impl<'a> Violation<'a> {
         self
     }
 
-    /// A wrong log on a node whose writes failed is another failure than on a sound disk, whatever its shape.
-    pub fn with_io_errors(mut self, epoch: &Epoch<'_>) -> Self {
-        let is_cause = |fault: &&FaultRecord| {
-            fault.kind == "io-error"
-                && fault.asked_ns.is_some_and(|ns| ns < self.state.end_ns)
-                && (fault.nodes.contains(&self.state.node)
-                    || self.rule == Rule::Matching
-                        && self.details.is_empty()
-                        && fault.nodes.contains(&self.other.node))
-        };
-        let is_of_log = (Rule::WellFormed..=Rule::Durable).contains(&self.rule);
-        if let Some(fault) = epoch
-            .input
-            .faults
+    /// A wrong log on a node that could not close a segment is one failure, whatever its shape.
+    pub fn with_io_errors(mut self, epoch: &Epoch<'a>) -> Self {
+        if !(Rule::WellFormed..=Rule::Durable).contains(&self.rule) {
+            return self;
+        }
+        let mut suspects = vec![self.state];
+        // Where two logs only have different contents, either may be the wrong one.
+        if self.rule == Rule::Matching && self.details.is_empty() {
+            suspects.push(self.other);
+        }
+        let seen_ns = self.state.end_ns.max(self.other.end_ns);
+        let cause = suspects
             .iter()
-            .rfind(is_cause)
-            .filter(|_| is_of_log)
-        {
+            .find_map(|suspect| error_that_left_a_segment_open(epoch, &suspect.node, seen_ns));
+        if let Some(fault) = cause {
             self.story += &format!(" Fault {} ({}) came before.", fault.id, fault.label);
             self.details = vec!["after an I/O error"];
         }
@@ -192,4 +193,29 @@ impl<'a> Violation<'a> {
         }
         Some(json!({ "first": first, "index": index, "logs": logs }))
     }
+}
+
+/// The last fault `io-error` during or just after which the node had a segment left open, no later than `until_ns`.
+fn error_that_left_a_segment_open<'a>(
+    epoch: &Epoch<'a>,
+    node: &str,
+    until_ns: u64,
+) -> Option<&'a FaultRecord> {
+    let states = epoch.states.get(node)?;
+    let left_one_open = |fault: &FaultRecord| {
+        states.iter().any(|state| {
+            let is_near = overlaps(fault, state.start_ns.saturating_sub(WRITE_NS), state.end_ns);
+            // For a stored run that did not record open segments, the system's failed calls must do.
+            let is_left_open = state
+                .has_segment_left_open
+                .unwrap_or_else(|| fault.facts_on(Some(node)).met);
+            state.end_ns <= until_ns && is_near && is_left_open
+        })
+    };
+    epoch.input.faults.iter().rfind(|fault| {
+        fault.kind == "io-error"
+            && fault.took_effect()
+            && fault.nodes.iter().any(|name| name == node)
+            && left_one_open(fault)
+    })
 }

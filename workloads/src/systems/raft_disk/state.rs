@@ -41,6 +41,7 @@ impl FolderWatch {
             ),
         });
         state.flaws = flaws(&folder);
+        state.has_segment_left_open = Some(has_segment_left_open(&folder));
         let is_whole = state.has_whole_log();
         let mut entries = Vec::new();
         // What raft would skip shows why a log is broken.
@@ -85,6 +86,24 @@ impl FolderWatch {
         }
         Ok(state)
     }
+}
+
+/// Raft writes its open segments in the order of their counters. So it has moved on from one with entries if a later
+/// one has entries too, or if the next one has been closed or removed.
+fn has_segment_left_open(folder: &Folder) -> bool {
+    let open = Vec::from_iter(
+        folder
+            .segments
+            .iter()
+            .filter_map(|segment| match segment.range {
+                SegmentRange::Open { counter } => Some((counter, !segment.entries.is_empty())),
+                SegmentRange::Closed { .. } => None,
+            }),
+    );
+    open.windows(2).any(|pair| {
+        let ((counter, has_entries), (next_counter, next_has_entries)) = (pair[0], pair[1]);
+        has_entries && (next_has_entries || next_counter - counter > 1)
+    })
 }
 
 fn flaw(kind: &str, text: String, index: Option<u64>, breaks_log: bool) -> Flaw {

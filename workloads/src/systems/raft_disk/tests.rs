@@ -310,6 +310,25 @@ async fn a_watch_reports_a_folder_that_raft_would_refuse() {
 }
 
 #[tokio::test]
+async fn a_watch_sees_a_segment_that_was_left_open() {
+    let is_left_open = async |fixture: &Fixture| {
+        let mut watch = FolderWatch::default();
+        let state = watch.read(&fixture.node, fixture.folder.path()).await;
+        state.unwrap().has_segment_left_open.unwrap()
+    };
+    for name in ALL {
+        assert!(!is_left_open(&Fixture::new(name)).await, "{name}");
+    }
+    let next_is_gone = Fixture::new("trixie-live");
+    fs::remove_file(next_is_gone.folder.path().join("open-2")).unwrap();
+    assert!(is_left_open(&next_is_gone).await);
+    let next_is_written = Fixture::new("trixie-live");
+    let path = |name| next_is_written.folder.path().join(name);
+    fs::copy(path("open-1"), path("open-2")).unwrap();
+    assert!(is_left_open(&next_is_written).await);
+}
+
+#[tokio::test]
 async fn empty_folder_differs_from_unreadable_folder() {
     // Nothing there, as on a node that stands by.
     let empty = Fixture::at(TempDir::new().unwrap(), Box::new(|_| {}));

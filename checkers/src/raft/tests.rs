@@ -1,0 +1,145 @@
+//! A signature names a cause only where the folders show it, so that a known defect hides no other.
+
+use harness_core::{
+    facts::FaultFacts,
+    fault::{Evidence, FaultRecord},
+    history::History,
+    meta::{Meta, NodeMeta},
+    verdict::{LogText, Unlimited},
+    view::Role,
+};
+use serde_json::json;
+
+use super::*;
+
+const SECOND_NS: u64 = 1_000_000_000;
+const NODE_COUNT: u64 = 6;
+
+/// The folder of node `n{number}`, whose last entry is a configuration with the first `voters` nodes as voters.
+fn folder(number: u64, at_s: u64, last_index: u64, voters: u64) -> FolderState {
+    let member = |id: u64| Member {
+        address: Some(format!("10.0.0.{id}:9000")),
+        raft_id: Some(id),
+        role: Some(if id <= voters {
+            Role::Voter
+        } else {
+            Role::StandBy
+        }),
+        ..Member::default()
+    };
+    FolderState {
+        node: format!("n{number}"),
+        start_ns: at_s * SECOND_NS,
+        end_ns: at_s * SECOND_NS + 1,
+        term: 1,
+        log: vec![(1..=last_index, 1)],
+        configurations: vec![(last_index, (1..=NODE_COUNT).map(member).collect())],
+        ..FolderState::default()
+    }
+}
+
+fn with_input<T>(
+    states: Vec<FolderState>,
+    faults: &[FaultRecord],
+    read: impl Fn(&CheckInput<'_>) -> T,
+) -> T {
+    let node = |id: u64| NodeMeta {
+        name: format!("n{id}"),
+        address: format!("10.0.0.{id}"),
+        ..NodeMeta::default()
+    };
+    let meta = Meta {
+        nodes: (1..=NODE_COUNT).map(node).collect(),
+        ..Meta::default()
+    };
+    let lines = states.into_iter().map(RaftLine::Folder);
+    let text = String::from_iter(lines.map(|line| format!("{}\n", json!(line))));
+    let history = History::default();
+    read(&CheckInput {
+        faults,
+        logs: &[LogText {
+            node: FILE,
+            path: FILE,
+            bytes: text.as_bytes(),
+        }],
+        ..CheckInput::of_history(&history, &meta)
+    })
+}
+
+#[test]
+fn a_voter_that_lacks_its_promotion_explains_an_outage_only_if_its_vote_is_needed() {
+    // Each case has the voters before the promotion, the running nodes, and those of them that have the promotion.
+    for (before, running, promoted_on, is_needed) in [
+        (3, &[2, 3, 4][..], &[2][..], true),
+        // The three old voters are a majority of four.
+        (3, &[1, 2, 3, 4], &[1, 2], false),
+        // Two voters without the promotion elect one of them by the old configuration.
+        (3, &[1, 2, 3, 4], &[1], false),
+        (4, &[2, 3, 4, 5], &[2], false),
+        (4, &[3, 4, 5], &[3], true),
+        // Even its vote would not be enough.
+        (3, &[2, 4], &[2], false),
+        (3, &[2, 3, 4], &[2, 4], false),
+    ] {
+        let state = |number: &u64| match promoted_on.contains(number) {
+            true => folder(*number, 1, 6, before + 1),
+            false => folder(*number, 1, 5, before),
+        };
+        let names = Vec::from_iter(running.iter().map(|number| format!("n{number}")));
+        let names = Vec::from_iter(names.iter().map(String::as_str));
+        let found = with_input(running.iter().map(state).collect(), &[], |input| {
+            has_unaware_voter(input, &names, 2 * SECOND_NS)
+        });
+        assert_eq!(found, is_needed, "{before} {running:?} {promoted_on:?}");
+    }
+}
+
+/// A fault `io-error` on n1, from 5 s to 10 s.
+fn io_error(is_observed: bool, is_met: bool) -> FaultRecord {
+    FaultRecord {
+        kind: "io-error".to_owned(),
+        nodes: vec!["n1".to_owned()],
+        intended_ns: 5 * SECOND_NS,
+        asked_ns: Some(5 * SECOND_NS),
+        observed_ns: is_observed.then_some(5 * SECOND_NS),
+        healed_ns: Some(10 * SECOND_NS),
+        evidence: vec![Evidence {
+            node: "n1".to_owned(),
+            text: FaultFacts::text(|facts| facts.met = is_met),
+        }],
+        ..FaultRecord::default()
+    }
+}
+
+#[test]
+fn a_wrong_log_is_put_down_to_an_io_error_only_if_that_left_a_segment_open() {
+    const AFTER_ERROR: &str = "malformed-log, after an I/O error";
+    const PLAIN: &str = "malformed-log, a gap";
+    // The second field says from which second on a segment is left open; `None` is a run that did not record it.
+    for (fault, left_open_s, expected) in [
+        (io_error(true, true), Some(8), AFTER_ERROR),
+        (io_error(true, true), Some(u64::MAX), PLAIN),
+        (io_error(true, true), Some(40), PLAIN),
+        (io_error(false, false), Some(8), PLAIN),
+        (io_error(true, true), None, AFTER_ERROR),
+        (io_error(true, false), None, PLAIN),
+    ] {
+        let state = |at_s: u64| {
+            let gap = Flaw {
+                kind: "a gap".to_owned(),
+                breaks_log: true,
+                ..Flaw::default()
+            };
+            FolderState {
+                flaws: Vec::from_iter((at_s >= 40).then_some(gap)),
+                has_segment_left_open: left_open_s.map(|from_s| at_s >= from_s),
+                ..folder(1, at_s, 5, 3)
+            }
+        };
+        let detail = with_input((0..60).map(state).collect(), &[fault], |input| {
+            let result = judge(input, &Unlimited).unwrap();
+            result.witnesses_with_facts(input.meta).remove(0).1.detail
+        });
+        assert_eq!(detail.as_deref(), Some(expected), "{left_open_s:?}");
+    }
+}
