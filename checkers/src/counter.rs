@@ -70,6 +70,29 @@ struct OutOfBounds<'a> {
     lacks_adds: bool,
 }
 
+impl OutOfBounds<'_> {
+    /// The least and the most that the read can lack. Adds of unknown outcome make the difference.
+    fn lack(&self) -> Bounds {
+        Bounds {
+            low: self.bounds.low - i128::from(self.seen),
+            high: self.bounds.high - i128::from(self.seen),
+        }
+    }
+}
+
+/// The first read that lacked adds, and the last that lacked another amount than the final read. A sum does not show
+/// which adds it has lost, but these two show when.
+fn reads_around_loss<'a>(
+    loss: &OutOfBounds<'a>,
+    stale: &[OutOfBounds<'a>],
+) -> Option<[&'a Operation; 2]> {
+    let lost = loss.lack();
+    let differs = |one: &&OutOfBounds<'a>| one.lack().high < lost.low || lost.high < one.lack().low;
+    let first = stale.first()?;
+    let last = stale.iter().rfind(differs).unwrap_or(first);
+    Some([first.read, last.read])
+}
+
 #[derive(Clone, Copy, Default)]
 struct Bounds {
     low: i128,
@@ -228,7 +251,7 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) ->
             read, seen, bounds, ..
         } = one;
         let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
-        let story = format!(
+        let mut story = format!(
             "Process {} read {seen} between {} and {}; what was added allows {} to {}.",
             words::process(read),
             clock.at(read.invoked_ns),
@@ -236,12 +259,22 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) ->
             bounds.low,
             bounds.high
         );
+        let mut shown = vec![*read];
         let (kind, title) = if is_loss(one) {
+            if let Some([first, last]) = reads_around_loss(one, &stale) {
+                story += &format!(
+                    " Reads began to lack adds at {}, and their lack last changed at {}.",
+                    words::seconds(first.invoked_ns),
+                    words::seconds(last.invoked_ns)
+                );
+                shown.splice(..0, [first, last]);
+                shown.dedup_by_key(|read| read.index);
+            }
             ("lost", "The counter has lost acknowledged adds.")
         } else {
             ("out-of-bounds", "A read of the counter is out of bounds.")
         };
-        words::add_anomaly(&mut result, kind, title, story, &[read]);
+        words::add_anomaly(&mut result, kind, title, story, &shown);
     }
     if verdict == Verdict::Valid && !stale.is_empty() {
         result.note("stale", Severity::Warning, result.summary.clone());

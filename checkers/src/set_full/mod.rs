@@ -27,6 +27,7 @@
 //! Histories of `[key, value]` pairs are checked per key (see `keyed`).
 
 mod last_reads;
+mod losses;
 mod story;
 mod verdict;
 

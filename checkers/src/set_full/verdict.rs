@@ -5,7 +5,7 @@ use harness_core::{
     verdict::{CheckResult, Checker, Severity, Verdict},
 };
 
-use super::{NONE, SetAnalysis, SetElement, SetFull, story::witness};
+use super::{NONE, SetAnalysis, SetElement, SetFull, losses, story::witness};
 use crate::words;
 
 const WITNESSES_PER_KIND: usize = 3;
@@ -169,7 +169,11 @@ impl SetFull {
                     words::list(elements.iter().map(|at| analysis.show(*at)))
                 ),
             );
-            if severity == Severity::Error {
+            if kind == "lost" {
+                result
+                    .witnesses
+                    .extend(losses::witnesses(analysis, elements));
+            } else if severity == Severity::Error {
                 let witnesses = elements
                     .iter()
                     .take(WITNESSES_PER_KIND)

@@ -7,6 +7,7 @@ mod initial;
 mod keyed;
 mod last_reads;
 mod left_out;
+mod losses;
 mod membership;
 mod nothing;
 mod objects;

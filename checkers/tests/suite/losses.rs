@@ -1,0 +1,74 @@
+//! The witnesses of a loss say when it happened, so that a known defect cannot hide a loss at another time.
+
+use harness_checkers::{registry, verify::Finding};
+use harness_core::{
+    format::{self, Format},
+    meta::{Meta, Phase},
+    verdict::{CheckInput, Unlimited},
+};
+use serde_json::{Value, json};
+
+const SECOND_NS: u64 = 1_000_000_000;
+const FINAL_READ_S: u64 = 100;
+
+/// Judges operations of one client, each with its second. Returns the seconds of each witness's operations.
+fn witnessed(checker: &str, options: Value, operations: &[(u64, &str, String)]) -> Vec<Vec<u64>> {
+    let mut text = String::new();
+    for (second, f, value) in operations {
+        let input = if *f == "read" { "nil" } else { value };
+        for (kind, value) in [("invoke", input), ("ok", value)] {
+            let time = second * SECOND_NS;
+            text += &format!(
+                "{{:process 0, :node \"n1\", :time {time}, :type :{kind}, :f :{f}, :value {value}}}\n"
+            );
+        }
+    }
+    let history = format::read(text.as_bytes(), Format::Edn).unwrap();
+    let mut meta = Meta::default();
+    meta.phases.push(Phase {
+        name: "final-reads".to_owned(),
+        start_ns: (FINAL_READ_S * SECOND_NS) as i64,
+        end_ns: None,
+    });
+    let input = CheckInput::of_history(&history, &meta);
+    let judge = registry::checker(checker, &options).unwrap();
+    let result = judge.check(&input, &Unlimited);
+    for finding in registry::verify(&options, &input, &result) {
+        assert_eq!(finding, Finding::Confirmed, "{result:?}");
+    }
+    let second_of = |index: &u64| {
+        let mut all = history.operations.iter();
+        all.find(|one| one.index == *index).unwrap().invoked_ns / SECOND_NS
+    };
+    let witnesses = result.witnesses.iter();
+    witnesses
+        .map(|witness| witness.operations.iter().map(second_of).collect())
+        .collect()
+}
+
+#[test]
+fn each_stretch_of_lost_elements_has_a_witness_with_its_first_and_last_add() {
+    let is_lost = |second: &u64| (10..=20).contains(second) || *second == 45;
+    let mut operations = Vec::from_iter((0..60).map(|second| (second, "add", second.to_string())));
+    let kept = Vec::from_iter((0..60).filter(|second| !is_lost(second)));
+    operations.push((FINAL_READ_S, "read", json!(kept).to_string()));
+    assert_eq!(
+        witnessed("set-full", Value::Null, &operations),
+        [vec![10, 20, FINAL_READ_S], vec![45, FINAL_READ_S]]
+    );
+}
+
+#[test]
+fn a_counters_witness_has_the_reads_between_which_it_lost_adds() {
+    let (mut operations, mut sum) = (Vec::new(), 0);
+    for second in 0..60 {
+        sum += u64::from(!(10..=20).contains(&second));
+        operations.push((second, "add", "1".to_owned()));
+        operations.push((second, "read", sum.to_string()));
+    }
+    operations.push((FINAL_READ_S, "read", sum.to_string()));
+    assert_eq!(
+        witnessed("counter", json!({"linearizable": false}), &operations),
+        [[10, 19, FINAL_READ_S]]
+    );
+}
