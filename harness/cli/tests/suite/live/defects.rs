@@ -1,86 +1,45 @@
-//! What the products under test do wrong, now and then or always. A test names the defects that its run can
-//! meet, and any other finding fails it.
+//! Separates the defects of the products under test from those of the harness.
+//!
+//! The products are old and have races, so a test of the harness cannot demand a valid run. It accepts two kinds of
+//! findings: a defect that `known.yaml` lists and whose cause the run shows, and a process that died by its own code,
+//! in whatever way. Any other finding, such as a loss or an outage without a cause, may be ours, and fails the test.
 
-use serde_json::Value;
+use std::path::Path;
+
+use harness_engine::results::{
+    known::KnownSignatures,
+    signatures::{self, Signature},
+};
+use harness_run::{load::LoadedRun, store::RunFolder};
 
 use crate::support::{Folder, expect_code, harness, stdout};
 
-/// How the words of each of its signatures begin. After ` @ ` stands what a node must have logged.
-pub type Defect = &'static [&'static str];
+/// Patterns of the checker `logs` that a program's runtime prints as it dies.
+const LAST_WORDS: [&str; 5] = ["assertion", "fatal-signal", "go-runtime", "heap", "panic"];
+/// No fault sends these signals.
+const OWN_SIGNALS: [&str; 2] = ["SIGSEGV", "SIGABRT"];
+/// This fault rewrites code in the process, so a crash beside it may be ours.
+const INVASIVE_FAULT: &str = "clock";
 
-/// dqlite: a first member that restarts within 30 s of forming knows only itself.
-pub const LONELY_RESTART: Defect = &["availability:  @ no known leader"];
-/// dqlite: of two changes at once, one can time out.
-pub const CHANGE_TIMES_OUT: Defect = &["no-hang: "];
-/// dqlite on bookworm: a leader that cannot write an entry sends a snapshot that it does not have.
-pub const CRASH_ON_IO_ERROR: Defect = &["crashes: process died of SIGSEGV"];
-/// dqlite: a segment that could not be closed stays open, behind those that follow it.
-pub const SEGMENT_LEFT_OPEN: Defect = &[
-    "raft-rules: logs-differ, after an I/O error",
-    "raft-rules: malformed-log, after an I/O error",
-];
-/// dqlite on bookworm: a member can die of SIGSEGV while it stops under load.
-pub const CRASH_ON_STOP: Defect = &["crashes: process died of SIGSEGV"];
-/// go-dqlite: a joiner that misses the answer to its ADD repeats it forever.
-pub const JOIN_REPEATED: Defect =
-    &["info-join-atomic: member left in raft after a join @ server ID already in use"];
-/// dqlite on forky: of members that start at once, some end with `database is locked`.
-pub const DATABASE_LOCKED: Defect = &[
-    "crashes: process exited with code 1 @ database is locked",
-    "availability:  @ database is locked",
-];
-
-/// LXD, Incus and microcluster: a join that is interrupted leaves the member pending.
-pub const HALF_JOINED: Defect = &["three-source-agreement: member left pending in "];
-/// LXD and Incus: nothing takes back the certificate of a join that failed.
-pub const FAILED_JOIN_TRUSTED: Defect =
-    &["three-source-agreement: member left in truststore after a join"];
-/// LXD: a member keeps trusting one that joined and left between two heartbeats.
-pub const STALE_TRUSTSTORE: Defect =
-    &["three-source-agreement: member left in truststore after a remove"];
-
-/// LXD: a member whose removal was cut short after its row was deleted does not start again.
-pub const REMOVED_NOT_RESET: Defect =
-    &["crashes: process exited with code 1 @ updated 0 rows instead of 1"];
-/// LXD 5.0: a leader that has joined beats too slowly for our threshold, and refuses joins while all seem offline.
-pub const SLOW_HEARTBEAT: Defect = &["membership-progress: change-refused"];
-
-/// microcluster: while its sources disagree, it refuses every join.
-pub const JOINS_REFUSED: Defect = &["membership-progress: change-refused"];
-/// microcluster: a slow daemon panics when a client of dqlite gives up on it. Two such take the quorum with them.
-pub const HANG_UP_PANIC: Defect = &[
-    "logs: fatal panic: failed to write connection header",
-    "availability: not-recovered @ panic: failed to write connection header",
-];
-
-/// Asserts that the latest run was judged, that its exit code says so, and that it found nothing but `accepted`.
+/// Asserts that the latest run was judged, that its exit code says so, and that all it found is the product's doing.
 #[track_caller]
-pub fn assert_only(folder: &Folder, code: Option<i32>, accepted: &[Defect]) {
-    let show = |more: &[&str]| {
-        let mut command = harness();
-        command.arg("show").arg(folder.latest()).args(more);
-        command.output().unwrap()
-    };
-    let (shown, text) = (show(&["--json"]), stdout(&show(&[])));
+pub fn assert_only_defects_of_the_product(folder: &Folder, code: Option<i32>) {
+    assert_unexplained_only_by(folder, code, &[]);
+}
+
+/// As [`assert_only_defects_of_the_product`], but accepts whatever these checkers found.
+#[track_caller]
+pub fn assert_unexplained_only_by(folder: &Folder, code: Option<i32>, checkers: &[&str]) {
+    let shown = harness().arg("show").arg(folder.latest()).output().unwrap();
     expect_code(&shown, 0);
-    let shown: Value = serde_json::from_slice(&shown.stdout).unwrap();
-    let signatures = shown["signatures"].as_array().unwrap();
-    let found: Vec<_> = signatures
-        .iter()
-        .map(|it| it["words"].as_str().unwrap())
-        .collect();
-    println!("exit {code:?}, found {found:?}");
-    let is_named = |words: &str| {
-        accepted
-            .concat()
-            .iter()
-            .any(|it| match it.split_once(" @ ") {
-                Some((start, line)) => words.starts_with(start) && has_logged(folder, line),
-                None => words.starts_with(it),
-            })
-    };
-    let others: Vec<_> = found.iter().filter(|words| !is_named(words)).collect();
-    assert!(others.is_empty(), "not accepted: {others:#?}\n{text}");
+    let text = stdout(&shown);
+    let run = load(&folder.latest());
+    let found = signatures::of_run(&run);
+    let words = Vec::from_iter(found.iter().map(|signature| &signature.words));
+    println!("exit {code:?}, found {words:?}");
+    let mut others = unexplained(&run);
+    others.retain(|signature| !checkers.contains(&&*signature.checker));
+    assert!(others.is_empty(), "not explained: {others:#?}\n{text}");
     let expected = match folder.json("verdict.json")["verdict"].as_str() {
         Some("valid") => 0,
         Some("invalid") => 1,
@@ -90,11 +49,44 @@ pub fn assert_only(folder: &Folder, code: Option<i32>, accepted: &[Defect]) {
     assert_eq!(expected == 1, !found.is_empty(), "{text}");
 }
 
-fn has_logged(folder: &Folder, text: &str) -> bool {
-    let logs = folder.latest().join("logs");
-    let files = harness_run::files::tree(&logs).unwrap();
-    let mut contents = files
-        .iter()
-        .filter_map(|(name, _)| std::fs::read(logs.join(name)).ok());
-    contents.any(|bytes| String::from_utf8_lossy(&bytes).contains(text))
+fn load(run: &Path) -> LoadedRun {
+    LoadedRun::load_with_logs(RunFolder::at(run)).unwrap()
+}
+
+fn unexplained(run: &LoadedRun) -> Vec<Signature> {
+    let is_untouched = run.faults.iter().all(|fault| fault.kind != INVASIVE_FAULT);
+    let mut all = signatures::of_run(run);
+    all.retain(|signature| {
+        let is_known = KnownSignatures::built_in().find_in(run, signature);
+        !(is_known.is_some() || is_untouched && is_death_by_own_code(signature))
+    });
+    all
+}
+
+fn is_death_by_own_code(signature: &Signature) -> bool {
+    match signature.checker.as_str() {
+        "logs" => LAST_WORDS.contains(&&*signature.kind),
+        "crashes" => OWN_SIGNALS
+            .iter()
+            .any(|signal| signature.words.ends_with(signal)),
+        _ => false,
+    }
+}
+
+#[test]
+fn only_a_death_by_the_products_own_code_needs_no_known_entry() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join(
+        "../../results/golden/released/runs/dqlite-set-io-error+lose-writes/20261218T045214Z-04c9",
+    );
+    let mut crashed = load(&stored);
+    // The entry for this crash names a release.
+    crashed.meta.system_versions.clear();
+    assert_eq!(unexplained(&crashed), []);
+    crashed.faults[0].kind = INVASIVE_FAULT.to_owned();
+    assert_eq!(unexplained(&crashed).len(), 1);
+
+    let folder = Folder::new();
+    let planted = "--system=sim --workload=set --plant=lost-write --time-limit=1 --seed=1";
+    expect_code(&folder.run(&Vec::from_iter(planted.split(' '))), 1);
+    assert_ne!(unexplained(&load(&folder.latest())), []);
 }

@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    defects::{CRASH_ON_IO_ERROR, Defect, LONELY_RESTART, SEGMENT_LEFT_OPEN, assert_only},
+    defects::assert_only_defects_of_the_product,
     lab::{LIGHT_BANK, holds_on, lab, lines, run, run_until_observed},
     process::{signal, worker},
 };
@@ -166,9 +166,9 @@ fn assert_clean(fault: &str) {
     assert!(holds_on("all", left), "{fault} left something");
 }
 
-/// Makes the tests of each fault. After the colon stand the defects of dqlite that the fault can bring out.
+/// Makes the tests of each fault.
 macro_rules! test_each {
-    ($($module:ident $fault:literal: $accepted:expr,)*) => {
+    ($($module:ident $fault:literal,)*) => {
         const TESTED: &[&str] = &[$($fault),*];
         $(mod $module {
             use super::*;
@@ -176,7 +176,7 @@ macro_rules! test_each {
             #[test]
             fn is_seen_from_outside_and_healed() {
                 match is_offered($fault) {
-                    true => assert_seen_and_healed($fault, &$accepted),
+                    true => assert_seen_and_healed($fault),
                     false => assert_refused_with_a_remedy($fault),
                 }
             }
@@ -194,24 +194,24 @@ macro_rules! test_each {
 }
 
 test_each! {
-    loss "loss": [],
-    rate "rate": [],
-    slow "slow": [],
-    duplicate "duplicate": [],
-    reorder "reorder": [],
-    corrupt "corrupt": [],
-    disk_full "disk-full": [LONELY_RESTART],
-    slow_io "slow-io": [],
-    io_error "io-error": [LONELY_RESTART, CRASH_ON_IO_ERROR, SEGMENT_LEFT_OPEN],
-    lose_writes "lose-writes": [LONELY_RESTART],
-    stall_io "stall-io": [],
-    fds "fds": [],
-    memory "memory": [LONELY_RESTART],
-    cpu "cpu": [],
-    bitflip "bitflip": [LONELY_RESTART],
-    truncate "truncate": [LONELY_RESTART],
-    remove "remove": [LONELY_RESTART],
-    clock "clock": [],
+    loss "loss",
+    rate "rate",
+    slow "slow",
+    duplicate "duplicate",
+    reorder "reorder",
+    corrupt "corrupt",
+    disk_full "disk-full",
+    slow_io "slow-io",
+    io_error "io-error",
+    lose_writes "lose-writes",
+    stall_io "stall-io",
+    fds "fds",
+    memory "memory",
+    cpu "cpu",
+    bitflip "bitflip",
+    truncate "truncate",
+    remove "remove",
+    clock "clock",
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn every_fault_has_tests_and_most_are_offered_everywhere() {
     }
 }
 
-fn assert_seen_and_healed(fault: &str, accepted: &[Defect]) {
+fn assert_seen_and_healed(fault: &str) {
     let folder = Folder::new();
     let (mut child, node) = start(&folder, fault, &RUN);
     assert!(
@@ -267,7 +267,7 @@ fn assert_seen_and_healed(fault: &str, accepted: &[Defect]) {
         "{fault} is still seen on {node}"
     );
     assert_clean(fault);
-    assert_only(&folder, code, accepted);
+    assert_only_defects_of_the_product(&folder, code);
 }
 
 /// For each fault: what the node undoes by itself after the controller dies, and what remains.
@@ -394,7 +394,7 @@ fn an_unchanged_file_is_restored() {
         "bitflip/file=info.yaml/kill=no/rejoin=no/at=90%:one",
     ]);
     let output = run(&folder, &arguments);
-    assert_only(&folder, output.status.code(), &[]);
+    assert_only_defects_of_the_product(&folder, output.status.code());
     let lines = lines(&folder, "ledger.jsonl");
     let healed = lines
         .iter()

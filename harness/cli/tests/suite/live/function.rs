@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    defects::assert_only,
+    defects::assert_only_defects_of_the_product,
     lab::{lines, run},
 };
 use crate::support::{Folder, checker, expect_code, harness, stderr};
@@ -32,7 +32,7 @@ fn a_joiner_is_killed_where_it_asks_to_be_added() {
     );
     let code = output.status.code().expect("an exit code");
     assert!([0, 1].contains(&code), "{code}: {}", stderr(&output));
-    assert_only(&folder, Some(code), &[]);
+    assert_only_defects_of_the_product(&folder, Some(code));
     let verdict = folder.json("verdict.json");
     assert_eq!(checker(&verdict, "faults")["verdict"], "valid");
     let ledger = lines(&folder, "ledger.jsonl");

@@ -1,9 +1,6 @@
 //! Runs on real Incus in the built-in lab.
 
-use super::{
-    defects::{FAILED_JOIN_TRUSTED, assert_only},
-    lab::run,
-};
+use super::{defects::assert_only_defects_of_the_product, lab::run};
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 
 fn runs_dqlite() -> bool {
@@ -41,7 +38,7 @@ fn joins_and_removes_without_faults_are_judged() {
     let printed = stdout(&output) + &stderr(&output);
     assert!(printed.contains("generation 0.1 to 6.x"), "{printed}");
     assert!(!runs_dqlite());
-    assert_only(&folder, output.status.code(), &[FAILED_JOIN_TRUSTED]);
+    assert_only_defects_of_the_product(&folder, output.status.code());
     let verdict = folder.json("verdict.json");
     for result in verdict["results"].as_array().expect("results") {
         assert_ne!(result["verdict"], "unknown", "{result}\n{printed}");

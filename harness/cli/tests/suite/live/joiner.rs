@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 
 use harness_core::fault::{decode, fold};
 
-use super::{
-    defects::{FAILED_JOIN_TRUSTED, HALF_JOINED, STALE_TRUSTSTORE, assert_only},
-    lab::run,
-};
+use super::{defects::assert_only_defects_of_the_product, lab::run};
 use crate::support::{Folder, checker, stderr};
 
 /// Initial members, those that join, and the canary.
@@ -33,11 +30,7 @@ pub fn is_killed_and_judged(folder: &Folder, arguments: &[&str]) {
     ];
     let output = run(folder, &[&usual, arguments].concat());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    assert_only(
-        folder,
-        Some(1),
-        &[HALF_JOINED, FAILED_JOIN_TRUSTED, STALE_TRUSTSTORE],
-    );
+    assert_only_defects_of_the_product(folder, Some(1));
     let verdict = folder.json("verdict.json");
     assert_eq!(
         checker(&verdict, "faults")["verdict"],

@@ -2,10 +2,7 @@
 
 use std::process::{Command, Output};
 
-use super::{
-    defects::{FAILED_JOIN_TRUSTED, STALE_TRUSTSTORE, assert_only},
-    lab::run,
-};
+use super::{defects::assert_only_defects_of_the_product, lab::run};
 use crate::support::{Folder, checker, expect_code, stderr};
 
 /// Members at first, those that join, and the canary.
@@ -23,11 +20,7 @@ fn joins_and_removes_one_after_the_other_are_judged() {
         "--time-limit=25",
     ];
     let output = run(&folder, &arguments);
-    assert_only(
-        &folder,
-        output.status.code(),
-        &[FAILED_JOIN_TRUSTED, STALE_TRUSTSTORE],
-    );
+    assert_only_defects_of_the_product(&folder, output.status.code());
     let verdict = folder.json("verdict.json");
     for result in verdict["results"].as_array().expect("results") {
         let name = result["checker"].as_str().expect("a name");

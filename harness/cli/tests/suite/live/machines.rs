@@ -12,7 +12,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::defects::{JOIN_REPEATED, LONELY_RESTART, assert_only};
+use super::defects::assert_only_defects_of_the_product;
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 
 /// The last container is the jump host.
@@ -213,11 +213,7 @@ fn the_main_job_runs_on_locked_down_machines_and_leaves_nothing() {
     let output = site.harness(&run.split(' ').collect::<Vec<_>>());
     let printed = stdout(&output) + &stderr(&output);
     assert!(matches!(output.status.code(), Some(0..=2)), "{printed}");
-    assert_only(
-        &site.folder,
-        output.status.code(),
-        &[LONELY_RESTART, JOIN_REPEATED],
-    );
+    assert_only_defects_of_the_product(&site.folder, output.status.code());
     assert!(
         !printed.contains("do not connect to each other"),
         "{printed}"

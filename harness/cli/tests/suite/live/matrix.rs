@@ -1,14 +1,8 @@
 //! Every workload under every fault of processes and partitions, on every suite. Only `--full` runs these.
 //!
-//! The faults must be observed and healed, and each finding must be a named defect with a verified witness.
+//! The faults must be observed and healed, and each finding must be a defect of the product with a verified witness.
 
-use super::{
-    defects::{
-        CRASH_ON_STOP, DATABASE_LOCKED, Defect, FAILED_JOIN_TRUSTED, HALF_JOINED, JOIN_REPEATED,
-        LONELY_RESTART, REMOVED_NOT_RESET, SLOW_HEARTBEAT, STALE_TRUSTSTORE, assert_only,
-    },
-    lab::run,
-};
+use super::{defects::assert_only_defects_of_the_product, lab::run};
 use crate::support::{Folder, checker, expect_code, harness, stdout};
 
 /// Makes a module for each suite and workload, with a test for each nemesis.
@@ -44,23 +38,6 @@ macro_rules! matrix {
 matrix!(dqlite: [bookworm, trixie, forky] [membership, register, set, bank, append] [partition, kill, stop, pause, partition_kill_pause]);
 matrix!(lxd: [bookworm, trixie] [membership] [partition, kill]);
 
-fn accepted(system: &str, suite: &str, nemesis: &str) -> Vec<Defect> {
-    let restarts = nemesis.contains("kill") || nemesis == "stop";
-    let defects = [
-        (system == "lxd", HALF_JOINED),
-        (system == "lxd", FAILED_JOIN_TRUSTED),
-        (system == "lxd", STALE_TRUSTSTORE),
-        (system == "lxd", SLOW_HEARTBEAT),
-        (system == "lxd" && restarts, REMOVED_NOT_RESET),
-        (system == "dqlite" && restarts, LONELY_RESTART),
-        (system == "dqlite", JOIN_REPEATED),
-        (suite == "bookworm" && nemesis == "stop", CRASH_ON_STOP),
-        (suite == "forky" && restarts, DATABASE_LOCKED),
-    ];
-    let possible = defects.into_iter().filter(|(is_possible, _)| *is_possible);
-    possible.map(|(_, defect)| defect).collect()
-}
-
 fn assert_judged([system, suite, workload]: [&str; 3], nemesis: &str) {
     let folder = Folder::new();
     let rate = if workload == "membership" { 10 } else { 30 };
@@ -88,9 +65,5 @@ fn assert_judged([system, suite, workload]: [&str; 3], nemesis: &str) {
     let again = again.output().unwrap();
     expect_code(&again, output.status.code().unwrap());
     assert!(stdout(&again).contains("verified: "), "{again:?}");
-    assert_only(
-        &folder,
-        output.status.code(),
-        &accepted(system, suite, nemesis),
-    );
+    assert_only_defects_of_the_product(&folder, output.status.code());
 }

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::{
-    defects::{HALF_JOINED, HANG_UP_PANIC, JOINS_REFUSED, assert_only},
+    defects::assert_only_defects_of_the_product,
     lab::{lines, on, run, try_on},
 };
 use crate::support::{Folder, checker, expect_code, harness, stdout};
 
 const REVERTER: &str =
     "github.com/canonical/microcluster/v2/internal/rest/resources.controlPost.func1";
+/// A slow daemon panics when a client of dqlite gives up on it.
+const HANG_UP_PANIC: &str = "logs: fatal panic: failed to write connection header";
 
 /// The most members that each source listed on any of the three members, before `end_ns`.
 fn largest_views(folder: &Folder, end_ns: Option<u64>) -> BTreeMap<String, usize> {
@@ -42,12 +44,8 @@ fn a_joiner_killed_in_its_reverter_leaves_the_sources_in_disagreement() {
         ],
     );
     expect_code(&output, 1);
-    assert_only(
-        &folder,
-        Some(1),
-        &[HALF_JOINED, JOINS_REFUSED, HANG_UP_PANIC],
-    );
-    if stdout(&output).contains(HANG_UP_PANIC[0]) {
+    assert_only_defects_of_the_product(&folder, Some(1));
+    if stdout(&output).contains(HANG_UP_PANIC) {
         // The harness has found that instead: nothing starts the member again, and no join gets far.
         return;
     }
@@ -125,7 +123,7 @@ remove: echo {node} >/tmp/removed && microd remove {node}
         file.to_str().unwrap(),
     ];
     let output = run(&folder, &arguments);
-    assert_only(&folder, output.status.code(), &[HANG_UP_PANIC]);
+    assert_only_defects_of_the_product(&folder, output.status.code());
     on(
         "n1",
         "grep -a OWN_START=1 /proc/$(pgrep -x microd)/environ && grep wiped /tmp/own",

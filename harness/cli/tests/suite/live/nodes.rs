@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    defects::{Defect, LONELY_RESTART, assert_only},
+    defects::assert_only_defects_of_the_product,
     lab::{LIGHT_BANK, count_steps, lab, ledger, on, run, run_until_observed},
     process::{signal, worker},
 };
@@ -47,29 +47,23 @@ fn faults_of_processes_are_observed_and_healed() {
             ("after the instant that was set", "runs"),
             ("in state T after SIGSTOP", "after SIGCONT"),
         ],
-        &[LONELY_RESTART],
     );
 }
 
 #[test]
 fn a_wipe_is_observed_and_healed() {
     let evidence = [("its data are removed", "rejoined through")];
-    assert_observed_and_healed("wipe:one", &ONE_FAULT, &evidence, &[]);
+    assert_observed_and_healed("wipe:one", &ONE_FAULT, &evidence);
 }
 
 #[test]
 fn a_reboot_in_a_partition_is_observed_and_healed() {
     let evidence = [("rebooted, back", "table inet harness is gone")];
-    assert_observed_and_healed("partition:n2,reboot:n2", &ONE_FAULT, &evidence, &[]);
+    assert_observed_and_healed("partition:n2,reboot:n2", &ONE_FAULT, &evidence);
 }
 
 /// The ledger has evidence that is specific to each fault and to its heal.
-fn assert_observed_and_healed(
-    nemesis: &str,
-    times: &[&str],
-    evidence: &[(&str, &str)],
-    accepted: &[Defect],
-) {
+fn assert_observed_and_healed(nemesis: &str, times: &[&str], evidence: &[(&str, &str)]) {
     let folder = Folder::new();
     let output = bank_under(&folder, nemesis, times);
     let verdict = folder.json("verdict.json");
@@ -81,7 +75,7 @@ fn assert_observed_and_healed(
         assert!(ledger.contains(seen) && ledger.contains(healed), "{ledger}");
     }
     expect_code(&lab(&["status"]), 0);
-    assert_only(&folder, output.status.code(), accepted);
+    assert_only_defects_of_the_product(&folder, output.status.code());
 }
 
 /// `kill -9` of the harness in each fault: the nodes heal themselves, `lab heal` finishes the rest, and the lab is clean.
