@@ -1,27 +1,56 @@
 # Failures that do not fail a campaign under --fail-on new. results/findings describes them, results/runs.md the fields.
 # An entry names the cause that its defect needs, so the same symptom without that cause is new.
 # A link leads to an upstream description of the same state; its cause there may be another.
+
+# A match on a later release gets a warning: upstream may have fixed that defect, and brought it back.
+last-seen:
+  - incus 7.0.2
+  - lxd 5.0.2
+  - microcluster v3.1.0
+  - libdqlite0 1.18.7
+  - go-dqlite 3.0.4
+  - etcd-server 3.5.30
+  - ovsdb-server 4.0.0
+  - rabbitmq-server 4.3.6
+  - valkey-server 8.1.1
 known:
   # LXD and Incus
   - title: A joiner that dies in cluster.Join stays pending
     link: &6313 https://github.com/canonical/lxd/issues/6313
     ids: { 5ae53999: "lxd three-source-agreement: member left pending in database+truststore, at cluster.Join" }
+    last-seen: &swept lxd 6.9
     needs: &interrupted { operations: [{ f: join, outcome: info }], fault: any, only-in: [database, truststore] }
   - title: &pending An interrupted join leaves the member pending
     link: *6313
     words: &half "three-source-agreement: member left pending in database+truststore"
     version: lxd 5.0 and later
+    last-seen: *swept
     needs: *interrupted
   - { title: *pending, link: "https://github.com/lxc/incus/issues/2063", words: *half, version: incus 6.0 and later, needs: *interrupted }
+  # Later releases of Incus revert the pending row.
+  - title: A join that fails after its acceptance leaves the member pending
+    link: https://github.com/lxc/incus/issues/2063
+    words: *half
+    version: [lxd 5.0 and later, incus 6.0.4]
+    last-seen: *swept
+    needs: { operations: [{ f: join, error: ^Failed to join cluster }], only-in: [database, truststore] }
   - title: A leader that dies while it connects raft to the joiner leaves it pending
     words: "three-source-agreement: member left pending in database+truststore+raft"
     version: &family [lxd 5.0 and later, incus 6.0 and later]
+    last-seen: *swept
     needs: { operations: [{ f: join, outcome: info }], at: raftDial }
   - title: A joiner that dies in cluster.Join no longer starts
     ids:
       9818c9e1: "incus crashes: process exited with code 1"
       a94bff74: "lxd crashes: process exited with code 1"
+    last-seen: *swept
     needs: { log: No node registered with address, operations: [&unsure { f: join, of: member, outcome: info }], fault: any }
+  - title: &half-removed A member that dies while it is removed does not start
+    ids:
+      9818c9e1: "incus crashes: process exited with code 1"
+      a94bff74: "lxd crashes: process exited with code 1"
+    last-seen: *swept
+    needs: { log: "[Uu]pdated 0 rows instead of 1", operations: [{ f: remove, of: member }], fault: any }
   - title: After a power cut a new Incus member does not start
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
     needs: &pem { log: failed to find any PEM data, fault: [power-cut, lose-writes], within: 10m }
@@ -31,9 +60,17 @@ known:
   - title: A leader that waits for an upgrade panics in a handover
     ids: { 30e7a55e: "incus logs: panic: runtime error: invalid memory address or nil pointer dereference" }
     needs: { log: 'Config\)\.MaxVoters', operations: [*upgrade] }
-  - title: A member that was renamed is still trusted after its removal
-    ids: { 7b79bcb6: "incus three-source-agreement: member left in truststore after a remove" }
-    needs: { operations: [{ f: rename, of: member, outcome: ok }] }
+  - title: &renamed A member that was renamed is still trusted after its removal
+    ids:
+      7b79bcb6: "incus three-source-agreement: member left in truststore after a remove"
+      139c1a50: "lxd three-source-agreement: member left in truststore after a remove"
+    needs: { operations: [&rename { f: rename, of: member, outcome: ok }] }
+  # Once it has joined again, two certificates have its name.
+  - title: *renamed
+    ids:
+      b6863ca4: "lxd identity-agreement: mixed-identity"
+      6bb4e503: "incus identity-agreement: mixed-identity"
+    needs: { operations: [*rename, { f: [remove, retry-remove], of: member }] }
 
   - title: &edited After cluster edit the members' logs differ
     link: https://github.com/canonical/lxd/issues/13524
@@ -81,6 +118,12 @@ known:
     words: "three-source-agreement: member left in truststore after a join"
     version: *family
     needs: *interrupted
+  # The joiner is trusted under the name that it asked for.
+  - title: *trusted
+    link: *18617
+    ids: { b6863ca4: "lxd identity-agreement: mixed-identity" }
+    version: lxd 5.0
+    needs: { options: { fail-by: name-clash } }
   - title: A member keeps trusting one that joined and left between two heartbeats
     ids: { 139c1a50: "lxd three-source-agreement: member left in truststore after a remove" }
     version: lxd 5.0
@@ -172,14 +215,26 @@ known:
       9a610f07: "dqlite replica-divergence: diverged-table"
     scenario: mallory-segment-truncate
   - { title: *truncation, words: is past last snapshot, scenario: mallory-segment-truncate }
-  - { title: *truncation, words: "raft-rules: logs-differ, an older entry stays during a snapshot" }
-  - { title: *truncation, words: "raft-rules: malformed-log, segments overlap during a snapshot" }
+  # Incus has another raft, and so has a product from a file.
+  - title: *truncation
+    words: "raft-rules: logs-differ, an older entry stays during a snapshot"
+    version: &dqlite [libdqlite0 1.11 and later]
+  - { title: *truncation, words: "raft-rules: malformed-log, segments overlap during a snapshot", version: *dqlite }
   - { title: *truncation, words: is past last snapshot, needs: { consequence: true, within: 15s } }
   - { title: *truncation, words: "replica-divergence: ", needs: &around { consequence: true, any-node: true, within: 15s } }
   - { title: *truncation, words: "set-full: lost", needs: *around }
   - { title: *truncation, words: "lost-writes: lost-write", needs: *around }
-  - { title: &unclosed A segment that could not be closed moves to the end of the log, words: "raft-rules: logs-differ, after an I/O error" }
-  - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error" }
+  # The checker says "after an I/O error" only if that left a segment open on the node.
+  - title: &unclosed A segment that could not be closed moves to the end of the log
+    words: "raft-rules: logs-differ, after an I/O error"
+    version: *dqlite
+  - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error", version: *dqlite }
+  # Which way it dies depends on what the heap held.
+  - title: &no-snapshot A leader that cannot write an entry sends a snapshot that it does not have
+    words: "crashes: process died of SIGSEGV"
+    version: libraft2 0.15
+    needs: &failed-write { fault: io-error }
+  - { title: *no-snapshot, words: "logs: heap", version: libraft2 0.15, needs: *failed-write }
   - title: A node that restarts never rolls back an uncommitted configuration
     link: https://github.com/canonical/raft/issues/250
     ids: &unlogged
@@ -236,7 +291,10 @@ known:
   - title: Of members of dqlite-demo that start at once, some exit
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
     needs: { log: "^Error: database is locked", fault: *deaths }
-  - { title: A stand-by that misses its promotion refuses to vote, words: "service: no write while a voter lacks its promotion" }
+  # The checker says so only if no leader could be elected without that vote.
+  - title: A stand-by that misses its promotion refuses to vote
+    words: "service: no write while a voter lacks its promotion"
+    version: *dqlite
   - title: A leader whose disk stalls keeps leading, and no write succeeds
     link: https://github.com/canonical/dqlite/issues/589
     ids: { ff674e64: "dqlite service: no write during stall-io of the leader" }
@@ -260,7 +318,7 @@ known:
   - { title: *pending, words: *half, version: &v2 microcluster v2.2 and later, needs: *interrupted }
   - title: &ghost A removal that is cut short leaves a ghost in raft
     link: https://github.com/canonical/microcluster/pull/774
-    ids:
+    ids: &joined
       47eed0a5: "microcluster three-source-agreement: member left in raft after a join"
       057b9635: "microcluster three-source-agreement: member left in truststore+raft after a join"
     needs: { operations: [{ f: join, outcome: info }], at: 'Client\)\.Remove' }
@@ -269,7 +327,17 @@ known:
       d9c50589: "microcluster three-source-agreement: member left in raft after a remove"
       0a939001: "microcluster three-source-agreement: member left in truststore+raft after a remove"
     version: *v2
-    needs: { operations: [{ outcome: info, error: a configuration change is already in progress }] }
+    needs: { operations: [{ outcome: info, error: &busy a configuration change is already in progress }] }
+  # After a join that was cut short, the witness names the join, and not the forced removal that followed.
+  - title: *row
+    ids: *joined
+    version: *v2
+    needs: { operations: [{ f: [remove, retry-remove], of: member, outcome: info, error: *busy }] }
+  # The revert of a failed join is a removal too.
+  - title: *row
+    ids: *joined
+    version: *v2
+    needs: { log: "Failed to clean up cluster state after join failure.*a configuration change is already in progress", within: 60s }
   - { title: *ghost, ids: *in-raft, version: *v2, needs: { operations: [{ f: remove, outcome: info }], fault: any } }
   # While the sources disagree about one member, changes of all others are refused.
   - title: *row
@@ -293,8 +361,9 @@ known:
   - title: A member that dies while it takes its new address never starts again
     ids: *no-start
     needs: { log: in info.yaml does not match, any-node: true, within: 60s, operations: [{ f: readdress, of: run }], fault: *deaths }
-  - title: A member that dies while it is removed does not start
+  - title: *half-removed
     ids: { 3aaa3270: "microcluster crashes: process exited with code 1" }
+    last-seen: microcluster v2.2.4
     needs: { log: "joining cluster: Updated 0 rows instead of 1", operations: [{ f: remove, of: member }] }
   - title: A daemon that loses the leader while it starts exits
     ids:
@@ -321,20 +390,40 @@ known:
       "65720693": "microcluster three-source-agreement: member left in truststore after a remove"
       64e939c2: "microcluster availability: not-recovered"
     needs: { consequence: true, any-node: true, log: "panic: failed to write connection header", within: 60s }
-  - title: One connection to dqlite that fails ends the whole daemon
-    link: https://github.com/canonical/microcluster/issues/544
+  - title: &dial One connection to dqlite that fails ends the whole daemon
+    link: &544 https://github.com/canonical/microcluster/issues/544
     ids:
       2e2ed17a: "microcluster logs: fatal panic: failed to connect to bind address … dial unix … connect: connection refused"
       4effaa65: "microcluster logs: fatal panic: failed to connect to bind address … dial unix … connect: resource temporarily unavailable"
+  - title: *dial
+    link: *544
+    words: "fatal panic: failed to connect to bind address … dial unix … socket: too many open files"
+    system: microcluster
+    needs: { fault: fds }
+  - title: *dial
+    ids: { 64e939c2: "microcluster availability: not-recovered" }
+    needs: { consequence: true, any-node: true, log: "panic: failed to connect to bind address", within: 60s }
 
   # Systems from files
-  - title: A failover of Valkey loses what the old primary acknowledged, by design
-    link: https://valkey.io/topics/sentinel/
-    ids: { 18ca146c: "valkey set-full: lost", 031ab78d: "valkey counter: lost" }
-    needs: { log: '\+promoted-slave', any-node: true, fault: any, within: 2m }
+  # Each loss must begin as the primary goes, and end as it learns of its successor.
+  - title: &failover A failover of Valkey loses what the old primary acknowledged, by design
+    link: &sentinel https://valkey.io/topics/sentinel/
+    ids: { 18ca146c: "valkey set-full: lost" }
+    log: &promoted '\+promoted-slave'
+    needs:
+      operations: [{ f: add, within: 8s }]
+      log: &edges '\+(sdown master|switch-master|convert-to-slave)'
+      any-node: true
+      fault: any
+  # A sum does not show which adds it lacks, but the reads show when it came to lack them.
+  - title: *failover
+    link: *sentinel
+    ids: { 031ab78d: "valkey counter: lost" }
+    log: *promoted
+    needs: { operations: [{ f: read, within: 8s }], log: *edges, any-node: true, fault: any }
   - title: A RabbitMQ node does not start after a crash and a power cut
     ids: { 59eabf18: "rabbitmq crashes: process exited with code 1" }
-    needs: { log: not_a_dets_file, fault: [power-cut, lose-writes], within: 10m }
+    needs: { log: 'not_a_dets_file.*/meta\.dets', fault: [power-cut, lose-writes], within: 10m }
   - title: An OVSDB joiner that dies after its snapshot never starts again
     ids: { 39b66341: "ovsdb crashes: process exited with code 1" }
     needs: { log: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }

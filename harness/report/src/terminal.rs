@@ -178,7 +178,9 @@ fn finding_lines(out: &mut String, finding: &Finding, style: Style) {
             "signature {}  {}",
             one.signature.id, one.signature.words
         ));
-        facts.extend(one.novelty.iter().map(|novelty| novelty.words()));
+        if let Some(novelty) = &one.novelty {
+            facts.extend(wrapped(&novelty.words(), width - 4));
+        }
     }
     for fact in facts {
         line(out, &format!("    {}", text::clip(&fact, width - 4)));

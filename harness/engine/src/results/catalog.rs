@@ -173,8 +173,9 @@ fn read_run(folder: RunFolder) -> IndexedRun {
 
 fn known_defects(run: &LoadedRun, signatures: &[Signature]) -> BTreeMap<String, String> {
     let titled = signatures.iter().filter_map(|signature| {
-        let entry = KnownSignatures::built_in().find_in(run, signature)?;
-        Some((signature.id.clone(), entry.name()))
+        let known = KnownSignatures::built_in();
+        let entry = known.find_in(run, signature)?;
+        Some((signature.id.clone(), known.name_in(entry, run)))
     });
     titled.collect()
 }

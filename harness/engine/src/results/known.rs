@@ -4,6 +4,7 @@
 //! the campaign alone. [`KnownSignatures::observe`] puts into the record what the entries need.
 
 mod needs;
+mod releases;
 #[cfg(test)]
 mod tests;
 
@@ -21,8 +22,7 @@ use harness_core::{
     suggest::nearest,
     verdict::VerdictFile,
 };
-use harness_lab::image::Suite;
-use harness_report::{campaign::CampaignRun, text};
+use harness_report::{campaign::CampaignRun, model::warning::Warning, text};
 use harness_run::{
     check::{LimitedBudget, Limits},
     load::LoadedRun,
@@ -42,17 +42,22 @@ use crate::{
     options::{CHECK_MEMORY_MIB, scenario::BUILT_IN},
 };
 use needs::{Needs, Symptom};
+use releases::NewerRelease;
+pub use releases::versions_of;
 
 const BUILT_IN_FILE: &str = include_str!("../../../../workloads/campaigns/known.yaml");
-const AND_LATER: &str = " and later";
-/// Keys in a record's `logged`. A pattern cannot start with `*`.
-const VERSION_KEY: &str = "*version ";
+/// Starts a key in a record's `logged`. A pattern cannot start with `*`.
 const NEEDS_KEY: &str = "*needs ";
+/// The kind of the warning that a known defect showed on a release on which it was never seen.
+const NEWER_RELEASE: &str = "known-on-newer-release";
 const MAX_LOG_PATTERNS: usize = 1_000;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownSignatures {
+    /// The newest release of each package on which the defects were seen.
+    #[serde(default, rename = "last-seen", skip_serializing_if = "Option::is_none")]
+    last_seen: Option<Alternatives>,
     #[serde(default)]
     known: Vec<KnownSignature>,
     /// About entries that seem mistyped.
@@ -74,6 +79,9 @@ pub struct KnownSignature {
     scenario: Option<Alternatives>,
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<Alternatives>,
+    /// Replaces the file's, for the packages that it names.
+    #[serde(rename = "last-seen", skip_serializing_if = "Option::is_none")]
+    last_seen: Option<Alternatives>,
     /// A regular expression.
     #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<String>,
@@ -119,6 +127,9 @@ impl KnownSignatures {
         if logs.count() > MAX_LOG_PATTERNS {
             let reason = format!("at most {MAX_LOG_PATTERNS} entries may have log; remove some");
             return Err(document.error(&["known".into()], reason));
+        }
+        if !items(&file.last_seen).all(releases::is_release) {
+            return Err(document.error(&["last-seen".into()], releases::RELEASE_REMEDY));
         }
         let defects = file
             .known
@@ -177,6 +188,20 @@ impl KnownSignatures {
         self.find(&run, signature)
     }
 
+    /// The entry's title, with a remark if the run has a newer release than any on which its defect was seen.
+    pub(super) fn name_in(&self, entry: &KnownSignature, stored: &LoadedRun) -> String {
+        let versions = Vec::from_iter(releases::versions(stored));
+        match self.newer_release(entry, &versions) {
+            Some(newer) => format!("{} ({newer})", entry.name()),
+            None => entry.name(),
+        }
+    }
+
+    fn newer_release(&self, entry: &KnownSignature, versions: &[String]) -> Option<NewerRelease> {
+        let last_seen = items(&entry.last_seen).chain(items(&self.last_seen));
+        NewerRelease::find(&Vec::from_iter(last_seen), versions)
+    }
+
     /// Records what the entries for the run's signatures ask about. A run whose folder is gone keeps its record.
     pub fn observe(&self, run: &mut CampaignRun, results: &Path) {
         if let Some(folder) = &run.folder
@@ -185,6 +210,24 @@ impl KnownSignatures {
         {
             self.record(&stored, stored.verdict.as_ref(), run);
         }
+        let warnings = self.warnings_of_newer_releases(run);
+        run.warnings.retain(|warning| warning.kind != NEWER_RELEASE);
+        run.warnings.extend(warnings);
+    }
+
+    fn warnings_of_newer_releases(&self, run: &CampaignRun) -> Vec<Warning> {
+        let versions = releases::recorded(run);
+        let warning = |signature: &Signature| {
+            let entry = self.find(run, signature)?;
+            let newer = self.newer_release(entry, &versions)?;
+            let text = format!(
+                "{} is known as {:?}, which was {newer}; if that defect was fixed, it is back",
+                signature.id,
+                entry.name()
+            );
+            Some(Warning::new(NEWER_RELEASE, text))
+        };
+        run.signatures.iter().filter_map(warning).collect()
     }
 
     fn naming(&self, run: &CampaignRun) -> Vec<&KnownSignature> {
@@ -196,8 +239,7 @@ impl KnownSignatures {
         let entries = self.naming(run);
         run.scenario = scenario_of(stored);
         run.logged.retain(|key| !key.starts_with(NEEDS_KEY));
-        run.logged
-            .extend(versions(stored).map(|version| format!("{VERSION_KEY}{version}")));
+        releases::record(stored, run);
         for text in entries.iter().filter_map(|entry| entry.log.as_ref()) {
             let in_logs = |wanted: regex::bytes::Regex| {
                 stored.logs.iter().any(|log| wanted.is_match(&log.bytes))
@@ -267,29 +309,20 @@ fn record_needs(
     }
 }
 
-/// The suite, and each package with its version.
-fn versions(stored: &LoadedRun) -> impl Iterator<Item = String> {
-    let packages = stored.meta.system_versions.iter();
-    let packages = packages.map(|(name, version)| format!("{name} {version}"));
-    let suite = Some(stored.meta.suite.clone()).filter(|suite| !suite.is_empty());
-    suite.into_iter().chain(packages)
-}
-
-/// The suite and each package with its version, separated by commas.
-pub fn versions_of(stored: &LoadedRun) -> String {
-    Vec::from_iter(versions(stored)).join(", ")
-}
-
 /// As `--scenario` names it, with its variant.
 pub fn scenario_of(stored: &LoadedRun) -> Option<String> {
     let name = stored.meta.config["scenario"]["name"].as_str();
     name.map(str::to_owned)
 }
 
+/// The texts of a field, without the spaces around them.
+fn items(field: &Option<Alternatives>) -> impl Iterator<Item = &str> {
+    let texts = field.iter().flat_map(|Alternatives(all)| all);
+    texts.map(|text| text.trim())
+}
+
 fn accepts(field: &Option<Alternatives>, matches: impl Fn(&str) -> bool) -> bool {
-    field
-        .as_ref()
-        .is_none_or(|Alternatives(all)| all.iter().any(|one| matches(one.trim())))
+    field.is_none() || items(field).any(matches)
 }
 
 /// Splits `folder/NAME.yaml:VARIANT` into name and variant.
@@ -306,46 +339,6 @@ fn is_scenario(run: &CampaignRun, wanted: &str) -> bool {
     let (name, variant) = scenario_parts(wanted);
     let tried = run.scenario.as_deref().map(scenario_parts);
     tried.is_some_and(|tried| tried.0 == name && (variant.is_none() || tried.1 == variant))
-}
-
-/// Whether the run has that suite, or that package in a version that starts with these whole parts.
-fn has_version(run: &CampaignRun, wanted: &str) -> bool {
-    let wanted = wanted.replacen('@', " ", 1);
-    let mut all = Vec::from_iter(
-        run.logged
-            .iter()
-            .filter_map(|key| key.strip_prefix(VERSION_KEY)),
-    );
-    if all.is_empty() {
-        // The run's folder was gone before an entry named it.
-        all.extend(run.versions.split(", "));
-    }
-    all.into_iter()
-        .any(|own| match wanted.strip_suffix(AND_LATER) {
-            Some(first) => release(first)
-                .zip(release(own))
-                .is_some_and(|(first, own)| first.0 == own.0 && first.1 <= own.1),
-            None => own
-                .strip_prefix(&wanted)
-                .is_some_and(|rest| !rest.starts_with(char::is_alphanumeric)),
-        })
-}
-
-/// The package and the numbers of its upstream release: `lxd` and 5, 0, 2 for `lxd 1:5.0.2-5`.
-fn release(text: &str) -> Option<(&str, Vec<u64>)> {
-    let (package, version) = text.split_once([' ', '@'])?;
-    let version = version.rsplit(':').next()?.trim_start_matches('v');
-    let dotted = version
-        .split(|letter: char| letter != '.' && !letter.is_ascii_digit())
-        .next()?;
-    let numbers = dotted
-        .split_terminator('.')
-        .map(|number| number.parse().ok());
-    let mut numbers: Vec<u64> = numbers
-        .collect::<Option<_>>()
-        .filter(|_| !dotted.is_empty())?;
-    while numbers.pop_if(|last| *last == 0).is_some() {}
-    Some((package, numbers))
 }
 
 impl KnownSignature {
@@ -383,7 +376,7 @@ impl KnownSignature {
     fn fits(&self, run: &CampaignRun, signature: &Signature) -> bool {
         self.names(signature)
             && accepts(&self.scenario, |wanted| is_scenario(run, wanted))
-            && accepts(&self.version, |wanted| has_version(run, wanted))
+            && accepts(&self.version, |wanted| releases::has_version(run, wanted))
             && self.log.iter().all(|log| run.logged.contains(log))
     }
 
@@ -402,13 +395,6 @@ impl KnownSignature {
         let is_id =
             |id: &String| id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
         let is_link = |link: &String| link.starts_with("https://") || link.starts_with("http://");
-        let is_version = |text: &String| match text.trim().split_once([' ', '@']) {
-            _ if text.ends_with(AND_LATER) => release(text.trim()).is_some(),
-            Some((package, version)) => {
-                !package.is_empty() && !version.is_empty() && !version.contains([' ', ','])
-            }
-            None => Suite::ALL.iter().any(|suite| suite.name() == text.trim()),
-        };
         let is_blank = |words: &String| words.trim().is_empty();
         let (field, remedy) = if self.all_ids().count() == 0 && self.words.iter().all(is_blank) {
             (
@@ -425,11 +411,10 @@ impl KnownSignature {
                 "link",
                 "a link starts with https:// or http://; put other text in title",
             )
-        } else if !self.version.iter().flat_map(|it| &it.0).all(is_version) {
-            (
-                "version",
-                "write a suite such as trixie, or a package and its version such as lxd 5.0 or lxd 5.0 and later, or a list of those",
-            )
+        } else if !items(&self.version).all(releases::is_version) {
+            ("version", releases::VERSION_REMEDY)
+        } else if !items(&self.last_seen).all(releases::is_release) {
+            ("last-seen", releases::RELEASE_REMEDY)
         } else if let Some(problem) = self.needs.as_ref().and_then(Needs::problem) {
             return Some(("needs", problem));
         } else {
@@ -468,9 +453,8 @@ impl KnownSignature {
             return Some(("system", format!("this entry never matches: {reason}")));
         }
         let built_in = BUILT_IN.iter().map(|(name, _)| *name);
-        let mut names = self.scenario.iter().flat_map(|it| &it.0);
-        names.find_map(|name| {
-            let (name, _) = scenario_parts(name.trim());
+        items(&self.scenario).find_map(|name| {
+            let (name, _) = scenario_parts(name);
             let near = nearest(name, built_in.clone()).filter(|near| *near != name)?;
             let reason = format!("{name:?} is no built-in scenario; did you mean {near:?}?");
             Some(("scenario", reason))

@@ -6,11 +6,7 @@ use harness_report::{
 };
 use harness_run::load::LoadedRun;
 
-use super::{
-    catalog::Catalog,
-    known::{KnownSignature, KnownSignatures},
-    signatures::Signature,
-};
+use super::{catalog::Catalog, known::KnownSignatures, signatures::Signature};
 
 pub(super) fn add(run: &LoadedRun, verdict: &VerdictFile, model: &mut Model) {
     if model.findings.is_empty() {
@@ -20,7 +16,7 @@ pub(super) fn add(run: &LoadedRun, verdict: &VerdictFile, model: &mut Model) {
     for one in model.findings.iter_mut().flat_map(|it| &mut it.signatures) {
         let entry = known.find_by(run, Some(verdict), &one.signature);
         one.novelty = Some(Novelty {
-            known: entry.map(KnownSignature::name),
+            known: entry.map(|entry| known.name_in(entry, run)),
             link: entry.and_then(|entry| entry.link.clone()),
             earlier: seen(&earlier, &one.signature),
         });

@@ -23,10 +23,21 @@ const TEXT_CHARS: usize = 400;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Warning {
-    /// The first checker that gave it; `None` for one from reading the history.
+    /// The first checker that gave it; `None` if it has another origin, such as reading the history.
     pub checker: Option<String>,
     pub kind: String,
     pub text: String,
+}
+
+impl Warning {
+    /// A warning that no checker gave.
+    pub fn new(kind: &str, text: String) -> Self {
+        Self {
+            checker: None,
+            kind: kind.to_owned(),
+            text,
+        }
+    }
 }
 
 impl fmt::Display for Warning {
@@ -64,11 +75,9 @@ pub fn of_verdict(verdict: &VerdictFile) -> Vec<Warning> {
 pub(super) fn of_model(model: &Model) -> Vec<Warning> {
     let checks = model.checks.iter();
     let noted = checks.flat_map(|check| of_notes(&check.name, check.verdict, &check.notes));
-    condensed(noted.chain(model.rest.remarks.iter().map(|remark| Warning {
-        checker: None,
-        kind: "history".to_owned(),
-        text: text::clip(remark, TEXT_CHARS),
-    })))
+    let remarks = model.rest.remarks.iter();
+    let of_history = remarks.map(|remark| Warning::new("history", text::clip(remark, TEXT_CHARS)));
+    condensed(noted.chain(of_history))
 }
 
 /// Sorts by kind, and drops repetitions.

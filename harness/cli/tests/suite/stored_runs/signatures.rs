@@ -13,6 +13,33 @@ use harness_run::{check::merge, load::LoadedRun, store::RunFolder};
 
 use super::*;
 
+/// The witness names the join that was cut short. The cause is in the forced removals that followed.
+#[test]
+fn the_ghost_that_a_refused_removal_leaves_is_known_and_a_later_release_is_named() {
+    let folder = Folder::new();
+    let archive = fs::File::open(golden("ghost-after-refused-removal.tar.gz")).unwrap();
+    let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(archive));
+    archive.unpack(folder.path()).unwrap();
+    let check = || {
+        let text = stdout(&folder.command("check ghost-after-refused-removal", 1));
+        Vec::from_iter(text.split_whitespace()).join(" ")
+    };
+    let known = "known: A removal that fails in raft has deleted the member's row";
+    let text = check();
+    assert_eq!(text.matches(known).count(), 2, "{text}");
+    assert!(!text.contains("last seen"), "{text}");
+
+    edit(
+        &folder.at("ghost-after-refused-removal/meta.json"),
+        |meta| {
+            meta["system_versions"]["microcluster"] = json!("v3.2.0");
+        },
+    );
+    let remark = "(last seen on microcluster v3.1.0, but this is microcluster v3.2.0)";
+    let text = check();
+    assert!(text.contains(&format!("{known} {remark}")), "{text}");
+}
+
 #[test]
 fn the_join_ghost_has_one_id_across_seeds_members_and_wordings() {
     let folder = Folder::with_runs();

@@ -186,7 +186,39 @@ impl Needs {
                 Some(self.longest_stall_ns(f, symptom)) >= length_ns(Some(length))
             })
             && (self.step.is_none() || self.finds_step(symptom))
-            && self.log.iter().all(|log| self.finds_line(log, symptom))
+            && self.log.iter().all(|log| {
+                let times = self.times_of_lines(symptom);
+                times.iter().all(|near| self.finds_line(log, symptom, near))
+            })
+    }
+
+    /// The times in each of which `log` must match a line.
+    ///
+    /// A witness of a loss lasts until the final read, so a line near it says little. `within` on an operation of the
+    /// witness therefore asks for a line near that operation. The culprit only shows the failure, and counts if there
+    /// is no other.
+    fn times_of_lines(&self, symptom: Symptom<'_>) -> Vec<RangeInclusive<u64>> {
+        let mut times = Vec::new();
+        for needed in &self.operations {
+            let (OperationScope::Witness, Some(margin_ns)) =
+                (needed.of, length_ns(needed.within.as_deref()))
+            else {
+                continue;
+            };
+            let (culprits, others): (Vec<_>, Vec<_>) = needed
+                .among(symptom)
+                .into_iter()
+                .partition(|operation| symptom.witness.culprits.contains(&operation.index));
+            let operations = if others.is_empty() { culprits } else { others };
+            times.extend(operations.into_iter().map(|operation| {
+                let from_ns = operation.invoked_ns.saturating_sub(margin_ns);
+                from_ns..=end_ns(operation).saturating_add(margin_ns)
+            }));
+        }
+        if times.is_empty() {
+            times.push(symptom.span(self.within_ns()));
+        }
+        times
     }
 
     fn within_ns(&self) -> u64 {
@@ -257,14 +289,13 @@ impl Needs {
         })
     }
 
-    fn finds_line(&self, text: &str, symptom: Symptom<'_>) -> bool {
+    fn finds_line(&self, text: &str, symptom: Symptom<'_>, near: &RangeInclusive<u64>) -> bool {
         // Without a member, a pattern that names it does not compile.
         let member = symptom.node(symptom.member());
         let filled = member.map(|node| fill(text, &node.name, host(&node.address)));
         let Ok(regex) = pattern(filled.as_deref().unwrap_or(text)) else {
             return false;
         };
-        let near = symptom.span(self.within_ns());
         let is_meant =
             |log: &&LoadedLog| self.any_node || symptom.witness.nodes.contains(&log.node);
         symptom.run.logs.iter().filter(is_meant).any(|log| {

@@ -1,5 +1,6 @@
 # Small runs with a known defect. Each pair under `new` replaces a text in the run, which keeps
 # the symptom and takes away the cause. Times are in seconds; node n4 has the address 10.0.0.4.
+# `also` has further versions on which the same holds, and `packages` has versions beside the system's own.
 #   witness: checker, kind, start, end, facts, operations     operation: f, value, start, end, error
 #   fault: kind, start, end, function                         log: node, time, text
 - run: |
@@ -112,12 +113,13 @@
   new: [[edit, list], ["start_ns: 5", "start_ns: 50000000000"], [ok, null]]
 - run: |
     version: dqlite 1.18.7
+    packages: {libdqlite0: 1.18.7-1}
     witnesses:
       - [raft-rules, logs-differ, 30, 33, {member: n4, detail: "logs-differ, an older entry stays during a snapshot"}, []]
       - [set-full, lost, 26, 50, {}, []]
       - [lost-writes, lost-write, 27, 28, {}, []]
       - [replica-divergence, diverged-table, 0, 0, {}, []]
-  new: [[" during a snapshot", ""], ["- [raft-rules", "# "], ["lost, 26", "lost, 2"]]
+  new: [[" during a snapshot", ""], [libdqlite0, libcowsql0], ["- [raft-rules", "# "], ["lost, 26", "lost, 2"]]
 - run: |
     version: dqlite 1.18.7
     options: {roles-interval: 10m}
@@ -133,7 +135,56 @@
   new: [[timeout, null], [already in use, unknown]]
 - run: |
     version: valkey 8.1.1
-    witnesses: [[set-full, lost, 7, 30, {}, []]]
+    witnesses: [[set-full, lost, 21, 59, {}, [0, 2]]]
+    operations: [[add, 1, 21, 21, null], [add, 2, 33, 33, null]]
+    faults: [[partition, 21, 31, null]]
+    logs: [[n2, 23, "+sdown master harness"], [n2, 24, "+promoted-slave slave 10.0.0.3:6379"], [n1, 33, "+switch-master harness"]]
+  new:
+    - [+promoted-slave, +sdown]
+    - ["faults:", "#"]
+    # The loss began long before the failover, or went on long after it.
+    - ["1, 21, 21", "1, 3, 3"]
+    - ["2, 33, 33", "2, 55, 55"]
+- also: [microcluster v2.2.1, microcluster v2.2.4]
+  run: |
+    version: microcluster v3.1.0
+    witnesses:
+      - [three-source-agreement, half-a-member, 24, 59, {member: n4, listed_in: [raft], change: join}, [0]]
+      - [membership-progress, change-refused, 70, 75, {}, []]
+    operations: [[join, {member: n4}, 0, 3, EOF], [remove, {member: n4}, 8, 9, a configuration change is already in progress]]
+  new: [[a configuration change is already in progress, timeout], ["remove, {member: n4", "remove, {member: n2"]]
+- also: [microcluster v2.2.1, microcluster v2.2.4]
+  run: |
+    version: microcluster v3.1.0
+    witnesses: [[three-source-agreement, half-a-member, 9, 59, {member: n4, listed_in: [raft], change: join}, [0]]]
+    operations: [[join, {member: n4}, 0, 8, hook]]
+    logs: [[n4, 8, "Failed to clean up cluster state after join failure: a configuration change is already in progress"]]
+  new: [[already in progress, not allowed]]
+- also: [lxd 5.0.2]
+  run: |
+    version: incus 7.0.2
+    witnesses:
+      - [three-source-agreement, half-a-member, 9, 20, {member: n4, listed_in: [truststore], change: remove}, [2]]
+      - [identity-agreement, mixed-identity, 30, 59, {member: n4}, []]
+    operations: [[rename, {member: n4}, 1, 2, null], [remove, {member: n4}, 7, 8, null]]
+  new: [[rename, list]]
+- also: [incus 6.0.4]
+  run: |
+    version: lxd 6.9
+    witnesses:
+      - [three-source-agreement, half-a-member, 2, 40, {member: n4, listed_in: [database, truststore]}, [0]]
+      - [no-pending, pending, 2, 40, {member: n4}, [0]]
+    operations: [[join, {member: n4}, 1, 3, "Failed to join cluster: no such network"]]
+  new: [[Failed to join cluster, timeout], [truststore, "truststore, raft"]]
+- run: |
+    version: dqlite 1.11.1
+    packages: {libraft2: 0.15.0-1}
+    witnesses: [[logs, heap, 8, 8, {line: "free(): invalid pointer"}, []], [crashes, signal, 9, 9, {signal: SIGSEGV}, []]]
+    faults: [[io-error, 6, 12, null]]
+  new: [[io-error, partition], [0.15.0-1, 0.22.1], [SIGSEGV, SIGBUS], ["6, 12", "40, 50"]]
+- run: |
+    version: rabbitmq 4.3.6
+    witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
     faults: [[lose-writes, 6, 12, null]]
-    logs: [[n2, 9, "+promoted-slave slave 10.0.0.3:6379"]]
-  new: [[+promoted-slave, +sdown], ["faults:", "#"]]
+    logs: [[n4, 19, "{not_a_dets_file,/data/quorum/rabbit@n4/meta.dets}"]]
+  new: [[meta.dets, names.dets]]

@@ -33,10 +33,13 @@ fn store(run: &Value, folder: &Path) {
     };
     let (system, version) = run["version"].as_str().unwrap().split_once(' ').unwrap();
     let node = |n| from_value(json!({"name": format!("n{n}"), "address": format!("10.0.0.{n}")}));
+    let mut versions: BTreeMap<String, String> =
+        from_value(run["packages"].clone()).unwrap_or_default();
+    versions.insert(system.into(), version.into());
     let meta = Meta {
         format_version: 1,
         system: system.into(),
-        system_versions: [(system.into(), version.into())].into(),
+        system_versions: versions,
         nodes: (1..=4).flat_map(node).collect(),
         workload_options: run["options"].clone(),
         ..Meta::default()
@@ -130,9 +133,10 @@ fn a_defect_is_known_and_its_planted_neighbours_are_new() {
             None => KnownSignatures::built_in().clone(),
         };
         let first = case["run"].as_str().unwrap();
+        let own_version = first.lines().next().unwrap();
         let others = items(&case["also"]).iter().filter_map(Value::as_str);
         for run in others
-            .map(|version| first.replace("incus 7.0.2", version))
+            .map(|version| first.replace(own_version, &format!("version: {version}")))
             .chain([first.to_owned()])
         {
             assert_eq!(new_in(&known, &run), [""; 0], "{run}");
@@ -200,6 +204,49 @@ fn an_entry_applies_only_to_the_runs_that_all_its_fields_match() {
 }
 
 #[test]
+fn a_match_on_a_later_release_than_the_last_that_showed_the_defect_gets_a_warning() {
+    let text = "
+last-seen: [lxd 5.0.2, libraft0 0.18]
+known: [{words: SIGSEGV, title: One}, {words: SIGABRT, title: Two, last-seen: lxd 6.9}]";
+    let known = KnownSignatures::parse(&Document::from_text("k.yaml", text).unwrap()).unwrap();
+    for (words, versions, expected) in [
+        ("SIGSEGV", "trixie, lxd 5.0.2+git20231211-5", None),
+        ("SIGSEGV", "lxd 4.0, incus 9", None),
+        (
+            "SIGSEGV",
+            "libraft0 0.18.0-1, lxd 5.21.3",
+            Some("last seen on lxd 5.0.2, but this is lxd 5.21.3"),
+        ),
+        ("SIGABRT", "lxd 5.21.3", None),
+        ("SIGABRT", "lxd 6.10", Some("last seen on lxd 6.9")),
+        (
+            "SIGABRT",
+            "lxd 5.0.2, source 0123abc",
+            Some("but this is the build of a checkout"),
+        ),
+        ("SIGBUS", "lxd 7.0", None),
+    ] {
+        let mut run = CampaignRun {
+            versions: versions.to_owned(),
+            signatures: vec![Signature {
+                words: words.to_owned(),
+                ..Signature::default()
+            }],
+            ..CampaignRun::default()
+        };
+        // A campaign observes its runs again whenever it writes its reports.
+        known.observe(&mut run, Path::new(""));
+        known.observe(&mut run, Path::new(""));
+        let texts = Vec::from_iter(run.warnings.iter().map(|warning| &warning.text));
+        assert_eq!(texts.len(), expected.iter().len(), "{versions}: {texts:?}");
+        assert!(
+            expected.is_none_or(|expected| texts[0].contains(expected)),
+            "{texts:?}"
+        );
+    }
+}
+
+#[test]
 fn fields_that_cannot_work_are_errors_and_unknown_names_are_warnings() {
     for (fields, expected) in [
         ("version: 5.20", "known[0].version: expected"),
@@ -207,6 +254,8 @@ fn fields_that_cannot_work_are_errors_and_unknown_names_are_warnings() {
         ("version: 'lxd 5, lxd 6'", "known[0].version: write a suite"),
         ("scenario: []", "is empty"),
         ("version: trixie and later", "write a suite"),
+        ("last-seen: trixie", "known[0].last-seen: write a package"),
+        ("last-seen: lxd 5 and later", "write a package"),
         ("ids: {12ab: short}", "8 hexadecimal"),
         ("needs: {log: '{node}'}", "not a regular"),
         ("needs: {operations: [{error: '.*'}]}", "matches any text"),
