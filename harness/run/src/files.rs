@@ -6,7 +6,7 @@
 use std::{
     fs::{self, File},
     io::{self, Write},
-    os::unix::fs::{MetadataExt, lchown, symlink},
+    os::unix::fs::{FileTypeExt as _, MetadataExt, lchown, symlink},
     path::{Path, PathBuf},
 };
 
@@ -95,6 +95,18 @@ pub fn tree(folder: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
     }
     found.order_by(|(a, _), (b, _)| a.cmp(b));
     Ok(found)
+}
+
+/// Refuses a pipe or a device, whose opening or reading may never end. Any other problem is left to the reader.
+pub(crate) fn refuse_endless(path: &Path) -> io::Result<()> {
+    let kind = fs::metadata(path).map(|file| file.file_type());
+    if kind.is_ok_and(|kind| kind.is_fifo() || kind.is_char_device()) {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            "it is a pipe or a device; remove it, or put a regular file in its place",
+        ));
+    }
+    Ok(())
 }
 
 /// The paths in a folder, sorted. Empty if it cannot be read.

@@ -196,6 +196,10 @@ pub fn load_meta(folder: &RunFolder) -> Result<Meta, LoadError> {
         .ok_or_else(|| LoadError::NoMeta {
             path: folder.folder().to_owned(),
         })?;
+    // Every reader of a run's files begins here.
+    for path in crate::files::paths_in(folder.folder()) {
+        crate::files::refuse_endless(&path).map_err(failed("read", &path))?;
+    }
     harness_workloads::systems::complete(&mut meta);
     Ok(meta)
 }

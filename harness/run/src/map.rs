@@ -29,6 +29,7 @@ impl Mapped {
     /// Maps a regular file.
     /// Fails if it cannot be opened or mapped, or is not a regular file.
     pub fn open(path: &Path) -> io::Result<Self> {
+        crate::files::refuse_endless(path)?;
         let file = File::open(path)?;
         let metadata = file.metadata()?;
         if !metadata.is_file() {

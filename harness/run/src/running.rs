@@ -49,7 +49,9 @@ impl Drop for RunningMarker {
 
 /// The pid of the process that is executing this run, if any.
 pub fn process(folder: &Path) -> Option<String> {
-    let file = File::open(folder.join(FILE)).ok()?;
+    let path = folder.join(FILE);
+    crate::files::refuse_endless(&path).ok()?;
+    let file = File::open(path).ok()?;
     match flock(&file, FlockOperation::NonBlockingLockShared) {
         Err(rustix::io::Errno::WOULDBLOCK) => {}
         _ => return None,
