@@ -370,17 +370,18 @@ impl JudgedTry {
 
     pub fn recurrence(&self, wanted: &Signature) -> Recurrence {
         let mut results = self.verdict.results.iter();
+        // A cluster that does not form has no checker, and any verdict shows that it formed.
+        let has_judged = wanted.checker.is_empty()
+            || results.any(|result| {
+                result.checker == wanted.checker && result.verdict != Verdict::Unknown
+            });
         if self
             .signatures
             .iter()
             .any(|signature| signature.id == wanted.id)
         {
             Recurrence::Reproduced
-        } else if !self.meta.harness_failures.is_empty()
-            || results.any(|result| {
-                result.checker == wanted.checker && result.verdict == Verdict::Unknown
-            })
-        {
+        } else if !has_judged || !self.meta.harness_failures.is_empty() {
             Recurrence::Undecided
         } else {
             Recurrence::Missed

@@ -1,6 +1,7 @@
 //! The tries of scenarios: their requests, their outcomes, and how often each came.
 
 pub mod base;
+mod evidence;
 
 use std::{
     fmt,
@@ -29,7 +30,10 @@ use crate::{
     options::scenario::NamedScenario,
     pool::{Labs, Pool},
     request::RunRequest,
-    results::signatures,
+    results::{
+        known::KnownSignatures,
+        signatures::{self, Signature},
+    },
     run::PreparedRun,
 };
 
@@ -176,6 +180,27 @@ pub struct EndedTry {
     pub end: TryOutcome,
 }
 
+impl EndedTry {
+    fn signatures(&self) -> Vec<Signature> {
+        let Some(folder) = &self.folder else {
+            return Vec::from_iter(unformed::signature(&self.end.why));
+        };
+        let run = LoadedRun::load_without_history(RunFolder::at(folder));
+        run.map_or_else(|_| Vec::new(), |run| signatures::of_run(&run))
+    }
+
+    /// Whether its run has a signature that no known defect explains.
+    pub fn has_new_failure(&self) -> bool {
+        let load = |folder| LoadedRun::load_with_logs(RunFolder::at(folder)).ok();
+        let Some(run) = self.folder.as_deref().and_then(load) else {
+            return false;
+        };
+        let known = KnownSignatures::built_in();
+        let mut all = signatures::of_run(&run).into_iter();
+        all.any(|signature| known.find_in(&run, &signature).is_none())
+    }
+}
+
 /// Runs these rounds of these scenarios. Also returns an exit code that outranks their outcomes, if there is one.
 pub fn run_all(
     planned: &[(&ScenarioTries, u64)],
@@ -249,6 +274,8 @@ pub struct TryCounts {
     pub rate: Rate,
     false_alarms: usize,
     unknown: usize,
+    /// The tries that did not reproduce the scenario, and are invalid all the same.
+    other_failures: usize,
 }
 
 impl TryCounts {
@@ -260,6 +287,9 @@ impl TryCounts {
                 .count()
         };
         let seen = count(Reproduction::Reproduced);
+        let has_other_failure = |one: &&&EndedTry| {
+            one.end.outcome == Reproduction::NotReproduced && !one.signatures().is_empty()
+        };
         Self {
             rate: Rate {
                 seen,
@@ -267,6 +297,7 @@ impl TryCounts {
             },
             false_alarms: count(Reproduction::FalseAlarm),
             unknown: count(Reproduction::Unknown),
+            other_failures: ended.iter().filter(has_other_failure).count(),
         }
     }
 
@@ -290,7 +321,7 @@ impl TryCounts {
     pub fn json(&self, ended: &[&EndedTry]) -> Value {
         json!({
             "outcome": self.outcome(), "reproduced": self.rate.seen, "decided": self.rate.tries, "interval": self.rate.interval(),
-            "false_alarms": self.false_alarms, "unknown": self.unknown, "tries": ended,
+            "false_alarms": self.false_alarms, "unknown": self.unknown, "other_failures": self.other_failures, "tries": ended,
         })
     }
 }
@@ -307,6 +338,7 @@ impl fmt::Display for TryCounts {
             _ => Vec::new(),
         };
         for (count, what) in [
+            (self.other_failures, "another failure"),
             (self.false_alarms, "false alarm"),
             (self.unknown, "unknown"),
         ] {

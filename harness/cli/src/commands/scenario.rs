@@ -19,6 +19,7 @@ use harness_report::{
     model::warning,
     text::{clip, one_line},
 };
+use harness_run::scenario::outcome::Reproduction;
 use serde_json::{Value, json};
 
 use super::run::dry;
@@ -213,13 +214,30 @@ fn compare(
         (summary["scenario"], summary["column"]) = (json!(name), json!(column));
         (summary["comparison"], summary["base"]) = (json!(found), json!(base));
         summary["base"]["tries"] = json!(tried.on_base);
+        summary["only_with_change"] = json!(tried.other_failures);
         crate::json::print(summary);
     } else {
         let answer = match found.answer {
             Answer::AlsoOnBase => "not fixed, also on the base",
+            Answer::Undecided if tried.exit == Exit::Invalid => "the change fails in another way",
             other => other.words(),
         };
         terminal::print(&format!("{name}: {answer}: {found} {}", base.commit));
+        for other in &tried.other_failures {
+            terminal::print(&format!("  only with the change: {other}"));
+        }
+        for (side, ended) in [("change", &tried.on_change), ("base", &tried.on_base)] {
+            let is_decided = |one: &&EndedTry| {
+                [Reproduction::Reproduced, Reproduction::NotReproduced].contains(&one.end.outcome)
+            };
+            let left_out = ended.len() - ended.iter().filter(is_decided).count();
+            if left_out > 0 {
+                terminal::print(&format!(
+                    "  not counted: {left_out} of {} tries of the {side}, which are undecided",
+                    ended.len()
+                ));
+            }
+        }
     }
     Ok(tried.exit)
 }
@@ -275,6 +293,11 @@ fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> 
         } else {
             terminal::print(&format!("{} on {column}: {counts}", named.name()));
         }
+    }
+    // A failure that nothing explains may have hidden the scenario's, and one wrong "good" misleads the whole search.
+    if args.bisect && exit == Exit::Valid && ended.iter().any(EndedTry::has_new_failure) {
+        terminal::eprint("bisect: a try failed in another way, so this commit is skipped");
+        exit = Exit::Unknown;
     }
     Ok(trouble.unwrap_or(exit))
 }

@@ -4,10 +4,13 @@ use std::{fs, process::Output};
 
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 use harness_config::yaml::Document;
-use harness_core::verdict::{CheckResult, Verdict, VerdictFile};
+use harness_core::{
+    signature::Signature,
+    verdict::{CheckResult, Verdict, VerdictFile},
+};
 use harness_run::{
     load::LoadedRun,
-    scenario::{Scenario, outcome},
+    scenario::{Scenario, file::Condition, outcome},
     store::RunFolder,
 };
 use serde_json::{Value, json};
@@ -239,6 +242,36 @@ fn the_checker_membership_stands_for_all_invariants() {
     let undecided = CheckResult::new("no-hang", Verdict::Unknown, "");
     verdict.results.push(undecided);
     assert_eq!(outcome(", witness: hung", &verdict), "could not tell");
+}
+
+#[test]
+fn an_absent_signature_proves_nothing_if_its_checker_could_not_judge() {
+    let folder = with_file(
+        "title: t\noptions: {system: sim, workload: set, time-limit: 1s}\nreproduced: [{checker: set-full}]",
+    );
+    scenario(&folder, "run s.yaml", 0);
+    let run = LoadedRun::load(RunFolder::at(&folder.path().join("runs/latest"))).unwrap();
+    let outcome = |checker: &str, unknown: &str| {
+        let condition = Condition::of_signature(&Signature {
+            id: "95d4".to_owned(),
+            checker: checker.to_owned(),
+            ..Signature::default()
+        });
+        let text = json!({"title": "t", "reproduced": [condition]}).to_string();
+        let scenario = Scenario::parse(Document::from_text("s.yaml", &text).unwrap()).unwrap();
+        let mut verdict = run.verdict.clone().unwrap();
+        for result in &mut verdict.results {
+            if result.checker == unknown {
+                result.verdict = Verdict::Unknown;
+            }
+        }
+        let end = outcome::judge_with(&scenario, &run, Some(&verdict), &[]);
+        end.outcome.to_string()
+    };
+    assert_eq!(outcome("", "none"), "not reproduced");
+    assert_eq!(outcome("", "set-full"), "could not tell");
+    assert_eq!(outcome("set-full", "set-full"), "could not tell");
+    assert_eq!(outcome("set-full", "stats"), "not reproduced");
 }
 
 #[test]

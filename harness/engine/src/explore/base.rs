@@ -3,18 +3,19 @@
 //! A change can cause, in a new way, a failure that old defects cause too. So known findings are tried as well, and
 //! several runs of one finding are compared each on its own.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use harness_report::{
     campaign::comparison::{Answer, Comparison},
     signature::Signature,
 };
-use harness_run::{shrink::search::Recurrence, unformed};
+use harness_run::{load::load_faults, shrink::search::Recurrence, unformed};
 use serde::{Deserialize, Serialize};
 
 use super::{finding::Finding, trial::Trial};
 use crate::{
     paired::{PairedTries, Side},
+    pool::Finished,
     recorded::JudgedTry,
 };
 
@@ -27,6 +28,26 @@ pub struct Case {
     pub trial: Trial,
     pub signature: Signature,
     pub tries: PairedTries,
+    /// The kinds of faults that took effect in that run.
+    #[serde(default)]
+    pub fault_kinds: BTreeSet<String>,
+}
+
+/// How a try on either side ended.
+pub struct EndedTurn {
+    pub judged: Option<JudgedTry>,
+    /// Set if its cluster did not form.
+    pub unformed: Option<Signature>,
+    /// The kinds of faults that took effect in it.
+    pub fault_kinds: BTreeSet<String>,
+}
+
+/// The kinds of faults that took effect in a run.
+pub fn fault_kinds(end: &Finished) -> BTreeSet<String> {
+    let ledger = end.folder.as_ref().map(|run| run.join("ledger.jsonl"));
+    let faults = ledger.and_then(|path| load_faults(&path, &mut Vec::new()).ok());
+    let effective = faults.iter().flatten().filter(|fault| fault.took_effect());
+    effective.map(|fault| fault.kind.clone()).collect()
 }
 
 impl Finding {
@@ -98,31 +119,30 @@ impl Finding {
         &mut self,
         trial: &Trial,
         turn: usize,
-        judged: Option<&JudgedTry>,
-        unformed: Option<&Signature>,
+        ended: &EndedTurn,
     ) -> Option<Recurrence> {
-        let outcome = match judged {
-            Some(run)
-                if run
-                    .signatures
-                    .iter()
-                    .any(|signature| self.covers(signature)) =>
-            {
-                Recurrence::Reproduced
-            }
-            Some(run) => run.recurrence(&self.signature),
-            None if unformed.is_some_and(|signature| self.covers(signature)) => {
-                Recurrence::Reproduced
-            }
-            None => Recurrence::Undecided,
-        };
-        self.cases
-            .iter_mut()
-            .find(|case| case.trial == *trial)?
-            .tries
-            .record(turn, outcome);
+        let at = self.cases.iter().position(|case| case.trial == *trial)?;
+        let outcome = self.outcome_of(&self.cases[at], ended);
+        self.cases[at].tries.record(turn, outcome);
         self.show_best_case();
         Some(outcome)
+    }
+
+    /// A try clears its side only if it met the case's faults, and no other failure can hide the finding.
+    fn outcome_of(&self, case: &Case, ended: &EndedTurn) -> Recurrence {
+        let judged = ended.judged.iter().flat_map(|run| &run.signatures);
+        let mut signatures = judged.chain(&ended.unformed);
+        if signatures.clone().any(|signature| self.covers(signature)) {
+            return Recurrence::Reproduced;
+        }
+        let checker = &self.signature.checker;
+        let may_be_symptom = signatures.any(|other| other.symptoms.contains(checker));
+        match &ended.judged {
+            Some(run) if !may_be_symptom && case.fault_kinds.is_subset(&ended.fault_kinds) => {
+                run.recurrence(&self.signature)
+            }
+            _ => Recurrence::Undecided,
+        }
     }
 }
 
@@ -172,27 +192,76 @@ pub fn next_turn<'a>(
 
 #[cfg(test)]
 mod tests {
+    use harness_core::verdict::{CheckResult, Verdict, VerdictFile};
+
     use super::{super::episode::Episode, *};
 
-    #[test]
-    fn an_old_defect_costs_one_try_and_does_not_hide_a_new_cause_of_its_signature() {
-        let [old, new] = ["old", "new"].map(|label| Case {
+    fn case(label: &str) -> Case {
+        Case {
             trial: Trial::Episode(Episode {
                 setting: label.to_owned(),
                 ..Episode::default()
             }),
             signature: Signature::default(),
             tries: PairedTries::default(),
-        });
-        let mut findings = [Finding {
+            fault_kinds: BTreeSet::from(["kill".to_owned()]),
+        }
+    }
+
+    fn known_finding(cases: Vec<Case>) -> Finding {
+        Finding {
             signature: Signature::default(),
             is_known: true,
             found_ms: 0,
             versions: String::new(),
-            trial: old.trial.clone(),
+            trial: cases[0].trial.clone(),
             tries: Vec::new(),
-            cases: vec![old, new.clone()],
-        }];
+            cases,
+        }
+    }
+
+    #[test]
+    fn a_try_clears_its_side_only_if_it_could_have_shown_the_finding() {
+        let mut finding = known_finding(vec![case("")]);
+        finding.signature.id = "1".to_owned();
+        finding.signature.checker = "service".to_owned();
+        let outcome = |checker, verdict, fault: &str, symptoms: &[&str]| {
+            let others = symptoms.iter().map(|symptom| Signature {
+                symptoms: vec![(*symptom).to_owned()],
+                ..Signature::default()
+            });
+            let judged = JudgedTry {
+                meta: Default::default(),
+                verdict: VerdictFile {
+                    format_version: 1,
+                    verdict,
+                    results: vec![CheckResult::new(checker, verdict, "")],
+                },
+                signatures: others.collect(),
+            };
+            let ended = EndedTurn {
+                judged: Some(judged),
+                unformed: None,
+                fault_kinds: BTreeSet::from([fault.to_owned()]),
+            };
+            finding.outcome_of(&finding.cases[0], &ended)
+        };
+        let (valid, invalid) = (Verdict::Valid, Verdict::Invalid);
+        assert_eq!(outcome("service", valid, "kill", &[]), Recurrence::Missed);
+        for undecided in [
+            outcome("service", Verdict::Unknown, "kill", &[]),
+            outcome("logs", valid, "kill", &[]),
+            outcome("service", valid, "pause", &[]),
+            outcome("service", invalid, "kill", &["service"]),
+        ] {
+            assert_eq!(undecided, Recurrence::Undecided);
+        }
+    }
+
+    #[test]
+    fn an_old_defect_costs_one_try_and_does_not_hide_a_new_cause_of_its_signature() {
+        let new = case("new");
+        let mut findings = [known_finding(vec![case("old"), new.clone()])];
         let mut run = |has_share| {
             let mut count = 0;
             while let Some((trial, turn)) = next_turn(&findings, &[], has_share) {

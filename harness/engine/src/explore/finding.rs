@@ -169,10 +169,7 @@ impl Finding {
                 affected: self.versions.clone(),
                 ..Versions::default()
             },
-            reproduced: vec![Condition {
-                signature: Some(self.signature.id.clone()),
-                ..Condition::default()
-            }],
+            reproduced: vec![Condition::of_signature(&self.signature)],
             ..steps
         })
     }

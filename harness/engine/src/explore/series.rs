@@ -20,7 +20,7 @@ use rand::Rng;
 
 use super::{
     MAX_EPISODES,
-    base::{self, Case},
+    base::{self, Case, EndedTurn},
     draw::Drawing,
     draw_play::PlayDrawing,
     episode::Episode,
@@ -424,6 +424,7 @@ impl Explorer<'_> {
                         trial: found.clone(),
                         signature: signature.clone(),
                         tries: PairedTries::default(),
+                        fault_kinds: base::fault_kinds(end),
                     })),
                 });
             }
@@ -437,16 +438,18 @@ impl Explorer<'_> {
     fn record_turn(&mut self, trial: &Trial, turn: usize, end: &Finished) {
         self.state.tries_ms += length::ms(end.elapsed);
         let (judged, side) = (JudgedTry::read(end), Side::of_turn(turn).words());
-        let unformed = unformed::signature(&end.error);
         if let Err(why) = &judged {
             // Without the try's folder, equal errors make one note.
             let why = why.split("; logs are in").next().unwrap_or(why);
             self.note(&format!("a try on {side} has no verdict: {why}"));
         }
+        let ended = EndedTurn {
+            judged: judged.ok(),
+            unformed: unformed::signature(&end.error),
+            fault_kinds: base::fault_kinds(end),
+        };
         for finding in &mut self.state.findings {
-            if let Some(outcome) =
-                finding.record_turn(trial, turn, judged.as_ref().ok(), unformed.as_ref())
-            {
+            if let Some(outcome) = finding.record_turn(trial, turn, &ended) {
                 observer::note(&format!(
                     "try      {} on {side}: {}",
                     finding.signature.id,

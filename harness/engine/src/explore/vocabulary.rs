@@ -244,6 +244,13 @@ impl Vocabulary {
                         "nemesis: {kind} changes the membership, as the exploration does itself; leave it out"
                     )));
                 }
+                if let Some((bare, _)) = kind.split_once([':', '@']) {
+                    return Err(Failure::usage(format!(
+                        "nemesis: an exploration chooses targets and triggers itself; write {bare} in place of {kind}"
+                    )));
+                }
+                // The refusal quotes the fault, so it is first tried as it was typed.
+                PreparedRun::new(&request.clone().with("nemesis", kind.as_str()))?;
                 with_fault(&request, kind)?;
             }
         }

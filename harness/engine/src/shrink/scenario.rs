@@ -57,10 +57,7 @@ pub(super) fn write(
             ..Versions::default()
         },
         options,
-        reproduced: vec![Condition {
-            signature: Some(signature.id.clone()),
-            ..Condition::default()
-        }],
+        reproduced: vec![Condition::of_signature(signature)],
         ..steps.unwrap_or_default()
     };
     let text = serde_yaml::to_value(scenario).and_then(|mut file| {

@@ -1,14 +1,15 @@
 //! `scenario run --base`: tries on a change and on its base, until the counts give an answer.
 
 use harness_core::exit::Exit;
-use harness_report::campaign::comparison::{Answer, Base, Comparison};
+use harness_report::campaign::comparison::{Base, Comparison};
 use harness_run::{scenario::outcome::Reproduction, shrink::search::Recurrence};
 
-use super::{EndedTry, ScenarioTries, TryOptions, outcome_of};
+pub use super::evidence::OtherFailure;
+use super::{EndedTry, ScenarioTries, TryOptions, evidence::Evidence, outcome_of};
 use crate::{
     failure::Failure,
     observer,
-    paired::{PairedTries, Side},
+    paired::Side,
     pool::{Finished, Labs, Pool, Series},
     request::RunRequest,
 };
@@ -16,6 +17,8 @@ use crate::{
 #[non_exhaustive]
 pub struct ComparedTries {
     pub comparison: Comparison,
+    /// The signatures that only tries with the change have, beside the scenario's failure.
+    pub other_failures: Vec<OtherFailure>,
     pub on_change: Vec<EndedTry>,
     pub on_base: Vec<EndedTry>,
     pub exit: Exit,
@@ -26,7 +29,7 @@ struct Turns<'a> {
     base: &'a Base,
     most: Option<usize>,
     has_own_labs: bool,
-    tries: PairedTries,
+    evidence: Evidence,
     on_change: Vec<EndedTry>,
     on_base: Vec<EndedTry>,
 }
@@ -46,47 +49,39 @@ pub fn compare(
         base,
         most,
         has_own_labs,
-        tries: PairedTries::default(),
+        evidence: Evidence::default(),
         on_change: Vec::new(),
         on_base: Vec::new(),
     };
     pool.drive(&mut turns, None)?;
-    let comparison = turns.comparison();
-    let exit = match comparison.answer {
-        _ if pool.is_interrupted() => Exit::Interrupted,
-        Answer::Fixed => Exit::Valid,
-        Answer::Undecided => Exit::Unknown,
-        _ => Exit::Invalid,
+    let exit = if pool.is_interrupted() {
+        Exit::Interrupted
+    } else {
+        turns.evidence.exit()
     };
     pool.close()?;
     Ok(ComparedTries {
-        comparison,
+        comparison: turns.evidence.comparison(),
+        other_failures: turns.evidence.other_failures(),
         on_change: turns.on_change,
         on_base: turns.on_base,
         exit,
     })
 }
 
-impl Turns<'_> {
-    fn comparison(&self) -> Comparison {
-        Comparison::of_scenario(self.tries.rate(Side::Change), self.tries.rate(Side::Base))
-    }
-}
-
 impl Series for Turns<'_> {
     type Key = usize;
 
     fn next(&mut self, running: &[&usize]) -> Option<(usize, RunRequest)> {
-        let turn = self
-            .tries
-            .next_turn(&Vec::from_iter(running.iter().map(|turn| **turn)));
-        let turns = self.most.map_or(self.tries.turns(), |most| 2 * most);
+        let tries = self.evidence.tries();
+        let turn = tries.next_turn(&Vec::from_iter(running.iter().map(|turn| **turn)));
+        let turns = self.most.map_or(tries.turns(), |most| 2 * most);
         let builds = (Side::of_turn(turn) == Side::Base).then_some(self.base.with_file.as_str());
         let request = self
             .scenario
             .request(turn as u64 / 2)
             .with_given("with-file", builds);
-        (turn < turns && self.comparison().answer == Answer::Undecided).then_some((turn, request))
+        (turn < turns && self.evidence.exit() == Exit::Unknown).then_some((turn, request))
     }
 
     fn record(&mut self, turn: usize, child: Finished) -> Result<(), Failure> {
@@ -104,14 +99,11 @@ impl Series for Turns<'_> {
             .folder
             .as_deref()
             .map_or_else(|| self.scenario.unjudged(child.error), outcome_of);
-        self.tries.record(
-            turn,
-            match end.outcome {
-                Reproduction::Reproduced => Recurrence::Reproduced,
-                Reproduction::NotReproduced => Recurrence::Missed,
-                _ => Recurrence::Undecided,
-            },
-        );
+        let outcome = match end.outcome {
+            Reproduction::Reproduced => Recurrence::Reproduced,
+            Reproduction::NotReproduced => Recurrence::Missed,
+            _ => Recurrence::Undecided,
+        };
         let folder = child
             .folder
             .as_ref()
@@ -124,22 +116,21 @@ impl Series for Turns<'_> {
             end.why,
             folder.unwrap_or_default()
         ));
-        let ended = if side == Side::Base {
-            &mut self.on_base
-        } else {
-            &mut self.on_change
-        };
-        let seed = self.scenario.seed(turn as u64 / 2).to_string();
-        ended.push(EndedTry {
+        let ended = EndedTry {
             column: self.scenario.column.clone(),
-            seed,
+            seed: self.scenario.seed(turn as u64 / 2).to_string(),
             folder: child.folder,
             end,
-        });
+        };
+        self.evidence.record(turn, outcome, ended.signatures());
+        match side {
+            Side::Base => self.on_base.push(ended),
+            Side::Change => self.on_change.push(ended),
+        }
         Ok(())
     }
 
     fn status(&self, _running: &[&usize]) -> String {
-        format!("scenario: {}", self.comparison())
+        format!("scenario: {}", self.evidence.comparison())
     }
 }

@@ -94,6 +94,37 @@ impl Comparison {
             base,
         }
     }
+
+    /// The same counts without an answer, when the tries show more than this comparison covers.
+    #[must_use]
+    pub fn undecided(self) -> Self {
+        Self {
+            answer: Answer::Undecided,
+            ..self
+        }
+    }
+
+    /// The counts of a finding. If no try with the change failed, they name the run that did.
+    pub(super) fn counts_of_finding(&self) -> String {
+        let (change, base) = (share(self.change), share(self.base));
+        let found = "failed with the change in the run that found it";
+        match (self.change, self.base.tries) {
+            (Rate { tries: 0, .. }, 0) => format!("{found}; no try was judged"),
+            (Rate { tries: 0, .. }, _) => format!("{found}, and in {base} on the base"),
+            (Rate { seen: 0, .. }, 0) => {
+                format!("{found}, then in {change}; no try on the base was judged")
+            }
+            (Rate { seen: 0, .. }, _) => {
+                format!("{found}, then in {change}, and in {base} on the base")
+            }
+            _ => self.to_string(),
+        }
+    }
+}
+
+fn share(rate: Rate) -> String {
+    let noun = if rate.tries == 1 { "try" } else { "tries" };
+    format!("{} of {} {noun}", rate.seen, rate.tries)
 }
 
 /// The probability that all failures fall on the tries of `failing`, if the sides are alike.
@@ -106,11 +137,52 @@ fn chance(failing: Rate, other: Rate) -> f64 {
 /// The counts, without the answer.
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { change, base, .. } = self;
-        write!(
-            f,
-            "failed in {} of {} tries with the change, and {} of {} on the base",
-            change.seen, change.tries, base.seen, base.tries
-        )
+        let (change, base) = (share(self.change), share(self.base));
+        match (self.change.tries, self.base.tries) {
+            (0, 0) => f.write_str("no try was judged with the change or on the base"),
+            (0, _) => write!(
+                f,
+                "no try with the change was judged; failed in {base} on the base"
+            ),
+            (_, 0) => write!(
+                f,
+                "failed in {change} with the change; no try was judged on the base"
+            ),
+            (_, tries) => write!(
+                f,
+                "failed in {change} with the change, and {} of {tries} on the base",
+                self.base.seen
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_name_no_tries_that_were_not_made() {
+        let compared = |change: (usize, usize), base: (usize, usize)| {
+            let [change, base] = [change, base].map(|(seen, tries)| Rate { seen, tries });
+            Comparison::of_finding(change, base, false)
+        };
+        assert_eq!(
+            compared((0, 0), (1, 1)).counts_of_finding(),
+            "failed with the change in the run that found it, and in 1 of 1 try on the base"
+        );
+        assert_eq!(
+            compared((5, 5), (0, 5)).counts_of_finding(),
+            "failed in 5 of 5 tries with the change, and 0 of 5 on the base"
+        );
+        let sides = [(0, 0), (0, 2), (1, 2)];
+        for (change, base) in sides
+            .iter()
+            .flat_map(|one| sides.map(|other| (*one, other)))
+        {
+            let found = compared(change, base);
+            let texts = format!("{found} {}", found.counts_of_finding());
+            assert!(!texts.contains("of 0"), "{texts}");
+        }
     }
 }

@@ -300,9 +300,9 @@ impl FindingSummary {
         } else {
             ""
         };
-        let then = self
-            .comparison
-            .map_or(then, |found| format!("{known}{found}"));
+        let then = self.comparison.map_or(then, |found| {
+            format!("{known}{}", found.counts_of_finding())
+        });
         let by = if self.checker.is_empty() { "" } else { " by " };
         format!(
             "found after {} s{by}{}; {then}",

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use harness_checkers::registry;
 use harness_config::yaml::{YamlError, YamlStep};
-use harness_core::membership::invariants::INVARIANTS;
+use harness_core::{membership::invariants::INVARIANTS, signature::Signature};
 
 use super::{FieldPath, FieldTable, Scenario, below, file::Condition, pattern, unknown};
 
@@ -19,6 +19,33 @@ const KINDS: &FieldTable = &[
     ("any", &[]),
     ("not", &[]),
 ];
+
+impl Condition {
+    /// Holds if a run has this signature. It names the checker too, so that only that one must have judged a try.
+    pub fn of_signature(signature: &Signature) -> Self {
+        let by_id = Self {
+            signature: Some(signature.id.clone()),
+            ..Self::default()
+        };
+        if !checker_names().contains(signature.checker.as_str()) {
+            return by_id;
+        }
+        let by_checker = Self {
+            checker: Some(signature.checker.clone()),
+            ..Self::default()
+        };
+        Self {
+            all: vec![by_checker, by_id],
+            ..Self::default()
+        }
+    }
+}
+
+/// What `checker:` accepts.
+fn checker_names() -> BTreeSet<&'static str> {
+    let invariants = INVARIANTS.iter().map(|invariant| invariant.name);
+    invariants.chain(registry::names()).collect()
+}
 
 impl Scenario {
     /// The conditions of `reproduced` and `false-alarm` with all inner ones, in the file's order.
@@ -101,8 +128,7 @@ pub(super) fn validate(scenario: &Scenario) -> Result<(), YamlError> {
     let steps = scenario.all_steps().into_iter();
     let steps: BTreeSet<&str> = steps.filter_map(|step| step.r#as.as_deref()).collect();
     let invariants = BTreeSet::from(INVARIANTS.map(|invariant| invariant.name));
-    let mut checkers = invariants.clone();
-    checkers.extend(registry::names());
+    let checkers = checker_names();
     let verdicts = BTreeSet::from(["valid", "invalid", "unknown"]);
     for (condition, path) in scenario.conditions() {
         let kind = scenario.kind_of(condition, KINDS, &path)?;

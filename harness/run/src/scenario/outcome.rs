@@ -178,7 +178,7 @@ pub fn judge_with(
     if let Some(why) = gap.or_else(|| stored.missed_fault()) {
         return TryOutcome::unknown(why);
     }
-    let (outcome, why) = match (failure, stored.any(&scenario.false_alarm().0.when)) {
+    let (outcome, mut why) = match (failure, stored.any(&scenario.false_alarm().0.when)) {
         (_, (Truth::True, alarm)) => (Reproduction::FalseAlarm, alarm),
         (Truth::False, _) if evidence.is_empty() => (
             Reproduction::NotReproduced,
@@ -192,6 +192,12 @@ pub fn judge_with(
         ),
         (Truth::True, (Truth::False, _)) => (Reproduction::Reproduced, evidence),
     };
+    if outcome == Reproduction::NotReproduced && !signatures.is_empty() {
+        why = format!(
+            "the run failed in another way ({}); {why}",
+            signatures.join(", ")
+        );
+    }
     TryOutcome { outcome, why }
 }
 
@@ -295,11 +301,7 @@ impl StoredTry<'_> {
         } else if let Some(text) = &condition.log {
             self.log_line(text)
         } else if let Some(id) = &condition.signature {
-            let start = id.to_ascii_lowercase();
-            match self.signatures.iter().find(|own| own.starts_with(&start)) {
-                Some(own) => (Truth::True, format!("signature {own}")),
-                None => (Truth::False, format!("no signature {id}")),
-            }
+            self.signature(id)
         } else if let Some(wanted) = &condition.verdict {
             let verdict = self.verdict.map_or(Verdict::Unknown, |file| file.verdict);
             let truth = match verdict {
@@ -318,6 +320,24 @@ impl StoredTry<'_> {
             self.any(&condition.any)
         } else {
             self.combine(&condition.all, Truth::True, Ord::min)
+        }
+    }
+
+    /// An id does not say which checker makes it, so any checker that could not judge may have missed it.
+    fn signature(&self, id: &str) -> (Truth, String) {
+        let start = id.to_ascii_lowercase();
+        if let Some(own) = self.signatures.iter().find(|own| own.starts_with(&start)) {
+            return (Truth::True, format!("signature {own}"));
+        }
+        let mut results = self.verdict.iter().flat_map(|file| &file.results);
+        match results.find(|result| result.verdict == Verdict::Unknown) {
+            Some(CheckResult {
+                checker, summary, ..
+            }) => (
+                Truth::Undecided,
+                format!("no signature {id}, but {checker} is unknown: {summary}"),
+            ),
+            None => (Truth::False, format!("no signature {id}")),
         }
     }
 
