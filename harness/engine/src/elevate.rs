@@ -5,13 +5,17 @@
 
 use std::{os::unix::process::CommandExt, process::Command};
 
-use harness_lab::sudo::{REMEDY, Sudo};
+use harness_lab::{
+    image::source::{GO_VARIABLES, PROXY_VARIABLES},
+    sudo::{REMEDY, Sudo},
+};
 
 use crate::failure::Failure;
 
 /// Set for the elevated process, so that it never tries again.
 const ELEVATED: &str = "HARNESS_ELEVATED";
-/// Variables passed through sudo besides `HARNESS_*`. A lab.yaml refers to the user's `~` and ssh-agent.
+/// Variables passed through sudo besides `HARNESS_*` and those of builds. A lab.yaml refers to the user's `~` and
+/// ssh-agent. `GOFLAGS` and `GOWORK` say which files of a checkout Go builds.
 const PASSED: [&str; 9] = [
     "NO_COLOR",
     "TERM",
@@ -20,9 +24,14 @@ const PASSED: [&str; 9] = [
     "COLUMNS",
     "HOME",
     "SSH_AUTH_SOCK",
-    "GOPROXY",
-    "GOSUMDB",
+    "GOFLAGS",
+    "GOWORK",
 ];
+
+fn is_passed(name: &str) -> bool {
+    let mut listed = PASSED.iter().chain(&PROXY_VARIABLES).chain(&GO_VARIABLES);
+    name != ELEVATED && (name.starts_with("HARNESS_") || listed.any(|own| *own == name))
+}
 
 pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
@@ -59,8 +68,7 @@ pub fn require_root(why: &str) -> Result<(), Failure> {
     }
     command.arg("env").arg(format!("{ELEVATED}=1"));
     for (name, value) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text != ELEVATED && (text.starts_with("HARNESS_") || PASSED.contains(&text.as_ref())) {
+        if is_passed(&name.to_string_lossy()) {
             let mut word = name.clone();
             word.push("=");
             word.push(value);
@@ -100,5 +108,18 @@ fn end_with_sudo() {
         // If this fails, the run merely continues to its end after sudo is killed.
         let _ =
             rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sudo_keeps_what_a_build_needs_to_reach_its_network() {
+        for name in "http_proxy https_proxy no_proxy HTTPS_PROXY GOPRIVATE GOPROXY".split(' ') {
+            assert!(is_passed(name), "{name}");
+        }
+        assert!(!is_passed("LD_PRELOAD") && !is_passed(ELEVATED));
     }
 }

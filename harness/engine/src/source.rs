@@ -3,19 +3,17 @@
 //! A command builds the checkout once, before its first run, and replaces the option by `with-file`. So all its runs
 //! test the same files, and nothing later needs to know of checkouts.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+mod checkout;
 
-use harness_config::{
-    options::{OptionOrigin, Values, unquoted},
-    yaml::{self, Document},
-};
+use std::path::{Path, PathBuf};
+
+use harness_config::options::{OptionOrigin, Values, unquoted};
 use harness_lab::{
     image::{
-        ImageError, ImageStore, Recipe, Software, Suite,
-        source::{BuildMethod, Snapshot, SourceError, is_build},
+        ImageError, ImageStore, Recipe,
+        source::{
+            BuildEvent, BuildMethod, BuildStart, Snapshot, SourceError, have_same_files, is_build,
+        },
     },
     provider::LabProgress,
 };
@@ -26,6 +24,7 @@ use harness_report::{
 use harness_run::files::{self, FileOwner};
 use harness_workloads::systems::{self, catalog};
 
+use self::checkout::{Checkout, newer_than_supported, software_with};
 use crate::{
     campaign::{absolute, plan},
     elevate,
@@ -42,27 +41,14 @@ const OPTIONS: [&str; 3] = ["source", "build-packages", "build-command"];
 /// The subject of the failure of a checkout that does not compile.
 const BUILD: &str = "build";
 const COMMIT_DIGITS: usize = 12;
-
-struct Checkout {
-    folder: PathBuf,
-    /// The options that say how it is built.
-    settings: Values,
-    /// Its Go module, if that is built into one of the harness's programs.
-    module: Option<String>,
-}
+/// The two sides, as messages name them.
+const CHANGE: &str = "the checkout";
+const BASE: &str = "the base";
 
 pub fn is_failed_build(failure: &Failure) -> bool {
     failure
         .option()
         .is_some_and(|(subject, _)| subject == BUILD)
-}
-
-fn settings_in(folder: &Path) -> Result<Values, Failure> {
-    let mut values = Values::default();
-    if let Some(document) = Document::read_if_there(&folder.join(CONFIG_FILE))? {
-        file::merge(&mut values, &document)?;
-    }
-    Ok(values)
 }
 
 /// Removes the options of a checkout if there is none.
@@ -72,98 +58,21 @@ pub(crate) fn drop_unused(values: &mut Values) {
     }
 }
 
-impl Checkout {
-    fn of(values: &Values) -> Result<Option<Self>, Failure> {
-        let is_real = systems::given(system_name(values)).is_ok_and(|system| !system.simulated);
-        let Some(given) = values.text("source").filter(|_| is_real) else {
-            return Ok(None);
-        };
-        let folder = fs::canonicalize(given)
-            .ok()
-            .filter(|folder| folder.is_dir());
-        let folder = folder.ok_or_else(|| {
-            Failure::usage(format!(
-                "source: {given} is not a folder; name the top of a checkout"
-            ))
-        })?;
-        let mut settings = values.clone();
-        // A file in the current folder may be meant for another checkout, so it comes last.
-        for name in OPTIONS {
-            if matches!(values.origin(name), Some(OptionOrigin::File(file, _)) if file == Path::new(CONFIG_FILE))
-            {
-                settings.remove(name);
-            }
-        }
-        settings.remove("suite");
-        let go_mod = yaml::read_text(&folder.join("go.mod"), 1 << 20).unwrap_or_default();
-        let mut module = go_mod
-            .lines()
-            .find_map(|line| line.strip_prefix("module")?.split_whitespace().next());
-        module = module.filter(|module| {
-            catalog()
-                .iter()
-                .any(|software| software.suite_with(module).is_some())
-        });
-        for place in [&folder, Path::new("")] {
-            let own = settings_in(place)?;
-            for name in ["suite", "build-packages", "build-command"] {
-                own.get(name)
-                    .into_iter()
-                    .for_each(|value| settings.set_default(name, value.clone()));
-            }
-            let has_command = settings.get("build-command").is_some();
-            if has_command || module.is_some() {
-                let module = module.filter(|_| !has_command).map(str::to_owned);
-                return Ok(Some(Self {
-                    folder: folder.clone(),
-                    settings,
-                    module,
-                }));
-            }
-        }
-        Err(Failure::usage(format!(
-            "source: {given} is no Go module of the harness's programs; say how it is built, in {}:\n\
-             build-packages: [gcc, libc6-dev, make]\nbuild-command: make install DESTDIR=$DESTDIR",
-            Path::new(given).join(CONFIG_FILE).display()
-        )))
-    }
-}
-
 fn system_name(values: &Values) -> &str {
     values.text("system").unwrap_or(default_system())
 }
 
-fn is_given(values: &Values, option: &str) -> bool {
-    matches!(
-        values.origin(option),
-        Some(OptionOrigin::Flag | OptionOrigin::Variable)
-    )
-}
-
-/// The version of the system whose program is built with the module, and its suite.
-fn software_with(module: &str, values: &Values) -> Result<(&'static Software, Suite), Failure> {
-    let system = systems::given(system_name(values))?;
-    let is_fixed = is_given(values, "system") && system_name(values) != system.name;
-    let others = system.software.iter().filter(|_| !is_fixed);
-    let with_suite = |software: &'static Software| Some((software, software.suite_with(module)?));
-    let mut all = system
-        .software_for(values)
-        .into_iter()
-        .chain(others)
-        .filter_map(with_suite);
-    let fitting = all.find(|(_, suite)| {
-        !is_given(values, "suite") || values.text("suite") == Some(suite.name())
-    });
-    fitting.ok_or_else(|| {
-        let all = catalog().iter().copied().filter_map(with_suite);
-        let flags = Vec::from_iter(
-            all.map(|(software, suite)| format!("--system {} --suite {suite}", software.name)),
-        );
-        Failure::usage(format!(
-            "source: {module} is not part of this system on this suite; use {}",
-            flags.join(", or ")
-        ))
-    })
+/// Advice for a system that runs Debian's program, although the harness has one of its own on the same library.
+pub(crate) fn own_program_advice(values: &Values) -> Option<String> {
+    let system = systems::given(system_name(values)).ok()?;
+    if system.software_for(values)?.program.is_some() {
+        return None;
+    }
+    let own = system.software.iter().find(|it| it.program.is_some())?;
+    Some(format!(
+        "test a checkout of the library {} with --system {}, whose program has more settings than Debian's",
+        system.name, own.name
+    ))
 }
 
 /// The request with the suite and the version of the system that its checkout needs. Changes nothing, and needs no root.
@@ -249,20 +158,24 @@ pub fn build_with_base(
     let skipped = own_files(&checkout.folder, &values);
     let change = Snapshot::of_checkout(&checkout.folder, &skipped, &builder.store.builds_folder())
         .map_err(|error| refusal("source", &error))?;
-    // The base comes first, so that the next edit finds the change's objects.
-    let base = base.map(|base| {
-        let (folder, commit) = (
-            values.text("source").unwrap_or_default(),
-            base.revision(COMMIT_DIGITS),
-        );
-        let flags = format!("--source {} --base {commit}", shell_word(folder));
-        let builds = builder.build(&base, "the base");
-        builds.map(|builds| Base::new(commit, change.revision(COMMIT_DIGITS), builds, flags))
-    });
-    let (base, builds) = (base.transpose()?, builder.build(&change, "the checkout")?);
-    if base.as_ref().is_some_and(|base| base.with_file == builds) {
-        observer::note("warning: the checkout does not differ from its base");
+    let advice = own_program_advice(&values);
+    for remark in builder.newer_module.iter().chain(&advice) {
+        observer::note(&format!("source: {remark}"));
     }
+    let (base, build) = match base {
+        None => (
+            None,
+            builder.build(&change, CHANGE, BuildStart::Incremental)?,
+        ),
+        Some(base) => {
+            let (of_base, of_change) = builder.build_both(&base, &change)?;
+            let commit = base.revision(COMMIT_DIGITS);
+            let folder = shell_word(values.text("source").unwrap_or_default());
+            let flags = format!("--source {folder} --base {commit}");
+            let (change, builds) = (change.revision(COMMIT_DIGITS), builder.with_file(&of_base));
+            (Some(Base::new(commit, change, builds, flags)), of_change)
+        }
+    };
     request
         .options
         .retain(|name, _| !OPTIONS.contains(&name.as_str()));
@@ -276,7 +189,7 @@ pub fn build_with_base(
                 .is_none()
                 .then_some(builder.recipe.suite().name()),
         )
-        .with("with-file", builds);
+        .with("with-file", builder.with_file(&build));
     Ok((request, base))
 }
 
@@ -292,6 +205,26 @@ pub fn build_all(plan: &mut CampaignPlan) -> Result<(), Failure> {
             if given.options.get(name) != Some(value) {
                 configuration.options.insert(name.clone(), unquoted(value));
             }
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to continue a comparison whose builds are no longer in the cache.
+pub fn require_builds(plan: &CampaignPlan) -> Result<(), Failure> {
+    let Some(base) = plan.exploration.as_ref().and_then(|it| it.base.as_ref()) else {
+        return Ok(());
+    };
+    let options = plan.configurations.iter().map(|it| &it.options);
+    let of_change = options.filter_map(|options| Some((CHANGE, options.get("with-file")?)));
+    for (side, builds) in [(BASE, &base.with_file)].into_iter().chain(of_change) {
+        let mut paths = builds.split(',').map(Path::new);
+        if let Some(gone) = paths.find(|path| is_build(path) && !path.is_dir()) {
+            return Err(Failure::usage(format!(
+                "resume: the build of {side} is no longer in {}; explore again without --resume, with {}",
+                gone.display(),
+                base.flags
+            )));
         }
     }
     Ok(())
@@ -323,6 +256,8 @@ struct Builder<'a> {
     recipe: Recipe,
     method: BuildMethod<'a>,
     other_builds: Vec<PathBuf>,
+    /// What is supported, if the checkout is a newer major version.
+    newer_module: Option<String>,
 }
 
 impl<'a> Builder<'a> {
@@ -334,16 +269,7 @@ impl<'a> Builder<'a> {
             nodes.suite(),
             nodes.resolve(catalog()).map_err(Failure::usage_of)?,
         );
-        let listed = checkout
-            .settings
-            .text("build-packages")
-            .filter(|list| *list != NO_FILE);
-        let mut packages = Vec::from_iter(
-            listed
-                .unwrap_or_default()
-                .split([',', ' '])
-                .filter(|name| !name.is_empty()),
-        );
+        let mut packages = checkout.build_packages();
         let program = software.and_then(|software| software.program.as_ref());
         let method = if let Some((module, program)) = checkout.module.as_ref().zip(program) {
             packages.extend(contents.packages().into_iter().chain(["gcc"]));
@@ -362,32 +288,118 @@ impl<'a> Builder<'a> {
             recipe,
             method,
             other_builds: other_builds(values),
+            newer_module: checkout.module.as_deref().and_then(newer_than_supported),
         })
     }
 
-    /// Returns the value of `with-file`.
-    fn build(&self, snapshot: &Snapshot, side: &str) -> Result<String, Failure> {
-        let progress =
-            &mut |step: &_| observer::get().lab_step(&LabProgress::Image(Clone::clone(step)));
+    /// The builds of the base and of the change.
+    fn build_both(
+        &self,
+        base: &Snapshot,
+        change: &Snapshot,
+    ) -> Result<(PathBuf, PathBuf), Failure> {
+        let of_base = self.build(base, BASE, BuildStart::Clean)?;
+        let is_same = |build: &Path| have_same_files(&of_base, build).map_err(Failure::harness_of);
+        let mut of_change = self.build(change, CHANGE, BuildStart::Incremental)?;
+        if of_change == of_base {
+            observer::note("warning: the checkout does not differ from its base");
+        } else if is_same(&of_change)? {
+            // A rule that lacks a dependency may have kept an old program.
+            observer::note("source: both builds are the same, so the checkout needs a clean one");
+            of_change = self.build(change, CHANGE, BuildStart::Clean)?;
+            if is_same(&of_change)? {
+                observer::note(
+                    "warning: the checkout and its base build the same programs, so no try can tell them apart",
+                );
+            }
+        }
+        Ok((of_base, of_change))
+    }
+
+    /// Returns the folder of the build.
+    fn build(
+        &self,
+        snapshot: &Snapshot,
+        side: &str,
+        start: BuildStart,
+    ) -> Result<PathBuf, Failure> {
+        let show = |step: &_| observer::get().lab_step(&LabProgress::Image(Clone::clone(step)));
+        let on_event = &mut |event: BuildEvent<'_>| match event {
+            BuildEvent::Step(step) => show(step),
+            BuildEvent::Began(log) => observer::note(&format!(
+                "source: building {side}; the output goes to {}",
+                log.display()
+            )),
+            BuildEvent::Retried => observer::note(
+                "source: that failed among the files of earlier builds; trying again in a clean folder",
+            ),
+            _ => {}
+        };
+        let options = lab::up_options(None).build;
         let image = self
             .store
-            .build(&self.recipe, &lab::up_options(None).build, progress);
+            .build(&self.recipe, &options, &mut |step| show(step));
         let built = image.map_err(SourceError::from).and_then(|image| {
             self.store
-                .build_source(snapshot, &self.method, &image, progress)
+                .build_snapshot(snapshot, &self.method, &image, start, on_event)
         });
         observer::clear();
         let (revision, suite) = (snapshot.revision(COMMIT_DIGITS), self.recipe.suite());
-        let folder = built.map_err(|error| match error {
-            SourceError::Failed(lines) => Failure::usage(format!(
-                "{BUILD}: {side} ({revision}) does not build on {suite}:\n{lines}"
-            )),
-            SourceError::NothingInstalled => refusal("source", &error),
-            SourceError::Image(ImageError::Build { .. }) => refusal("build-packages", &error),
-            _ => Failure::harness_of(error),
+        let folder = built.map_err(|error| {
+            let does_not_build = |why: &str| {
+                Failure::usage(format!(
+                    "{BUILD}: {side} ({revision}) does not build on {suite}:\n{why}"
+                ))
+            };
+            match (&error, &self.newer_module) {
+                (SourceError::Failed(lines), Some(newer)) => does_not_build(&format!(
+                    "{lines}\nIts interface may have changed: {newer}. Test a branch of a supported version, or build a program of your own with a build-command."
+                )),
+                (SourceError::Failed(lines), None) => does_not_build(lines),
+                (SourceError::Unsupported(why), _) => does_not_build(&why.to_string()),
+                (SourceError::NothingInstalled, _) => refusal("source", &error),
+                (SourceError::Image(ImageError::Build { .. }), _) => {
+                    refusal("build-packages", &error)
+                }
+                _ => Failure::harness_of(error),
+            }
         })?;
         observer::note(&format!("source: {side} is {revision}, built for {suite}"));
-        let all = self.other_builds.iter().chain([&folder]);
-        Ok(Vec::from_iter(all.map(|path| absolute(path).display().to_string())).join(","))
+        Ok(folder)
+    }
+
+    /// The value of `with-file` for this build.
+    fn with_file(&self, build: &Path) -> String {
+        let all = self
+            .other_builds
+            .iter()
+            .map(PathBuf::as_path)
+            .chain([build]);
+        Vec::from_iter(all.map(|path| absolute(path).display().to_string())).join(",")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_report::campaign::exploration::Exploration;
+
+    use super::*;
+
+    #[test]
+    fn a_comparison_is_not_resumed_without_the_build_of_its_base() {
+        let images = tempfile::tempdir().unwrap();
+        let build = images.path().join(".builds/done/0f/db-1");
+        let (with_file, flags) = (build.display().to_string(), "--source . --base 1");
+        let base = Base::new("1".into(), "2".into(), with_file, flags.into());
+        let plan = CampaignPlan {
+            exploration: Some(Exploration {
+                base: Some(base),
+                ..Exploration::default()
+            }),
+            ..CampaignPlan::default()
+        };
+        assert!(require_builds(&plan).unwrap_err().message.ends_with(flags));
+        std::fs::create_dir_all(build).unwrap();
+        require_builds(&plan).unwrap();
     }
 }

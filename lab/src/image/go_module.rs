@@ -1,7 +1,8 @@
 //! A Go program with another version of a module: a published one, or a checkout.
 //!
 //! The program's library is the first module that its `go.mod` requires. That file is then written anew without its
-//! indirect requirements, so that the chosen version decides them.
+//! indirect requirements, so that the chosen version decides them. A checkout of another major version of the library
+//! gets the same program with other import paths.
 
 use std::{
     fs,
@@ -14,9 +15,12 @@ use serde_json::Value;
 use super::{
     Catalog, GoProgram, ImageError, Software, Suite,
     go::{self, BUILD_FLAGS, CGO_VARIABLES},
-    source::SourceError,
+    source::{SourceError, go_checkout},
 };
-use crate::{host::HostError, state};
+use crate::{
+    host::HostError,
+    state::{self, StateError},
+};
 
 /// Among a program's files: the published version of its library.
 const VERSION_FILE: &str = "library-version";
@@ -36,6 +40,19 @@ fn without_major(module: &str) -> &str {
     split.map_or(module, |(stem, _)| stem)
 }
 
+/// A path without a suffix such as `/v2` is that of versions 0 and 1.
+fn major(module: &str) -> u32 {
+    let suffix = module.rsplit_once("/v").map(|(_, major)| major);
+    suffix.and_then(|major| major.parse().ok()).unwrap_or(1)
+}
+
+/// The source of a Go file with the imports of one module changed to another.
+fn with_imports(source: &str, old: &str, new: &str) -> String {
+    source
+        .replace(&format!("\"{old}/"), &format!("\"{new}/"))
+        .replace(&format!("\"{old}\""), &format!("\"{new}\""))
+}
+
 fn numbers(version: &str) -> Vec<u32> {
     let parts = version
         .trim_start_matches(char::is_alphabetic)
@@ -51,6 +68,23 @@ impl Software {
             let mut modules = program.requirements(*suite).map(|required| required.module);
             modules.find(|other| without_major(other) == without_major(module)) == Some(module)
         })
+    }
+
+    /// The major version of this module that its program has as its library, in each suite that has one.
+    pub fn majors_of_library(&self, module: &str) -> Vec<(Suite, u32)> {
+        let in_suite = |(suite, _): &(Suite, _)| {
+            let library = self.program.as_ref()?.library(*suite, module)?;
+            Some((*suite, major(library)))
+        };
+        self.packages.iter().filter_map(in_suite).collect()
+    }
+
+    /// The suite in which its program has the newest version of this module as its library, and that version, if
+    /// the module is newer still.
+    pub fn suite_with_older(&self, module: &str) -> Option<(Suite, u32)> {
+        let majors = self.majors_of_library(module).into_iter();
+        let newest = majors.max_by_key(|(_, major)| *major);
+        newest.filter(|(_, own)| *own < major(module))
     }
 
     /// `NAME@vX.Y.Z`: the program of the first entry of that name and major version, with this version of its library.
@@ -115,6 +149,25 @@ impl GoProgram {
         })
     }
 
+    /// The path of its library, if that is some major version of this module.
+    fn library(&self, suite: Suite, module: &str) -> Option<&'static str> {
+        let library = self.requirements(suite).next()?.module;
+        (without_major(library) == without_major(module)).then_some(library)
+    }
+
+    /// Makes the program in `folder` import this major version of its library.
+    fn import(&self, folder: &Path, library: &str, module: &str) -> Result<(), StateError> {
+        for (name, _) in self.files.iter().filter(|(name, _)| name.ends_with(".go")) {
+            let path = folder.join(name.rsplit('/').next().unwrap_or(name));
+            // The files of other suites are not there.
+            if let Ok(source) = fs::read_to_string(&path) {
+                let changed = with_imports(&source, library, module);
+                state::write_atomic(&path, 0o644, changed.as_bytes())?;
+            }
+        }
+        Ok(())
+    }
+
     /// Writes `go.mod` for the program in `folder` and downloads its modules, which runs none of their code.
     /// Returns the `go` that can build them: the pinned one, unless they need a later one.
     fn resolve(
@@ -139,6 +192,15 @@ impl GoProgram {
             .requirements(suite)
             .filter(|required| required.is_direct)
         {
+            let other_major =
+                replaced.filter(|own| *own != module && self.library(suite, own) == Some(module));
+            if let Some(own) = other_major {
+                published = None;
+                self.import(folder, module, own)?;
+                // The checkout replaces this version, which need not exist.
+                lines += &format!("require {own} v{}.0.0\n", major(own));
+                continue;
+            }
             if let Some(chosen) = published.take() {
                 version = chosen;
                 let listed = json(&["list", "-m", "-json", &format!("{module}@{version}")])?;
@@ -170,6 +232,10 @@ impl GoProgram {
                     format!("{path:?} {}", text(&replacement[side]["Version"]))
                 });
                 lines += &format!("replace {old} => {new}\n");
+            }
+            for excluded in own["Exclude"].as_array().into_iter().flatten() {
+                let [path, version] = ["Path", "Version"].map(|key| text(&excluded[key]));
+                lines += &format!("exclude {path:?} {version}\n");
             }
             let sums = [folder, &checkout].map(|folder| folder.join("go.sum"));
             let own_sums = sums
@@ -223,9 +289,14 @@ impl GoProgram {
         suite: Suite,
         module: &str,
     ) -> Result<(String, String), SourceError> {
+        let checkout = folder.join(CHECKOUT);
+        go_checkout::require_supported_copy(&checkout)?;
+        // A base can be from before the module got its present major version.
+        let own =
+            go_checkout::module_of(&checkout).filter(|own| self.library(suite, own).is_some());
         self.write_source(folder, suite)?;
         let go = self
-            .resolve(folder, suite, Some(module))
+            .resolve(folder, suite, Some(own.as_deref().unwrap_or(module)))
             .map_err(|error| match error {
                 ImageError::Tool(HostError::Failed { detail, .. }) => SourceError::Failed(detail),
                 other => other.into(),
@@ -242,5 +313,21 @@ impl GoProgram {
             self.name
         );
         Ok((command, modules))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_imports_of_the_library_change_their_major_version() {
+        let source = r#"a "x.org/db"; "x.org/db/app"; "x.org/db-tools""#;
+        assert_eq!(
+            with_imports(source, "x.org/db", "x.org/db/v4"),
+            r#"a "x.org/db/v4"; "x.org/db/v4/app"; "x.org/db-tools""#
+        );
+        let majors = ["x.org/db", "x.org/vault", "x.org/db/v12"].map(major);
+        assert_eq!(majors, [1, 1, 12]);
     }
 }

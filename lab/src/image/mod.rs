@@ -359,12 +359,16 @@ impl ImageStore {
         Ok(())
     }
 
+    fn lock_file(&self, name: &str) -> PathBuf {
+        self.folder.join(format!(".lock-{name}"))
+    }
+
     fn lock(
         &self,
         name: &str,
         progress: &mut dyn FnMut(&BuildProgress),
     ) -> Result<File, ImageError> {
-        let path = self.folder.join(format!(".lock-{name}"));
+        let path = self.lock_file(name);
         let file = File::create(&path).map_err(StateError::io("cannot open", &path))?;
         let started_at = Instant::now();
         while flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {

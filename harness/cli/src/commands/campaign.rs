@@ -130,6 +130,7 @@ pub(super) fn resume(
     output: &CampaignOutput,
 ) -> Result<Exit, Failure> {
     let mut campaign = open(which, output)?;
+    harness_engine::source::require_builds(&campaign.plan)?;
     campaign.observe_runs();
     let labs = allot(allotment, &mut campaign.plan)?;
     let mut effects = StoredEffects::of(&campaign.folder);

@@ -1,6 +1,8 @@
 //! `--source`, `--base` and `run --fail-on`, as far as they need no lab.
 
-use crate::support::{Folder, expect_code, harness};
+use std::process::Command;
+
+use crate::support::{Folder, expect_code, harness, stderr};
 
 fn run(folder: &Folder, line: &str, code: i32) -> String {
     let mut command = harness();
@@ -27,11 +29,143 @@ fn a_module_or_its_version_chooses_the_program_and_the_suite() {
         ("run --system microcluster@v9.0.0", 254, "no system"),
         ("run --source . --suite trixie", 254, "--suite forky"),
         ("run --source /usr", 254, "build-command"),
+        ("run --source /usr", 254, "--system dqlite@app"),
         ("explore --base main", 254, "add --source"),
         ("explore --source . --base main", 254, "has no commit"),
     ] {
         let text = run(&folder, &format!("{line} --dry-run"), code);
         assert!(text.contains(expected), "{line}: {text}");
+    }
+}
+
+fn write(folder: &Folder, name: &str, text: &str) {
+    let path = folder.path().join(name);
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(path, text).unwrap();
+}
+
+#[track_caller]
+fn expect_dry(folder: &Folder, line: &str, code: i32, expected: &str) {
+    let text = run(folder, &format!("{line} --dry-run"), code);
+    assert!(text.contains(expected), "{line}: {text}");
+}
+
+#[test]
+fn a_newer_major_version_gets_the_newest_program() {
+    let folder = Folder::new();
+    for (name, module) in [("m", "microcluster/v4"), ("d", "go-dqlite/v4")] {
+        let text = format!("// A comment.\nmodule github.com/canonical/{module}\n");
+        write(&folder, &format!("{name}/go.mod"), &text);
+    }
+    let newest = "--system microcluster@v3.1.0 --suite forky";
+    for (line, code, expected) in [
+        ("explore --system microcluster --source m", 0, "@v3.1.0"),
+        ("run --system microcluster@v2.2.4 --source m", 254, newest),
+        ("run --source m", 254, newest),
+        ("run --source d", 0, "forky+dqlite@app"),
+    ] {
+        expect_dry(&folder, line, code, expected);
+    }
+}
+
+#[test]
+fn a_module_is_built_in_only_for_the_system_that_has_it() {
+    let folder = Folder::new();
+    write(&folder, "lxd/go.mod", "module github.com/canonical/lxd\n");
+    let line = "run --system lxd --source lxd";
+    expect_dry(&folder, line, 254, "say how it is built");
+    let settings = "suite: trixie\nbuild-command: make\nbuild-packages: >\n  gcc\n  make\n";
+    write(&folder, "harness.yaml", settings);
+    expect_dry(&folder, line, 0, "trixie+lxd");
+    write(&folder, "harness.yaml", &settings.replace("gcc", "-o"));
+    expect_dry(
+        &folder,
+        line,
+        254,
+        "`-o` is not the name of a Debian package",
+    );
+}
+
+#[test]
+fn a_module_that_go_would_build_from_other_files_is_refused() {
+    let module = "module github.com/canonical/go-dqlite/v3\n";
+    let replacing = |path| format!("{module}replace (\n\tx.org/y => {path} // mine\n)\n");
+    let dry_run = |name, text: &str, variables: &[(&str, &str)]| {
+        let folder = Folder::new();
+        write(&folder, "db/go.mod", module);
+        write(&folder, name, text);
+        let mut command = harness();
+        command.env_remove("GOWORK").env_remove("GOFLAGS");
+        command.envs(variables.iter().copied());
+        command.args(["run", "--source", "db", "--dry-run"]);
+        command.current_dir(folder.path()).output().unwrap()
+    };
+    for (name, text, remedy) in [
+        ("go.work", "use (\n./db\n./y\n)\n", ("GOWORK", "off")),
+        ("db/vendor/modules.txt", "", ("GOFLAGS", "-mod=mod")),
+    ] {
+        let refused = dry_run(name, text, &[]);
+        expect_code(&refused, 254);
+        assert!(stderr(&refused).contains(&format!("set {}={}", remedy.0, remedy.1)));
+        expect_code(&dry_run(name, text, &[remedy]), 0);
+    }
+    expect_code(&dry_run("db/go.work", "go 1.26\nuse .\n", &[]), 0);
+    for (path, code) in [("./y", 0), ("../y", 254), ("./a/../../y", 254), ("/y", 254)] {
+        expect_code(&dry_run("db/go.mod", &replacing(path), &[]), code);
+    }
+}
+
+#[test]
+fn an_exploration_says_which_of_the_typed_faults_it_cannot_take() {
+    let folder = Folder::new();
+    for typed in ["kill:leader", "kill@join"] {
+        let remedy = format!("write kill in place of {typed}");
+        expect_dry(&folder, &format!("explore --nemesis {typed}"), 254, &remedy);
+    }
+    let text = run(&folder, "explore --nemesis kil --dry-run", 254);
+    assert!(text.contains("kil") && !text.contains(":one"), "{text}");
+}
+
+#[test]
+fn bisection_skips_a_commit_that_fails_in_another_way() {
+    let folder = Folder::new();
+    let scenario = "title: t\noptions: {system: sim, workload: set, time-limit: 1s, rate: 1000, seed: 1}\n\
+         reproduced: [{signature: '00000000'}]\nvariants: [{name: other, options: {plant: lost-write}}]\n";
+    write(&folder, "s.yaml", scenario);
+    run(&folder, "scenario run s.yaml --bisect", 0);
+    let text = run(&folder, "scenario run s.yaml:other --bisect", 125);
+    assert!(text.contains("another failure in 1 try"), "{text}");
+}
+
+#[test]
+fn a_pipe_in_the_folder_of_a_run_is_refused_at_once() {
+    let folder = Folder::new();
+    let line = "run --system sim --workload set --time-limit 1 --results .";
+    run(&folder, line, 0);
+    let stored = folder.path().join("runs/latest");
+    for name in [
+        "history.jsonl",
+        "ledger.jsonl",
+        "meta.json",
+        "scenario.yaml",
+    ] {
+        let (path, aside) = (stored.join(name), folder.path().join(name));
+        let existed = std::fs::rename(&path, &aside).is_ok();
+        assert!(
+            Command::new("mkfifo")
+                .arg(&path)
+                .status()
+                .unwrap()
+                .success()
+        );
+        for command in ["check", "report"] {
+            let text = run(&folder, &format!("{command} runs/latest"), 254);
+            assert!(text.contains(name) && text.contains("a pipe"), "{text}");
+        }
+        std::fs::remove_file(&path).unwrap();
+        if existed {
+            std::fs::rename(&aside, &path).unwrap();
+        }
     }
 }
 

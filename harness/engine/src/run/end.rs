@@ -126,6 +126,13 @@ impl PreparedRun {
                 }
                 (None, Some(failure_with_logs(&error, folder)))
             }
+            Some(error @ ConductError::OtherBuild(_)) => {
+                let mut failure = failure_with_logs(&error, folder);
+                if let Some(advice) = crate::source::own_program_advice(&self.config.values) {
+                    failure.message += &format!("; {advice}");
+                }
+                (None, Some(failure))
+            }
             Some(error) => (None, Some(failure_with_logs(&error, folder))),
         }
     }

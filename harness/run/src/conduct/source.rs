@@ -1,6 +1,6 @@
 //! Proves that the nodes run the build of a checkout, and records its commit.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use harness_lab::{Exec, image::source::MANIFEST, patience::scaled};
 
@@ -18,13 +18,28 @@ tail -n +2 "$1" | while read -r kind sum path; do
   else echo "replaced $path"; fi
 done"#;
 
+/// The remedy for a build whose files are not used. `program` is the one that the system starts.
+fn where_to_install(program: Option<&Path>) -> String {
+    let place = match program {
+        Some(path) if path.is_absolute() => format!("the system starts {}", path.display()),
+        Some(name) => format!(
+            "the system starts {} from the nodes' PATH, which has /usr/local/bin before /usr/bin",
+            name.display()
+        ),
+        None => "the system starts a program of its own".to_owned(),
+    };
+    format!("{place}; install yours there, and a library under the soname that this program loads")
+}
+
 impl ActiveRun<'_> {
     /// Fails if the build has binaries and no process uses any of its files: the run would test Debian's package.
     pub(super) async fn prove_source(&mut self) -> Result<(), ConductError> {
         if !self.meta.repeat.iter().any(|word| word == "--with-file") {
             return Ok(());
         }
-        let (mut nodes, mut files, mut unused) = (Vec::new(), Vec::new(), None);
+        let program = self.setup.system.capabilities().program;
+        let program = program.map(|program| program.program());
+        let (mut nodes, mut files, mut unused) = (Vec::new(), Vec::new(), Vec::new());
         for node in &self.setup.nodes {
             let exec = Exec::new(["/bin/sh", "-c", SCRIPT, "sh", &format!("/{MANIFEST}")]);
             let Ok(output) = node.transport.exec(exec.timeout(scaled(TIMEOUT))).await else {
@@ -44,7 +59,7 @@ impl ActiveRun<'_> {
                         nodes.push(node.name.as_str());
                         files.extend(Some(file.to_owned()).filter(|file| !files.contains(file)));
                     }
-                    "unused-binary" => unused = Some(file.to_owned()),
+                    "unused-binary" => unused.push(file.to_owned()),
                     "replaced" => {
                         let problem = format!(
                             "{file} was replaced on {} (remedy: harness lab down, then this command again)",
@@ -57,12 +72,18 @@ impl ActiveRun<'_> {
             }
         }
         nodes.dedup();
-        let proof = match unused {
+        // The file with the name of the system's program is the most likely to be in the wrong place.
+        let name = program.as_deref().and_then(Path::file_name);
+        let namesake = unused
+            .iter()
+            .find(|file| Path::new(file).file_name() == name);
+        let proof = match namesake.or(unused.last()) {
             _ if !nodes.is_empty() => format!("{} on {}", files.join(", "), nodes.join(", ")),
             // After a load, its faults may have ended every process.
             Some(file) if !self.load_forms() => {
                 return Err(ConductError::OtherBuild(format!(
-                    "no process uses {file} or another of its files; install a program at the path of the system's own, and a library under the same soname"
+                    "no process uses {file} or another of its files: {}",
+                    where_to_install(program.as_deref())
                 )));
             }
             _ => {

@@ -1,50 +1,62 @@
 //! Turns a checkout (`--source`) into an own build: a folder to lay over an image's root.
 //!
 //! ```text
-//! images/.builds/work/HASH/        one for each checkout and way to build it: src/ with what earlier builds left, build.log
+//! images/.builds/copies/ID/        the files of a checkout or a commit, while a command needs them
+//! images/.builds/work/HASH/        one for each checkout and way to build it: cache/ is $HOME, and change/src/ has
+//!                                  what earlier builds left
+//! images/.builds/logs/HASH-SIDE    the output of the last build there
 //! images/.builds/done/HASH/NAME/   what a build installed; complete or absent
 //! ```
 
+mod base;
+mod compile;
+mod copy;
+mod git;
+pub mod go_checkout;
+mod log;
 mod snapshot;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ffi::OsStr,
     fs::{self, File},
-    io::{self, Write as _},
-    os::unix::{
-        ffi::OsStrExt as _,
-        fs::{MetadataExt as _, OpenOptionsExt as _, symlink},
-    },
-    path::{Component, Path, PathBuf},
-    time::{Duration, SystemTime},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    path::{Path, PathBuf},
+    time::SystemTime,
 };
 
+use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
 pub use self::snapshot::Snapshot;
-use self::snapshot::{LINK, SourceFile};
+use self::{
+    compile::{CONTAINER, Compilation},
+    copy::{SourceCopy, digest_of, make_room, starts_with},
+};
 use super::{BuildPhase, BuildProgress, GoProgram, Image, ImageError, ImageStore, OwnBuild, own};
 use crate::{
     host::{self, HostError},
+    shell::quote,
     state::{self, StateError},
 };
 
 /// At the top of a build, and so of its nodes: the revision, then `KIND SHA256 PATH` for each `binary` and `script`.
 pub const MANIFEST: &str = ".harness-source";
-const BUILDS: &str = ".builds";
-const CONTAINER: &str = include_str!("container.sh");
-const NOBODY: &str = "65534";
-const PASSED_VARIABLES: [&str; 5] = [
-    "GOPROXY",
-    "GOSUMDB",
+/// A build gets these and [`GO_VARIABLES`] from the user's environment, and no others.
+pub const PROXY_VARIABLES: [&str; 6] = [
     "http_proxy",
     "https_proxy",
     "no_proxy",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "NO_PROXY",
 ];
+/// These say where Go gets its modules.
+pub const GO_VARIABLES: [&str; 5] = ["GOPROXY", "GOSUMDB", "GOPRIVATE", "GONOPROXY", "GONOSUMDB"];
+const BUILDS: &str = ".builds";
+/// The folders of a workspace, for the checkout and for its base.
+const SIDES: [&str; 2] = ["change", "base"];
 const ELF_MAGIC: &[u8] = b"\x7fELF";
-const BUILD_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 const KEPT_BUILDS: usize = 50;
 const KEPT_WORKSPACES: usize = 8;
 /// An image is made again from its build in seconds.
@@ -53,8 +65,18 @@ const KEPT_IMAGES: usize = 8;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SourceError {
-    #[error("{} has no commit {:?}, or not all its files; name a branch, tag or commit of its git repository, and fetch it first", .0.display(), .1)]
+    #[error("{} has no commit {:?}, or not all its files; name a branch, tag or commit of its git repository, or run there: git fetch origin {}", .0.display(), .1, quote(.1.trim_start_matches("origin/")))]
     NoCommit(PathBuf, String),
+    #[error("the base has the submodule {} at {commit}, which is not in this clone; get it with: git checkout {base} && git submodule update --init --recursive && git checkout --recurse-submodules -", .path.display())]
+    NoSubmodule {
+        path: PathBuf,
+        commit: String,
+        base: String,
+    },
+    #[error("{} has more than {} GiB of files; name large ones in .gitignore, or a smaller folder", .0.display(), copy::LIMIT_BYTES >> 30)]
+    TooLarge(PathBuf),
+    #[error(transparent)]
+    Unsupported(#[from] go_checkout::Unsupported),
     /// With the compiler's last lines.
     #[error("{0}")]
     Failed(String),
@@ -78,6 +100,42 @@ pub enum BuildMethod<'a> {
     Module(&'a str, &'a GoProgram),
 }
 
+/// What a build finds in its folder of sources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum BuildStart {
+    /// What earlier builds of the checkout left. If the build fails, it is tried again without that.
+    Incremental,
+    /// Only the sources.
+    Clean,
+}
+
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum BuildEvent<'a> {
+    Step(&'a BuildProgress),
+    /// The compiler starts, and writes to this log.
+    Began(&'a Path),
+    /// An incremental build has failed, and starts again in a clean folder.
+    Retried,
+}
+
+/// Whether two builds have installed the same files, whatever they were built from.
+pub fn have_same_files(one: &Path, other: &Path) -> Result<bool, SourceError> {
+    let digests = |build: &Path| {
+        let mut digests = BTreeMap::new();
+        for path in own::entries(build).map_err(ImageError::from)? {
+            let name = path.strip_prefix(build).unwrap_or(&path).to_owned();
+            if name != Path::new(MANIFEST) {
+                let digest = digest_of(&path).map_err(StateError::io("cannot read", &path))?;
+                digests.insert(name, digest);
+            }
+        }
+        Ok::<_, SourceError>(digests)
+    };
+    Ok(digests(one)? == digests(other)?)
+}
+
 /// Whether the path names the build of a checkout, on this machine or another.
 pub fn is_build(path: &Path) -> bool {
     path.ancestors()
@@ -94,13 +152,30 @@ impl ImageStore {
         self.folder.join(BUILDS)
     }
 
-    /// The folder of the snapshot's build. Unless that is cached, it is made in a container of `builder`.
+    /// As [`Self::build_snapshot`], incrementally.
     pub fn build_source(
         &self,
         snapshot: &Snapshot,
         method: &BuildMethod<'_>,
         builder: &Image,
         progress: &mut dyn FnMut(&BuildProgress),
+    ) -> Result<PathBuf, SourceError> {
+        let start = BuildStart::Incremental;
+        self.build_snapshot(snapshot, method, builder, start, &mut |event| {
+            if let BuildEvent::Step(step) = event {
+                progress(step);
+            }
+        })
+    }
+
+    /// The folder of the snapshot's build. Unless that is cached, it is made in a container of `builder`.
+    pub fn build_snapshot(
+        &self,
+        snapshot: &Snapshot,
+        method: &BuildMethod<'_>,
+        builder: &Image,
+        start: BuildStart,
+        on_event: &mut dyn FnMut(BuildEvent<'_>),
     ) -> Result<PathBuf, SourceError> {
         let how = match method {
             BuildMethod::Command(command) => (*command).to_owned(),
@@ -111,80 +186,97 @@ impl ImageStore {
             "{checkout:?} {} {} {CONTAINER} {how}",
             builder.name, builder.meta.built_unix_ms
         ));
-        let mut digests = BTreeMap::new();
-        for (name, file) in &snapshot.files {
-            digests.insert(name_as_text(name), file.digest());
-        }
         let name = checkout.file_name().unwrap_or_default().to_string_lossy();
         let name = name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
         let name = format!("{name:.40}-{}", snapshot.revision(8));
-        let work = self.builds_folder().join("work").join(&key);
-        let done = self
-            .builds_folder()
-            .join("done")
-            .join(short_hash(&format!("{key} {revision} {digests:?}")));
-        let _lock = self.lock(&key, progress)?;
-        for folder in [&done, &work] {
-            // Marks it as used, if it exists.
-            let _ = File::open(folder).and_then(|folder| folder.set_modified(SystemTime::now()));
-        }
-        let (out, build) = (work.join("out"), done.join(&name));
-        if build.is_dir() {
-            return Ok(build);
+        let builds = self.builds_folder();
+        let sources = snapshot.files(&builds)?;
+        let done = |start: BuildStart| {
+            let identity = format!("{key} {revision} {start:?} {:?}", sources.digests);
+            builds.join("done").join(short_hash(&identity))
+        };
+        let _lock = self.lock(&key, &mut |step| on_event(BuildEvent::Step(step)))?;
+        let work = builds.join("work").join(&key);
+        mark_as_used(&work);
+        // A clean build serves both purposes.
+        for cached in [BuildStart::Clean, start].map(done) {
+            if cached.join(&name).is_dir() {
+                mark_as_used(&cached);
+                return Ok(cached.join(&name));
+            }
         }
         self.check_space()?;
-        progress(&BuildProgress::at(BuildPhase::Compile, &name));
-        state::make_folder(&self.builds_folder(), 0o755)?;
-        state::make_folder(&work, 0o700)?;
-        // It is absent during a build, so that one which was killed is not continued.
-        let index = work.join("files.json");
-        let before = serde_json::from_slice(&fs::read(&index).unwrap_or_default());
-        state::remove_file(&index)?;
-        update_copy(
-            &work.join("src"),
-            snapshot,
-            before.unwrap_or_default(),
-            &digests,
-        )?;
-        let compiled = compile(&work, method, builder);
-        if matches!(compiled, Ok(()) | Err(SourceError::Failed(_))) {
-            state::write_json(&index, &digests)?;
+        on_event(BuildEvent::Step(&BuildProgress::at(
+            BuildPhase::Compile,
+            &name,
+        )));
+        for folder in ["work", "logs"] {
+            state::make_folder(&builds.join(folder), 0o755)?;
         }
-        compiled?;
+        // A base has a folder of its own, so that neither side finds the other's objects.
+        let side = SIDES[usize::from(snapshot.is_base())];
+        let compilation = Compilation {
+            folder: work.join(side),
+            log: self.log_of(&key, side),
+            name: &name,
+            method,
+            builder,
+        };
+        state::make_folder(&compilation.folder, 0o700)?;
+        let started = compile_copy(&compilation, &sources, start, on_event)?;
+        let (out, done) = (compilation.folder.join("out"), done(started));
         write_manifest(&out, &revision)?;
-        host::run(
-            "chmod",
-            &[Path::new("-R"), Path::new("ug-s"), &out],
-            host::QUICK_TIMEOUT,
-        )?;
-        host::run(
-            "chown",
-            &[Path::new("-R"), Path::new("0:0"), &out],
-            host::QUICK_TIMEOUT,
-        )?;
+        for (tool, change) in [("chmod", "ug-s"), ("chown", "0:0")] {
+            let arguments = [Path::new("-R"), Path::new(change), &out];
+            host::run(tool, &arguments, host::QUICK_TIMEOUT)?;
+        }
         state::make_folder(&done, 0o755)?;
+        let build = done.join(&name);
         fs::rename(&out, &build).map_err(StateError::io("cannot rename", &out))?;
+        if snapshot.is_base() {
+            state::remove_folder(&compilation.folder)?;
+        }
         self.remove_old_builds();
         Ok(build)
     }
 
+    fn log_of(&self, key: &str, side: &str) -> PathBuf {
+        self.builds_folder().join(format!("logs/{key}-{side}.log"))
+    }
+
+    /// The entries of this folder of builds, except the ones that were used last.
+    fn all_but_newest(&self, folder: &str, kept: usize) -> Vec<PathBuf> {
+        let entries = fs::read_dir(self.builds_folder().join(folder));
+        let mut by_age = BTreeSet::new();
+        for entry in entries.into_iter().flatten().flatten() {
+            let used_s = entry.metadata().map_or(0, |metadata| metadata.mtime());
+            by_age.insert((used_s, entry.path()));
+        }
+        let old = by_age.into_iter().rev().skip(kept);
+        old.map(|(_, path)| path).collect()
+    }
+
+    /// Leaves a workspace alone while a build holds its lock.
+    fn remove_workspace(&self, work: &Path) -> Result<(), StateError> {
+        let key = work.file_name().unwrap_or_default().to_string_lossy();
+        let path = self.lock_file(&key);
+        let lock = File::create(&path).map_err(StateError::io("cannot open", &path))?;
+        if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
+            return Ok(());
+        }
+        for side in SIDES {
+            state::remove_file(&self.log_of(&key, side))?;
+        }
+        state::remove_folder(work)
+    }
+
     /// What cannot be removed, such as an image in use, stays until the next build.
     fn remove_old_builds(&self) {
-        for (folder, kept) in [("done", KEPT_BUILDS), ("work", KEPT_WORKSPACES)] {
-            let mut by_age = BTreeSet::new();
-            for entry in fs::read_dir(self.builds_folder().join(folder))
-                .into_iter()
-                .flatten()
-                .flatten()
-            {
-                by_age.insert((
-                    entry.metadata().map_or(0, |metadata| metadata.mtime()),
-                    entry.path(),
-                ));
-            }
-            for (_, path) in by_age.iter().rev().skip(kept) {
-                let _ = state::remove_folder(path);
-            }
+        for done in self.all_but_newest("done", KEPT_BUILDS) {
+            let _ = state::remove_folder(&done);
+        }
+        for work in self.all_but_newest("work", KEPT_WORKSPACES) {
+            let _ = self.remove_workspace(&work);
         }
         let mut images = self.list().unwrap_or_default();
         images.retain(|image| {
@@ -206,118 +298,40 @@ impl ImageStore {
     }
 }
 
-fn name_as_text(name: &Path) -> String {
-    name.as_os_str().as_bytes().escape_ascii().to_string()
+/// Does nothing if the folder does not exist.
+fn mark_as_used(folder: &Path) {
+    let _ = File::open(folder).and_then(|folder| folder.set_modified(SystemTime::now()));
 }
 
-/// Writes the files whose content changed. They get the current time, whatever time they have in the checkout.
-fn update_copy(
-    copy: &Path,
-    snapshot: &Snapshot,
-    before: BTreeMap<String, String>,
-    now: &BTreeMap<String, String>,
-) -> Result<(), StateError> {
-    // What was made from a deleted file must go with it.
-    if before.is_empty() || before.keys().any(|name| !now.contains_key(name)) {
-        state::remove_folder(copy)?;
+/// Brings the workspace's sources up to date and compiles them. Returns how the build that succeeded started.
+fn compile_copy(
+    compilation: &Compilation<'_>,
+    sources: &SourceCopy,
+    start: BuildStart,
+    on_event: &mut dyn FnMut(BuildEvent<'_>),
+) -> Result<BuildStart, SourceError> {
+    // The index is absent during a build, so that one which was killed is not continued.
+    let index = compilation.folder.join("files.json");
+    let mut before = serde_json::from_slice(&fs::read(&index).unwrap_or_default()).ok();
+    state::remove_file(&index)?;
+    before.take_if(|before| start == BuildStart::Clean || sources.lacks_any_of(before));
+    // Go writes nothing beside the sources of a module, and its cache goes by their content.
+    let is_clean = before.is_none() || matches!(compilation.method, BuildMethod::Module(..));
+    sources.update(&compilation.folder.join("src"), before.as_ref())?;
+    let compiled = compilation.run(on_event);
+    if !is_clean && matches!(compiled, Err(SourceError::Failed(_))) {
+        on_event(BuildEvent::Retried);
+        return compile_copy(compilation, sources, BuildStart::Clean, on_event);
     }
-    for (name, file) in &snapshot.files {
-        let (key, path) = (name_as_text(name), copy.join(name));
-        if before.get(&key) != now.get(&key) || path.symlink_metadata().is_err() {
-            write_below(copy, name, file).map_err(StateError::io("cannot write", &path))?;
-        }
+    if matches!(compiled, Ok(()) | Err(SourceError::Failed(_))) {
+        state::write_json(&index, &sources.index())?;
     }
-    Ok(())
-}
-
-/// Follows no link that a build has left.
-fn write_below(top: &Path, name: &Path, file: &SourceFile) -> io::Result<()> {
-    let mut path = top.to_owned();
-    for part in name.components() {
-        let Component::Normal(part) = part else {
-            return Err(io::ErrorKind::InvalidFilename.into());
-        };
-        fs::create_dir_all(&path)?;
-        path.push(part);
-        if path
-            .symlink_metadata()
-            .is_ok_and(|metadata| !metadata.is_dir())
-        {
-            fs::remove_file(&path)?;
-        }
-    }
-    if file.mode == LINK {
-        return symlink(OsStr::from_bytes(&file.bytes), path);
-    }
-    File::options()
-        .write(true)
-        .create_new(true)
-        .mode(file.mode & 0o777)
-        .open(path)?
-        .write_all(&file.bytes)
-}
-
-fn compile(work: &Path, method: &BuildMethod<'_>, builder: &Image) -> Result<(), SourceError> {
-    for folder in ["out", "program", "tmp"] {
-        state::remove_folder(&work.join(folder))?;
-    }
-    let (command, modules) = match method {
-        BuildMethod::Command(command) => ((*command).to_owned(), String::new()),
-        BuildMethod::Module(module, program) => program.prepare_for_checkout(
-            &work.join("program"),
-            builder.meta.recipe.suite(),
-            module,
-        )?,
-    };
-    let passed = PASSED_VARIABLES
-        .iter()
-        .filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?)));
-    let passed = Vec::from_iter(passed);
-    let (folder, image) = (work.to_string_lossy(), builder.rootfs.to_string_lossy());
-    let mut words = vec!["-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"];
-    words.extend(passed.iter().map(String::as_str));
-    words.extend(
-        "setpriv --pdeathsig KILL unshare --mount --pid --ipc --uts --fork --kill-child sh -ec"
-            .split(' '),
-    );
-    words.extend([CONTAINER, "sh", &folder, &image, &modules, NOBODY, &command]);
-    let ran = host::run_any("env", &words, BUILD_TIMEOUT).map_err(|error| match error {
-        HostError::TimedOut { timeout, .. } => HostError::TimedOut {
-            command: "the build".to_owned(),
-            timeout,
-        },
-        other => other,
-    })?;
-    match ran.stdout.trim() {
-        "0" => Ok(()),
-        "" => Err(host::failed("the build's container", ran.code, "", &ran.stderr).into()),
-        status => {
-            let log = format!("{folder}/build.log");
-            let end = host::run("tail", &["-c", "1M", &log], host::QUICK_TIMEOUT)?;
-            Err(SourceError::Failed(format!(
-                "{}\nIt ended with status {status}; all its output is in {log}",
-                last_lines(&end)
-            )))
-        }
-    }
-}
-
-/// The end of a build's output, after its first error if parallel jobs have pushed that out.
-fn last_lines(log: &str) -> String {
-    // Some projects turn the compiler's colours on for any output.
-    let mut parts = log.split("\x1b[");
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    plain.extend(parts.filter_map(|part| Some(part.split_once(char::is_alphabetic)?.1)));
-    let lines = Vec::from_iter(plain.lines());
-    let (earlier, last) = lines.split_at(lines.len().saturating_sub(20));
-    let error = earlier.iter().find(|line| line.contains(" error: "));
-    Vec::from_iter(
-        error
-            .into_iter()
-            .chain(last)
-            .map(|line| format!("{line:.300}")),
-    )
-    .join("\n")
+    compiled?;
+    Ok(if is_clean {
+        BuildStart::Clean
+    } else {
+        BuildStart::Incremental
+    })
 }
 
 fn write_manifest(out: &Path, revision: &str) -> Result<(), SourceError> {
@@ -330,18 +344,43 @@ fn write_manifest(out: &Path, revision: &str) -> Result<(), SourceError> {
         if path.is_symlink() || !path.is_file() {
             continue;
         }
-        let bytes = fs::read(&path).map_err(StateError::io("cannot read", &path))?;
+        let unreadable = || StateError::io("cannot read", &path);
         for (magic, kind) in [(ELF_MAGIC, "binary"), (b"#!", "script")] {
-            if bytes.starts_with(magic) {
+            if starts_with(&path, magic).map_err(unreadable())? {
                 let name = path.strip_prefix(out).unwrap_or(&path).display();
-                text += &format!("{kind} {:x} /{name}\n", Sha256::digest(&bytes));
+                let sha256 = copy::sha256_of(&path).map_err(unreadable())?;
+                text += &format!("{kind} {sha256} /{name}\n");
             }
         }
     }
-    let file = SourceFile {
-        mode: 0o644,
-        bytes: text.into_bytes(),
-    };
-    Ok(write_below(out, Path::new(MANIFEST), &file)
-        .map_err(StateError::io("cannot write to", out))?)
+    let written = make_room(out, Path::new(MANIFEST)).and_then(|path| {
+        fs::write(&path, text)?;
+        fs::set_permissions(path, fs::Permissions::from_mode(0o644))
+    });
+    Ok(written.map_err(StateError::io("cannot write to", out))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::StateFolder;
+
+    #[test]
+    fn an_old_workspace_is_not_removed_while_it_builds() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = ImageStore::new(&StateFolder::at(folder.path()).unwrap());
+        let work = |key: &str| store.builds_folder().join("work").join(key);
+        for number in 0..KEPT_WORKSPACES {
+            fs::create_dir_all(work(&number.to_string())).unwrap();
+        }
+        for old in ["busy", "idle"].map(work) {
+            fs::create_dir(&old).unwrap();
+            let old = File::open(old).unwrap();
+            old.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        }
+        let _building = store.lock("busy", &mut |_| ()).unwrap();
+        store.remove_old_builds();
+        assert!(work("busy").exists() && work("0").exists());
+        assert!(!work("idle").exists());
+    }
 }

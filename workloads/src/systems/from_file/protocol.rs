@@ -104,6 +104,10 @@ impl ProgramClient {
             (geteuid().is_root(), id("SUDO_UID"), id("SUDO_GID"))
         {
             command.uid(user).gid(group);
+            // The harness keeps these through sudo for its builds. A proxy does not reach the nodes.
+            for name in harness_lab::image::source::PROXY_VARIABLES {
+                command.env_remove(name);
+            }
         }
         let mut child = command
             .stdin(Stdio::piped())

@@ -113,11 +113,71 @@ fn a_checkout_is_built_apart_and_must_be_what_the_nodes_run() {
     assert!(proof.contains(&sh("sha256sum my*/daemon")[..64]), "{proof}");
 
     sh("cd my*; sed -i /daemon/d make; touch -d 2001-01-01 make");
-    assert!(run("--down", 254).contains("no process uses /usr/local/bin/idle"));
+    let refusal = run("--down", 254);
+    for part in ["no process uses /usr/local/bin/idle", "starts dqlite-demo"] {
+        assert!(refusal.contains(part), "{refusal}");
+    }
 
     sh("cd my*; echo 'echo \x1b[1mbuild\x1b[m $(wc -l <runs) by $(id -un); false' >>make");
-    assert!(run("--down", 254).contains("build 3 by nobody"));
+    let refusal = run("--down", 254);
+    for part in ["again in a clean folder", "build 1 by nobody"] {
+        assert!(refusal.contains(part), "{refusal}");
+    }
     run("--bisect", 125);
+}
+
+/// The rule for `data` lacks a dependency, and `mkdir` fails on a second build.
+const UNTIDY_CHECKOUT: &str = r#"
+mkdir untidy; cd untidy; echo 1 >data; echo 1 >notes
+cat >make <<'END'
+[ ! -e /proc/self/fd/7 ]
+echo "proxy $https_proxy" >/dev/stderr
+[ -f data.out ] || cp data data.out
+[ ! -f wants-folder ] || mkdir build
+install -D data.out $DESTDIR/opt/data
+END
+echo 'build-command: . ./make' >harness.yaml
+git init; git add .; git -c user.name=t -c user.email=t@t commit -m .
+"#;
+
+#[test]
+fn neither_side_of_a_comparison_is_made_of_old_objects() {
+    let folder = Folder::new();
+    let sh = |script: &str| {
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).arg(harness().get_program());
+        let output = shell.current_dir(folder.path()).output().unwrap();
+        expect_code(&output, 0);
+        stdout(&output)
+    };
+    // The budget ends before the first run, so that only the builds are made.
+    let build_after = |edit: &str| {
+        sh(&format!(
+            r#"cd untidy; {edit}; https_proxy=http://proxy.invalid "$0" explore --source . --base HEAD --budget 1ms 7<make 2>&1 || true"#
+        ))
+    };
+    let built_data = || {
+        let plan = sh("cat untidy/results/campaigns/latest/campaign.json");
+        let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
+        let build = plan["configurations"][0]["options"]["with-file"].as_str();
+        std::fs::read_to_string(format!("{}/opt/data", build.unwrap())).unwrap()
+    };
+    sh(UNTIDY_CHECKOUT);
+    let text = build_after("echo 2 >notes");
+    assert!(text.contains("build the same programs"), "{text}");
+    let log = text
+        .lines()
+        .find_map(|line| line.split_once("output goes to "));
+    let log = std::fs::read_to_string(log.unwrap().1).unwrap();
+    assert_eq!(log, "proxy http://proxy.invalid\n");
+
+    let text = build_after("echo 2 >data; touch wants-folder");
+    assert!(!text.contains("build the same programs"), "{text}");
+    assert_eq!(built_data(), "2\n");
+
+    let text = build_after("echo 3 >data");
+    assert!(text.contains("again in a clean folder"), "{text}");
+    assert_eq!(built_data(), "3\n");
 }
 
 #[test]
