@@ -1,6 +1,6 @@
 //! The errors that prove that a membership change had no effect. No I/O.
 //!
-//! The messages follow `Error: ` in the output of `lxd init --preseed` and `lxc cluster`, on LXD 5.0.2 and 6.9
+//! The messages follow `Error: ` in the output of `lxd init --preseed` and `lxc cluster`, on LXD 5.0.2 to 6.9
 //! and Incus 6.0 and 7.0. Every other error is indeterminate, including:
 //! - `Failed request to add member: The cluster already has a member with name: n2`: the name is checked only
 //!   after the joiner's certificate is in the truststore, where it stays;
@@ -36,7 +36,10 @@ struct RefusalRule {
     why: &'static str,
 }
 
-const JOIN: [RefusalRule; 5] = [
+const NO_MEMBER_ANSWERED: &str =
+    "the joiner fetches a member's certificate before it sends a request";
+
+const JOIN: [RefusalRule; 8] = [
     RefusalRule {
         kind: "bad-token",
         how: Match::Prefix,
@@ -56,6 +59,25 @@ const JOIN: [RefusalRule; 5] = [
         why: "the member checks the token before it stores the certificate; it was used, cancelled, expired, or never issued there",
     },
     RefusalRule {
+        kind: "no-such-token",
+        how: Match::Prefix,
+        text: "Failed to join cluster: Failed to setup cluster trust: Failed to add server cert to cluster: Failed during search for join token operation: ",
+        why: "the member checks the token before it stores the certificate; it has expired, or could not be looked up",
+    },
+    RefusalRule {
+        kind: "no-member-reached",
+        how: Match::Whole,
+        text: "Unable to connect to any of the cluster members specified in join token",
+        why: NO_MEMBER_ANSWERED,
+    },
+    // LXD 6.9.
+    RefusalRule {
+        kind: "no-member-reached",
+        how: Match::Whole,
+        text: "Cannot connect to any of the cluster members specified in join token",
+        why: NO_MEMBER_ANSWERED,
+    },
+    RefusalRule {
         kind: "already-clustered",
         how: Match::Whole,
         text: "Failed to join cluster: This server is already clustered",
@@ -72,7 +94,7 @@ const JOIN: [RefusalRule; 5] = [
 const LOOKED_UP_FIRST: &str =
     "the leader looks the member up before it acts; a member that is pending is not found either";
 
-const REMOVE: [RefusalRule; 3] = [
+const REMOVE: [RefusalRule; 6] = [
     RefusalRule {
         kind: Refusal::NotFound.as_str(),
         how: Match::Whole,
@@ -87,6 +109,24 @@ const REMOVE: [RefusalRule; 3] = [
         why: LOOKED_UP_FIRST,
     },
     RefusalRule {
+        kind: "not-empty",
+        how: Match::Prefix,
+        text: "Node still has the following ",
+        why: "the leader looks for instances, images and volumes before it takes the member out of raft",
+    },
+    RefusalRule {
+        kind: "only-member",
+        how: Match::Whole,
+        text: "Member is the only member in the cluster",
+        why: "the leader counts the members before it takes one out of raft",
+    },
+    RefusalRule {
+        kind: "images-not-synced",
+        how: Match::Prefix,
+        text: "Failed to sync images: ",
+        why: "the leader copies images before it takes the member out of raft, and only logs a later failure",
+    },
+    RefusalRule {
         kind: "not-clustered",
         how: Match::Whole,
         text: "Server is not clustered",
@@ -94,25 +134,33 @@ const REMOVE: [RefusalRule; 3] = [
     },
 ];
 
-/// Prefixes of messages in LXD 6, and as the tables have them. The first that matches applies.
-const REWORDED: [(&str, &str); 3] = [
+/// Parts of a message in newer LXD, and as the tables have them. Releases reworded them one by one.
+const REWORDED: [(&str, &str); 5] = [
+    ("Failed joining cluster", "Failed to join cluster"),
+    ("Failed configuring cluster", "Failed to configure cluster"),
     (
-        "Failed joining cluster: Failed setting up cluster trust: Failed adding server cert to cluster: ",
-        "Failed to join cluster: Failed to setup cluster trust: Failed to add server cert to cluster: ",
+        "Failed setting up cluster trust",
+        "Failed to setup cluster trust",
     ),
-    ("Failed joining cluster: ", "Failed to join cluster: "),
     (
-        "Failed configuring cluster: ",
-        "Failed to configure cluster: ",
+        "Failed adding server cert to cluster",
+        "Failed to add server cert to cluster",
     ),
+    ("Failed syncing images", "Failed to sync images"),
 ];
+/// Go puts this between an error and its cause.
+const BEFORE_CAUSE: &str = ": ";
+
+fn in_wording_of_tables(message: &str) -> String {
+    let parts = message.split(BEFORE_CAUSE).map(|part| {
+        let reworded = REWORDED.iter().find(|(new, _)| *new == part);
+        reworded.map_or(part, |(_, old)| old)
+    });
+    Vec::from_iter(parts).join(BEFORE_CAUSE)
+}
 
 fn refusal<'a>(table: &'a [RefusalRule], message: &str) -> Option<&'a RefusalRule> {
-    // LXD 6 reworded the prefixes, but not the causes after them.
-    let reworded = REWORDED
-        .iter()
-        .find_map(|(new, old)| Some(format!("{old}{}", message.strip_prefix(new)?)));
-    let message = reworded.as_deref().unwrap_or(message);
+    let message = in_wording_of_tables(message);
     table.iter().find(|refusal| match refusal.how {
         Match::Whole => message == refusal.text,
         Match::Prefix => message.starts_with(refusal.text),
@@ -224,6 +272,13 @@ mod tests {
             (join, code, "Error: Failed to configure cluster: ServerName is required when enabling clustering\n".into(), Some(("bad-name", true))),
             (join, code, "Error: Failed joining cluster: This server is already clustered\n".into(), Some(("already-clustered", true))),
             (join, code, "Error: Failed joining cluster: Failed setting up cluster trust: Failed adding server cert to cluster: No matching cluster join operation found\n".into(), Some(("no-such-token", true))),
+            // LXD 5.21.7 has reworded only the middle.
+            (join, code, "Error: Failed to join cluster: Failed setting up cluster trust: Failed to add server cert to cluster: No matching cluster join operation found\n".into(), Some(("no-such-token", true))),
+            (join, code, "Error: Failed to join cluster: Failed setting up cluster trust: Failed to add server cert to cluster: Failed during search for join token operation: Token has expired\n".into(), Some(("no-such-token", true))),
+            (join, code, "Error: Unable to connect to any of the cluster members specified in join token\n".into(), Some(("no-member-reached", true))),
+            (join, code, "Error: Cannot connect to any of the cluster members specified in join token\n".into(), Some(("no-member-reached", true))),
+            // The member may have stored the certificate before the connection broke.
+            (join, code, "Error: Failed to join cluster: Failed setting up cluster trust: Failed to add server cert to cluster: Post \"https://10.88.0.11:8443/1.0/certificates\": EOF\n".into(), Some(("answered-error", false))),
             // The joiner's certificate stays in the truststore.
             (join, code, "Error: Failed to join cluster: Failed request to add member: The cluster already has a member with name: n2\n".into(), Some(("answered-error", false))),
             (join, code, "Error: Failed to join cluster: Failed to update cluster trust: Existing server certificate with different name \"n2\" already in trust store\n".into(), Some(("answered-error", false))),
@@ -234,6 +289,12 @@ mod tests {
             (join, ExitStatus::Signal(9), "Error: Invalid cluster join token: x".into(), Some(("killed", false))),
             (remove, ExitStatus::Code(0), String::new(), None),
             (remove, code, format!("{hint}Error: Cluster member not found\n"), Some(("not-found", true))),
+            (remove, code, "Error: Node still has the following custom volumes: keep\n".into(), Some(("not-empty", true))),
+            (remove, code, "Error: Node still has the following containers: a, b\n".into(), Some(("not-empty", true))),
+            (remove, code, "Error: Member is the only member in the cluster\n".into(), Some(("only-member", true))),
+            (remove, code, "Error: Failed syncing images: context canceled\n".into(), Some(("images-not-synced", true))),
+            // The member is out of raft by then.
+            (remove, code, "Error: Failed to remove member from database: Node still has the following images: 1f\n".into(), Some(("answered-error", false))),
             (remove, code, "Error: Server is not clustered\n".into(), Some(("not-clustered", true))),
             (remove, code, "Error: Failed to cleanup the member: Put \"https://10.88.0.14:8443/1.0/cluster\": Unable to connect to: 10.88.0.14:8443 ([dial tcp 10.88.0.14:8443: connect: connection refused])\n".into(), Some(("answered-error", false))),
             (remove, code, "Error: Failed to get member \"n4\": Cluster member not found\n".into(), Some(("not-found", true))),
