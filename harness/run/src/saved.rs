@@ -9,7 +9,7 @@ use std::{
 
 use harness_core::meta::NodeMeta;
 use harness_lab::{Node, patience::scaled};
-use harness_workloads::systems::{System, SystemError, save_restore::SaveRestore};
+use harness_workloads::systems::{System, SystemError, leftovers, save_restore::SaveRestore};
 use tokio::{task::JoinSet, time::sleep};
 
 use crate::clock;
@@ -75,7 +75,10 @@ impl SavedCluster<'_> {
         let stamp = format!("{key} {}", clock::wall_ns());
         on_each(self.nodes, |node| {
             let (copies, stamp) = (Arc::clone(&self.copies), stamp.clone());
-            async move { Ok(copies.save(&node, &stamp).await?) }
+            async move {
+                copies.save(&node, &stamp).await?;
+                Ok(leftovers::keep(&node).await?)
+            }
         })
         .await
     }
@@ -109,11 +112,15 @@ impl SavedCluster<'_> {
     }
 }
 
-/// Removes the system's data, logs and exit records from the nodes. Saved copies stay.
+/// Removes the system's data, logs and exit records from the nodes, and what an earlier run left elsewhere.
+/// Saved copies stay.
 pub async fn wipe(system: &Arc<dyn System>, nodes: &[Node]) -> Result<(), SystemError> {
     on_each(nodes, |node| {
         let system = Arc::clone(system);
-        async move { system.wipe(&node).await }
+        async move {
+            leftovers::begin_run(&node).await?;
+            system.wipe(&node).await
+        }
     })
     .await
 }

@@ -129,11 +129,22 @@ done
     )
 }
 
+/// A script in a system's folder that ends what the dead system has left outside that folder, such as containers.
+pub const LEFTOVERS_SCRIPT: &str = "end-leftovers";
+
+/// A script that runs the [`LEFTOVERS_SCRIPT`] of every system on a node.
+pub fn end_leftovers() -> String {
+    format!(
+        r#"for script in {SYSTEMS_FOLDER}/*/{LEFTOVERS_SCRIPT}; do [ ! -e "$script" ] || sh "$script" >&2 || exit 1; done"#
+    )
+}
+
 /// A script that kills the systems that were left running, and removes their folders and the empty one of faults.
 fn remove_systems() -> String {
-    let kill = kill_systems();
+    let (kill, end_leftovers) = (kill_systems(), end_leftovers());
     format!(
         r#"{kill}
+{end_leftovers}
 cut -d' ' -f2 /proc/mounts | grep '^{SYSTEMS_FOLDER}/' | sort -r | while read -r at; do umount -l "$at"; done
 if mountpoint -q {SYSTEMS_FOLDER}; then rm -rf {SYSTEMS_FOLDER}/*; else rm -rf {SYSTEMS_FOLDER}; fi
 rmdir {FAULT_NOTES} 2>/dev/null && rmdir "$(dirname {FAULT_NOTES})" 2>/dev/null || true

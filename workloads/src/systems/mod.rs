@@ -36,6 +36,7 @@ pub mod data_mount;
 mod descriptor;
 pub mod from_file;
 pub mod http;
+pub mod leftovers;
 pub mod lxd_family;
 mod node_queries;
 pub mod procedures;

@@ -10,7 +10,7 @@ use harness_core::{
     },
     meta::{NodeData, Unread, observed::EXITED},
 };
-use harness_workloads::{client::Clients, replicas};
+use harness_workloads::{client::Clients, replicas, systems::leftovers};
 use tokio::task::JoinSet;
 
 use super::{ActiveRun, ConductError, InterpreterCall};
@@ -138,6 +138,27 @@ impl ActiveRun<'_> {
         }
         while let Some(ended) = ending.join_next().await {
             // A lost node is reported during collection.
+            if let Ok(Ok(Err(error))) = ended {
+                tracing::warn!("{error}");
+            }
+        }
+    }
+
+    /// Removes what the system left outside its folder. If that fails, the next run tries again.
+    pub(super) async fn remove_leftovers(&self) {
+        // The heal of a fault may still need what the fault made.
+        if self.meta.lab_dirty {
+            return;
+        }
+        let mut removing = JoinSet::new();
+        for node in self.setup.nodes.clone() {
+            let heartbeat = self.heartbeat.clone();
+            removing.spawn(async move {
+                let (name, removal) = (node.name.as_str(), leftovers::end_run(&node));
+                collect::unless_lost(heartbeat.as_deref(), name, removal).await
+            });
+        }
+        while let Some(ended) = removing.join_next().await {
             if let Ok(Ok(Err(error))) = ended {
                 tracing::warn!("{error}");
             }

@@ -484,6 +484,7 @@ impl<'a> ActiveRun<'a> {
         self.collect(ended_wall_ns).await;
         if !self.setup.leave_running {
             self.undo_alterations().await;
+            self.remove_leftovers().await;
         }
         self.end_phase();
         Ok(())

@@ -11,7 +11,11 @@ use harness_lab::shell::quote;
 use harness_lab::{Node, patience::scaled};
 use serde_json::Value;
 
-use super::{Cluster, Flavor, Options, commands, flavor::Program, rest::Database};
+use super::{
+    Cluster, Flavor, Options, commands,
+    flavor::Program,
+    rest::{Database, PROJECT},
+};
 use crate::systems::{
     SystemError,
     rest_daemon::{Product, STEP_TIMEOUT, not_formed, rest::RestError},
@@ -68,6 +72,12 @@ impl<F: Flavor> Product for Options<F> {
         std::iter::once(state)
             .chain(self.environment.clone())
             .collect()
+    }
+
+    fn leftovers_command(&self) -> Option<String> {
+        let state = quote(&self.state_folder.display().to_string());
+        let script = quote(include_str!("leftovers.sh"));
+        Some(format!("sh -c {script} leftovers {state} {}", F::NAME))
     }
 
     /// Stops the instances and hands the member's role over. The request is repeated while a daemon that is
@@ -164,7 +174,14 @@ impl<F: Flavor> Cluster<F> {
         let run = self.init(first, &preseed, scaled(STEP_TIMEOUT));
         let output = run.await.map_err(CapabilityError::from)?;
         commands::succeeded(first, &self.describe(F::INIT.0, F::INIT.1), output)?;
-        Ok(self.configure(first, &self.options().settings()).await?)
+        self.configure(first, &self.options().settings()).await?;
+        let created = self.write_description(first, "", scaled(STEP_TIMEOUT));
+        created.await.map_err(|error| {
+            not_formed(format!(
+                "creating the project {PROJECT}: {}",
+                error.describe()
+            ))
+        })
     }
 
     /// Sets `KEY=VALUE` settings of the server.

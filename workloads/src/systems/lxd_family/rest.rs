@@ -2,7 +2,8 @@
 //!
 //! `POST /internal/sql` is what `lxd sql` uses: `local` reads the database of that daemon alone, `global`
 //! goes to the leader. The probe changes the description of a project. That is one replicated row of which no
-//! other member is notified, so its result says nothing about the other members.
+//! other member is notified, so it needs only a majority. Creating a project needs every member in LXD 5.21.7 and
+//! from 6.7 on, so the first member creates it before any other joins.
 
 use std::time::Duration;
 
@@ -64,7 +65,8 @@ impl<F: Flavor> Cluster<F> {
         Ok(cluster.await?["enabled"] != false)
     }
 
-    /// Sets the description of the probe's project through a node's daemon, creating the project if needed.
+    /// Sets the description of the probe's project through a node's daemon. It creates the project if that is
+    /// missing, as on a new or wiped daemon.
     /// Errors: see [`RestError`]; `not-sent` proves that nothing was written.
     pub async fn write_description(
         &self,

@@ -73,6 +73,12 @@ pub trait Product: Clone + Send + Sync + 'static {
         None
     }
 
+    /// A shell command that ends what the dead daemon has left outside its state folder, and changes nothing inside.
+    /// It runs before that folder is removed, at the end of a run, and when the lab goes down.
+    fn leftovers_command(&self) -> Option<String> {
+        None
+    }
+
     fn environment(&self) -> Vec<(String, String)>;
 
     /// A graceful stop: its name in evidence, and a shell command that starts it. The command can use

@@ -1,12 +1,12 @@
 //! Starting, stopping and wiping the daemon on a node.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use harness_capabilities::{
     CapabilityError, DataFolder, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop, Wipe,
 };
-use harness_lab::{Node, shell::quote};
+use harness_lab::{Node, provider::ssh::LEFTOVERS_SCRIPT, shell::quote};
 
 use super::{Product, RestDaemon};
 use crate::systems::{
@@ -24,8 +24,8 @@ impl<P: Product> RestDaemon<P> {
         [vec![program.to_owned()], arguments].concat()
     }
 
-    /// A script that removes the state folder, with the mounts in it that outlive the daemon, and any
-    /// obstacle.
+    /// A script that removes the state folder, with the mounts in it and all else that outlives the daemon, and
+    /// any obstacle.
     pub(crate) fn release(&self) -> String {
         let state = quote(&self.state_text());
         let own = self
@@ -34,8 +34,12 @@ impl<P: Product> RestDaemon<P> {
             .map_or_else(String::new, |command| {
                 format!("sh -c {} >&2 || exit 1\n", quote(command))
             });
+        let leftovers = self
+            .options
+            .leftovers_command()
+            .map_or_else(String::new, |command| format!("{command} >&2 || exit 1\n"));
         format!(
-            r#"{own}state={state}
+            r#"{own}{leftovers}state={state}
 cut -d' ' -f2 /proc/mounts | while read -r at; do case "$at" in "$state"/*) echo "$at" ;; esac; done | sort -r | while read -r at; do umount -l "$at"; done
 rm -rf "$state"
 {take_down}"#,
@@ -59,6 +63,12 @@ rm -rf "$state"
         storage.wipe(node, &P::PROCESS, &self.release()).await?;
         if storage.layer {
             self.remove_data(node).await?;
+        }
+        if let Some(command) = self.options.leftovers_command() {
+            let path = Path::new(P::PROCESS.base).join(LEFTOVERS_SCRIPT);
+            node.transport
+                .write_file(&path, 0o600, command.as_bytes())
+                .await?;
         }
         Ok(())
     }

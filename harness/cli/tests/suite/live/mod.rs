@@ -11,6 +11,7 @@ mod incus;
 mod joiner;
 mod lab;
 mod labs;
+mod leftovers;
 mod library;
 mod lxd;
 mod machines;

@@ -26,6 +26,7 @@ use harness_workloads::{
     systems::{
         System, catalog,
         lxd::{Lxd, LxdOptions},
+        lxd_family::rest::Database,
     },
     workload::set,
 };
@@ -452,6 +453,10 @@ async fn joins_removes_and_faults_show_in_every_source() {
     let started = Instant::now();
     lxd.form(&nodes[..3]).await.unwrap();
     eprintln!("formed 3: {:?}", started.elapsed());
+    // Newer LXD could not create it later, while a member is down.
+    let project = "SELECT name FROM projects WHERE name = 'harness'";
+    let projects = lxd.sql(n2, Database::Global, project, READ).await.unwrap();
+    assert_eq!(projects.len(), 1);
     agree(&lxd, nodes, &[n1, n2, n3], "forming").await;
     lxd.stand_by(n4).await.unwrap();
     assert!(!lxd.can_access_data(n4, READ).await.unwrap());
