@@ -8,8 +8,8 @@
 //! that were tried).
 //!
 //! The verdict is `unknown` if attempts on a node stopped before the timeout (it might have recovered a
-//! moment later), if the harness could not reach the node, if it was rebooted from outside the harness, or if
-//! it still refuses a file that a fault damaged.
+//! moment later), if the harness could not reach the node, if it was rebooted from outside the harness, if
+//! it still refuses a file that a fault damaged, or if the nodes were starved of a [processor](crate::processor).
 
 use std::collections::BTreeMap;
 
@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
+    processor::{ProcessorWaits, WaitedTime},
     reach, selftest,
     verify::{self, Verifier},
     words::{self, end_ns},
@@ -124,13 +125,18 @@ impl Checker for Availability {
         if attempts.is_empty() {
             return CheckResult::unknown(self.name(), "no node was tried after healing");
         }
+        let (waits, timeout_ns) = (
+            ProcessorWaits::of(input),
+            timeout_ms.saturating_mul(1_000_000),
+        );
         let states: BTreeMap<&str, NodeRecovery> = attempts
             .iter()
             .map(|(node, attempts)| {
-                let state = state(attempts, start_ns, timeout_ms.saturating_mul(1_000_000));
+                let state = state(attempts, start_ns, timeout_ns);
                 let excuse = match state {
                     NodeRecovery::Recovered(_) => None,
-                    _ => reach::out_of_reach(input, node, start_ns),
+                    _ => reach::out_of_reach(input, node, start_ns)
+                        .or_else(|| starvation(&waits, node, &state, start_ns, timeout_ns)),
                 };
                 (*node, excuse.map_or(state, NodeRecovery::Unreached))
             })
@@ -161,6 +167,43 @@ fn state(attempts: &[&Operation], start_ns: u64, timeout_ns: u64) -> NodeRecover
     } else {
         NodeRecovery::CutOff
     }
+}
+
+/// How long the nodes waited for a processor while `node` failed to recover in time.
+fn waited(
+    waits: &ProcessorWaits,
+    node: &str,
+    state: &NodeRecovery,
+    start_ns: u64,
+    timeout_ns: u64,
+) -> Option<WaitedTime> {
+    let length_ns = match state {
+        NodeRecovery::Never => timeout_ns,
+        NodeRecovery::Late(after_ns) => *after_ns,
+        _ => return None,
+    };
+    waits.of_request(Some(node), start_ns, start_ns.saturating_add(length_ns))
+}
+
+/// Why the node cannot be judged, if the wait for a processor explains its failure.
+fn starvation(
+    waits: &ProcessorWaits,
+    node: &str,
+    state: &NodeRecovery,
+    start_ns: u64,
+    timeout_ns: u64,
+) -> Option<String> {
+    let waited = waited(waits, node, state, start_ns, timeout_ns)?;
+    let is_explained = match state {
+        NodeRecovery::Late(_) => waited.counted_ns() <= timeout_ns,
+        _ => waited.is_starved(),
+    };
+    is_explained.then(|| {
+        format!(
+            "{node} accepted no write in time, but {}",
+            waited.describe()
+        )
+    })
 }
 
 /// The first of the longest series of operations of one kind that ended the load on a node without a success.
@@ -281,6 +324,10 @@ impl Availability {
             )
         };
         let mut result = CheckResult::new(self.name(), verdict, summary);
+        let (waits, timeout_ns) = (
+            ProcessorWaits::of(input),
+            timeout_ms.saturating_mul(1_000_000),
+        );
         for (node, state) in states {
             let attempts = &attempts[node];
             let text = match state {
@@ -320,11 +367,14 @@ impl Availability {
                     answer.unwrap_or_default()
                 )
             });
-            let story = format!(
+            let mut story = format!(
                 "{node} accepted {text} after {event} at {:.2} s, in {}.{since}{}",
                 seconds(start_ns),
                 words::plural(attempts.len(), "attempt", "attempts"),
                 describe_answer(attempts)
+            );
+            story.extend(
+                waited(&waits, node, state, start_ns, timeout_ns).map(WaitedTime::sentence),
             );
             let was_target = faults
                 .clone()

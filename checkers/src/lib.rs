@@ -30,6 +30,7 @@ pub mod long_fork;
 pub mod lost_writes;
 pub mod membership;
 mod parallel;
+pub mod processor;
 pub mod raft;
 mod reach;
 pub mod registry;

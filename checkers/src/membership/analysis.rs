@@ -31,7 +31,7 @@ use super::{
     rules::MembershipRules,
     shell::{self, ShellChange},
 };
-use crate::words::TimeFormatter;
+use crate::{processor::ProcessorWaits, words::TimeFormatter};
 
 /// One node's copy of a source.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -125,6 +125,7 @@ pub(super) struct MembershipAnalysis<'a> {
     pub unsettled_cause: UnknownCause,
     /// End of the last recorded view or operation.
     pub horizon_ns: u64,
+    pub waits: ProcessorWaits,
     stripes: OnceCell<BTreeMap<Id, Stripes>>,
 }
 
@@ -184,6 +185,7 @@ impl<'a> MembershipAnalysis<'a> {
             unsettled: None,
             unsettled_cause: UnknownCause::Other,
             horizon_ns,
+            waits: ProcessorWaits::of(input),
             stripes: OnceCell::new(),
         };
         analysis.shell_changes = shell::changes(&analysis);

@@ -47,12 +47,9 @@ pub(super) fn convergence_time(analysis: &MembershipAnalysis<'_>) -> Judgement {
                 _ => operations_ns.push(after_ns),
             },
             ConvergenceOutcome::Never { until_ns } => {
-                judgement.add(never_converged(
-                    analysis,
-                    disturbance.cause,
-                    disturbance.end_ns,
-                    until_ns,
-                ));
+                let from_ns = disturbance.end_ns;
+                let finding = never_converged(analysis, disturbance.cause, from_ns, until_ns);
+                judgement.add_timeout(finding, analysis.waits.of_request(None, from_ns, until_ns));
             }
         }
     }

@@ -23,7 +23,10 @@ use super::{
     roster::Id,
     standing::Change,
 };
-use crate::words::{self, TimeFormatter, end_ns};
+use crate::{
+    processor::WaitedTime,
+    words::{self, TimeFormatter, end_ns},
+};
 
 /// A violation of an invariant; becomes a witness.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -223,6 +226,20 @@ impl Judgement {
             }
             None => self.findings.push(finding),
         }
+    }
+
+    /// Adds a finding that rests on a timeout, or a gap if the nodes were starved of a processor in that time.
+    pub fn add_timeout(&mut self, mut finding: InvariantFinding, waited: Option<WaitedTime>) {
+        if let Some(waited) = waited.filter(|waited| waited.is_starved()) {
+            let why = format!(
+                "{}, but the machine was starved: {}; repeat with fewer runs at once",
+                finding.short,
+                waited.describe()
+            );
+            return self.gaps.push(("starved", why));
+        }
+        finding.story.extend(waited.map(WaitedTime::sentence));
+        self.add(finding);
     }
 
     pub fn result(self, name: &str) -> CheckResult {

@@ -143,7 +143,11 @@ pub(super) fn no_hang(analysis: &MembershipAnalysis<'_>) -> Judgement {
         );
         let member = member_of(operation).map(str::to_owned);
         finding.facts.member.clone_from(&member);
-        judgement.add(finding.about(&[operation]).on(member));
+        let node = operation.node.as_deref();
+        let waited = analysis
+            .waits
+            .of_request(node, operation.invoked_ns, end_ns);
+        judgement.add_timeout(finding.about(&[operation]).on(member), waited);
     }
     judgement
 }

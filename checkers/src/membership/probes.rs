@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
-    membership::{ChangeKind, Purpose, REMOVED_PROBE, member_of},
+    membership::{ChangeKind, Purpose, REMOVED_PROBE, member_of, refusal::NoAnswer},
     verdict::Severity,
 };
 
@@ -298,7 +298,18 @@ fn judge_probe(
             .on([name.to_owned()])
             .caused_by(analysis, doubt);
             finding.facts.member = (!canary).then(|| name.to_owned());
-            judgement.add(finding);
+            // Only a change that got no answer in time can be due to the machine.
+            let (operation, timeout) = (last.operation, NoAnswer::Timeout.as_str());
+            let error = operation.error.as_ref();
+            let waited = match error.is_some_and(|error| error.kind == timeout) {
+                true => analysis.waits.of_request(
+                    operation.node.as_deref(),
+                    operation.invoked_ns,
+                    last.end_ns(),
+                ),
+                false => None,
+            };
+            judgement.add_timeout(finding, waited);
         }
     }
 }

@@ -138,7 +138,10 @@ fn judge(analysis: &MembershipAnalysis<'_>, case: &RestartCase<'_>, judgement: &
         return;
     };
     let clock = TimeFormatter::spanning([case.from_ns, end_ns(last)]);
-    judgement.add(
+    let waited = analysis
+        .waits
+        .of_request(Some(started), case.from_ns, end_ns(last));
+    judgement.add_timeout(
         InvariantFinding::new(
             "not-restored",
             format!("no write after {started} was started"),
@@ -153,5 +156,6 @@ fn judge(analysis: &MembershipAnalysis<'_>, case: &RestartCase<'_>, judgement: &
         )
         .about(&[*last])
         .on([started.clone(), down.clone()]),
+ waited,
     );
 }

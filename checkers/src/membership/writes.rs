@@ -127,7 +127,13 @@ fn judge_writes(
         format!("{name} accepts no write."),
         story,
     );
-    judgement.add(finding.of(name).about(&[*last]).on([name.to_owned()]));
+    let waited = analysis
+        .waits
+        .of_request(Some(name), start_ns, end_ns(last));
+    judgement.add_timeout(
+        finding.of(name).about(&[*last]).on([name.to_owned()]),
+        waited,
+    );
 }
 
 /// A finding if the node was a cluster of its own after this write, although there are other members.

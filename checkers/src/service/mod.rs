@@ -6,13 +6,15 @@
 //! | `leader-changes` | how often in a minute a leader within such a majority lost its lead. The run asks once a second, so this is a lower bound |
 //! | `cut-off-leader` | how long a leader without a majority went on answering its clients |
 //!
-//! Past its bound each is a warning, or **invalid** with the option `strict`. If the run's own reads of raft's files
-//! were slow enough to explain it, the machine was starved, and `strict` gives **unknown**.
+//! Past its bound each is a warning, or **invalid** with the option `strict`. If a starved machine explains it,
+//! `strict` gives **unknown**: the bound holds without the time in which the nodes waited for a processor, or the
+//! run's own reads of raft's files were slow enough.
 
 mod majority;
 mod planted;
+mod starvation;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use harness_core::{
     facts::WitnessFacts,
@@ -28,6 +30,7 @@ use self::majority::Timeline;
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
     lost_writes::is_write,
+    processor::{ProcessorWaits, WaitedTime},
     verify::Verifier,
     words::{self, end_ns, seconds},
 };
@@ -46,10 +49,6 @@ const WAIT_NS: u64 = 5_000 * MS;
 /// A fault can cause an election this long after its heal.
 const AFTERMATH_NS: u64 = 5_000 * MS;
 const MINUTE_NS: u64 = 60_000 * MS;
-/// A read of a few files that takes this long shows a starved machine.
-const STARVED_NS: u64 = 2_000 * MS;
-/// An election, finding its winner and a write can each be delayed.
-const DELAYED_STEPS: u64 = 3;
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     options: option_names::<ServiceBounds>,
@@ -127,16 +126,19 @@ fn needs_commit(operation: &Operation) -> bool {
     !is_declined && (is_write(operation) || &*operation.f == membership::WRITE_PROBE)
 }
 
-/// The longest time without a write. `operations` are in the order of their starts.
-fn longest_outage(timeline: &Timeline<'_>, operations: &[&Operation]) -> Option<Witness> {
+/// The longest time without a write, not counting `waits`. `operations` are in the order of their starts.
+fn longest_outage(
+    timeline: &Timeline<'_>,
+    operations: &[&Operation],
+    waits: &ProcessorWaits,
+) -> Option<Witness> {
     let acknowledged = operations
         .iter()
         .filter(|write| write.outcome == Outcome::Ok && needs_commit(write));
     let mut ends = Vec::from_iter(acknowledged.map(|write| end_ns(write)).chain([0, u64::MAX]));
     ends.sort_unstable();
-    let mut longest: Option<Witness> = None;
+    let (mut longest, mut known_ns) = (None, 0);
     for gap in ends.windows(2) {
-        let mut known_ns = longest.as_ref().map_or(0, length_ns);
         if gap[1] - gap[0] <= known_ns {
             continue;
         }
@@ -164,21 +166,24 @@ fn longest_outage(timeline: &Timeline<'_>, operations: &[&Operation]) -> Option<
                     .min(until_ns)
                     .min(operation.invoked_ns.saturating_add(WAIT_NS));
                 if end_ns.saturating_sub(start_ns) > known_ns && needs_commit(operation) {
-                    known_ns = end_ns - start_ns;
                     let story = format!(
                         "No write was acknowledged for {} from {} on, although a majority of the voters among {} was connected and untouched.",
-                        seconds(known_ns),
+                        seconds(end_ns - start_ns),
                         seconds(start_ns),
                         nodes.join(", ")
                     );
                     let mut shown = vec![first, operation];
                     shown.dedup_by_key(|write| write.index);
                     let title = "A healthy majority accepted no write.";
-                    longest = Some(Witness {
+                    let outage = Witness {
                         start_ns,
                         end_ns,
                         ..words::witness(NO_WRITE, title, story, &shown, &[operation.index])
-                    });
+                    };
+                    let counted_ns = starvation::counted_ns(timeline, waits, &outage);
+                    if counted_ns > known_ns {
+                        (longest, known_ns) = (Some(outage), counted_ns);
+                    }
                 }
             }
         }
@@ -187,11 +192,13 @@ fn longest_outage(timeline: &Timeline<'_>, operations: &[&Operation]) -> Option<
 }
 
 /// How often a leader lost its lead, and the most times in one minute that it did without a cause.
-fn leader_changes(timeline: &Timeline<'_>) -> (usize, usize, Witness) {
+fn leader_changes(timeline: &Timeline<'_>, waits: &ProcessorWaits) -> (usize, usize, Witness) {
     let pairs = timeline.observed.leaders.windows(2);
     let all = pairs.filter_map(|pair| Some((pair[1].0, pair[0].1.as_deref()?)));
     let needless = Vec::from_iter(all.clone().filter(|(at_ns, leader)| {
-        timeline.could_lead(leader, at_ns.saturating_sub(AFTERMATH_NS), *at_ns)
+        let from_ns = at_ns.saturating_sub(AFTERMATH_NS);
+        let waited = waits.of_node(leader, from_ns, *at_ns);
+        timeline.could_lead(leader, from_ns, *at_ns) && !waited.is_some_and(WaitedTime::is_starved)
     }));
     let minutes = (0..needless.len()).map(|first| {
         let rest = &needless[first..];
@@ -223,7 +230,11 @@ fn leader_changes(timeline: &Timeline<'_>) -> (usize, usize, Witness) {
     (all.count(), worst.len(), witness)
 }
 
-fn latest_cut_off_answer(timeline: &Timeline<'_>, operations: &[&Operation]) -> Option<Witness> {
+fn latest_cut_off_answer(
+    timeline: &Timeline<'_>,
+    operations: &[&Operation],
+    waits: &ProcessorWaits,
+) -> Option<Witness> {
     let answers = timeline.cut_off_leaders().filter_map(|(start_ns, until_ns, leader)| {
         let later = &operations[operations.partition_point(|one| one.invoked_ns < start_ns)..];
         let during = &later[..later.partition_point(|one| one.invoked_ns < until_ns)];
@@ -237,25 +248,18 @@ fn latest_cut_off_answer(timeline: &Timeline<'_>, operations: &[&Operation]) -> 
         let witness = words::witness(CUT_OFF_LEADER, "A cut-off leader went on answering.", story, &[last], &[last.index]);
         Some(Witness { start_ns, end_ns: last.invoked_ns, ..witness })
     });
-    answers.max_by_key(length_ns)
+    answers.max_by_key(|answer| starvation::counted_ns(timeline, waits, answer))
 }
 
-/// The longest delay that the run itself met on most nodes during the witness. A fault on a minority cannot raise it.
-fn own_delay_ns(input: &CheckInput<'_>, witness: &Witness) -> u64 {
-    let mut longest = BTreeMap::new();
-    for read in crate::raft::decode(input).unwrap_or_default().0 {
-        let known_ns = longest.entry(read.node).or_insert(0);
-        if read.start_ns <= witness.end_ns && witness.start_ns <= read.end_ns {
-            *known_ns = read.end_ns.saturating_sub(read.start_ns).max(*known_ns);
-        }
-    }
-    let mut delays = Vec::from_iter(longest.into_values());
-    delays.sort_unstable();
-    delays
-        .into_iter()
-        .rev()
-        .nth(input.meta.nodes.len() / 2)
-        .unwrap_or(0)
+/// Finds the worst time of one kind.
+type Measure = fn(&Timeline<'_>, &[&Operation], &ProcessorWaits) -> Option<Witness>;
+
+struct ExceededBound {
+    witness: Witness,
+    /// As a user writes it.
+    bound: String,
+    /// Whether the system keeps the bound once the waits for a processor are left out.
+    holds_without_waits: bool,
 }
 
 impl Checker for ServiceBounds {
@@ -277,24 +281,27 @@ impl Checker for ServiceBounds {
             matches!(&*one.f, "read" | "txn" | membership::WRITE_PROBE) || is_write(one)
         }));
         let timeline = Timeline::of(input);
+        let (waits, no_waits) = (ProcessorWaits::of(input), ProcessorWaits::default());
         let mut result = CheckResult::new(NAME, Verdict::Valid, "");
         result.looked_at = operations.len() as u64;
-        let (mut parts, mut passed) = (Vec::new(), Vec::new());
-        for (worst, bound_ms, figure, words) in [
+        let (mut parts, mut exceeded) = (Vec::new(), Vec::new());
+        for (measure, bound_ms, figure, words) in [
             (
-                longest_outage(&timeline, &operations),
+                longest_outage as Measure,
                 self.no_write_ms,
                 "no_write",
                 "a healthy majority went without a write",
             ),
             (
-                latest_cut_off_answer(&timeline, &operations),
+                latest_cut_off_answer,
                 self.cut_off_leader_ms,
                 "cut_off_leader",
                 "a cut-off leader answered",
             ),
         ] {
-            let Some(worst) = worst else { continue };
+            let Some(worst) = measure(&timeline, &operations, &no_waits) else {
+                continue;
+            };
             parts.push(format!("{words} for up to {}", seconds(length_ns(&worst))));
             result
                 .figures
@@ -303,11 +310,19 @@ impl Checker for ServiceBounds {
                 .figures
                 .insert(format!("{figure}_bound_ms"), json!(bound_ms));
             if length_ns(&worst) / MS > bound_ms {
-                passed.push((worst, length::write(Duration::from_millis(bound_ms))));
+                // A shorter time may exceed the bound although the longest is excused.
+                let unexcused = measure(&timeline, &operations, &waits).filter(|witness| {
+                    starvation::counted_ns(&timeline, &waits, witness) / MS > bound_ms
+                });
+                exceeded.push(ExceededBound {
+                    bound: length::write(Duration::from_millis(bound_ms)),
+                    holds_without_waits: unexcused.is_none(),
+                    witness: unexcused.unwrap_or(worst),
+                });
             }
         }
         if !timeline.observed.leaders.is_empty() {
-            let (all, needless, witness) = leader_changes(&timeline);
+            let (all, needless, witness) = leader_changes(&timeline, &no_waits);
             parts.push(words::plural(all, "change of leader", "changes of leader"));
             result
                 .figures
@@ -315,10 +330,19 @@ impl Checker for ServiceBounds {
             result
                 .figures
                 .insert("needless_changes_in_a_minute".to_owned(), json!(needless));
-            passed.extend(
-                (needless > self.leader_changes)
-                    .then(|| (witness, self.leader_changes.to_string())),
-            );
+            if needless > self.leader_changes {
+                let (_, unexcused, of_unexcused) = leader_changes(&timeline, &waits);
+                let holds_without_waits = unexcused <= self.leader_changes;
+                exceeded.push(ExceededBound {
+                    bound: self.leader_changes.to_string(),
+                    holds_without_waits,
+                    witness: if holds_without_waits {
+                        witness
+                    } else {
+                        of_unexcused
+                    },
+                });
+            }
         }
         if parts.is_empty() {
             return CheckResult::new(
@@ -328,23 +352,25 @@ impl Checker for ServiceBounds {
             );
         }
         result.summary = parts.join("; ");
-        for (mut witness, bound) in passed {
+        for ExceededBound {
+            mut witness,
+            bound,
+            holds_without_waits,
+        } in exceeded
+        {
             witness.story += &format!(" The bound is {bound}.");
-            let delay_ns = own_delay_ns(input, &witness);
-            let rest_ms =
-                length_ns(&witness).saturating_sub(delay_ns.saturating_mul(DELAYED_STEPS)) / MS;
-            let is_starved = delay_ns >= STARVED_NS
-                && match &*witness.kind {
-                    NO_WRITE => rest_ms <= self.no_write_ms,
-                    CUT_OFF_LEADER => rest_ms <= self.cut_off_leader_ms,
-                    _ => true,
-                };
-            if is_starved {
-                witness.story += &format!(
-                    " But the machine was starved: reading a few files took {} on most nodes. Repeat with fewer runs at once.",
-                    seconds(delay_ns)
-                );
-            }
+            let waited = starvation::waited(&timeline, &waits, &witness);
+            witness.story.extend(waited.map(WaitedTime::sentence));
+            let starved = match holds_without_waits {
+                true => Some(
+                    "the bound holds for the time in which the nodes had a processor".to_owned(),
+                ),
+                false => starvation::slow_reads(self, input, &witness),
+            };
+            let is_starved = starved.is_some();
+            witness.story.extend(starved.map(|sign| {
+                format!(" But the machine was starved: {sign}. Repeat with fewer runs at once.")
+            }));
             if self.strict && is_starved {
                 words::left_out(&mut result, &witness.kind, witness.story);
             } else if self.strict {

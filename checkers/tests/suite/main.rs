@@ -11,6 +11,7 @@ mod losses;
 mod membership;
 mod nothing;
 mod objects;
+mod processor;
 mod properties;
 mod rest;
 mod rows;

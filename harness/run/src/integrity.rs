@@ -48,7 +48,7 @@ impl Damage {
 fn part_of(name: &str) -> Option<RunPart> {
     match name {
         HISTORY => Some(RunPart::History),
-        VIEWS | raft::FILE => Some(RunPart::Views),
+        VIEWS | raft::FILE | harness_checkers::processor::FILE => Some(RunPart::Views),
         LEDGER => Some(RunPart::Ledger),
         _ => Path::new(name).starts_with(LOGS).then_some(RunPart::Logs),
     }

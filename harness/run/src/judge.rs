@@ -14,7 +14,7 @@ use std::{
 
 use harness_checkers::{
     inputs::RunPart,
-    raft,
+    processor, raft,
     registry::{self, RegistryError},
     verify::Finding,
 };
@@ -158,6 +158,13 @@ impl Judging<'_> {
             logs.extend(folders.iter().flatten().map(|bytes| LogText {
                 node: raft::FILE,
                 path: raft::FILE,
+                bytes,
+            }));
+            let reads_waits = processor::is_read_by(one.checker.name());
+            let waits = reads_waits.then(|| Mapped::open(&run.folder.path(processor::FILE)));
+            logs.extend(waits.iter().flatten().map(|bytes| LogText {
+                node: processor::FILE,
+                path: processor::FILE,
                 bytes,
             }));
             let input = run.input(&logs);

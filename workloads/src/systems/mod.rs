@@ -45,6 +45,7 @@ pub mod rest_daemon;
 pub mod sampling;
 pub mod save_restore;
 pub mod scripts;
+mod service_bounds;
 mod storage;
 pub mod supervised;
 

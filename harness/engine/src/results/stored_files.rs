@@ -9,12 +9,13 @@ use harness_workloads::systems;
 use super::PAGE;
 use crate::failure::Failure;
 
-const RUN_FILES: [&str; 14] = [
+const RUN_FILES: [&str; 15] = [
     "meta.json",
     "plan.json",
     "history.jsonl",
     "views.jsonl",
     harness_checkers::raft::FILE,
+    harness_checkers::processor::FILE,
     "ledger.jsonl",
     "verdict.json",
     "steps.json",

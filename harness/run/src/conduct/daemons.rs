@@ -1,11 +1,16 @@
-//! Watches each node's daemon: measures what it uses, and starts it again if it exits by itself.
+//! Watches each node's daemon: measures what it uses and how long it waits for a processor, and starts it again if it exits by itself.
 //!
 //! Like a service manager, it restarts after an error code or a crash, and gives up after a few tries in a row. It
 //! leaves a node alone that is no member, or that a fault, a change or a procedure is working on.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    fs,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use harness_capabilities::{Capabilities, NamedProcess};
+use harness_checkers::processor::{self, ProcessorWait};
 use harness_core::{
     event::EventType,
     length,
@@ -18,7 +23,7 @@ use harness_workloads::systems::System;
 use serde_json::json;
 use tokio::{task::JoinSet, time::timeout};
 
-use super::{ActiveRun, SharedObserved, membership::MembershipRun};
+use super::{ActiveRun, SharedObserved, membership::MembershipRun, processor::WaitMeter};
 use crate::{
     cancel::{Cancel, CancelLevel},
     collect::{self, SIGKILL, SIGTERM},
@@ -45,7 +50,10 @@ add "$pid"
 echo "$memory $descriptors"
 "#;
 
+type SharedWaits = Arc<Mutex<Vec<ProcessorWait>>>;
+
 pub(super) struct DaemonWatchers {
+    waits: SharedWaits,
     stop: Cancel,
     tasks: JoinSet<()>,
 }
@@ -60,6 +68,7 @@ struct DaemonWatcher {
     members: Option<Arc<dyn Members>>,
     recorder: Recorder,
     observed: SharedObserved,
+    waits: SharedWaits,
     restart_limit: u64,
 }
 
@@ -79,6 +88,7 @@ impl ActiveRun<'_> {
                 .extend((names.len() < nodes.len()).then_some(names));
         }
         let (stop, mut tasks) = (Cancel::new(), JoinSet::new());
+        let waits = SharedWaits::default();
         let restarts = self.meta.settings.get("restarts");
         for node in &self.setup.nodes {
             for (process, capabilities) in self.setup.system.capabilities().of_each_process() {
@@ -91,24 +101,37 @@ impl ActiveRun<'_> {
                     members: self.membership.as_ref().map(MembershipRun::members),
                     recorder: recorder.clone(),
                     observed: Arc::clone(&self.observed),
+                    waits: Arc::clone(&waits),
                     restart_limit: restarts.and_then(|limit| limit.value.as_u64()).unwrap_or(0),
                 };
                 tasks.spawn(watcher.run(stop.clone()));
             }
         }
-        self.daemons = Some(DaemonWatchers { stop, tasks });
+        self.daemons = Some(DaemonWatchers { waits, stop, tasks });
     }
 
     /// Waits for a last sample and for restarts that are under way, and stores all that was observed.
     pub(super) async fn end_watching(&mut self) {
-        if let Some(DaemonWatchers { stop, tasks }) = self.daemons.take() {
+        if let Some(DaemonWatchers { waits, stop, tasks }) = self.daemons.take() {
             stop.raise(CancelLevel::Stop);
             let _ = timeout(scaled(MEASURE_TIMEOUT), tasks.join_all()).await;
+            self.store_waits(&waits.locked());
         } else if self.meta.simulated || self.observed.locked().leaders.is_empty() {
             return;
         }
         let all = json!(*self.observed.locked());
         self.record_fact(observed::OPTION, all);
+    }
+
+    fn store_waits(&mut self, waits: &[ProcessorWait]) {
+        if waits.is_empty() {
+            return;
+        }
+        let lines = String::from_iter(waits.iter().map(|wait| json!(wait).to_string() + "\n"));
+        if let Err(error) = fs::write(self.setup.folder.path(processor::FILE), lines) {
+            let failure = format!("write {}: {error}", processor::FILE);
+            self.meta.harness_failures.push(failure);
+        }
     }
 }
 
@@ -119,6 +142,9 @@ impl DaemonWatcher {
         };
         let process = self.process.as_ref().map(|process| process.name());
         let (mut kept_one_in, mut tries, mut last_try_ns, mut left_down) = (2, 0, 0, None);
+        let mut meter = WaitMeter::new(&self.node, process, self.recorder.clock());
+        let first_pid = program.newest_process(&self.node).await.ok().flatten();
+        meter.measure(first_pid).await;
         for round in 0_u64.. {
             let is_last = timeout(INTERVAL, stop.reached(CancelLevel::Stop))
                 .await
@@ -126,7 +152,10 @@ impl DaemonWatcher {
             let pid = program.newest_process(&self.node).await.ok().flatten();
             let is_due = is_last || round % kept_one_in == 0;
             let is_skipped = pid == left_down || !is_due && self.exists(pid).await;
-            match self.measure(pid.filter(|_| !is_skipped)).await {
+            let measured = self.measure(pid.filter(|_| !is_skipped));
+            let (usage, wait) = tokio::join!(measured, meter.measure(pid));
+            self.waits.locked().extend(wait);
+            match usage {
                 Some(usage) if usage.memory_kib == Some(0) => {
                     if usage.at_ns - last_try_ns > length::ns(STABLE) {
                         tries = 0;

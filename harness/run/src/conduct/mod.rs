@@ -70,6 +70,7 @@ mod load;
 mod membership;
 mod point;
 mod procedures;
+mod processor;
 mod raft;
 mod settle;
 mod single_start;

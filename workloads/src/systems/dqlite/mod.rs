@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use self::origin::NodeOrigin;
 use super::{
     CoreDump, System, SystemError, SystemTiming, packages, procedures::Procedures, raft_disk,
-    save_restore::SaveRestore, storage::Storage,
+    save_restore::SaveRestore, service_bounds, storage::Storage,
 };
 use crate::{client::Clients, replicas::ReplicatedDatabase, sql, workload::Workload};
 
@@ -265,10 +265,15 @@ impl System for Dqlite {
 
     fn service_bounds(&self) -> ServiceBounds {
         const LATENCIES_PER_ELECTION: u32 = 15;
-        match self.options.app.and_then(|app| app.network_latency) {
-            Some(latency) => ServiceBounds::for_election_timeout(latency * LATENCIES_PER_ELECTION),
-            None => ServiceBounds::default(),
-        }
+        let Some(app) = self.options.app else {
+            return ServiceBounds::default();
+        };
+        let election_timeout = app
+            .network_latency
+            .map_or(service_bounds::ELECTION_TIMEOUT, |latency| {
+                latency * LATENCIES_PER_ELECTION
+            });
+        service_bounds::on_dqlite(election_timeout, app.voters)
     }
 
     fn timing(&self) -> Option<SystemTiming> {

@@ -8,7 +8,7 @@
 //! | [`flavor`] | the differences between the products |
 //! | [`options`], `flags` | options and preseeds; the flags that set them |
 //! | [`rest`], [`commands`] | REST requests; running the programs, recovery |
-//! | `form` | starting a daemon, forming a cluster |
+//! | `form`, `leftovers.sh` | starting a daemon, forming a cluster; ending what outlives a daemon |
 //! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
 //! | `procedures` | recovery, and changes of names, addresses and the certificate |
 //! | `sources`, `rows` | the sources of membership, and their format in each version |
@@ -20,12 +20,13 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use harness_capabilities::Capabilities;
+use harness_checkers::service::ServiceBounds;
 use harness_core::meta::ProcessExit;
 use harness_lab::{Node, doctor::SystemNeeds};
 
 use super::{
     CoreDump, System, SystemError, SystemTiming, procedures::Procedures, rest_daemon::RestDaemon,
-    save_restore::SaveRestore,
+    save_restore::SaveRestore, service_bounds,
 };
 use crate::{
     client::Clients,
@@ -91,6 +92,10 @@ impl<F: Flavor> System for Cluster<F> {
 
     fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
         Some(Arc::new(self.clone()))
+    }
+
+    fn service_bounds(&self) -> ServiceBounds {
+        service_bounds::on_dqlite(service_bounds::ELECTION_TIMEOUT, self.options.max_voters)
     }
 
     fn timing(&self) -> Option<SystemTiming> {
