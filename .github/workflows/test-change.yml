@@ -13,11 +13,17 @@ on:
       suite: { type: string, default: "", description: "The Debian suite of the nodes" }
       artifact: { type: string, default: harness-report, description: "The name of the upload; each job of a matrix needs its own" }
       with-node-files: { type: boolean, default: false, description: "Also upload data folders and cores, which hold keys" }
+      timeout-minutes: { type: number, default: 0, description: "When the job is cancelled; by default 90 with the default budget, and otherwise 360" }
+      cache: { type: boolean, default: true, description: "Keep images and compiled files for later jobs" }
+    secrets:
+      harness-token: { required: false, description: "A token that can read the harness's repository, if that is private" }
 permissions:
   contents: read
 jobs:
   explore:
     runs-on: ubuntu-24.04
+    # An expression cannot add to the budget, so any other one gets GitHub's own limit.
+    timeout-minutes: ${{ inputs.timeout-minutes || (inputs.budget == '10m' && 90 || 360) }}
     env:
       CHANGE_CHECKOUT: product
       CHANGE_SYSTEM: ${{ inputs.system }}
@@ -33,18 +39,47 @@ jobs:
         with:
           repository: ${{ inputs.harness }}
           ref: ${{ inputs.release }}
+          token: ${{ secrets.harness-token || github.token }}
           path: harness
           sparse-checkout: .github
           persist-credentials: false
       - run: gh release download --dir release --pattern '*.deb' --pattern SHA256SUMS -- "$RELEASE"
         env:
-          GH_TOKEN: ${{ github.token }}
+          GH_TOKEN: ${{ secrets.harness-token || github.token }}
           GH_REPO: ${{ inputs.harness }}
           RELEASE: ${{ inputs.release }}
       - run: harness/.github/change/install release
+      # The scripts are those of the release, and an older one has no cache.
+      - id: key
+        if: inputs.cache && hashFiles('harness/.github/change/cache') != ''
+        run: harness/.github/change/cache key >>"$GITHUB_OUTPUT"
+      - id: restored
+        if: steps.key.outcome == 'success'
+        uses: actions/cache/restore@v4
+        with:
+          path: images.tar
+          key: ${{ steps.key.outputs.prefix }}${{ github.event.pull_request.base.sha || github.sha }}
+          restore-keys: ${{ steps.key.outputs.prefix }}
+      - if: steps.restored.outputs.cache-matched-key != ''
+        run: harness/.github/change/cache restore images.tar
       - run: harness/.github/change/explore out
       - if: always()
         run: harness/.github/change/pack out
       - if: always()
         uses: actions/upload-artifact@v4
-        with: { name: "${{ inputs.artifact }}", path: out/upload, retention-days: 14, overwrite: true }
+        with:
+          name: ${{ inputs.artifact }}
+          path: out/upload
+          # A finding's system may have such files.
+          include-hidden-files: true
+          retention-days: 14
+          overwrite: true
+      - id: saved
+        if: ${{ !cancelled() && steps.key.outcome == 'success' && steps.restored.outputs.cache-hit != 'true' }}
+        continue-on-error: true
+        run: harness/.github/change/cache save images.tar
+      - if: ${{ !cancelled() && steps.saved.outcome == 'success' }}
+        uses: actions/cache/save@v4
+        with:
+          path: images.tar
+          key: ${{ steps.restored.outputs.cache-primary-key }}
