@@ -34,6 +34,7 @@ mod lab;
 mod list;
 mod overview;
 pub mod prune;
+pub mod redact;
 pub mod replay;
 mod results;
 mod run_help;
@@ -177,6 +178,8 @@ pub enum Command {
     Compare(Box<compare::CompareArgs>),
     /// Pack a run into an archive for a bug report
     Export(Box<export::ExportArgs>),
+    /// Print a log without the secrets of the stored runs
+    Redact(Box<redact::RedactArgs>),
     /// Write the text of a bug report for a run
     Issue(Box<issue::IssueArgs>),
     /// Show all results in a browser, on loopback

@@ -59,6 +59,8 @@ use crate::{
 };
 
 pub const STATE: &str = "search.json";
+/// The folder of the tries' results, in the exploration's.
+pub(crate) const TRIES: &str = "tries";
 pub const MAX_EPISODES: usize = 100_000;
 /// A light load: the fewest clients that the workload takes. Service past its bound is a finding.
 const LOAD: [(&str, &str); 3] = [

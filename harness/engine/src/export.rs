@@ -1,11 +1,16 @@
-//! A copy of a run, and one archive of it, for a bug report.
+//! What leaves the machine: a copy of a run for a bug report, a copy of a campaign for CI, and a command's output.
 //!
 //! Only the files that a run records are copied, each without its secrets. The reports
 //! are then made again from the copy, so they cannot show anything that was removed. Data folders and cores cannot be
 //! redacted, and are copied only on request.
 
+mod campaign;
+pub(crate) mod configuration;
+mod copy;
 mod encoded;
-pub(crate) mod published;
+mod output;
+mod paths;
+mod published;
 pub(crate) mod secrets;
 mod syntax;
 
@@ -19,27 +24,20 @@ use harness_report::{
     runs::issue::{IssueInput, IssueText},
     text,
 };
-use harness_run::{
-    collect::CAPTURED, files, integrity, load::LoadedRun, map::Mapped, node_files, running,
-    store::RunFolder,
-};
+use harness_run::{files, load::LoadedRun, node_files};
 use tempfile::TempDir;
 
+pub use self::{campaign::CampaignExport, output::OutputFilter};
+use self::{configuration::ConfigurationFiles, copy::RunCopy};
 use crate::{
     failure::Failure,
     options::CHECK_MEMORY_MIB,
     recorded::{RecordedRun, RecordedRunChoice},
-    results::{
-        self, origin, signatures,
-        stored_files::{self, REPORTS},
-    },
+    results::{self, signatures},
     run::{PreparedRun, relocated_as},
 };
-use secrets::Secrets;
 
 pub const README: &str = "README.md";
-/// Files beside the reports that are written anew, or mean nothing elsewhere.
-const NOT_COPIED: [&str; 3] = [README, running::FILE, origin::FILE];
 /// Files that the text of a bug report quotes, up to this size, so that its reader needs no archive.
 const QUOTED: [&str; 2] = ["scenario.yaml", "lanes.yaml"];
 const QUOTED_BYTES: usize = 16 * 1024;
@@ -111,32 +109,27 @@ impl SharedCopy {
         is_wanted: bool,
     ) -> Result<Self, Failure> {
         let store = results::store(results);
-        let load = |which: &str| results::load(&store, which, CHECK_MEMORY_MIB, "this command");
         // Loading the original first makes errors name its files.
-        let original = load(which)?;
+        let original = results::load(&store, which, CHECK_MEMORY_MIB, "this command")?;
         results::stored_verdict(&original)?;
         let name = folder_name(&original);
         let parent = tempfile::tempdir().map_err(temporary_failure)?;
         let folder = parent.path().join(&name);
-        let changes = copy_redacted(
-            original.folder.folder(),
-            &folder,
+        let copy = RunCopy {
+            folder: &folder,
+            configuration: &ConfigurationFiles::default(),
             further_secrets,
-            is_wanted,
-        )?;
-        integrity::record_copy(&original, &RunFolder::at(&folder))
-            .map_err(|error| Failure::because("the copy cannot be completed", &error))?;
+            with_node_files: is_wanted,
+        };
+        let (changes, secrets) = copy.copy_files(original.folder.folder())?;
+        copy.record_lengths(&original)?;
         drop(original);
 
-        let run = load(&folder.to_string_lossy()).map_err(|failure| {
-            Failure::usage(format!("the run cannot be read without its secrets: {failure}; give --redact only text that the files' format does not use"))
-        })?;
+        let (run, model) = copy.write_reports(&name)?;
         let verdict = results::stored_verdict(&run)?;
         let repeat = relocated_as(&run.meta, Path::new(&name));
         let shortest = signatures::without_defaults(&run.meta, &repeat);
         let command = signatures::command_line(&results::without_files(&run, shortest));
-        let mut model = results::model_as(&run, &verdict, &name, repeat);
-        results::write_results(&run, None, &mut model)?;
         let mut issue = IssueText::new(&IssueInput {
             model: &model,
             meta: &run.meta,
@@ -157,7 +150,11 @@ impl SharedCopy {
         }));
         let mut readme = issue.document()
             + "\n## This archive\n\n- `report.html` opens in a browser and needs no other file\n";
-        for line in changes.lines() {
+        for line in changes
+            .lines()
+            .into_iter()
+            .chain(secrets.inputs_to_supply())
+        {
             readme += &format!("- {}\n", text::markdown(&line));
         }
         fs::write(folder.join(README), readme).map_err(temporary_failure)?;
@@ -192,23 +189,24 @@ impl SharedCopy {
     /// The same run gives the same bytes, without the user's name or id.
     /// As tar.gz.
     pub fn archive(&self) -> Result<Vec<u8>, Failure> {
-        self.pack().map_err(temporary_failure)
+        write_archive(self.parent.path(), self.started_s, Vec::new()).map_err(temporary_failure)
     }
+}
 
-    fn pack(&self) -> io::Result<Vec<u8>> {
-        let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
-        for (name, metadata) in files::tree(self.parent.path())? {
-            let mut header = tar::Header::new_gnu();
-            header.set_metadata_in_mode(&metadata, tar::HeaderMode::Deterministic);
-            header.set_mtime(self.started_s);
-            archive.append_data(
-                &mut header,
-                &name,
-                fs::File::open(self.parent.path().join(&name))?,
-            )?;
+/// Writes all that is in `folder` as tar.gz. Each file gets the time `time_s`, and no owner.
+fn write_archive<W: io::Write>(folder: &Path, time_s: u64, output: W) -> io::Result<W> {
+    let mut archive = tar::Builder::new(GzEncoder::new(output, Compression::default()));
+    for (name, metadata) in files::tree(folder)? {
+        let (mut header, path) = (tar::Header::new_gnu(), folder.join(&name));
+        header.set_metadata_in_mode(&metadata, tar::HeaderMode::Deterministic);
+        header.set_mtime(time_s);
+        if metadata.is_symlink() {
+            archive.append_link(&mut header, &name, fs::read_link(path)?)?;
+        } else {
+            archive.append_data(&mut header, &name, fs::File::open(path)?)?;
         }
-        archive.into_inner()?.finish()
     }
+    archive.into_inner()?.finish()
 }
 
 /// The run's id, unless `meta.json` holds one that is not a plain file name.
@@ -224,73 +222,4 @@ fn folder_name(run: &LoadedRun) -> String {
 fn rule(checker: &str) -> Option<&'static str> {
     let invariant = Invariant::named(checker).map(|invariant| invariant.says);
     invariant.or_else(|| registry::info(checker).map(|info| info.about))
-}
-
-fn copy_redacted(
-    from: &Path,
-    to: &Path,
-    further_secrets: &[String],
-    with_node_files: bool,
-) -> Result<CopyChanges, Failure> {
-    let unreadable = |path: &Path, error: io::Error| {
-        Failure::usage(format!("{}: {error}; make it readable", path.display()))
-    };
-    let mut changes = CopyChanges::default();
-    let mut sources = Vec::new();
-    for (name, metadata) in files::tree(from).map_err(|error| unreadable(from, error))? {
-        if let Some(store) = name
-            .ancestors()
-            .skip(1)
-            .find(|folder| folder.ends_with("runs"))
-        {
-            changes.leave_out(store, "these are other runs");
-        } else if !metadata.is_file() {
-            changes.leave_out(&name, "it is a link or a special file");
-        } else if name.starts_with(node_files::FOLDER) && with_node_files {
-            let (source, copy) = (from.join(&name), to.join(&name));
-            fs::File::open(&source).map_err(|error| unreadable(&source, error))?;
-            fs::create_dir_all(copy.parent().unwrap_or(to))
-                .and_then(|()| fs::copy(&source, &copy))
-                .map_err(temporary_failure)?;
-            changes.unredacted.push(name.display().to_string());
-        } else if name.starts_with(node_files::FOLDER) {
-            let why = "data folders and cores hold keys; export --with-node-files takes them";
-            changes.leave_out(Path::new(node_files::FOLDER), why);
-        } else if stored_files::is_recorded_by_a_run(&name) {
-            let path = from.join(&name);
-            sources.push((
-                name,
-                Mapped::open(&path).map_err(|error| unreadable(&path, error))?,
-            ));
-        } else if !REPORTS
-            .iter()
-            .chain(&NOT_COPIED)
-            .any(|file| name == Path::new(file))
-        {
-            // A stray folder is named once.
-            let top = name.iter().next().filter(|top| *top != "logs");
-            let stray = top.map_or(name.as_path(), Path::new);
-            changes.leave_out(stray, "it is not a file of a run");
-        }
-    }
-    let contents = sources
-        .iter()
-        .map(|(name, bytes)| (name.as_path(), &bytes[..]));
-    let secrets = Secrets::find(contents, further_secrets)
-        .map_err(|error| Failure::because("the secrets cannot be searched for", &error))?;
-    sources.retain(|(name, _)| name != Path::new(CAPTURED));
-    for (name, bytes) in &sources {
-        let Some(clean) = secrets.redact_file(name, bytes) else {
-            changes.leave_out(name, "secrets cannot be removed from this kind of file");
-            continue;
-        };
-        if clean[..] != bytes[..] {
-            changes.redacted.push(name.display().to_string());
-        }
-        let path = to.join(name);
-        fs::create_dir_all(path.parent().unwrap_or(to))
-            .and_then(|()| fs::write(&path, clean))
-            .map_err(temporary_failure)?;
-    }
-    Ok(changes)
 }

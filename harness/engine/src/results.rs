@@ -23,7 +23,7 @@ use harness_run::{
 };
 
 use crate::{
-    export::{published, secrets::Secrets},
+    export::configuration::ConfigurationFiles,
     failure::{Failure, chain, write_remedy},
     observer,
     options::{common_default, parse_time},
@@ -293,8 +293,7 @@ pub fn write_results(
     if let Some(Err(error)) = verdict.map(|verdict| folder.write_verdict(verdict)) {
         note("verdict.json", &error);
     }
-    let secrets = Secrets::of_files(&published::configuration_of(folder.folder()))
-        .map_err(|error| Failure::because("the secrets cannot be searched for", &error))?;
+    let secrets = ConfigurationFiles::of_run(folder.folder()).secrets()?;
     let published = [
         (
             "summary.md",

@@ -82,6 +82,29 @@ pub enum CampaignCommand {
         #[command(flatten)]
         output: CampaignOutput,
     },
+    /// Copy a campaign, its runs and its findings without secrets, for CI to publish
+    Export(CampaignExportArgs),
+}
+
+#[derive(Args, Debug)]
+pub struct CampaignExportArgs {
+    /// Its folder, its id or "latest"
+    #[arg(default_value = "latest", value_name = "CAMPAIGN")]
+    pub campaign: PathBuf,
+    /// A new or empty folder for the page, the summary, the findings and results.tar.gz
+    #[arg(long, short, value_name = "DIR")]
+    pub output: PathBuf,
+    /// Commands name this checkout in place of its build on this machine
+    #[arg(long, default_value = ".", value_name = "DIR")]
+    pub source: String,
+    /// Also remove this text, for secrets that are not recognized; can be repeated
+    #[arg(long, value_name = "TEXT")]
+    pub redact: Vec<String>,
+    /// Also pack the nodes' data folders and cores, which hold keys and are not redacted
+    #[arg(long)]
+    pub with_node_files: bool,
+    #[command(flatten)]
+    pub results: super::ResultsFolder,
 }
 
 #[derive(Args, Debug)]

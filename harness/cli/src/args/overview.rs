@@ -15,7 +15,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "show", "list", "serve", "compare", "explain", "check", "report", "prune",
         ],
     ),
-    ("Report a failure", &["replay", "shrink", "issue", "export"]),
+    (
+        "Report a failure",
+        &["replay", "shrink", "issue", "export", "redact"],
+    ),
     ("Crash points", &["sweep", "points", "trace"]),
     (
         "Set up",

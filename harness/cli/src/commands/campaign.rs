@@ -60,6 +60,7 @@ pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
             // Like `harness report`, unless a verdict was asked for.
             Ok(output.fail_on.map_or(Exit::Valid, |_| exit))
         }
+        (Some(CampaignCommand::Export(args)), ..) => super::export::campaign(args),
         (None, Some(which), _) => resume(which, &allotment, args.consent, &args.output),
         (None, None, Some(file)) => start(file, &allotment, &args),
         (None, None, None) => Err(Failure::usage("name a campaign's file")),

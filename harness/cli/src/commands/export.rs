@@ -1,10 +1,11 @@
-//! `harness export`: one archive for a bug report.
+//! `harness export` and `harness campaign export`: results without secrets, for a bug report or for CI.
 
 use std::path::{Path, PathBuf};
 
 use harness_core::exit::Exit;
 use harness_engine::{
-    export::{README, SharedCopy},
+    campaign::stored,
+    export::{CampaignExport, README, SharedCopy},
     failure::Failure,
     results::stored_files::{self, REPORTS},
 };
@@ -13,7 +14,10 @@ use harness_run::files::FileOwner;
 use serde_json::json;
 
 use super::convert;
-use crate::{args::export::ExportArgs, terminal};
+use crate::{
+    args::{campaign::CampaignExportArgs, export::ExportArgs},
+    terminal,
+};
 
 pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
     let copy =
@@ -52,6 +56,24 @@ pub fn export(args: ExportArgs) -> Result<Exit, Failure> {
         copy.name
     ));
     terminal::print(&path.display().to_string());
+    Ok(Exit::Valid)
+}
+
+pub fn campaign(args: &CampaignExportArgs) -> Result<Exit, Failure> {
+    let mut export = CampaignExport::of(stored::find(&args.campaign, &args.results)?);
+    export.source.clone_from(&args.source);
+    export.further_secrets.clone_from(&args.redact);
+    export.with_node_files = args.with_node_files;
+    for note in export.write(&args.output)? {
+        terminal::eprint(&note);
+    }
+    let shown = args.output.display().to_string();
+    if let Some(owner) = FileOwner::from_sudo() {
+        owner
+            .chown_tree(&args.output)
+            .map_err(|error| Failure::because(&shown, &error))?;
+    }
+    terminal::print(&shown);
     Ok(Exit::Valid)
 }
 

@@ -19,6 +19,7 @@ mod lab;
 mod list;
 mod points;
 mod prune;
+mod redact;
 mod replay;
 mod report;
 mod results;
@@ -50,6 +51,7 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Command::Explore(args) => explore::explore(&args),
         Command::Compare(args) => compare::compare(*args),
         Command::Export(args) => export::export(*args),
+        Command::Redact(args) => redact::redact(&args),
         Command::Issue(args) => issue::issue(*args),
         Command::Serve(args) => serve::serve(*args),
         Command::Prune(args) => prune::prune(*args),

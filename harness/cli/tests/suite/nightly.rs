@@ -146,14 +146,13 @@ fn a_new_signature_fails_the_night_and_the_next_night_remembers_it() {
     );
 }
 
-/// The harness is replaced by a script that stores its arguments as the summary.
+/// The harness is replaced by a script that refuses its arguments. `stored_runs::published` tests the upload.
 #[test]
-fn a_change_is_tested_with_its_branch_as_text_and_uploaded_without_keys() {
+fn a_change_is_tested_with_its_branch_as_text() {
     const HARNESS: &str = r#"#!/bin/sh
-[ "$1" = explore ] || exit 0
-mkdir -p out/results/runs/a/node-files out/results/campaigns/latest && cd out/results/campaigns/latest
-printf '%s\n' "$@" | tee report.html >summary.md
-exit 1"#;
+[ "$1" = explore ] || exec cat
+printf '%s\n' "$@"
+exit 254"#;
     const BRANCH: &str = "--a $(exit) \"*";
     let workflow = read(&top().join(".github/workflows/test-change.yml"));
     assert!(
@@ -161,29 +160,28 @@ exit 1"#;
             .lines()
             .any(|line| line.contains("run:") && line.contains("${{"))
     );
-    for is_asked in [false, true] {
-        let folder = Folder::new();
-        let steps = r#"printf %s "$1" >harness; chmod +x harness; PATH=$PWD:$PATH
-            "$0/explore" out; echo "exit $?"; "$0/pack" out && tar -tf out/upload/results.tar.gz"#;
-        let output = Command::new("sh")
-            .args(["-c", steps])
-            .arg(top().join(".github/change"))
-            .arg(HARNESS)
-            .current_dir(folder.path())
-            .envs([
-                ("CHANGE_SYSTEM", "dqlite"),
-                ("CHANGE_BASE", BRANCH),
-                ("GITHUB_STEP_SUMMARY", "summary"),
-            ])
-            .env("CHANGE_WITH_NODE_FILES", is_asked.to_string())
-            .output()
-            .unwrap();
-        expect_code(&output, 0);
-        assert!(stdout(&output).starts_with("exit 1\n"));
-        assert_eq!(stdout(&output).contains("a/node-files"), is_asked);
-        let summary = read(&folder.path().join("summary"));
-        assert!(summary.contains(&format!("\n--base={BRANCH}\n")) && summary.contains("hold keys"));
-    }
+    let folder = Folder::new();
+    let steps = r#"printf %s "$1" >harness; chmod +x harness; PATH=$PWD:$PATH
+        "$0/explore" out; echo "exit $?"; "$0/pack" out"#;
+    let output = Command::new("sh")
+        .args(["-c", steps])
+        .arg(top().join(".github/change"))
+        .arg(HARNESS)
+        .current_dir(folder.path())
+        .envs([
+            ("CHANGE_SYSTEM", "dqlite"),
+            ("CHANGE_BASE", BRANCH),
+            ("GITHUB_STEP_SUMMARY", "summary"),
+        ])
+        .output()
+        .unwrap();
+    expect_code(&output, 0);
+    assert!(stdout(&output).ends_with("exit 254\n"));
+    let summary = read(&folder.path().join("summary"));
+    assert!(
+        summary.contains(&format!("\n    --base={BRANCH}\n")),
+        "{summary}"
+    );
 }
 
 #[test]

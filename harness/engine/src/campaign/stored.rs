@@ -32,7 +32,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    export::{published, secrets::Secrets},
+    export::{configuration::ConfigurationFiles, secrets::Secrets},
     failure::{Failure, is_unwritable, write_remedy},
     results::{
         PAGE,
@@ -41,10 +41,12 @@ use crate::{
     },
 };
 
-const CAMPAIGNS: &str = "campaigns";
-const PLAN: &str = "plan.json";
-const JOURNAL: &str = "runs.jsonl";
-const KNOWN: &str = "known.yaml";
+pub(crate) const CAMPAIGNS: &str = "campaigns";
+pub(crate) const PLAN: &str = "plan.json";
+pub(crate) const JOURNAL: &str = "runs.jsonl";
+pub(crate) const KNOWN: &str = "known.yaml";
+/// The signatures of earlier campaigns, beside their folders.
+pub(crate) const HISTORY: &str = "history.json";
 /// The copy of the campaign's file.
 pub const SOURCE: &str = "campaign.yaml";
 
@@ -89,7 +91,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path, remedy: &str) -> Resul
 fn history_path(plan: &CampaignPlan, results: &Path) -> PathBuf {
     plan.history
         .clone()
-        .unwrap_or_else(|| results.join(CAMPAIGNS).join("history.json"))
+        .unwrap_or_else(|| results.join(CAMPAIGNS).join(HISTORY))
 }
 
 /// Empty for a shard, which cannot be compared with whole campaigns.
@@ -318,6 +320,14 @@ impl StoredCampaign {
 
     /// Writes `campaign.json`, `summary.md` and the page.
     pub fn write_reports(&self) -> Result<CampaignSummary, Failure> {
+        self.write_reports_with(&crate::results::flag(self.results()))
+    }
+
+    /// As [`Self::write_reports`]. The page's commands find the results by `results_flag`.
+    pub(crate) fn write_reports_with(
+        &self,
+        results_flag: &str,
+    ) -> Result<CampaignSummary, Failure> {
         let known = |run: &CampaignRun, signature: &Signature| {
             let entry = self.known.find(run, signature)?.clone();
             Some(KnownAs {
@@ -341,7 +351,7 @@ impl StoredCampaign {
             .secrets(&summary)?
             .redact_markdown(&text::markdown(&summary));
         self.write("summary.md", &comment)?;
-        let page = page::render_with(&summary, &report_of, &crate::results::flag(self.results()))
+        let page = page::render_with(&summary, &report_of, results_flag)
             .map_err(|error| Failure::because("the page cannot be made", &error))?;
         self.write(PAGE, &page)?;
         Ok(summary)
@@ -349,15 +359,10 @@ impl StoredCampaign {
 
     /// The secrets of the options, and of the runs that a summary quotes.
     fn secrets(&self, summary: &CampaignSummary) -> Result<Secrets, Failure> {
-        let configurations = &self.plan.configurations;
-        let options = Vec::from_iter(configurations.iter().map(|one| &one.options));
-        let mut files = vec![(PLAN, serde_json::to_vec(&options).unwrap_or_default())];
-        for (index, configuration) in configurations.iter().enumerate() {
-            let system = configuration
-                .files
-                .get("system")
-                .and_then(|path| fs::read(path).ok());
-            files.extend(system.map(|text| ("system.yaml", text)));
+        let mut files = ConfigurationFiles::default();
+        files.add_plan(&self.plan);
+        files.add_tries(&self.folder);
+        for index in 0..self.plan.configurations.len() {
             let runs = self.runs.values().filter(|run| run.configuration == index);
             for (nth, run) in runs.enumerate() {
                 let mut groups = summary.signatures.iter();
@@ -365,12 +370,11 @@ impl StoredCampaign {
                 if let Some(folder) = &run.folder
                     && (nth == 0 || is_example || run.reason.is_some())
                 {
-                    files.extend(published::configuration_of(&self.results().join(folder)));
+                    files.add_run(&self.results().join(folder));
                 }
             }
         }
-        Secrets::of_files(&files)
-            .map_err(|error| Failure::because("the secrets cannot be searched for", &error))
+        files.secrets()
     }
 
     /// GitHub's workflow commands, without secrets.
@@ -408,7 +412,10 @@ fn journal_line(run: &CampaignRun) -> String {
     format!("{}\n", serde_json::json!(run))
 }
 
-fn read_journal(path: &Path, plan: &CampaignPlan) -> Result<BTreeMap<usize, CampaignRun>, Failure> {
+pub(crate) fn read_journal(
+    path: &Path,
+    plan: &CampaignPlan,
+) -> Result<BTreeMap<usize, CampaignRun>, Failure> {
     let bytes =
         fs::read(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
     let text = decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());

@@ -19,7 +19,7 @@ use harness_run::{
 use rand::Rng;
 
 use super::{
-    MAX_EPISODES,
+    MAX_EPISODES, TRIES,
     base::{self, Case, EndedTurn},
     draw::Drawing,
     draw_play::PlayDrawing,
@@ -45,8 +45,6 @@ use crate::{
 
 /// Tries get at most one in so many of the labs' seconds.
 const TRIES_ONE_IN: u64 = 3;
-/// The folder of the tries' results, in the exploration's.
-const TRIES: &str = "tries";
 
 enum Work {
     Search(Box<CampaignRun>, Trial),

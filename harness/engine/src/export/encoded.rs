@@ -22,6 +22,9 @@ const KEYS: [&str; 5] = [
     r"\x30\x81?.\x02\x01\x01\x04[\x20\x30\x42]",
 ];
 
+/// Judges the decoded bytes of a block.
+type IsSecret<'a> = dyn Fn(&[u8]) -> bool + 'a;
+
 pub struct EncodedSecrets {
     /// Base64 of either alphabet, possibly wrapped.
     block: Regex,
@@ -41,16 +44,16 @@ impl EncodedSecrets {
         })
     }
 
-    /// Whether `text` has a block that decodes to a private key or to a match of `patterns`.
-    pub fn is_match(&self, text: &[u8], patterns: &[Regex]) -> bool {
+    /// Whether `text` has a block that decodes to a private key or to what `is_secret`.
+    pub fn is_match(&self, text: &[u8], is_secret: &IsSecret<'_>) -> bool {
         let mut blocks = self.block.find_iter(text);
-        blocks.any(|block| self.is_secret(block.as_bytes(), patterns))
+        blocks.any(|block| self.hides_secret(block.as_bytes(), is_secret))
     }
 
     /// Replaces those blocks.
-    pub fn replace<'a>(&self, text: &'a [u8], patterns: &[Regex], by: &str) -> Cow<'a, [u8]> {
+    pub fn replace<'a>(&self, text: &'a [u8], is_secret: &IsSecret<'_>, by: &str) -> Cow<'a, [u8]> {
         self.block.replace_all(text, |block: &Captures<'_>| {
-            if self.is_secret(&block[0], patterns) {
+            if self.hides_secret(&block[0], is_secret) {
                 by.as_bytes().to_vec()
             } else {
                 block[0].to_vec()
@@ -58,7 +61,7 @@ impl EncodedSecrets {
         })
     }
 
-    fn is_secret(&self, block: &[u8], patterns: &[Regex]) -> bool {
+    fn hides_secret(&self, block: &[u8], is_secret: &IsSecret<'_>) -> bool {
         let mut digits = self.line_break.replace_all(block, &b""[..]).into_owned();
         for digit in &mut digits {
             match digit {
@@ -71,9 +74,9 @@ impl EncodedSecrets {
         (0..4).any(|skipped| {
             let digits = &digits[skipped..];
             let whole = &digits[..digits.len() - usize::from(digits.len() % 4 == 1)];
-            BASE64.decode(whole).is_ok_and(|plain| {
-                self.key.is_match(&plain) || patterns.iter().any(|it| it.is_match(&plain))
-            })
+            BASE64
+                .decode(whole)
+                .is_ok_and(|plain| self.key.is_match(&plain) || is_secret(&plain))
         })
     }
 }

@@ -1,9 +1,8 @@
 //! Removes secrets from `summary.md` and `junit.xml`, which CI publishes, and leaves their markup as it is.
 
-use std::{fs, path::Path, sync::LazyLock};
+use std::sync::LazyLock;
 
 use harness_report::text;
-use harness_run::{collect::CAPTURED, scenario};
 use regex::{Captures, Regex};
 
 use super::secrets::Secrets;
@@ -32,21 +31,7 @@ fn without_entities(text: &str) -> String {
     ENTITIES.iter().rfold(text.replace("&#64;", "@"), restore)
 }
 
-/// Name and contents of the small files from which a run's secrets are learnt.
-pub fn configuration_of(run: &Path) -> Vec<(&'static str, Vec<u8>)> {
-    let read = |name| Some((name, fs::read(run.join(name)).ok()?));
-    let names = ["meta.json", "system.yaml", scenario::COPY, CAPTURED];
-    names.into_iter().filter_map(read).collect()
-}
-
 impl Secrets {
-    pub fn of_files(files: &[(&str, Vec<u8>)]) -> Result<Self, regex::Error> {
-        let files = files
-            .iter()
-            .map(|(name, bytes)| (Path::new(name), &bytes[..]));
-        Self::find(files, &[])
-    }
-
     pub fn redact_markdown(&self, page: &str) -> String {
         let piece = |found: &Captures<'_>| {
             if found.get(1).is_some() {
@@ -58,7 +43,9 @@ impl Secrets {
                 clean => text::markdown(&clean),
             }
         };
-        MARKDOWN.replace_all(page, piece).into_owned()
+        // In a block of code nothing is escaped, so a value there may span what looks like markup.
+        let page = self.redact_marked(page);
+        MARKDOWN.replace_all(&page, piece).into_owned()
     }
 
     pub fn redact_xml(&self, page: &str) -> String {

@@ -26,6 +26,9 @@ impl Syntax {
         if matches!(name.to_str(), Some("system.yaml" | "scenario.yaml")) {
             return Self::Shell;
         }
+        if name == Path::new("known.yaml") {
+            return Self::Pattern;
+        }
         match name.extension().and_then(|end| end.to_str()) {
             _ if !name.starts_with("system") => Self::Data,
             None | Some("sh" | "bash") => Self::Shell,

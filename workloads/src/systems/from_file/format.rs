@@ -32,7 +32,7 @@ pub struct SystemFile {
     /// Values with their defaults, which --set changes.
     #[serde(default)]
     pub options: BTreeMap<String, String>,
-    /// Names of options and captured values that exports, issues and summaries must not show.
+    /// Options, captured values and files that exports, issues, summaries and uploads must not show.
     #[serde(default)]
     pub secrets: Vec<String>,
     /// Values that have one item for each node.

@@ -192,14 +192,6 @@ impl<'a> Validation<'a> {
             self.new_name(&[parent.into(), name.as_str().into()], name, &taken)?;
             taken.insert(name);
         }
-        let markable = Vec::from_iter(file.options.keys().chain(file.captures()));
-        for (index, name) in file.secrets.iter().enumerate() {
-            self.require(
-                markable.contains(&name),
-                &["secrets".into(), index.into()],
-                "is neither an option nor a captured value; write the name of one",
-            )?;
-        }
         let of_item = OF_NODE
             .into_iter()
             .chain(file.options.keys().map(String::as_str))
@@ -504,7 +496,22 @@ impl<'a> Validation<'a> {
             let count = add(&mut files, name).map_err(|why| self.document.error(&field, why))?;
             self.require(count > 0, &field, "has no files; leave it out")?;
         }
+        self.secrets(&files)?;
         Ok(files)
+    }
+
+    fn secrets(&self, files: &Files) -> Result<(), YamlError> {
+        for (index, name) in self.file.secrets.iter().enumerate() {
+            let mut values = self.file.options.keys().chain(self.file.captures());
+            let mut paths = files.texts.keys().chain(files.binaries.keys());
+            self.require(
+                values.any(|value| value == name)
+                    || (is_below(name) && paths.any(|path| Path::new(path).starts_with(name))),
+                &["secrets".into(), index.into()],
+                "is no option, captured value or file; write the name of one, or a path as under files",
+            )?;
+        }
+        Ok(())
     }
 
     pub fn suites(&self) -> Result<Vec<Suite>, YamlError> {

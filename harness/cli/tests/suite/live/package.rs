@@ -65,6 +65,17 @@ fn the_package_has_program_completions_and_manual_pages() {
     }
 }
 
+/// The tests download more crates than a release build does, so a machine that ran them hides a lack.
+#[test]
+#[ignore = "needs --full, the network"]
+fn the_notices_need_no_earlier_download() {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../lab/notices");
+    let empty = Folder::new();
+    let mut cold = Command::new(&script);
+    cold.env("CARGO_HOME", empty.path()).env_remove("SUDO_USER");
+    assert_eq!(output(&mut cold), output(&mut Command::new(&script)));
+}
+
 /// The installed binary must not need the source tree.
 #[test]
 #[ignore = "needs --full, the network"]

@@ -1,6 +1,7 @@
 //! Signatures, and the commands that find, compare, share, serve and remove stored runs.
 
 mod damage;
+mod published;
 mod sharing;
 mod signatures;
 mod system_file;

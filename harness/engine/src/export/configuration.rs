@@ -1,0 +1,130 @@
+//! Collects the small files from which secrets are learnt, for a run or for all runs of a campaign.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use harness_report::campaign::CampaignPlan;
+use harness_run::{collect::CAPTURED, files, scenario, store::RunFolder};
+use harness_workloads::systems::from_file::{self, STORED};
+use serde_json::{Value, json};
+
+use super::secrets::Secrets;
+use crate::{campaign::stored::PLAN, explore::TRIES, failure::Failure, results};
+
+const META: &str = "meta.json";
+const SYSTEM: &str = "system.yaml";
+/// The folder of a system's `files` in a run.
+const SYSTEM_FILES: &str = "system";
+
+#[derive(Default)]
+pub struct ConfigurationFiles {
+    /// Each is named as in a run's folder. Most runs of a campaign have equal ones, which are kept once.
+    files: BTreeSet<(PathBuf, Vec<u8>)>,
+    /// Path and length of what was read, so that following a campaign does not read it again.
+    read: BTreeSet<(PathBuf, u64)>,
+}
+
+/// The runs in a results folder; none if it cannot be read.
+fn runs_in(results: &Path) -> Vec<RunFolder> {
+    results::store(results).folders().unwrap_or_default()
+}
+
+/// The runs that replayed the findings of an exploration.
+pub fn tries_of(campaign: &Path) -> Vec<RunFolder> {
+    runs_in(&campaign.join(TRIES))
+}
+
+impl ConfigurationFiles {
+    pub fn of_run(run: &Path) -> Self {
+        let mut files = Self::default();
+        files.add_run(run);
+        files
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&Path, &[u8])> {
+        let files = self.files.iter();
+        files.map(|(name, bytes)| (name.as_path(), &bytes[..]))
+    }
+
+    pub fn secrets(&self) -> Result<Secrets, Failure> {
+        Secrets::find(self.iter(), &[])
+    }
+
+    /// Grows whenever a file may have new secrets.
+    pub fn count(&self) -> usize {
+        self.files.len()
+    }
+
+    /// `None` also if it was read before. Opening a pipe would wait for a writer.
+    fn read_new(&mut self, path: &Path) -> Option<Vec<u8>> {
+        let file = path.metadata().ok().filter(fs::Metadata::is_file)?;
+        if !self.read.insert((path.to_owned(), file.len())) {
+            return None;
+        }
+        fs::read(path).ok()
+    }
+
+    /// Adds the file at `path`, if there is one, as `name`.
+    pub fn add_file(&mut self, name: impl Into<PathBuf>, path: &Path) {
+        if let Some(bytes) = self.read_new(path) {
+            self.files.insert((name.into(), bytes));
+        }
+    }
+
+    fn add_json(&mut self, name: &str, value: &Value) {
+        self.files
+            .insert((name.into(), value.to_string().into_bytes()));
+    }
+
+    pub fn add_run(&mut self, run: &Path) {
+        // The rest of it differs in each run, and has no further secret.
+        if let Some(bytes) = self.read_new(&run.join(META))
+            && let Ok(meta) = serde_json::from_slice::<Value>(&bytes)
+        {
+            let part = json!({"config": meta["config"], "set": meta["settings"]["set"]["value"]});
+            self.add_json(META, &part);
+        }
+        for name in [SYSTEM, scenario::COPY, CAPTURED] {
+            self.add_file(name, &run.join(name));
+        }
+        for (name, _) in files::tree(&run.join(SYSTEM_FILES)).unwrap_or_default() {
+            let name = Path::new(SYSTEM_FILES).join(name);
+            self.add_file(&name, &run.join(&name));
+        }
+    }
+
+    pub fn add_results(&mut self, results: &Path) {
+        for run in runs_in(results) {
+            self.add_run(run.folder());
+        }
+    }
+
+    pub fn add_tries(&mut self, campaign: &Path) {
+        self.add_results(&campaign.join(TRIES));
+    }
+
+    /// Adds a system by its name or the path of its file, for the time before any run has a copy.
+    pub fn add_system(&mut self, system: &str) {
+        if !from_file::is_path(system) {
+            return self.add_json(META, &json!({"config": {STORED: {"name": system}}}));
+        }
+        self.add_file(SYSTEM, Path::new(system));
+        if let Ok(loaded) = from_file::load(system) {
+            for (name, text) in &loaded.definition.files {
+                let name = Path::new(SYSTEM_FILES).join(name);
+                self.files.insert((name, text.clone().into_bytes()));
+            }
+        }
+    }
+
+    pub fn add_plan(&mut self, plan: &CampaignPlan) {
+        for configuration in &plan.configurations {
+            self.add_json(PLAN, &json!(configuration.options));
+            let file = configuration.files.get("system");
+            self.add_system(file.unwrap_or(&configuration.system));
+        }
+    }
+}
