@@ -3,6 +3,7 @@
 use harness_core::{
     history::{History, Operation, Outcome},
     order::OrderBy,
+    text::without_colours,
     verdict::{CheckResult, NOTE_LIMIT, Note, Severity, Verdict, WITNESS_LIMIT, Witness},
 };
 use serde_json::Value;
@@ -11,6 +12,8 @@ use serde_json::Value;
 pub(crate) const VALUE_LIMIT_CHARS: usize = 60;
 /// The longest excerpt of a log line, in characters.
 pub(crate) const EXCERPT_LIMIT_CHARS: usize = 240;
+/// A character has at most four bytes.
+const EXCERPT_LIMIT_BYTES: usize = EXCERPT_LIMIT_CHARS * 4;
 
 /// Formats times in seconds, with enough decimals to distinguish them.
 #[derive(Clone, Copy, Debug)]
@@ -64,9 +67,15 @@ pub(crate) fn cut(text: &str, limit: usize) -> String {
     short
 }
 
-/// Sanitizes a log line: escapes control characters, replaces invalid UTF-8, and truncates it.
+/// Sanitizes a log line: removes colour codes, and is otherwise [`escaped`].
 pub(crate) fn excerpt(line: &[u8]) -> String {
-    let head = &line[..line.len().min(EXCERPT_LIMIT_CHARS * 4)];
+    let head = &line[..line.len().min(EXCERPT_LIMIT_BYTES)];
+    escaped(without_colours(&String::from_utf8_lossy(head)).as_bytes())
+}
+
+/// Escapes control characters, replaces invalid UTF-8, and truncates the line. Ids of signatures depend on the result.
+pub(crate) fn escaped(line: &[u8]) -> String {
+    let head = &line[..line.len().min(EXCERPT_LIMIT_BYTES)];
     let mut text = String::new();
     for character in String::from_utf8_lossy(head).trim().chars() {
         if character == '\t' {
@@ -330,6 +339,8 @@ mod tests {
             "12.40 s"
         );
         assert_eq!(cut("abcdef", 4), "abc…");
-        assert_eq!(excerpt(b"a\x1b[31mred\xff\r\n"), "a\\u{1b}[31mred\u{fffd}");
+        let line = b"a\x1b[31mred\x1b[2J\xff\r\n";
+        assert_eq!(excerpt(line), "ared\\u{1b}[2J\u{fffd}");
+        assert_eq!(escaped(line), "a\\u{1b}[31mred\\u{1b}[2J\u{fffd}");
     }
 }

@@ -285,7 +285,7 @@ fn scan(
                 .collect();
             let mut facts = WitnessFacts::default();
             facts.file = Some(log.path.to_owned());
-            (facts.line_number, facts.line) = (Some(number + 1), shown.first().cloned());
+            (facts.line_number, facts.line) = (Some(number + 1), Some(words::escaped(line)));
             facts.signal = shown.iter().find_map(|line| signal_in(line));
             entry.first = Some(FirstMatch {
                 node: log.node.to_owned(),

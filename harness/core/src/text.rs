@@ -148,6 +148,25 @@ pub fn escape_controls(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
+/// Removes colour codes (`ESC [ 1;31 m`), and the `ESC [ K` that grep and gcc write after each.
+///
+/// This is for a program's output only. A command that a user must approve is shown with [`escape_controls`].
+pub fn without_colours(text: &str) -> Cow<'_, str> {
+    const START: &str = "\x1b[";
+    let Some((first, rest)) = text.split_once(START) else {
+        return Cow::Borrowed(text);
+    };
+    let mut plain = first.to_owned();
+    for part in rest.split(START) {
+        let end = part.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';' || it == ':');
+        match end.strip_prefix('m').or(part.strip_prefix('K')) {
+            Some(after) => plain.push_str(after),
+            None => plain.extend([START, part]),
+        }
+    }
+    Cow::Owned(plain)
+}
+
 /// Finds the first YAML bracket nested deeper than `limit`.
 ///
 /// Skips quotes, comments and block scalars. A continuation line of a plain scalar is treated as a new value,
@@ -339,6 +358,15 @@ mod tests {
         assert!(!shown.contains(needs_escape));
         assert_eq!(serde_json::from_str::<String>(&shown).unwrap(), text);
         assert!(matches!(escape_controls("plain\tä"), Cow::Borrowed(_)));
+    }
+
+    #[test]
+    fn colour_codes_are_removed_and_other_sequences_stay() {
+        let coloured = "\x1b[1;31mError:\x1b[0m \x1b[38:5:214m\x1b[Kfull\x1b[m";
+        assert_eq!(without_colours(coloured), "Error: full");
+        for other in ["plain", "a\x1b[2Kb", "a\x1b[1A\x1b]0;x", "cut \x1b[3"] {
+            assert_eq!(without_colours(other), other);
+        }
     }
 
     #[test]
