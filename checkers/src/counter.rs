@@ -10,8 +10,9 @@
 //! the latter; the upper bound takes the positive ones instead. Based on Jepsen's counter, extended to
 //! negative adds. Reads are checked one at a time, which is necessary but not sufficient for linearizability.
 //!
-//! With `linearizable: false` a stale read is a warning, unless it is a member's last of the run. Without such
-//! final reads, a stale read cannot be told from a loss, and the verdict is unknown.
+//! With `linearizable: false` a stale read is a warning, unless it is a member's last of the run, or a process's
+//! last with Jepsen's `:final?`. Without such final reads, a stale read cannot be told from a loss, and the verdict
+//! is unknown.
 //!
 //! A history with adds but no attempt to read is valid, as in Jepsen, with a warning. The verdict is unknown
 //! if all reads failed or a value is not an integer. `[key, n]` pairs are checked per key (see `keyed`).
@@ -34,6 +35,7 @@ use crate::{
         family::{Bug, Family},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
     },
+    set_full::last_reads::LastReads,
     verify::{self, Verifier},
     words::{self, TimeFormatter, end_ns},
 };
@@ -199,9 +201,8 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) ->
     }
     steps.order_by_key(|(index, _)| *index);
     let (outside, largest) = walk(steps, reads);
-    let tries = final_reads::last_tries(input).into_values().flatten();
-    let answered = tries.filter(|(_, read)| &*read.f == "read" && read.outcome == Outcome::Ok);
-    let last = Vec::from_iter(answered.map(|(_, read)| read.index));
+    let last_reads = last_reads(input);
+    let last = &last_reads.indices;
     let is_loss = |one: &OutOfBounds<'_>| one.lacks_adds && last.contains(&one.read.index);
     let (stale, mut violations): (Vec<_>, Vec<_>) = outside
         .into_iter()
@@ -276,7 +277,13 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) ->
         };
         words::add_anomaly(&mut result, kind, title, story, &shown);
     }
-    if verdict == Verdict::Valid && !stale.is_empty() {
+    if !stale.is_empty() && !last_reads.unread.is_empty() {
+        let readers = words::list(last_reads.unread.iter().cloned());
+        let text =
+            format!("no final read through {readers} succeeded: a loss there could not be seen");
+        words::left_out(&mut result, "not-read", text);
+    }
+    if result.verdict == Verdict::Valid && !stale.is_empty() {
         result.note("stale", Severity::Warning, result.summary.clone());
     }
     if !read_attempted {
@@ -296,6 +303,22 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) ->
     result.set_figure("out_of_bounds_count", violations.len());
     result.set_figure("largest_span", u64::try_from(largest).unwrap_or(u64::MAX));
     words::finish(result)
+}
+
+/// The reads that must have every acknowledged add. In a run, `final-reads` reports the members that were not read.
+fn last_reads(input: &CheckInput<'_>) -> LastReads {
+    let is_read = |operation: &&Operation| &*operation.f == "read";
+    if final_reads::are_marked(input) {
+        let reads = Vec::from_iter(input.history.operations.iter().filter(is_read));
+        return LastReads::among(&reads, None, input.meta);
+    }
+    let tries = final_reads::last_tries(input).into_values().flatten();
+    let reads = tries.map(|(_, read)| read).filter(is_read);
+    let answered = reads.filter(|read| read.outcome == Outcome::Ok);
+    LastReads {
+        indices: answered.map(|read| read.index).collect(),
+        unread: Vec::new(),
+    }
 }
 
 /// Reads out of bounds, and the largest distance between bounds.

@@ -3,6 +3,8 @@
 //! A run repeats each final read until the members agree or the settle time is over, so only a member's last try
 //! counts. Two answers that differ are **invalid**, even if each is legal by itself, as old balances with the right
 //! total are. A member whose last try failed makes the verdict **unknown**. For sets, `set-full` does both.
+//!
+//! In another tool's history, the final reads are those with Jepsen's `:final?`, and each process stands for a member.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +22,7 @@ use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
+    lost_writes::is_write,
     selftest::family::{Bug, Family, Judge, SimulatedRun},
     verify::{Finding, Verifier},
     words,
@@ -46,18 +49,37 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 struct MembersAgree;
 
-/// For each request, the last try through each member.
+/// Whether the final reads are those with Jepsen's `:final?`. A run has a phase for them instead.
+pub(crate) fn are_marked(input: &CheckInput<'_>) -> bool {
+    input.meta.phase(PHASE).is_none() && input.history.operations.iter().any(is_marked_read)
+}
+
+/// Jepsen also marks final operations that change the data, such as a drain.
+fn is_marked_read(operation: &Operation) -> bool {
+    operation.is_final() && matches!(&*operation.f, "read" | "txn") && !is_write(operation)
+}
+
+/// The node through which a final read of a run went, or the process of a marked one.
+fn reader(read: &Operation) -> String {
+    match read.is_final() {
+        true => format!("process {}", read.process),
+        false => read.node.as_deref().unwrap_or_default().to_owned(),
+    }
+}
+
+/// For each request, the last try of each [`reader`].
 pub(crate) fn last_tries<'a>(
     input: &CheckInput<'a>,
-) -> BTreeMap<String, BTreeMap<&'a str, &'a Operation>> {
+) -> BTreeMap<String, BTreeMap<String, &'a Operation>> {
     let phase = input.meta.phase(PHASE);
-    let start_ns = phase.map_or(u64::MAX, |phase| phase.start_ns.unsigned_abs());
+    let is_final = |read: &&Operation| match phase {
+        Some(phase) => read.invoked_ns >= phase.start_ns.unsigned_abs(),
+        None => is_marked_read(read),
+    };
     let mut tries: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    let operations = input.history.operations.iter();
-    for read in operations.filter(|read| read.invoked_ns >= start_ns) {
+    for read in input.history.operations.iter().filter(is_final) {
         let request = format!("{} {}", read.f, read.input.read());
-        let member = read.node.as_deref().unwrap_or_default();
-        tries.entry(request).or_default().insert(member, read);
+        tries.entry(request).or_default().insert(reader(read), read);
     }
     tries
 }
@@ -68,11 +90,20 @@ impl Checker for MembersAgree {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        let Ok(members) = Vec::<&str>::deserialize(&input.meta.workload_options[READERS]) else {
-            let summary = "no run has read through each member";
-            return CheckResult::new(NAME, Verdict::NotApplicable, summary);
+        let (requests, are_marked) = (last_tries(input), are_marked(input));
+        let members = match Vec::<String>::deserialize(&input.meta.workload_options[READERS]) {
+            Ok(members) => members,
+            Err(_) if are_marked => {
+                let readers = requests.values().flat_map(BTreeMap::keys).cloned();
+                Vec::from_iter(BTreeSet::from_iter(readers))
+            }
+            Err(_) => {
+                let summary = "no run has read through each member";
+                return CheckResult::new(NAME, Verdict::NotApplicable, summary);
+            }
         };
-        let requests = last_tries(input);
+        let mut operations = input.history.operations.iter();
+        let is_set = are_marked && operations.any(|operation| &*operation.f == "add");
         let mut result = CheckResult::unknown(NAME, "");
         let (mut unread, mut differing) = (BTreeSet::new(), 0);
         for tries in requests.values() {
@@ -84,7 +115,9 @@ impl Checker for MembersAgree {
                 let last = tries.get(member).copied();
                 match last.filter(|read| read.outcome == Outcome::Ok) {
                     Some(read) => answered.push(read),
-                    None => drop(unread.insert(*member)),
+                    // Another tool need not have each process make each request.
+                    None if are_marked && last.is_none() => {}
+                    None => drop(unread.insert(member.as_str())),
                 }
                 if let Some(error) = last.and_then(|read| read.error.as_ref()) {
                     let why = words::excerpt(error.message.as_bytes());
@@ -93,7 +126,7 @@ impl Checker for MembersAgree {
                 }
             }
             result.looked_at += answered.len() as u64;
-            if let Some(witness) = difference(&answered) {
+            if let Some(witness) = difference(&answered, is_set) {
                 differing += 1;
                 result
                     .witnesses
@@ -130,11 +163,24 @@ impl Checker for MembersAgree {
     }
 }
 
-/// Sets the rarest answer against the most common one.
-fn difference(reads: &[&Operation]) -> Option<Witness> {
+/// An answer as text, with every list in one order.
+fn unordered(answer: &Value) -> String {
+    let Some(items) = answer.as_array() else {
+        return answer.to_string();
+    };
+    let mut items = Vec::from_iter(items.iter().map(unordered));
+    items.sort_unstable();
+    format!("[{}]", items.join(","))
+}
+
+/// Sets the rarest answer against the most common one. The elements of a set may come in any order.
+fn difference(reads: &[&Operation], is_set: bool) -> Option<Witness> {
     let mut by_answer: BTreeMap<String, Vec<&Operation>> = BTreeMap::new();
     for read in reads {
-        let answer = read.output.read().to_string();
+        let answer = match is_set {
+            true => unordered(&read.output.read()),
+            false => read.output.read().to_string(),
+        };
         by_answer.entry(answer).or_default().push(read);
     }
     if by_answer.len() < 2 {
@@ -142,7 +188,10 @@ fn difference(reads: &[&Operation]) -> Option<Witness> {
     }
     let rare = by_answer.values().min_by_key(|group| group.len())?;
     let common = by_answer.values().max_by_key(|group| group.len())?;
-    let [few, most] = [rare, common].map(|group| words::nodes_of(group.iter().copied()).join(", "));
+    let [few, most] = [rare, common].map(|group| {
+        let readers = BTreeSet::from_iter(group.iter().map(|read| reader(read)));
+        Vec::from_iter(readers).join(", ")
+    });
     let (odd, usual) = (rare[0].output.read(), common[0].output.read());
     // Of a transaction, only the first step that differs is shown.
     let [odd_steps, usual_steps] =
@@ -151,8 +200,12 @@ fn difference(reads: &[&Operation]) -> Option<Witness> {
         .zip(usual_steps)
         .find(|(one, other)| one != other && one.is_array());
     let (odd, usual) = step.unwrap_or((&odd, &usual));
+    let when = match rare[0].is_final() {
+        true => "In the final reads",
+        false => "After the last write and the settle time",
+    };
     let story = format!(
-        "After the last write and the settle time, {few} still returned {}, and {most} returned {}.",
+        "{when}, {few} still returned {}, and {most} returned {}.",
         words::show(odd),
         words::show(usual)
     );
@@ -169,9 +222,13 @@ fn difference(reads: &[&Operation]) -> Option<Witness> {
 fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
     let all = input.history.operations.iter();
     let is_last_answer = |read: &&Operation| {
+        let is_same_reader = |other: &Operation| match read.is_final() {
+            true => other.is_final() && other.process == read.process,
+            false => other.node == read.node,
+        };
         let mut same = all
             .clone()
-            .filter(|other| other.node == read.node && other.f == read.f);
+            .filter(|other| is_same_reader(other) && other.f == read.f);
         read.outcome == Outcome::Ok
             && !same.any(|other| other.index > read.index && other.input == read.input)
     };

@@ -1,7 +1,8 @@
 //! `lost-writes`: the data at the end of a run has every acknowledged write of `register`, `bank` and `append`.
 //!
 //! No read of the load counts, so a stale read can neither cause nor hide a finding. A write is lost if no member's
-//! last answer has it; `final-reads` reports members that differ.
+//! last answer has it; `final-reads` reports members that differ. In another tool's history, the final reads are those
+//! with Jepsen's `:final?`, and they must have been invoked after the write was acknowledged.
 //!
 //! | workload | proof of a loss |
 //! | --- | --- |
@@ -162,6 +163,8 @@ impl<'a> Losses<'a> {
                 *latest = end.unwrap_or(u64::MAX).max(*latest);
             }
         }
+        let are_marked = final_reads::are_marked(input);
+        let knows_accounts = input.meta.workload_options["accounts"].is_array();
         let (mut lost, mut acknowledged, mut unread) = (BTreeMap::new(), 0, 0);
         for write in operations
             .iter()
@@ -186,7 +189,8 @@ impl<'a> Losses<'a> {
                 );
             } else if &*write.f == "transfer" {
                 receipt = write.output.read()["receipt"].as_str().map(str::to_owned);
-                proofs.extend(data.balances.is_empty().then_some(None));
+                let has_balances = knows_accounts && !data.balances.is_empty();
+                proofs.extend((!has_balances).then_some(None));
             } else {
                 for step in items(&write.input.read())
                     .iter()
@@ -195,9 +199,16 @@ impl<'a> Losses<'a> {
                     let list = step[1].as_i64().and_then(|key| data.keys.get(&key));
                     proofs.push(list.map(|(read, list)| (*read, list.contains(&&step[2]))));
                 }
+                // Another tool's history can have writes of other shapes.
+                proofs.extend((are_marked && proofs.is_empty()).then_some(None));
             }
             if let Some(((read, all), receipt)) = data.receipts.as_ref().zip(receipt) {
                 proofs.push(Some((*read, all.contains(&*receipt))));
+            }
+            // A marked read can overlap a write, and then need not show it.
+            for proof in &mut proofs {
+                proof
+                    .take_if(|(read, has_it)| !*has_it && Some(read.index) < write.completed_index);
             }
             acknowledged += 1;
             unread += usize::from(proofs.iter().any(Option::is_none));
@@ -255,7 +266,8 @@ impl Checker for LostWrites {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        if input.meta.phase(final_reads::PHASE).is_none() {
+        let are_marked = final_reads::are_marked(input);
+        if input.meta.phase(final_reads::PHASE).is_none() && !are_marked {
             return CheckResult::new(NAME, Verdict::NotApplicable, "there are no final reads");
         }
         let losses = Losses::of(input);
@@ -297,7 +309,13 @@ impl Checker for LostWrites {
                 words::count(losses.unread)
             );
             words::left_out(&mut result, "not-read", text);
-        } else if !losses.data.balances.is_empty() {
+        } else if are_marked && losses.acknowledged == 0 {
+            words::left_out(
+                &mut result,
+                "not-read",
+                "no write was acknowledged".to_owned(),
+            );
+        } else if !are_marked && !losses.data.balances.is_empty() {
             balances::judge(input, &losses.data, &mut result, budget);
         }
         result

@@ -17,7 +17,7 @@ use harness_core::{
 };
 
 #[derive(Default)]
-pub(super) struct LastReads {
+pub(crate) struct LastReads {
     /// Indices of their invocations.
     pub indices: BTreeSet<u64>,
     /// Members none of whose final reads succeeded.

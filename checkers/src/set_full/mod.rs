@@ -26,7 +26,7 @@
 //!
 //! Histories of `[key, value]` pairs are checked per key (see `keyed`).
 
-mod last_reads;
+pub(crate) mod last_reads;
 mod losses;
 mod story;
 mod verdict;

@@ -1,38 +1,35 @@
 //! Checks that a queue delivers each enqueued element exactly once, in any order, and nothing else.
 //!
-//! The operations are `enqueue`, `dequeue` (null or a failure of kind `empty` means an empty queue) and
-//! `drain` (returns a list). A value is:
+//! The operations are `enqueue`, `dequeue` (null, or a failure with the word `empty` or `exhausted`, means an
+//! empty queue) and `drain` (returns a list). A value is:
 //! - **lost** if it was acknowledged more often than it can have been dequeued;
 //! - **duplicated** if it has more dequeues than possible enqueues, unless `at_least_once` is set;
 //! - **unexpected** if it was dequeued before any enqueue of it that did not fail.
 //!
 //! Detecting a loss needs a drain or an empty dequeue that was invoked after the last acknowledged enqueue.
 //! Without one the verdict is `unknown`. An indeterminate dequeue explains one missing element, an
-//! indeterminate drain any number. An `ok` drain without a list proves no loss and gives `unknown`, unless it
+//! indeterminate drain any number, if their times fit (see `excuses`); otherwise the verdict is `unknown`.
+//! An `ok` drain without a list proves no loss and gives `unknown`, unless it
 //! returns null and nothing is missing. Histories of `[key, value]` pairs are checked per key (see `keyed`).
 //! A run must also have finished its drain ([`DRAINED`]). Based on Jepsen's total-queue, which allows duplicates.
 
-use std::collections::{BTreeMap, VecDeque};
+mod excuses;
+mod planted;
+
+use std::collections::BTreeMap;
 
 use harness_core::{
     facts::UnknownCause,
     history::{Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
-use rand::Rng;
-use rand_chacha::ChaCha8Rng;
 use serde::Deserialize;
-use serde_json::{Value, json};
 
 use crate::{
     descriptor::names,
     descriptor::{CheckerInfo, parse_options},
     keyed::{self, ValueRole, ValueShape},
     reply::Types,
-    selftest::{
-        family::{ANY_KIND, Bug, Family, Judge},
-        object::{self, BugSwitch, ObjectRequest, SimulatedObject},
-    },
     verify::{self, Verifier},
     words::{self, TimeFormatter, end_ns},
 };
@@ -48,11 +45,13 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
         has_keys: verify::keys::in_queue,
         each: verify::collections::queue,
     },
-    planted: || vec![planted_bugs()],
+    planted: || vec![planted::family()],
 };
 
 /// Error kind of a dequeue that found nothing.
 pub const EMPTY: &str = "empty";
+/// Jepsen's clients write one of these as the error or as the value of such a dequeue.
+const EMPTY_WORDS: [&str; 2] = [EMPTY, "exhausted"];
 /// The field of `workload_options` that says whether a run has finished its drain.
 pub const DRAINED: &str = "queue_drained";
 const WITNESSES_PER_KIND: usize = 3;
@@ -94,13 +93,25 @@ struct QueueAnalysis<'a> {
     /// By JSON text.
     values: BTreeMap<String, QueuedValue<'a>>,
     last_acknowledged: Option<u64>,
-    /// Index of the last invocation that found the queue empty.
-    last_empty: Option<u64>,
+    /// The operation that was invoked last among those that found the queue empty.
+    last_empty: Option<&'a Operation>,
+    /// Dequeues and drains that may have taken elements without a record.
+    indeterminate: Vec<&'a Operation>,
     /// How many elements may have been dequeued without a record. `None`: any number.
     unseen: Option<usize>,
     /// Successful drains that returned no list.
     opaque_drains: Vec<&'a Operation>,
     dequeues: usize,
+}
+
+/// Whether a failed operation gives an empty queue as its reason. An error counts before the value.
+fn says_empty(failed: &Operation) -> bool {
+    let value = failed.output.read();
+    let word = match &failed.error {
+        Some(error) => Some(&*error.kind),
+        None => value.as_str(),
+    };
+    word.is_some_and(|word| EMPTY_WORDS.contains(&word))
 }
 
 fn analyze(operations: &[Operation]) -> QueueAnalysis<'_> {
@@ -135,6 +146,7 @@ fn analyze(operations: &[Operation]) -> QueueAnalysis<'_> {
                         if !operation.output.is_array() {
                             analysis.unseen = None;
                             analysis.opaque_drains.push(operation);
+                            analysis.indeterminate.push(operation);
                         }
                         for value in operation.output.as_array().into_iter().flatten() {
                             analysis
@@ -156,18 +168,16 @@ fn analyze(operations: &[Operation]) -> QueueAnalysis<'_> {
                             .push(operation);
                         false
                     }
-                    Outcome::Fail => operation
-                        .error
-                        .as_ref()
-                        .is_some_and(|error| error.kind == EMPTY),
+                    Outcome::Fail => says_empty(operation),
                     Outcome::Info => {
                         analysis.unseen =
                             analysis.unseen.filter(|_| !drains).map(|number| number + 1);
+                        analysis.indeterminate.push(operation);
                         false
                     }
                 };
                 if nothing {
-                    analysis.last_empty = analysis.last_empty.max(Some(operation.index));
+                    analysis.last_empty = Some(operation);
                 }
             }
             _ => {}
@@ -226,7 +236,8 @@ impl TotalQueue {
             .values()
             .map(|fate| fate.acknowledged.len())
             .sum();
-        let (mut missing, mut duplicated, mut unexpected) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut duplicated, mut unexpected) = (Vec::new(), Vec::new());
+        let mut missing: Vec<&Operation> = Vec::new();
         for (value, fate) in &analysis.values {
             let early = fate.taken.iter().find(|taken| {
                 let end = taken.completed_index.unwrap_or(u64::MAX);
@@ -237,11 +248,14 @@ impl TotalQueue {
             } else if fate.taken.len() > fate.tried && !self.options.at_least_once {
                 duplicated.push((value, fate));
             }
+            // Of equal elements, the earliest count as missing: most dequeues can have taken those.
             let short = fate.acknowledged.len().saturating_sub(fate.taken.len());
-            missing.extend(std::iter::repeat_n((value, fate), short));
+            missing.extend(&fate.acknowledged[..short]);
         }
         let is_cut_short = input.meta.workload_options[DRAINED] == false;
-        let drained = !is_cut_short && analysis.last_empty > analysis.last_acknowledged;
+        let last_empty = analysis.last_empty.map(|operation| operation.index);
+        let drained = !is_cut_short && last_empty > analysis.last_acknowledged;
+        let unexcused = excuses::unexcused(&missing, &analysis.indeterminate, analysis.last_empty);
         let excused = analysis.unseen.unwrap_or(usize::MAX);
         let lost = if drained {
             missing.len().saturating_sub(excused)
@@ -271,6 +285,11 @@ impl TotalQueue {
             )
         } else if !drained {
             (Verdict::Unknown, "no operation found the queue empty after the last acknowledged enqueue: a loss could not be seen".to_owned())
+        } else if let Some(first) = unexcused.first() {
+            (
+                Verdict::Unknown,
+                excuses::doubt(first, unexcused.len(), &elements),
+            )
         } else if !missing.is_empty() {
             let left = words::count(missing.len() as u64);
             (
@@ -291,6 +310,8 @@ impl TotalQueue {
             words::unreadable(&mut result, analysis.opaque_drains.len(), first, expected);
         } else if verdict == Verdict::Unknown && is_cut_short {
             result.set_cause(UnknownCause::NodeUnread);
+        } else if verdict == Verdict::Unknown && drained && !unexcused.is_empty() {
+            result.note("probably-lost", Severity::Error, result.summary.clone());
         } else if verdict == Verdict::Unknown {
             words::nothing_judged(&mut result, input.history);
         } else if verdict == Verdict::Valid && !missing.is_empty() {
@@ -331,19 +352,22 @@ impl TotalQueue {
             }
         }
         if lost > 0 {
-            for (value, fate) in missing.iter().take(WITNESSES_PER_KIND) {
-                if let Some(put) = fate.acknowledged.last() {
-                    report_violation(
-                        &mut result,
-                        "lost",
-                        "An element was never dequeued.",
-                        &[],
-                        put,
-                        &format!(
-                            "enqueued {value}; the queue was later found empty, but no process dequeued it"
-                        ),
-                    );
-                }
+            // The elements that no dequeue explains are the best witnesses.
+            let is_excused =
+                |put: &&&Operation| unexcused.iter().all(|other| other.index != put.index);
+            let others = missing.iter().filter(is_excused);
+            for put in unexcused.iter().chain(others).take(WITNESSES_PER_KIND) {
+                report_violation(
+                    &mut result,
+                    "lost",
+                    "An element was never dequeued.",
+                    &[],
+                    put,
+                    &format!(
+                        "enqueued {}; the queue was later found empty, but no process dequeued it",
+                        put.input.read()
+                    ),
+                );
             }
         }
         result.set_figure("acknowledged_count", acknowledged);
@@ -383,95 +407,4 @@ fn report_violation(
     result
         .witnesses
         .push(words::blame_last(kind, title, story, &operations));
-}
-
-fn planted_bugs() -> Family {
-    let judges = vec![Judge::new(CHECKER.name), Judge::new("fifo-queue")];
-    let bugs = vec![
-        Bug::new("lost-element")
-            .found_by(CHECKER.name, &["lost"])
-            .found_by("fifo-queue", ANY_KIND),
-        Bug::new("delivered-twice")
-            .found_by(CHECKER.name, &["duplicated"])
-            .found_by("fifo-queue", ANY_KIND),
-        Bug::new("from-nowhere")
-            .found_by(CHECKER.name, &["unexpected"])
-            .found_by("fifo-queue", ANY_KIND),
-        Bug::new("overtaken").found_by("fifo-queue", ANY_KIND),
-        Bug::new("unsaid-drain")
-            .found_by(CHECKER.name, &["unreadable"])
-            .found_by("fifo-queue", &["model"]),
-    ];
-    Family::of_operations("queue", judges, bugs, object::histories::<SimulatedQueue>())
-}
-
-/// Bugs: 0 an element is lost, 1 one is delivered twice, 2 one is invented, 3 the newest overtakes the rest,
-/// 4 a drain does not return its elements.
-#[derive(Default)]
-struct SimulatedQueue {
-    held: VecDeque<u64>,
-    next: u64,
-    emptied: bool,
-}
-
-/// Minimum queue length for bug 3, so that the enqueues of the first and last element do not overlap.
-const OVERTAKES_FROM: usize = 8;
-
-impl SimulatedObject for SimulatedQueue {
-    fn next_request(&mut self, rng: &mut ChaCha8Rng, _process: usize) -> Option<ObjectRequest> {
-        if rng.random_range(0..5) < 2 {
-            return Some(ObjectRequest::reliable("dequeue", Value::Null));
-        }
-        self.next += 1;
-        Some(ObjectRequest::unreliable("enqueue", json!(self.next)))
-    }
-
-    fn apply(
-        &mut self,
-        _rng: &mut ChaCha8Rng,
-        _process: usize,
-        request: &ObjectRequest,
-        bug: &mut BugSwitch,
-    ) -> Result<Value, &'static str> {
-        if let Some(element) = request.input.as_u64() {
-            if !bug.fires(0) {
-                self.held.push_back(element);
-            }
-            return Ok(request.input.clone());
-        }
-        if request.f == "drain" {
-            self.held.clear();
-            self.emptied = true;
-            return Ok(json!("exhausted"));
-        }
-        if bug.fires(2) {
-            return Ok(json!(1_000_000));
-        }
-        let enough = self.held.len() >= OVERTAKES_FROM;
-        if enough && bug.fires(3) {
-            return Ok(json!(self.held.pop_back()));
-        }
-        match self.held.pop_front() {
-            Some(element) => {
-                if bug.fires(1) {
-                    self.held.push_front(element);
-                }
-                Ok(json!(element))
-            }
-            None => {
-                self.emptied = true;
-                Err(EMPTY)
-            }
-        }
-    }
-
-    fn final_request(&mut self, number: usize, bug: &mut BugSwitch) -> Option<ObjectRequest> {
-        if number == 0 {
-            self.emptied = false;
-            if bug.fires(4) {
-                return Some(ObjectRequest::unreliable("drain", Value::Null));
-            }
-        }
-        (!self.emptied).then(|| ObjectRequest::reliable("dequeue", Value::Null))
-    }
 }

@@ -230,7 +230,8 @@ pub(super) fn number(value: &Value) -> Option<i64> {
         .or_else(|| format!("{:.0}", float?).parse().ok())
 }
 
-/// Whether dequeues and drains with unknown results can explain all missing elements.
+/// Whether dequeues and drains with unknown results can explain all missing elements. Their times do not count
+/// here: a request can take effect long after its client gave up, so no time makes a loss certain.
 fn taken_unseen(all: &[Operation]) -> bool {
     let (mut left, mut unseen) = (BTreeMap::<String, i64>::new(), 0);
     for one in all {
@@ -314,10 +315,10 @@ pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
                 let nothing = match (&*other.f, other.outcome) {
                     ("dequeue", Outcome::Ok) => other.output.is_null(),
                     ("drain", Outcome::Ok) => true,
-                    ("dequeue", Outcome::Fail) => other
-                        .error
-                        .as_ref()
-                        .is_some_and(|error| error.kind == "empty"),
+                    ("dequeue" | "drain", Outcome::Fail) => {
+                        let kind = other.error.as_ref().map(|error| &*error.kind);
+                        matches!(kind.or(other.output.as_str()), Some("empty" | "exhausted"))
+                    }
                     _ => false,
                 };
                 nothing && ended.is_none_or(|ended| ended < other.index)

@@ -1,7 +1,7 @@
 //! Histories: ordered events, paired into operations.
 //!
 //! - A process has at most one pending operation. A second `invoke`, or a completion without one, is an
-//!   error.
+//!   error. The exception is a `drain` that logs its dequeues: those take its place.
 //! - An operation that never completed is `info` without a completion time.
 //! - Nemesis events are kept unpaired.
 //! - A torn last line (no newline, invalid JSON), as left by a killed controller, is dropped with a remark.
@@ -234,7 +234,15 @@ pub(crate) struct Pairing {
     pub history: History,
     /// The index of each client's pending operation.
     open: FastMap<u64, usize>,
+    /// For each client inside a drain that logs its dequeues, the event that invoked the last of them.
+    draining: FastMap<u64, u64>,
 }
+
+/// Jepsen's clients for Disque and Kafka log each `dequeue` inside the open `drain` of the same process.
+const DRAIN: &str = "drain";
+const DEQUEUE: &str = "dequeue";
+/// The error kind of a dequeue that found nothing.
+const EMPTY: &str = "empty";
 
 impl Pairing {
     pub fn push(&mut self, head: Head, mut value: LazyValue) -> Result<(), HistoryError> {
@@ -263,6 +271,10 @@ impl Pairing {
             if is_final {
                 value.mark_final();
             }
+            if &*head.f == DEQUEUE {
+                self.note_dequeue(client, head.index);
+            }
+            let history = &mut self.history;
             if self.open.insert(client, history.operations.len()).is_some() {
                 return Err(refused(
                     "invokes an operation while another of its operations is open",
@@ -283,10 +295,23 @@ impl Pairing {
             });
             return Ok(());
         }
+        if &*head.f == DRAIN
+            && let Some(last_dequeue) = self.draining.remove(&client)
+        {
+            if value.read().is_array() {
+                return Err(refused(
+                    "returns a list from a drain that also logs its dequeues; keep one of the two",
+                ));
+            }
+            if head.event_type == EventType::Ok {
+                self.mark_empty(last_dequeue);
+            }
+            return Ok(());
+        }
         let Some(at) = self.open.remove(&client) else {
             return Err(refused("completes an operation that it did not invoke"));
         };
-        let operation = &mut history.operations[at];
+        let operation = &mut self.history.operations[at];
         operation.outcome = match head.event_type {
             EventType::Ok => Outcome::Ok,
             EventType::Fail => Outcome::Fail,
@@ -301,6 +326,35 @@ impl Pairing {
             operation.error = head.error;
         }
         Ok(())
+    }
+
+    /// Removes the client's open drain, if it has one: a drain that logs its dequeues takes nothing itself.
+    fn note_dequeue(&mut self, client: u64, index: u64) {
+        let operations = &mut self.history.operations;
+        if let Some(&at) = self.open.get(&client)
+            && &*operations[at].f == DRAIN
+        {
+            operations.remove(at);
+            self.open.remove(&client);
+            for later in self.open.values_mut().filter(|other| **other > at) {
+                *later -= 1;
+            }
+            self.draining.insert(client, index);
+        } else if let Some(last_dequeue) = self.draining.get_mut(&client) {
+            *last_dequeue = index;
+        }
+    }
+
+    /// A drain succeeds at its first failed dequeue. If that gives no error of its own, it found the queue empty.
+    fn mark_empty(&mut self, index: u64) {
+        let mut operations = self.history.operations.iter_mut();
+        if let Some(dequeue) = operations.rfind(|operation| operation.index == index)
+            && dequeue.outcome == Outcome::Fail
+            && dequeue.error.is_none()
+            && dequeue.output.read().is_null()
+        {
+            dequeue.error = Some(OpError::new(EMPTY, "").into());
+        }
     }
 }
 
