@@ -35,7 +35,7 @@ use crate::{
 };
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
-    name: "total-queue",
+    name: NAME,
     about: "each enqueued element is dequeued once, in any order",
     aliases: Vec::new,
     options: names::options::<Options>,
@@ -48,6 +48,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted::family()],
 };
 
+pub const NAME: &str = "total-queue";
 /// Error kind of a dequeue that found nothing.
 pub const EMPTY: &str = "empty";
 /// Jepsen's clients write one of these as the error or as the value of such a dequeue.

@@ -122,7 +122,7 @@ pub trait Workload: Any + Debug + Send + Sync {
         load
     }
 
-    /// Adds the keys that an invocation with this value uses, if [`Self::reads_of_all`] needs them.
+    /// Adds the keys that an invocation with this value uses, if the final reads need them.
     fn add_keys(&self, _value: &Value, _keys: &mut BTreeSet<i64>) {}
 
     /// Reads that together return all data. Once the faults are healed, a run does them through every running member,

@@ -7,7 +7,11 @@
 //! | enqueue | `v` | `v` |
 //! | dequeue | `null` | `v`; an empty queue is a `fail` of the kind `empty` |
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeSet,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    sync::Arc,
+};
 
 use harness_checkers::total_queue::DRAINED;
 use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
@@ -31,6 +35,13 @@ pub const DEQUEUE: &str = "dequeue";
 /// More than half, so that a fault meets stored elements.
 const ENQUEUE_SHARE: f64 = 0.55;
 
+/// The key by which a run remembers that it tried to enqueue this element.
+pub fn key_of(element: &Value) -> i64 {
+    BuildHasherDefault::<DefaultHasher>::default()
+        .hash_one(element)
+        .cast_signed()
+}
+
 #[derive(Debug)]
 struct Queue;
 
@@ -41,6 +52,10 @@ impl Workload for Queue {
 
     fn options(&self) -> Value {
         json!({ DRAINED: false })
+    }
+
+    fn add_keys(&self, value: &Value, keys: &mut BTreeSet<i64>) {
+        keys.insert(key_of(value));
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

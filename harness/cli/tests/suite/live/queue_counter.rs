@@ -60,6 +60,7 @@ fn rabbitmq_loses_messages_only_without_confirms() {
 fn an_excuse_goes_no_further_than_its_reason() {
     let cases = "--set=bug=twice | 1 | 1 duplicated
         --set=bug=unsure | 0 | warning maybe-lost
+        --set=bug=endless | 1 | unexpected
         --set=bug=never-empty | 2 | the drain did not finish
         --set=bug=twice --workload=counter | 1 | out of bounds
         --set=bug=stale --workload=counter --model=linearizable | 1 | counter as linearizable";

@@ -23,6 +23,8 @@ def answer(data, f, value):
     elif BUG == "unsure" and data.setdefault("unsure", [True]):
         data["unsure"].pop()
         return {"type": "info"}
+    elif BUG == "endless":
+        return {"value": time.time_ns() // 1000}
     elif data["items"]:
         return {"value": data["items"].pop(0)}
     elif BUG == "late" and "first" in data and time.monotonic() > data["written"] + 1:
