@@ -1,7 +1,7 @@
 //! Checks that the run finished and that data was collected from every node.
 //!
 //! The other checkers judge what was recorded. This one returns `unknown` if the record has a gap:
-//! - the run was cut off (the harness was killed or its disk was full);
+//! - the run was cut off (the harness was killed or its disk was full), or a signal ended a phase after the load;
 //! - a node stopped answering, or was rebooted from outside the harness;
 //! - a node's exit statuses, core dumps or logs were not collected.
 //!
@@ -51,6 +51,10 @@ impl Checker for Completeness {
         };
         let mut gaps: Vec<Note> = cut_off(input, last).into_iter().collect();
         let is_cut_off = !gaps.is_empty();
+        gaps.extend(interrupted_phase(meta).map(|phase| {
+            let text = format!("interrupted after the load, in the phase {}", phase.name);
+            gap("cut-off", text)
+        }));
         gaps.extend(out_of_reach(meta));
         if !is_cut_off {
             gaps.extend(unread(input));
@@ -120,6 +124,40 @@ fn cut_off(input: &CheckInput<'_>, last: &Phase) -> Option<Note> {
         let text = format!("ended early, in the phase {}", last.name);
         gap("cut-off", text)
     })
+}
+
+/// The phase that a signal cut short, after which the run was still collected.
+fn interrupted_phase(meta: &Meta) -> Option<&Phase> {
+    let (_, earlier) = meta.phases.split_last()?;
+    earlier.iter().find(|phase| phase.end_ns.is_none())
+}
+
+/// Checkers, with the kind of witness that only finished final reads can prove. Until then a member may just lag.
+const PROVED_BY_FINAL_READS: [(&str, &str); 4] = [
+    ("set-full", "lost"),
+    ("counter", "lost"),
+    (final_reads::NAME, "members-differ"),
+    (crate::lost_writes::NAME, "lost-write"),
+];
+
+/// The result, or unknown if it rests on final reads that a signal or a kill cut short or prevented.
+pub fn despite_cut_reads(meta: &Meta, result: CheckResult) -> CheckResult {
+    let are_cut = match meta.phase(final_reads::PHASE) {
+        Some(phase) => phase.end_ns.is_none(),
+        None => interrupted_phase(meta).is_some(),
+    };
+    let is_unproven = |kind: &str| PROVED_BY_FINAL_READS.contains(&(&*result.checker, kind));
+    let witnesses = &result.witnesses;
+    if !are_cut || witnesses.is_empty() || !witnesses.iter().all(|it| is_unproven(&it.kind)) {
+        return result;
+    }
+    let summary = format!(
+        "the final reads were not finished, so a member may only lag: {}",
+        result.summary
+    );
+    let mut unknown = CheckResult::unknown(&result.checker, &*summary);
+    unknown.notes.push(gap("cut-off", summary));
+    unknown
 }
 
 fn limit_ns(meta: &Meta) -> u64 {
@@ -302,6 +340,30 @@ mod tests {
             let meta = Meta { phases, ..run() };
             let judged = judge(&Completeness, &meta, &[]);
             assert_eq!(judged, (Verdict::Unknown, expected.to_owned()));
+        }
+    }
+
+    #[test]
+    fn a_loss_is_not_proved_by_final_reads_that_were_cut_short() {
+        for (name, end_s, kind, expected) in [
+            (final_reads::PHASE, Some(30), "lost", Verdict::Invalid),
+            (final_reads::PHASE, None, "lost", Verdict::Unknown),
+            (final_reads::PHASE, None, "unexpected", Verdict::Invalid),
+            ("recover", None, "lost", Verdict::Unknown),
+        ] {
+            let mut meta = run();
+            meta.phases[1] = phase(name, 10, end_s);
+            let mut result = CheckResult::new("set-full", Verdict::Invalid, "");
+            result
+                .witnesses
+                .push(words::blame_last(kind, "", String::new(), &[]));
+            assert_eq!(
+                despite_cut_reads(&meta, result).verdict,
+                expected,
+                "{name} {kind}"
+            );
+            let (verdict, summary) = judge(&Completeness, &meta, &["n1", "n2", "n3"]);
+            assert_eq!(verdict == Verdict::Valid, end_s.is_some(), "{summary}");
         }
     }
 

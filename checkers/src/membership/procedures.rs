@@ -26,7 +26,7 @@ use harness_core::{
     verdict::{Budget, CheckInput, CheckResult, Checker},
     view::Source,
 };
-use serde::Deserialize as _;
+use serde::Deserialize;
 
 use super::{
     analysis::{MembershipAnalysis, SettledState, error_suffix},
@@ -44,6 +44,8 @@ use crate::{
 };
 
 pub const NAME: &str = "procedures";
+/// What the steps of a scenario did. The checker gets that file of a run among the logs.
+pub const STEPS_FILE: &str = "steps.json";
 /// How often a step must have failed after the heal.
 pub const TRIES: usize = 3;
 /// In the value of an `inspect`: for each release of the member, the files of its running code that it changed.
@@ -99,14 +101,39 @@ impl Checker for Procedures {
                 );
                 judgement.gaps.push(("not-read", why));
             } else if begun == 0 {
-                let why = format!(
-                    "no {procedure} was begun: the cluster was never in a state for it; raise time-limit, or inject fewer faults"
-                );
+                let why = format!("no {procedure} was begun: {}", why_not_begun(input));
                 judgement.gaps.push(("not-tried", why));
             }
         }
         judgement.valid = done.join(", ");
         judgement.result(NAME)
+    }
+}
+
+/// The part of [`STEPS_FILE`] that this checker reads.
+#[derive(Deserialize)]
+struct ScenarioSteps {
+    /// The step at which the steps ended early, with its answer.
+    stopped: Option<String>,
+}
+
+/// In a scenario only the steps begin procedures, so a longer load would not help.
+fn why_not_begun(input: &CheckInput<'_>) -> String {
+    let file = input.logs.iter().find(|log| log.node == STEPS_FILE);
+    let steps = file.and_then(|file| serde_json::from_slice::<ScenarioSteps>(file.bytes).ok());
+    match steps.map(|steps| steps.stopped) {
+        Some(Some(step)) => {
+            let step = Vec::from_iter(step.split_whitespace()).join(" ");
+            format!(
+                "the scenario stopped at {}",
+                words::excerpt(step.as_bytes())
+            )
+        }
+        Some(None) => {
+            "no step of the scenario got that far; steps.json has their answers".to_owned()
+        }
+        None => "the cluster was never in a state for it; raise time-limit, or inject fewer faults"
+            .to_owned(),
     }
 }
 
@@ -314,4 +341,42 @@ fn two_clusters(analysis: &MembershipAnalysis<'_>) -> Option<InvariantFinding> {
     );
     let finding = finding.about(&[recovery.operation, probe]);
     Some(finding.on(recovery.value.nodes().cloned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::{
+        history::History,
+        meta::Meta,
+        verdict::{LogText, Unlimited},
+    };
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_procedure_that_a_failed_step_prevented_names_that_step() {
+        let meta = Meta {
+            workload_options: json!({ procedure::OPTION: ["lose"], "initial_members": ["n1"] }),
+            ..Meta::default()
+        };
+        let steps = json!({"stopped": "line 4: shell: fail (\x1b[31mno\x1b[0m\npool)"}).to_string();
+        let file = LogText {
+            node: STEPS_FILE,
+            path: STEPS_FILE,
+            bytes: steps.as_bytes(),
+        };
+        let history = History::default();
+        for (logs, end) in [
+            (&[file][..], "stopped at line 4: shell: fail (no pool)"),
+            (&[], "raise time-limit, or inject fewer faults"),
+        ] {
+            let input = CheckInput {
+                logs,
+                ..CheckInput::of_history(&history, &meta)
+            };
+            let summary = Procedures.check(&input, &Unlimited).summary;
+            assert!(summary.ends_with(end), "{summary}");
+        }
+    }
 }

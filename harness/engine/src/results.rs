@@ -249,6 +249,7 @@ pub fn model_as(
     };
     let mut model = Model::with_steps(&input, scenario::interventions(run).as_deref());
     model.scenario = scenario::view(run, verdict, &model);
+    scenario::name_failed_step(run, &mut model);
     scenario::name_skipped_phases(run, &mut model);
     for node in &mut model.nodes {
         let name = node_files::backtrace_file(&node.name);

@@ -69,9 +69,9 @@ fn on_signal(name: &str, level: CancelLevel) -> &'static str {
     match level {
         CancelLevel::Leave => "harness: healing, then exiting without a verdict",
         _ if name == "SIGINT" => {
-            "harness: interrupted; stopping the load, healing and checking (Ctrl-C again skips the checks)"
+            "harness: interrupted; ending this phase, but not healing or collecting (Ctrl-C again skips the checks)"
         }
-        _ => "harness: terminated; stopping the load, healing and checking",
+        _ => "harness: terminated; ending this phase, but not healing or collecting",
     }
 }
 
@@ -346,7 +346,9 @@ impl PreparedRun {
         if let (Some((state, _)), true) = (lab, clean) {
             state.set_active_ledger(None).map_err(Failure::harness_of)?;
         }
-        let (end, failure) = self.end(conducted.err(), &folder, seed, files).await;
+        let (end, failure) = self
+            .end_unless_interrupted(conducted.err(), &folder, seed, files, cancel)
+            .await;
         observer::clear();
         // Under sudo, give the files to the invoking user.
         if let Err(error) = folder.hand_over() {

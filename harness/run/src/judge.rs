@@ -13,7 +13,9 @@ use std::{
 };
 
 use harness_checkers::{
+    completeness,
     inputs::RunPart,
+    membership::procedures,
     processor, raft,
     registry::{self, RegistryError},
     verify::Finding,
@@ -151,20 +153,13 @@ impl Judging<'_> {
         }
         let (mut results, mut findings) = (Vec::new(), Vec::new());
         for one in selected {
-            let reads_folders =
-                [raft::NAME, harness_checkers::service::NAME].contains(&one.checker.name());
-            let folders = reads_folders.then(|| Mapped::open(&run.folder.path(raft::FILE)));
+            let open =
+                |name: &'static str| Some((name, Mapped::open(&run.folder.path(name)).ok()?));
+            let further = Vec::from_iter(further_files(one.checker.name()).filter_map(open));
             let mut logs = run.log_texts();
-            logs.extend(folders.iter().flatten().map(|bytes| LogText {
-                node: raft::FILE,
-                path: raft::FILE,
-                bytes,
-            }));
-            let reads_waits = processor::is_read_by(one.checker.name());
-            let waits = reads_waits.then(|| Mapped::open(&run.folder.path(processor::FILE)));
-            logs.extend(waits.iter().flatten().map(|bytes| LogText {
-                node: processor::FILE,
-                path: processor::FILE,
+            logs.extend(further.iter().map(|(name, bytes)| LogText {
+                node: name,
+                path: name,
                 bytes,
             }));
             let input = run.input(&logs);
@@ -173,7 +168,7 @@ impl Judging<'_> {
                 Some(limit) => too_large(one.checker.name(), limit, &loading),
             };
             let result = despite(&damage, one.checker.name(), || {
-                one.result.unwrap_or_else(judge)
+                completeness::despite_cut_reads(&meta, one.result.unwrap_or_else(judge))
             });
             if exhausted.is_none() {
                 findings.extend(self.findings(&one.options, &input, &result));
@@ -341,6 +336,17 @@ impl JudgedFile {
             findings: Vec::new(),
         }
     }
+}
+
+/// The files of the run that a checker gets among the logs.
+fn further_files(checker: &str) -> impl Iterator<Item = &'static str> + use<> {
+    let reads_folders = [raft::NAME, harness_checkers::service::NAME].contains(&checker);
+    let files = [
+        reads_folders.then_some(raft::FILE),
+        processor::is_read_by(checker).then_some(processor::FILE),
+        (checker == procedures::NAME).then_some(procedures::STEPS_FILE),
+    ];
+    files.into_iter().flatten()
 }
 
 /// The checkers of the stored verdict that an older `meta.json` no longer calls for.

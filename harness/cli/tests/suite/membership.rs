@@ -251,6 +251,40 @@ fn an_interrupt_shortens_the_load_only() {
     );
 }
 
+/// A signal after the load ends its phase and skips the later ones. What they would have shown is not held against the system.
+#[test]
+fn an_interrupt_ends_a_later_phase_too() {
+    let folder = Folder::new();
+    let mut child = harness()
+        .args(["run", "--system", "sim", "--time-limit", "1"])
+        // The phase lasts for two such intervals, unless it is ended.
+        .args(["--sample-interval", "30s", "--results"])
+        .arg(folder.path())
+        .stdout(std::process::Stdio::null())
+        .stderr(std::process::Stdio::null())
+        .spawn()
+        .unwrap();
+    let meta = folder.path().join("runs/latest/meta.json");
+    while !std::fs::read_to_string(&meta).is_ok_and(|text| text.contains("\"settle\"")) {
+        assert!(child.try_wait().unwrap().is_none(), "the run ended first");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    let pid = rustix::process::Pid::from_child(&child);
+    rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(130));
+    let meta = folder.json("meta.json");
+    let [.., cut, last] = &meta["phases"].as_array().unwrap()[..] else {
+        panic!("{meta}");
+    };
+    assert_eq!([&cut["name"], &last["name"]], ["settle", "collect"]);
+    let verdict = folder.json("verdict.json");
+    assert_eq!(verdict["verdict"], "unknown");
+    assert_eq!(
+        checker(&verdict, "completeness")["summary"],
+        "interrupted after the load, in the phase settle"
+    );
+}
+
 /// Checks a golden run. These have no logs, so tests ignore the log-based checkers.
 fn golden(name: &str) -> Value {
     let folder = format!("{}/../../results/golden/{name}", env!("CARGO_MANIFEST_DIR"));

@@ -10,7 +10,7 @@ use harness_report::{
         sentence::Sentence,
     },
     number::counted,
-    text::{shell_word, slug},
+    text::{clip, shell_word, slug},
 };
 use harness_run::{
     load::LoadedRun,
@@ -23,6 +23,9 @@ use serde_json::json;
 
 use super::display_path;
 use crate::{failure::chain, options::scenario::BUILT_IN};
+
+/// How much of a failed step and its answer is shown.
+const STOPPED_CHARS: usize = 400;
 
 fn row(record: StepRecord) -> ScenarioStepRow {
     ScenarioStepRow {
@@ -96,6 +99,21 @@ pub(super) fn view(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Opt
         facts,
         steps: steps.collect(),
     })
+}
+
+/// Names the step that ended a try early, which explains most of what could not be judged.
+pub(super) fn name_failed_step(run: &LoadedRun, model: &mut Model) {
+    let log = StepLog::read(&run.folder)
+        .ok()
+        .flatten()
+        .unwrap_or_default();
+    if let (Some(step), Verdict::Unknown) = (log.stopped, model.verdict) {
+        model.alarms.push(Alarm {
+            kind: "incomplete",
+            word: "STOPPED",
+            text: clip(&format!("The scenario stopped at {step}"), STOPPED_CHARS),
+        });
+    }
 }
 
 /// Says why checkers cannot judge a try whose scenario leaves phases out.

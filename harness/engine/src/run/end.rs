@@ -3,8 +3,9 @@
 use std::fmt;
 
 use harness_core::{exit::Exit, seed::Seed, verdict::Verdict};
-use harness_report::{Model, terminal};
+use harness_report::{Model, terminal, text::shell_word};
 use harness_run::{
+    cancel::{Cancel, CancelLevel},
     check::Limits,
     conduct::ConductError,
     judge::{JudgedRun, Judging},
@@ -88,8 +89,34 @@ pub fn folder_failure(error: &StoreError) -> Failure {
 }
 
 impl PreparedRun {
+    /// Ends the run, and gives up its checks at the next signal. A pool's first signal may only mean that its budget
+    /// is spent, which must not cost a finished run its verdict.
+    pub(super) async fn end_unless_interrupted(
+        &self,
+        error: Option<ConductError>,
+        folder: &RunFolder,
+        seed: Seed,
+        files: NodeFiles,
+        cancel: &Cancel,
+    ) -> (Option<RunEnd>, Option<Failure>) {
+        let next_signal = match cancel.is_raised() || self.request.in_pool {
+            true => CancelLevel::Leave,
+            false => CancelLevel::Stop,
+        };
+        tokio::select! {
+            biased;
+            ended = self.end(error, folder, seed, files) => ended,
+            () = cancel.reached(next_signal) => {
+                let path = results::display_path(folder.folder());
+                let path = shell_word(&path.to_string_lossy());
+                observer::note(&format!("harness: not judged; to do that: harness check {path}"));
+                (Some(RunEnd::unjudged(folder, seed)), None)
+            }
+        }
+    }
+
     /// Judges the run, unless `error` leaves nothing to judge. After a write error, the partial history is checked.
-    pub(super) async fn end(
+    async fn end(
         &self,
         error: Option<ConductError>,
         folder: &RunFolder,

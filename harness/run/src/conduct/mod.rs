@@ -4,7 +4,7 @@
 //! and recovery is followed by settle, probes, final reads and settle again.
 //!
 //! 1. No fault is injected before the cluster is formed, and faults are healed before checking.
-//! 2. Every phase has a time limit. An interruption shortens the load, never the healing.
+//! 2. Every phase has a time limit. An interruption ends any phase but healing and collecting (see `interrupt`).
 //! 3. State is saved early: `meta.json` after each phase, the ledger before each fault.
 //! 4. Failures of the harness go to `meta.harness_failures` and never become a verdict about the system.
 //!
@@ -65,6 +65,7 @@ mod drain;
 mod final_reads;
 mod finish;
 mod form;
+mod interrupt;
 mod leaders;
 mod load;
 mod membership;
@@ -160,8 +161,8 @@ pub enum ConductError {
     /// A part of the harness panicked.
     #[error("a task of the harness panicked: {0}")]
     Panicked(String),
-    /// A second signal.
-    #[error("interrupted a second time: healed and left without judging")]
+    /// A second signal, or one before the cluster was formed.
+    #[error("interrupted: healed and left without judging")]
     Abandoned,
 }
 
@@ -176,7 +177,7 @@ pub struct CompletedRun {
     pub settled: Option<SettleOutcome>,
 }
 
-/// Executes a run. [`CancelLevel::Stop`] ends the load early; [`CancelLevel::Leave`] skips everything but healing.
+/// Executes a run. [`CancelLevel::Stop`] ends the current phase early; [`CancelLevel::Leave`] skips everything but healing.
 /// Fails if the cluster cannot be formed or the harness fails. Faults are still healed.
 pub fn conduct<'a>(
     setup: RunSetup,
@@ -239,7 +240,7 @@ struct InterpreterCall {
     concurrency: usize,
     deadlines: Deadlines,
     recorder: Recorder,
-    /// Recovery and final reads get a fresh token: checkers need them even after the first signal.
+    /// Recovery and final reads get a fresh token: checkers need them even after a signal that ended the load.
     cancel: Cancel,
 }
 
@@ -269,6 +270,9 @@ struct ActiveRun<'a> {
     /// The stop within a single restart.
     own_stop: Arc<OnceLock<ChangeSpan>>,
     settled: Option<SettleOutcome>,
+    was_load_interrupted: bool,
+    /// A signal has cut the current phase short, so it gets no end.
+    is_phase_cut: bool,
 }
 
 impl<'a> ActiveRun<'a> {
@@ -291,6 +295,8 @@ impl<'a> ActiveRun<'a> {
             changes: Vec::new(),
             own_stop: Arc::default(),
             settled: None,
+            was_load_interrupted: false,
+            is_phase_cut: false,
         }
     }
 
@@ -354,6 +360,9 @@ impl<'a> ActiveRun<'a> {
     }
 
     fn end_phase(&mut self) {
+        if std::mem::take(&mut self.is_phase_cut) {
+            return;
+        }
         let now_ns = self.now_ns();
         if let Some(phase) = self.meta.phases.last_mut()
             && phase.end_ns.is_none()
@@ -422,6 +431,7 @@ impl<'a> ActiveRun<'a> {
             self.start_raft_observer(clock).await;
         }
         self.load(&recorder).await?;
+        self.was_load_interrupted = self.cancel.is_raised();
         self.begin_phase("heal", None)?;
         let heal = match &self.executor {
             Some(executor) => executor.final_heal(scaled(FINAL_HEAL_LIMIT)).await,
@@ -435,31 +445,38 @@ impl<'a> ActiveRun<'a> {
     }
 
     async fn run_full(&mut self) -> Result<HealReport, ConductError> {
-        self.form().await?;
+        self.form_unless_interrupted().await?;
         let (recorder, heal) = self.load_and_heal().await?;
+        let signal = self.signal_after_load();
+        let ended = interrupt::unless(&signal, self.final_phases(&recorder)).await;
+        self.is_phase_cut = ended.transpose()?.is_none();
+        self.end(&recorder).await?;
+        Ok(heal)
+    }
+
+    async fn final_phases(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let skipped = self.setup.script.skip.clone();
         let has = |phase| !skipped.contains(&phase);
         if has(FinalPhase::Finish) {
-            self.finish_procedures(&recorder).await?;
+            self.finish_procedures(recorder).await?;
         }
         if has(FinalPhase::Recover) {
-            self.recover(&recorder).await?;
-            self.inspect_members(&recorder).await?;
+            self.recover(recorder).await?;
+            self.inspect_members(recorder).await?;
         }
         if has(FinalPhase::Settle) {
-            self.settle(&recorder).await?;
+            self.settle(recorder).await?;
         }
         if has(FinalPhase::Probes) {
-            self.probe(&recorder).await?;
+            self.probe(recorder).await?;
         }
         if has(FinalPhase::FinalReads) {
-            self.final_reads(&recorder).await?;
+            self.final_reads(recorder).await?;
         }
         if has(FinalPhase::Probes) && has(FinalPhase::Settle) {
-            self.settle(&recorder).await?;
+            self.settle(recorder).await?;
         }
-        self.end(&recorder).await?;
-        Ok(heal)
+        Ok(())
     }
 
     /// Stops recording, kills the system unless it is to keep running, and collects from the nodes.

@@ -18,8 +18,8 @@ use harness_nemesis::{
 use harness_workloads::systems::System;
 use tokio::time::sleep;
 
-use super::{ActiveRun, ConductError, form};
-use crate::cancel::CancelLevel;
+use super::{ActiveRun, ConductError, form, interrupt};
+use crate::recorder::Recorder;
 
 /// Timeout for arming the probe, from the start of the load.
 const ARM_LIMIT: Duration = Duration::from_secs(60);
@@ -75,22 +75,33 @@ impl ActiveRun<'_> {
                 form::record_versions(&mut self.meta, &*self.setup.system, nodes);
                 self.meta.nodes.clone_from(nodes);
             }
-            None => self.form().await?,
+            None => self.form_unless_interrupted().await?,
         }
         let (recorder, heal) = self.load_and_heal().await?;
-        if let Some(start) = self.single_start().filter(|_| !self.cancel.is_raised()) {
-            self.finish_start(start, &recorder).await?;
-        } else if !self.cancel.is_raised() {
-            if self.load_forms() {
-                self.finish_forming(&recorder).await?;
-            }
-            self.finish_procedures(&recorder).await?;
-            self.recover(&recorder).await?;
-            self.inspect_members(&recorder).await?;
-            self.settle_until_unchanged(&setup).await?;
+        if !self.was_load_interrupted {
+            let signal = self.signal_after_load();
+            let ended = interrupt::unless(&signal, self.finish_point(&setup, &recorder)).await;
+            self.is_phase_cut = ended.transpose()?.is_none();
         }
         self.end(&recorder).await?;
         Ok(heal)
+    }
+
+    async fn finish_point(
+        &mut self,
+        setup: &PointSetup,
+        recorder: &Recorder,
+    ) -> Result<(), ConductError> {
+        if let Some(start) = self.single_start() {
+            return self.finish_start(start, recorder).await;
+        }
+        if self.load_forms() {
+            self.finish_forming(recorder).await?;
+        }
+        self.finish_procedures(recorder).await?;
+        self.recover(recorder).await?;
+        self.inspect_members(recorder).await?;
+        self.settle_until_unchanged(setup).await
     }
 
     /// Waits until the first faults of the plan are armed or injected, or the nemesis has given up on them.
@@ -151,10 +162,7 @@ impl ActiveRun<'_> {
         while let Some(sampler) = &self.sampler {
             unchanged =
                 sampler.unchanged_for() >= setup.unchanged && began.elapsed() >= setup.unchanged;
-            if unchanged
-                || began.elapsed() >= setup.settle_limit
-                || self.cancel.level() > CancelLevel::Run
-            {
+            if unchanged || began.elapsed() >= setup.settle_limit {
                 break;
             }
             sleep(SETTLE_POLL_INTERVAL).await;

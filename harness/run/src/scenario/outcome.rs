@@ -6,9 +6,11 @@
 use std::{collections::BTreeSet, fmt};
 
 use harness_checkers::crashes::CORES_LOST;
+use harness_checkers::membership::procedures::STEPS_FILE;
 use harness_checkers::registry;
 use harness_core::{
     history::Outcome,
+    text::without_colours,
     verdict::{COMPLETENESS, CheckResult, Verdict, VerdictFile},
 };
 use serde::{Deserialize, Serialize};
@@ -23,8 +25,6 @@ use crate::{
     store::{RunFolder, StoreError},
 };
 
-/// The [`StepLog`] in a run's folder.
-const STEPS_FILE: &str = "steps.json";
 const FORMAT_VERSION: u32 = 1;
 /// How much of a log line is quoted.
 const QUOTED_BYTES: usize = 300;
@@ -71,7 +71,7 @@ impl fmt::Display for StepRecord {
         write!(f, "line {}: {}: {outcome}", self.line, self.step)?;
         match self.answer.as_str() {
             "" => Ok(()),
-            answer => write!(f, " ({answer})"),
+            answer => write!(f, " ({})", without_colours(answer)),
         }
     }
 }
@@ -407,7 +407,8 @@ impl StoredTry<'_> {
             else {
                 continue;
             };
-            let why = format!("{name}: {} ({})", outcome.as_str(), record.answer);
+            let answer = without_colours(&record.answer);
+            let why = format!("{name}: {} ({answer})", outcome.as_str());
             if expected.accepts(outcome) && matches(&record.answer) {
                 return (Truth::True, why);
             }
