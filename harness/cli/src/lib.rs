@@ -10,7 +10,7 @@ mod variables;
 
 use std::{io::Write, process::ExitCode};
 
-use harness_core::text::needs_escape;
+use harness_core::text::{needs_escape, without_colours};
 use harness_engine::{elevate, observer, pool, source};
 use harness_run::unformed;
 
@@ -95,6 +95,7 @@ fn usage(error: &clap::Error) -> ExitCode {
 }
 
 fn report_failure(failure: &Failure) -> Exit {
-    terminal::eprint(&format!("harness: {failure}"));
+    // The message may quote the output of a node.
+    terminal::eprint(&without_colours(&format!("harness: {failure}")));
     failure.exit
 }

@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use harness_core::text::escape_controls;
+use harness_core::text::{escape_controls, without_colours};
 use tracing_subscriber::{EnvFilter, fmt};
 
 use crate::args::Colour;
@@ -128,7 +128,7 @@ fn write_to(out: &mut impl Write, to_terminal: bool, bytes: &[u8]) -> io::Result
         for line in String::from_utf8_lossy(bytes).split_inclusive('\n') {
             let text = line.trim_end_matches(['\r', '\n']);
             let end = if line.ends_with('\n') { "\n" } else { "" };
-            write!(out, "{}{end}", escape_controls(text))?;
+            write!(out, "{}{end}", escape_controls(&without_colours(text)))?;
         }
     } else {
         out.write_all(bytes)?;
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn untrusted_bytes_are_escaped_only_on_a_terminal() {
-        let bytes = b"a\x1b[2Jb\r\nc\td\rvalid\xff\n";
+        let bytes = b"a\x1b[2Jb\r\n\x1b[1mc\x1b[0m\td\rvalid\xff\n";
         let written = |to_terminal| {
             let mut out = Vec::new();
             write_to(&mut out, to_terminal, bytes).unwrap();

@@ -8,6 +8,7 @@ use crate::{
     model::{
         Model, block,
         finding::FULL_LIMIT,
+        sentence::Sentence,
         warning::{self, Warning},
     },
     number,
@@ -53,21 +54,18 @@ pub fn render(model: &Model) -> String {
         lines.push(format!("- **Scenario.** {}", markdown(&scenario.line())));
     }
     lines.extend(findings(model));
-    // Warnings and commands always fit; the list of faults gives way first.
-    let (warnings, commands) = (warning_lines(&warnings), commands(model));
+    // Warnings, forced removals and commands always fit; the list of faults gives way first.
+    let (mut kept, commands) = (warning_lines(&warnings), commands(model));
+    kept.extend(model.forced().map(sentence_line));
     let room = LINE_LIMIT.saturating_sub(commands.len() + 1);
-    lines.truncate(room.saturating_sub(warnings.len()));
-    lines.extend(warnings);
-    for sentence in model.other_sentences() {
-        let around = sentence.around.as_deref().unwrap_or_default();
-        let entry = format!("{} {around}", sentence.text);
-        lines.push(format!(
-            "- {} **{}** {}",
-            sentence.verdict.glyph(),
-            markdown(&text::clip(&sentence.lead, 200)),
-            markdown(&text::clip(&entry, 500)),
-        ));
-    }
+    lines.truncate(room.saturating_sub(kept.len()));
+    lines.extend(kept);
+    let others = model.other_sentences();
+    lines.extend(
+        others
+            .filter(|it| Some(*it) != model.forced())
+            .map(sentence_line),
+    );
     lines.push(String::new());
     lines.extend(checkers(model));
     let (operations, observed) = (model.outcomes(", "), model.faults.line());
@@ -77,6 +75,17 @@ pub fn render(model: &Model) -> String {
     lines.push(String::new());
     lines.extend(commands);
     lines.join("\n") + "\n"
+}
+
+fn sentence_line(sentence: &Sentence) -> String {
+    let around = sentence.around.as_deref().unwrap_or_default();
+    let entry = format!("{} {around}", sentence.text);
+    format!(
+        "- {} **{}** {}",
+        sentence.verdict.glyph(),
+        markdown(&text::clip(&sentence.lead, 200)),
+        markdown(&text::clip(&entry, 500)),
+    )
 }
 
 /// If there are many, several share a line.

@@ -115,6 +115,11 @@ pub fn render(model: &Model, style: Style) -> String {
         let mark = format!("  {} ", style.paint(Verdict::Unknown, "!"));
         hanging(&mut out, &mark, 4, &warning.to_string(), style);
     }
+    if let Some(forced) = model.forced() {
+        let mark = format!("  {} ", forced.verdict.glyph());
+        let words = format!("{} {}", forced.lead, forced.text);
+        hanging(&mut out, &mark, 4, &words, style);
+    }
     line(&mut out, &format!("  {}", counts(model, listed, style)));
     line(
         &mut out,

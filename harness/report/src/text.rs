@@ -3,12 +3,13 @@
 //! Rules:
 //! - nothing that comes from a node can move the cursor, colour the terminal, reverse the reading direction
 //!   or start a line of its own;
+//! - a node's colour codes are dropped, not shown;
 //! - truncated text ends in `…`;
 //! - an identifier is made of `a-z`, `0-9` and `-` only.
 
 use std::collections::HashSet;
 
-pub use harness_core::text::{clip, one_line};
+use harness_core::text::{self as plain, without_colours};
 use serde_json::Value;
 
 /// Longest text of one value in a table or a timeline, in characters.
@@ -16,8 +17,19 @@ pub const VALUE_CHARS: usize = 160;
 /// Longest error message in a sentence at the top of a report.
 pub const ERROR_CHARS: usize = 60;
 
+/// Drops colour codes, and replaces line ends and tabs with spaces and other control characters with `�`.
+pub fn one_line(text: &str) -> String {
+    plain::one_line(&without_colours(text))
+}
+
+/// [`one_line`] of at most `limit_chars` characters.
+pub fn clip(text: &str, limit_chars: usize) -> String {
+    plain::clip(&without_colours(text), limit_chars)
+}
+
 /// Shortens a chain of errors (`a: b: c`) to its last links, which name the cause.
 pub fn root_cause(message: &str, limit_chars: usize) -> String {
+    let message = without_colours(message);
     let mut rest = message.trim().lines().next().unwrap_or_default();
     while rest.chars().count() > limit_chars
         && let Some((_, cause)) = rest.split_once(": ")
@@ -111,7 +123,7 @@ impl Anchors {
 /// Quotes an argument for a POSIX shell, on one line. Line ends at its end are lost.
 pub fn shell_word(argument: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=,@%+".contains(&byte);
-    let quote = |text: &str| format!("'{}'", one_line(text).replace('\'', "'\\''"));
+    let quote = |text: &str| format!("'{}'", plain::one_line(text).replace('\'', "'\\''"));
     if !argument.is_empty() && argument.bytes().all(plain) {
         argument.to_owned()
     } else if argument.contains(['\n', '\t']) {
@@ -170,7 +182,8 @@ mod tests {
 
     #[test]
     fn control_characters_are_replaced() {
-        assert_eq!(one_line("a\x1b[31mb\r\nc"), "a\u{fffd}[31mb  c");
+        assert_eq!(one_line("a\x1b[2Jb\r\nc"), "a\u{fffd}[2Jb  c");
+        assert_eq!(clip("\x1b[1;31mfull\x1b[0m", 4), "full");
         assert_eq!(one_line("a\u{202e}b"), "a\u{fffd}b");
         assert_eq!(clip("abcdef", 4), "abc…");
         assert_eq!(clip("abcd", 4), "abcd");

@@ -112,7 +112,7 @@ impl LogClock {
 pub(super) struct ScannedLine<'a> {
     pub bytes: &'a [u8],
     pub at_ns: Option<i64>,
-    stamped: bool,
+    pub stamped: bool,
 }
 
 impl ScannedLine<'_> {

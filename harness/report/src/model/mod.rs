@@ -12,6 +12,7 @@ pub mod check;
 mod exercise;
 pub mod fault;
 pub mod finding;
+mod forced;
 pub mod headline;
 pub mod log;
 pub mod membership;
@@ -234,6 +235,12 @@ impl Model {
     pub fn other_sentences(&self) -> impl Iterator<Item = &sentence::Sentence> {
         let sentences = self.sentences.iter();
         sentences.filter(|sentence| sentence.verdict != Verdict::Invalid)
+    }
+
+    /// The statement on the harness's forced removals and wipes, if it made any.
+    pub(crate) fn forced(&self) -> Option<&sentence::Sentence> {
+        let mut sentences = self.other_sentences();
+        sentences.find(|sentence| sentence.anchor == forced::ANCHOR)
     }
 
     /// What every output shows beside the verdict.

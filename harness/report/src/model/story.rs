@@ -3,6 +3,7 @@
 //! Rules:
 //! - There are at most [`LIMIT`] statements, each with a link to its evidence.
 //! - Invalid repeats the findings, unknown gives the reason and a remedy, valid lists what the run exercised.
+//! - The harness's forced removals and wipes always have a statement.
 //! - Every statement is backed by a table further down.
 
 use harness_core::{
@@ -15,6 +16,7 @@ use super::{
     exercise::{self, StoryInput},
     fault::{FaultRowState, FaultTable},
     finding::Finding,
+    forced,
     membership::statements,
     sentence::Sentence,
 };
@@ -39,8 +41,11 @@ pub(super) fn top_statements(
     } else if sentences.len() < LIMIT {
         sentences.push(exercise::exercised(scene));
     }
-    let left_out = sentences.len().saturating_sub(LIMIT);
-    sentences.truncate(LIMIT);
+    let forced = forced::sentence(scene.input);
+    let room = LIMIT - usize::from(forced.is_some());
+    let left_out = sentences.len().saturating_sub(room);
+    sentences.truncate(room);
+    sentences.extend(forced);
     (sentences, left_out)
 }
 

@@ -169,7 +169,9 @@ pub(super) fn view(
 fn brief_log_story(witness: &Witness, facts: &WitnessFacts) -> Option<String> {
     let (node, file) = (witness.nodes.first()?, facts.file.as_ref()?);
     let place = format!("{node}:{file} line {}", facts.line_number?);
-    let line = text::root_cause(facts.line.as_ref()?, text::VALUE_CHARS);
+    // The stored line has its colour codes written out, and they are dropped like any others.
+    let line = facts.line.as_ref()?.replace("\\u{1b}[", "\x1b[");
+    let line = text::root_cause(&line, text::VALUE_CHARS);
     Some(text::full_stop(format!("{place} says: {line}")))
 }
 

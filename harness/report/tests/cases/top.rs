@@ -128,6 +128,62 @@ fn obstacles_are_steps_even_if_the_failure_is_on_another_node() {
 }
 
 #[test]
+fn changes_of_the_leader_are_steps() {
+    let told = |leaders: serde_json::Value| {
+        let mut run = synthetic::invalid();
+        run.meta.workload_options["observed"] = serde_json::json!({ "leaders": leaders });
+        let steps = model(&run).findings.remove(0).steps.into_iter();
+        Vec::from_iter(
+            steps
+                .map(|step| step.text)
+                .filter(|text| text.contains("in place of")),
+        )
+    };
+    let from_ns = model(&synthetic::invalid())
+        .witnesses()
+        .next()
+        .unwrap()
+        .start_ns;
+    let there_and_back = serde_json::json!([
+        [0, "n1"],
+        [from_ns, null],
+        [from_ns + 1, "n2"],
+        [from_ns + 2, "n1"],
+        [u64::MAX, "n3"]
+    ]);
+    assert_eq!(
+        told(there_and_back),
+        [
+            "n2 is seen as the leader, in place of n1.",
+            "n1 is seen as the leader, in place of n2."
+        ]
+    );
+    let long_before = serde_json::json!([[0, "n1"], [1, "n2"], [2, "n3"]]);
+    assert_eq!(
+        told(long_before),
+        ["n3 is seen as the leader, in place of n2."]
+    );
+    assert!(told(serde_json::json!([[0, "n1"], [1, null], [2, "n1"]])).is_empty());
+}
+
+#[test]
+fn a_valid_run_tells_of_the_harness_s_wipe() {
+    let mut run = synthetic::membership::repaired();
+    run.verdict = synthetic::valid().verdict;
+    let model = model(&run);
+    for text in [
+        plain(&model, 0),
+        summary::render(&model),
+        html::render(&model).unwrap(),
+    ] {
+        assert!(
+            text.contains("After the load: wipe of n4 at 102.00 s."),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn a_procedure_that_keeps_failing_is_told_by_its_first_and_last_try() {
     let model = model(&synthetic::membership::failed_rotations());
     let steps = model.findings[0].steps.iter();

@@ -33,6 +33,7 @@ pub struct Answer {
 
 /// The end of a text, on one line.
 pub(super) fn excerpt(text: &str) -> String {
+    let text = harness_core::text::without_colours(text);
     let line = Vec::from_iter(text.split_whitespace()).join(" ");
     match line.char_indices().rev().nth(EXCERPT_CHARS) {
         Some((at, _)) => format!("…{}", &line[at..]),

@@ -9,7 +9,7 @@ use std::{
 };
 
 use harness_capabilities::{CapabilityError, ProcessEvidence};
-use harness_core::facts::LOG_FOLLOWS;
+use harness_core::{facts::LOG_FOLLOWS, text::without_colours};
 use harness_lab::{
     Daemon, Exec, Node, TransportError, patience::scaled, provider::ssh::kill_systems,
 };
@@ -373,6 +373,7 @@ impl Supervised {
         match node.transport.exec(Exec::shell(tail)).await {
             Ok(output) => {
                 let text = output.stdout_text();
+                let text = without_colours(&text);
                 let lines = Vec::from_iter(text.trim().lines().map(|line| format!("{line:?}")));
                 format!(
                     "{LOG_FOLLOWS}{}",

@@ -4,6 +4,7 @@ mod damage;
 mod published;
 mod sharing;
 mod signatures;
+mod story;
 mod system_file;
 
 use std::{

@@ -17,7 +17,7 @@ const SHOWN_LIMIT: usize = 8;
 /// Lines of one log that are considered, from its end.
 const KEPT_LIMIT: usize = 5_000;
 /// Many logs have whole seconds.
-const MARGIN_NS: u64 = 1_500 * number::NS_PER_MS;
+pub(super) const MARGIN_NS: u64 = 1_500 * number::NS_PER_MS;
 /// How the logs of the systems mark these levels.
 const LEVELS: [&str; 10] = [
     "level=error",
@@ -133,7 +133,7 @@ impl<'a> NotableLines<'a> {
 }
 
 /// The line without a leading `time=…`, which has no space. Of a line of JSON, its message and error.
-fn message(bytes: &[u8]) -> String {
+pub(super) fn message(bytes: &[u8]) -> String {
     if let Ok(fields) = serde_json::from_slice::<serde_json::Value>(bytes)
         && let (Some(message), Some(error)) = (fields["msg"].as_str(), fields["error"].as_str())
     {

@@ -6,7 +6,10 @@
 //! - every signature of the run belongs to exactly one finding.
 
 mod extent;
+mod last_error;
+mod leaders;
 pub mod logs;
+mod requests;
 pub mod sources;
 mod steps;
 
@@ -34,6 +37,8 @@ use sources::SourceTable;
 
 /// Findings that are shown in full. The others have a title and their signatures.
 pub const FULL_LIMIT: usize = 5;
+/// How much of a process's last error stands in a title. Its step has more.
+const TITLE_ERROR_CHARS: usize = 110;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -302,10 +307,7 @@ impl<'a> Evidence<'a> {
             cause.roots.first(),
         ) {
             (Some(title), _) => title,
-            (None, Some(root)) => match extent::describe(root.result, &root.stored.kind) {
-                Some(extent) => format!("{}: {extent}.", root.shown.title.trim_end_matches('.')),
-                None => text::full_stop(root.shown.title.clone()),
-            },
+            (None, Some(root)) => self.title(*root, notable),
             (None, None) => {
                 let checker = text::clip(&cause.signatures[0].checker, 60);
                 format!("{checker} found a violation.")
@@ -342,6 +344,33 @@ impl<'a> Evidence<'a> {
             explanation: cause.all.iter().find_map(|it| it.shown.explanation.clone()),
             log,
         }
+    }
+
+    /// The witness's title, with the size of the finding or the error with which a process exited.
+    fn title(&self, root: Proof<'_>, notable: &NotableLines<'_>) -> String {
+        let error = self.exit_error(root, notable);
+        let error = error.map(|error| text::root_cause(&error, TITLE_ERROR_CHARS));
+        let title = &root.shown.title;
+        text::full_stop(
+            match error.or_else(|| extent::describe(root.result, &root.stored.kind)) {
+                Some(detail) => format!("{}: {detail}", title.trim_end_matches('.')),
+                None => title.clone(),
+            },
+        )
+    }
+
+    /// The last error in the log of a process that exited with an error code, if the witness is about one.
+    fn exit_error(&self, proof: Proof<'_>, notable: &NotableLines<'_>) -> Option<String> {
+        let all = proof.result.witnesses_with_facts(self.input.meta);
+        let (witness, facts) = all
+            .into_iter()
+            .find(|(it, _)| std::ptr::eq(*it, proof.stored))?;
+        let (Some(_), [node]) = (facts.exit_code, &*witness.nodes) else {
+            return None;
+        };
+        let process = facts.subject.as_deref();
+        let fatal = notable.fatal(node, witness.end_ns);
+        fatal.or_else(|| last_error::before_exit(self.input, node, process, witness.end_ns))
     }
 
     /// Names and addresses by which a log line may refer to the cause's nodes.

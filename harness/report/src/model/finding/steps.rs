@@ -5,12 +5,17 @@ use harness_core::{
     facts::LOG_FOLLOWS,
     fault::FaultRecord,
     history::Outcome,
-    membership::{ChangeKind, FailBy, JoinValue, Purpose, RETRY_UNWIPED, procedure::Procedure},
+    membership::{ChangeKind, JoinValue, Purpose},
     order::OrderBy,
 };
 use serde::Deserialize as _;
 
-use super::{Action, Cause, Evidence, Proof, Step, logs::NotableLines, sources::SourceTable};
+use super::{
+    Action, Cause, Evidence, Proof, Step,
+    logs::NotableLines,
+    requests::{noun, obstacle_words, repair, request},
+    sources::SourceTable,
+};
 use crate::{
     model::{
         check::CheckView,
@@ -38,13 +43,13 @@ const CAUSE_CHARS: usize = 110;
 const MESSAGE_CHARS: usize = 2000;
 
 /// A step before its time is written.
-struct Draft {
-    at_ns: Option<u64>,
-    step: Step,
+pub(super) struct Draft {
+    pub at_ns: Option<u64>,
+    pub step: Step,
 }
 
 impl Draft {
-    fn new(at_ns: Option<u64>, text: String, anchor: &str, link: String) -> Self {
+    pub fn new(at_ns: Option<u64>, text: String, anchor: &str, link: String) -> Self {
         let step = Step {
             text,
             anchor: anchor.to_owned(),
@@ -54,7 +59,7 @@ impl Draft {
         Self { at_ns, step }
     }
 
-    fn of_operation(at_ns: u64, text: String, index: u64) -> Self {
+    pub fn of_operation(at_ns: u64, text: String, index: u64) -> Self {
         let link = format!("operation {index}");
         let mut draft = Self::new(Some(at_ns), text, &format!("op-{index}"), link);
         draft.step.operation = Some(index);
@@ -62,7 +67,7 @@ impl Draft {
     }
 
     /// Notes that the step asks for this change.
-    fn asking(mut self, change: &ChangeView, name: &String) -> Self {
+    pub fn asking(mut self, change: &ChangeView, name: &String) -> Self {
         let kind = match change.kind {
             _ if change.procedure.is_some() => &change.f,
             ChangeKind::Join => "join",
@@ -112,7 +117,12 @@ impl<'a> Evidence<'a> {
         self.add_procedures(&mut drafts, last_ns);
         self.add_obstacles(&mut drafts, last_ns);
         let left_out = self.add_scripted(&mut drafts, last_ns);
+        self.add_leaders(&mut drafts, last_ns, member.is_none());
+        // These may come last, and must not make other steps look relevant.
+        let untold = member
+            .and_then(|(member, membership)| self.add_requests(&mut drafts, member, membership));
         drafts.order_by_key(|draft| draft.at_ns.unwrap_or(u64::MAX));
+        drafts.extend(untold);
         if left_out > 0 {
             let text = format!(
                 "Not shown: {} of the scenario.",
@@ -249,6 +259,8 @@ impl<'a> Evidence<'a> {
             && let Some(message) = notable.fatal(node, to_ns)
         {
             text = full_stop(format!("{text} It logged: {message}"));
+        } else if let Some(error) = self.exit_error(root, notable) {
+            text = full_stop(format!("{text} The last error in its log: {error}"));
         }
         drafts.push(Draft::of_witness(to_ns, text, root));
         drafts
@@ -389,7 +401,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// `The join is refused: …`, where `subject` is `The join`.
-    fn of_failure(&self, change: &ChangeView, at_ns: u64, subject: &str) -> Draft {
+    pub(super) fn of_failure(&self, change: &ChangeView, at_ns: u64, subject: &str) -> Draft {
         let error = self.input.history.operations[change.position]
             .error
             .as_ref();
@@ -499,74 +511,6 @@ fn intervention(row: &ScenarioStepRow) -> Draft {
         "scenario",
         format!("line {}", row.line),
     )
-}
-
-/// `node` is the other member that is involved, or else the joiner.
-fn obstacle_words(obstacle: FailBy, node: &str) -> String {
-    let change = match obstacle {
-        FailBy::NameClash => return format!("it asks for the name of {node}"),
-        FailBy::RefusedAddress => return format!("it asks for the address of {node}"),
-        FailBy::UnreachableMember => format!("drops its packets to and from {node}"),
-        FailBy::UnwritableCertificate => {
-            "puts a folder in place of its cluster certificate".to_owned()
-        }
-        FailBy::PortTaken => "lets another process listen on its port".to_owned(),
-        FailBy::SchemaError => "gives it a patch of the schema with an error".to_owned(),
-        hook => format!("makes its {hook} return an error"),
-    };
-    format!("the harness {change}")
-}
-
-fn noun(change: &ChangeView) -> &'static str {
-    match change.kind {
-        _ if change.procedure.is_some() => "It",
-        ChangeKind::Join => "The join",
-        ChangeKind::Remove => "The removal",
-    }
-}
-
-/// `a forced removal of n4`.
-fn request(change: &ChangeView, name: &str) -> String {
-    if let Some(procedure) = change.procedure {
-        return match (procedure, change.kind) {
-            (Procedure::Upgrade, _) => format!("an upgrade of {name}"),
-            (Procedure::Lose, _) => format!("the loss of {name} with its data"),
-            (Procedure::Rebuild, _) => format!("a wipe and join of {name}, which is still listed,"),
-            (Procedure::Recover, ChangeKind::Remove) => format!("a recovery that drops {name}"),
-            (Procedure::Recover, _) => format!("a recovery with {name} as the survivor"),
-            (Procedure::Readdress, _) => format!("a change of the address of {name}"),
-            (Procedure::Rename, _) => format!("a change of the name of {name}"),
-            (Procedure::RotateCertificate, _) => {
-                format!("a change of the cluster's certificate through {name}")
-            }
-        };
-    }
-    match (change.kind, change.purpose) {
-        (ChangeKind::Join, Purpose::Load) => format!("a join of {name}"),
-        (ChangeKind::Join, Purpose::Canary) => format!("a join of {name}, a fresh node,"),
-        (ChangeKind::Join, Purpose::Retry) if change.f == RETRY_UNWIPED => {
-            format!("another join of {name}, with its data as they are,")
-        }
-        (ChangeKind::Join, Purpose::Retry) => format!("a join of {name} after a wipe"),
-        (ChangeKind::Remove, _) if change.force => format!("a forced removal of {name}"),
-        (ChangeKind::Remove, _) => format!("a removal of {name}"),
-    }
-}
-
-/// The first of the harness's final changes of the member that succeeded.
-fn repair(member: Id, membership: &MembershipView) -> Option<Draft> {
-    let name = &membership.roster.members[member].name;
-    let change = membership.changes.iter().find(|change| {
-        (change.member, change.purpose, change.outcome) == (member, Purpose::Retry, Outcome::Ok)
-    })?;
-    let mut after = membership.repairs.as_ref()?.after.rows.iter();
-    let end = match after.any(|row| row.name == *name && row.differs()) {
-        true => "still disagree",
-        false => "agree",
-    };
-    let asked = capital(&request(change, name));
-    let text = format!("{asked} succeeds. At the end the sources {end} about it.");
-    Some(Draft::of_operation(change.start_ns, text, change.index).asking(change, name))
 }
 
 /// `n4 is killed as it enters cluster.Join, and runs again at 11.00 s.`

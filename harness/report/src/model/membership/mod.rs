@@ -220,7 +220,7 @@ impl MembershipView {
 }
 
 /// The initial members, if the run recorded them.
-fn first_members(meta: &Meta) -> Option<Vec<String>> {
+pub(super) fn first_members(meta: &Meta) -> Option<Vec<String>> {
     let names = meta.workload_options.get("initial_members")?.as_array()?;
     let names = names.iter().filter_map(serde_json::Value::as_str);
     Some(names.map(str::to_owned).collect())

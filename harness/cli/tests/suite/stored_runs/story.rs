@@ -1,0 +1,69 @@
+//! What terminal, summary and page tell of a stored run.
+
+use std::process::Command;
+
+use serde_json::json;
+
+use super::{edit, golden, read, write};
+use crate::support::{Folder, stdout};
+
+const RUN: &str = "run";
+
+/// A join of n4 is cut off, and three forced removals fail. The harness then removes n4 by force, and wipes it.
+fn ghost() -> Folder {
+    let folder = Folder::new();
+    std::fs::create_dir(folder.at(RUN)).unwrap();
+    let mut tar = Command::new("tar");
+    tar.args(["--strip-components=1", "-xf"]);
+    tar.arg(golden("ghost-after-refused-removal.tar.gz"));
+    assert!(tar.current_dir(folder.at(RUN)).status().unwrap().success());
+    folder
+}
+
+/// The terminal's text on one line, the summary, and the page's section "What happened".
+fn outputs(folder: &Folder) -> [String; 3] {
+    folder.command(&format!("report ./{RUN}"), 0);
+    let shown = stdout(&folder.command(&format!("show ./{RUN}"), 0));
+    let page = read(&folder.at(RUN).join("report.html"));
+    let (_, what) = page.split_once("id=\"what\"").unwrap();
+    [
+        Vec::from_iter(shown.split_whitespace()).join(" "),
+        read(&folder.at(RUN).join("summary.md")),
+        what.split_once("</section>").unwrap().0.to_owned(),
+    ]
+}
+
+#[test]
+fn each_request_about_the_member_and_each_use_of_force_is_told() {
+    for text in outputs(&ghost()) {
+        for words in [
+            "A forced removal of n4 ends with an error: the daemon answered 500: a configuration change is already in progress",
+            "A join of n4 after a wipe succeeds.",
+            "After the load: forced removal of n4 at 90.23 s; wipe of n4 at 93.52 s.",
+            "During the load: forced removal of n4 (3 times).",
+        ] {
+            assert!(text.contains(words), "{words}: {text}");
+        }
+        let again = text.matches("A forced removal of n4 ends in the same way.");
+        assert_eq!(again.count(), 2, "{text}");
+    }
+}
+
+#[test]
+fn an_exit_is_told_with_the_last_error_of_its_log() {
+    let folder = ghost();
+    let log = "time=2020-01-01T00:00:00Z level=info msg=up\n\x1b[31mError:\x1b[0m no space left\n";
+    write(&folder.at(RUN).join("logs/n1/microcluster.log"), log);
+    edit(&folder.at(RUN).join("meta.json"), |meta| {
+        meta["files"]["logs/n1/microcluster.log"] = json!(log.len());
+        let wall_ns = meta["started_wall_ns"].as_u64().unwrap() + 20_000_000_000;
+        meta["nodes"][0]["exits"] = json!([
+            {"pid": 1028, "code": 1, "signal": null, "core": false, "wall_ns": wall_ns, "expected": false}
+        ]);
+    });
+    folder.command(&format!("check ./{RUN}"), 1);
+    for text in outputs(&folder) {
+        assert!(text.contains(": Error: no space left."), "{text}");
+        assert!(!text.contains("[31m"), "{text}");
+    }
+}
