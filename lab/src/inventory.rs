@@ -44,7 +44,7 @@ use serde::Deserialize;
 
 use self::endpoint::Lookup;
 use crate::{
-    image::{Catalog, Recipe, Software, Suite},
+    image::{Catalog, OwnBuild, Recipe, Software, Suite},
     provider::{BuiltInSpec, DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, QemuSpec},
     subnet::{Subnet, SubnetError},
 };
@@ -82,6 +82,10 @@ struct RawBuiltIn {
     subnet: Option<String>,
     memory: Option<String>,
     cpus: Option<u32>,
+    /// Older runs stored this in their copy. It is ignored, because their command names the same builds.
+    #[serde(rename = "own_builds")]
+    #[schemars(skip)]
+    _own_builds: Option<Vec<OwnBuild>>,
 }
 
 /// The JSON Schema of an inventory: the fields of one of the providers.

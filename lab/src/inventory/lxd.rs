@@ -33,7 +33,7 @@ use serde::Deserialize;
 
 use super::{InventoryReader, RawProvider, machines::RawJump};
 use crate::{
-    image::Suite,
+    image::{OwnBuild, Suite},
     provider::lxd::{DEFAULT_SERVER_PORT, DEFAULT_SUBNET, Https, Instance, LxdSpec, Remote},
     subnet::SubnetError,
 };
@@ -68,6 +68,10 @@ pub(super) struct RawLxd {
     #[serde(default)]
     config: BTreeMap<String, String>,
     jump: Option<RawJump>,
+    /// Older runs stored this in their copy. It is ignored, because their command names the same builds.
+    #[serde(rename = "own_builds")]
+    #[schemars(skip)]
+    _own_builds: Option<Vec<OwnBuild>>,
 }
 
 impl InventoryReader<'_> {

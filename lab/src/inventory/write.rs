@@ -9,7 +9,7 @@ use crate::{
     provider::{BuiltInSpec, LabSpec, lxd::Remote},
 };
 
-/// The text of a `lab.yaml` that [`super::parse`] reads as this lab.
+/// The text of a `lab.yaml` that [`super::parse`] reads as this lab, without its own builds: `--with-file` names those.
 pub fn write(spec: &LabSpec) -> String {
     let mut fields = MappingBuilder::default();
     fields.add("provider", spec.kind().name());
@@ -83,9 +83,9 @@ impl MappingBuilder {
     }
 
     fn recipe(&mut self, recipe: &Recipe) {
-        if let Ok(Value::Mapping(recipe)) = serde_yaml::to_value(recipe) {
-            self.0.extend(recipe);
-        }
+        self.add("suite", recipe.suite());
+        self.add("with", recipe.systems());
+        self.add("packages", recipe.extra_packages());
     }
 
     fn access(&mut self, access: &Access) {
@@ -126,6 +126,31 @@ mod tests {
 
     use super::super::parse;
     use super::*;
+    use crate::image::OwnBuild;
+
+    #[test]
+    fn a_lab_with_own_builds_is_read_without_them() {
+        let file = Path::new("/srv/lab.yaml");
+        let of_old_runs = "own_builds:\n- {path: /builds/mine, sha256: ab}\n";
+        for text in [
+            "provider: lxc",
+            "provider: qemu",
+            "provider: lxd\nremote: socket",
+        ] {
+            let plain = parse(file, text).unwrap();
+            let mut built = plain.clone();
+            let (_, image) = built.made_mut().unwrap();
+            *image = image.with_own_builds(vec![OwnBuild {
+                path: "/builds/mine".into(),
+                sha256: "ab".to_owned(),
+            }]);
+            let written = write(&built);
+            assert_eq!(written, write(&plain));
+            assert_eq!(parse(file, &(written + of_old_runs)).unwrap(), plain);
+            // A user who writes the field must not believe that the build is installed.
+            assert!(parse(file, &format!("{text}\nown_builds: [mine.deb]")).is_err());
+        }
+    }
 
     #[test]
     fn a_machine_that_is_known_by_its_name_is_written_by_it() {
