@@ -12,7 +12,8 @@ use serde_json::Value;
 use super::frozen::{CommandLine, Difference, NewKeys, compare, lines, only_corrections};
 
 /// The options in `run --help` depend on `--system` and `--workload`, so each value is tried.
-const SYSTEMS: [&str; 6] = [
+const SYSTEMS: [&str; 7] = [
+    "etcd",
     "dqlite",
     "dqlite@app",
     "lxd",

@@ -1,4 +1,4 @@
-//! Compares this binary with the output of the releases 8534c11, ae00627 and b4ee8eed, frozen in
+//! Compares this binary with the output of the releases 8534c11, ae00627, b4ee8eed and 0d743728, frozen in
 //! `results/golden/released`. A difference is a defect unless `corrections.yaml` lists it.
 
 mod answers;
@@ -10,6 +10,7 @@ mod libraries;
 mod plans;
 mod routes;
 mod stored;
+mod workflows;
 
 #[test]
 fn no_key_is_gone_and_none_has_another_type() {
