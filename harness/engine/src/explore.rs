@@ -55,7 +55,7 @@ use crate::{
     options::declared,
     pool::{Labs, MAX_JOBS},
     request::RunRequest,
-    run::PreparedRun,
+    run::{PreparedRun, copied_lab},
 };
 
 pub const STATE: &str = "search.json";
@@ -200,7 +200,10 @@ pub fn outline(plan: &CampaignPlan) -> Result<[(&'static str, Vec<String>); 3], 
 /// Joins what the shards have learnt and found.
 pub(crate) fn merge(merged: &mut StoredCampaign, shards: &[StoredCampaign]) -> Result<(), Failure> {
     // The lab's file may be on the shards' machines only.
-    merged.plan.lab.take_if(|file| !file.is_file());
+    if merged.plan.lab.as_ref().is_some_and(|file| !file.is_file()) {
+        let mut folders = shards.iter().map(|shard| &shard.folder);
+        merged.plan.lab = folders.find_map(|folder| copied_lab(folder));
+    }
     let (_, vocabulary) = open(&merged.plan)?;
     let mut state = SearchState::default();
     let mut findings = Vec::new();

@@ -22,7 +22,8 @@ use crate::{
     observer,
 };
 pub use choice::{
-    LabChoice, complete, own_builds, provider, recipe, spec_to_inspect, spec_with, spec_with_only,
+    LabChoice, complete, default_suite, is_built_in_file, own_builds, provider, recipe,
+    spec_to_inspect, spec_with, spec_with_only,
 };
 pub(crate) use choice::{moved, spec_of_options, without_image};
 pub use session::{Afterwards, LabRequest, interruptible, with_lab};

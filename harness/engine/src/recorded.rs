@@ -12,7 +12,7 @@ use harness_core::{
     seed::Seed,
     verdict::{Verdict, VerdictFile},
 };
-use harness_lab::inventory;
+use harness_lab::{inventory, provider::LabSpec};
 use harness_nemesis::{
     plan::{
         self,
@@ -282,6 +282,11 @@ fn choose_lab(options: &mut OptionMap, args: &RecordedRunChoice, meta: &Meta) {
         };
     }
     if !options.contains_key("lab") {
+        if args.lab.is_some() && options.contains_key("scenario") && !meta.simulated {
+            // Otherwise a lab that the scenario names would apply.
+            let usual = LabSpec::default().kind().name();
+            options.insert("provider".to_owned(), usual.into());
+        }
         options
             .entry("nodes".to_owned())
             .or_insert(meta.nodes.len().into());

@@ -1,7 +1,7 @@
 //! Stored runs: loading them, writing their reports, and their index, signatures and known defects.
 
 use std::{
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
     time::Duration,
 };
 
@@ -152,8 +152,17 @@ pub fn judge_run(folder: RunFolder, judging: &Judging<'_>) -> Result<JudgedRun, 
     Ok(judged)
 }
 
-/// A folder for display: relative if it is below the current directory.
+/// The path without `..`, which would tie it to the current directory.
+pub(crate) fn without_parents(path: &Path) -> PathBuf {
+    if path.components().any(|part| part == Component::ParentDir) {
+        return crate::campaign::absolute(path);
+    }
+    path.to_owned()
+}
+
+/// A folder for display: relative if it is below the current directory, and otherwise absolute.
 pub fn display_path(folder: &Path) -> PathBuf {
+    let folder = &*without_parents(folder);
     let current = std::env::current_dir().and_then(std::fs::canonicalize);
     match current {
         Ok(current) if current == folder => ".".into(),

@@ -35,6 +35,7 @@ mod repeat;
 mod scenario;
 
 pub use end::RunEnd;
+pub(crate) use portable::copied_lab;
 pub use repeat::{relocated, relocated_as};
 pub use scenario::suite_has_system;
 

@@ -25,6 +25,7 @@ use crate::{
 };
 pub use failing::FailingRun;
 pub use journal::{ShrinkJournal, ShrinkTry};
+pub use scenario::scenario_command;
 
 pub struct ShrinkOptions {
     pub recorded: RecordedRunChoice,

@@ -48,7 +48,7 @@ use crate::{
     lab::{self, heal},
     observer, results,
 };
-pub use folder::{StoredSweep, warnings};
+pub use folder::{StoredSweep, resume_command, warnings};
 pub use journal::{Journal, JournalError};
 pub use request::{ClusterCount, PointSelection, SweepChoice, SweepRequest};
 pub use trace::{EnteredFunction, OperationTrace, TracedNode};

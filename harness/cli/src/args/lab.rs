@@ -2,12 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand, builder::ArgPredicate};
+use clap::{Args, Subcommand};
 use harness_engine::{
     failure::Failure, lab::LabChoice, options::default_system, request::RunRequest, source,
 };
-use harness_lab::image::{Software, Suite};
-use harness_workloads::systems;
 
 use super::SharedFlag;
 
@@ -98,7 +96,7 @@ pub enum LabCommand {
     Up {
         #[command(flatten)]
         choice: LabFlags,
-        /// Systems to install in the nodes' image: a comma list of NAME or NAME@VERSION [default: dqlite]
+        /// Systems to install in the nodes' image: a comma list of NAME, NAME@VERSION or FILE [default: dqlite]
         #[arg(long, value_delimiter = ',', value_name = "SYSTEMS")]
         with: Vec<String>,
         /// Mark the machines of a lab.yaml as safe to break; unmarked machines are refused
@@ -155,9 +153,11 @@ pub enum ImageCommand {
     /// Build an image, unless it exists
     Build {
         /// Debian suite: bookworm, trixie or forky; if bookworm lacks the system, the first that has it
-        #[arg(long, env = "HARNESS_SUITE", default_value = "bookworm", default_value_if("source", ArgPredicate::IsPresent, None), default_value_ifs = default_suites())]
+        ///
+        /// [default: bookworm]
+        #[arg(long, env = "HARNESS_SUITE")]
         suite: Option<String>,
-        /// Systems to install: a comma list of NAME or NAME@VERSION
+        /// Systems to install: a comma list of NAME, NAME@VERSION or FILE
         #[arg(long, value_delimiter = ',', default_value = default_system())]
         with: Vec<String>,
         /// Further Debian packages, as `packages` of a lab.yaml names them: a comma list
@@ -191,17 +191,4 @@ pub enum ImageCommand {
         /// The name shown by "harness lab image list"
         name: String,
     },
-}
-
-/// For each value of `--with` that the default suite lacks, the suite to take instead.
-fn default_suites() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    let names = systems::SYSTEMS
-        .all()
-        .iter()
-        .flat_map(|system| system.names());
-    names.filter_map(|name| {
-        let software = Software::named(name, systems::catalog()).ok()?;
-        let lacking = software.packages_in(Suite::default()).is_none();
-        lacking.then(|| ("with", name, software.default_suite().name()))
-    })
 }

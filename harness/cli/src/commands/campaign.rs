@@ -14,8 +14,9 @@ use harness_engine::{
     },
     effects::StoredEffects,
     failure::Failure,
+    lab,
     pool::{Labs, Pool},
-    results::{PAGE, display_path, known::KnownSignatures, origin},
+    results::{PAGE, display_path, known::KnownSignatures, origin, path_word},
 };
 use harness_report::{
     campaign::{CampaignPlan, CampaignState, text},
@@ -244,6 +245,12 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
             terminal::print(&line);
         }
         terminal::print(&format!("  page    {folder}/{PAGE}"));
+        if let Some(lab) = lab_of_findings(&campaign.plan) {
+            terminal::print(&format!(
+                "  lab     add --lab {} to try a finding where it was found",
+                path_word(lab)
+            ));
+        }
         if summary.state == CampaignState::Unfinished
             || (summary.state == CampaignState::Complete
                 && summary.counts.errors > 0
@@ -260,6 +267,13 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
         harness_engine::results::catalog::refresh_index(campaign.results());
     }
     Ok(summary.exit(campaign.plan.fail_on_known))
+}
+
+/// The lab's file, if there are findings and their scenarios cannot name it.
+fn lab_of_findings(plan: &CampaignPlan) -> Option<&Path> {
+    let has_findings = !plan.exploration.as_ref()?.result.findings.is_empty();
+    let lab = plan.lab.as_deref();
+    lab.filter(|file| has_findings && !lab::is_built_in_file(file))
 }
 
 fn print_warnings(known: &KnownSignatures) {

@@ -10,6 +10,7 @@ use harness_core::{
 use harness_engine::{
     failure::Failure,
     results::{
+        self,
         catalog::Catalog,
         known::{KnownSignature, KnownSignatures},
     },
@@ -208,7 +209,8 @@ fn signature(id: &str, results: &Path) -> Option<Topic> {
             list(known().filter_map(|entry| entry.link.as_deref())),
         )
         .with("runs", seen.len().to_string());
-    Some(topic.with("command", format!("harness list --signature {id}")))
+    let command = format!("harness list --signature {id}{}", results::flag(results));
+    Some(topic.with("command", command))
 }
 
 fn list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {

@@ -7,9 +7,9 @@ use harness_engine::{
     elevate,
     failure::Failure,
     lab::{
-        LabChoice, block_on, bring_up, complete, elevate_for, elevate_to_change, elevate_to_read,
-        failure, heal::unhealed_fault, lock, open_faults, own_builds, recipe, spec_with_only,
-        state, take_down, up_options,
+        LabChoice, block_on, bring_up, complete, default_suite, elevate_for, elevate_to_change,
+        elevate_to_read, failure, heal::unhealed_fault, lock, open_faults, own_builds, recipe,
+        spec_with_only, state, take_down, up_options,
     },
     options::parse_time,
     pool::slots,
@@ -93,8 +93,10 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
                 ..LabFlags::default()
             };
             build_source(&mut flags, &mut with)?;
-            let recipe = recipe(&flags.suite.unwrap_or_default(), &with, &packages)?
-                .with_own_builds(own_builds(&flags.with_file)?);
+            let suite = flags.suite.as_deref();
+            let suite = suite.unwrap_or_else(|| default_suite(&with).name());
+            let recipe =
+                recipe(suite, &with, &packages)?.with_own_builds(own_builds(&flags.with_file)?);
             let recipe = complete(&recipe)?;
             elevate::require_root("building an image")?;
             let state = state()?;

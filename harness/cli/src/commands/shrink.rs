@@ -1,6 +1,6 @@
 //! `harness shrink`: prints the smallest failing run, its command, and the evidence that it cannot be smaller.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use harness_config::options::positive_time;
 use harness_core::{exit::Exit, length};
@@ -10,7 +10,6 @@ use harness_engine::{
     shrink::{self, FailingRun, ShrinkOptions, ShrinkResult},
 };
 use harness_nemesis::plan::lanes::recorded::fault_text;
-use harness_report::text::shell_word;
 use harness_run::shrink::{
     candidate::{Candidate, Dimension},
     search::{RemainingStep, SearchLimits},
@@ -69,7 +68,8 @@ fn print(args: &ShrinkArgs, failing: &FailingRun, result: &ShrinkResult) {
         .as_ref()
         .map(|(best, file)| (best, file))
         .unzip();
-    let command = scenario.map(|file| command(file, failing.recorded.config.lab.as_deref()));
+    let lab = failing.recorded.config.lab.as_deref();
+    let command = scenario.map(|file| shrink::scenario_command(file, lab));
     if args.recorded.json {
         crate::json::print(json!({
             "run": meta.id, "simulated": meta.simulated, "signature": signature, "finished": is_finished,
@@ -143,12 +143,6 @@ fn print(args: &ShrinkArgs, failing: &FailingRun, result: &ShrinkResult) {
         );
     }
     row("run it", &command);
-}
-
-fn command(scenario: &Path, lab: Option<&Path>) -> String {
-    let word = |path: &Path| shell_word(&path.display().to_string());
-    let lab = lab.map_or_else(String::new, |lab| format!(" --lab {}", word(lab)));
-    format!("harness scenario run {}{lab}", word(scenario))
 }
 
 fn step_words(best: &Candidate, step: &RemainingStep) -> String {

@@ -171,9 +171,9 @@ fn print(args: &SweepArgs, end: &SweepEnd) {
     }
     if end.unfinished > 0 {
         terminal::eprint(&format!(
-            "{} points are unfinished; harness sweep --resume {}",
+            "{} points are unfinished; {}",
             end.unfinished,
-            harness_engine::results::path_word(&folder)
+            harness_engine::sweep::resume_command(&folder, &end.sweep.head)
         ));
     }
 }

@@ -2,8 +2,11 @@
 
 use std::{collections::BTreeSet, path::Path};
 
+use harness_config::options::{OptionOrigin, unquoted};
 use harness_core::exit::Exit;
-use harness_engine::{failure::Failure, lab, schema, system_file};
+use harness_engine::{
+    failure::Failure, lab, results::signatures::command_line, schema, system_file,
+};
 use harness_workloads::systems::from_file::check::{Exchange, Part};
 use serde_json::json;
 
@@ -61,10 +64,7 @@ fn check(args: &SystemCheckArgs) -> Result<Exit, Failure> {
         }
     })?;
     match exit {
-        Exit::Valid => terminal::eprint(&format!(
-            "All parts work. Next: harness run --system {} --nemesis kill",
-            harness_report::text::shell_word(&args.file)
-        )),
+        Exit::Valid => terminal::eprint(&format!("All parts work. Next: {}", first_run(args))),
         Exit::Unknown => terminal::eprint(&format!(
             "The nodes stay as they are: harness lab exec n1 -- tail {}",
             check.log().display()
@@ -72,6 +72,26 @@ fn check(args: &SystemCheckArgs) -> Result<Exit, Failure> {
         _ => {}
     }
     Ok(exit)
+}
+
+/// The command of a run with the lab, the builds and the options of the check.
+fn first_run(args: &SystemCheckArgs) -> String {
+    let mut words = vec!["run".to_owned(), "--system".to_owned(), args.file.clone()];
+    for (name, value) in &args.choice.request(&args.file).options {
+        if name != "system" {
+            words.extend([format!("--{name}"), unquoted(value)]);
+        }
+    }
+    // A variable applies to the run as it is, and may be meant for another system.
+    let mut options = args.system_options.0.clone();
+    for (name, origin) in args.system_options.0.origins() {
+        if *origin == OptionOrigin::Variable {
+            options.remove(name);
+        }
+    }
+    words.extend(options.arguments());
+    words.extend(["--nemesis", "kill"].map(str::to_owned));
+    command_line(&words)
 }
 
 /// While parts work, each field's command is shown for one node, and again only in the part that is about it.

@@ -9,7 +9,7 @@ use harness_lab::{
     provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec, ProviderKind},
     state::StateFolder,
 };
-use harness_workloads::systems::catalog;
+use harness_workloads::systems::{self, catalog, from_file};
 
 use crate::failure::{Failure, chain};
 
@@ -148,6 +148,11 @@ pub fn spec_to_inspect(
     of_provider(read, file, provider_name.map(provider).transpose()?)
 }
 
+/// Whether the file describes containers or virtual machines that the harness makes. A scenario can name only those.
+pub fn is_built_in_file(file: &Path) -> bool {
+    inventory::read_without_files(file, catalog()).is_ok_and(|lab| lab.built_in().is_some())
+}
+
 /// Whether a command without `--lab` uses the recorded lab. An SSH or LXD lab that never came up is skipped,
 /// because its file may be wrong.
 fn is_default_lab(record: &LabRecord, provider: Option<ProviderKind>) -> bool {
@@ -274,19 +279,22 @@ fn is_built_in(software: &Software) -> bool {
         .is_ok_and(|known| (known.name, known.packages) == (software.name, software.packages))
 }
 
+fn packages_of_file(software: &Software, suite: Suite) -> Result<&'static [&'static str], Failure> {
+    software.packages_in(suite).ok_or_else(|| {
+        let (name, usual) = (software.name, software.default_suite());
+        Failure::usage(format!(
+            "suite: the file of {name} does not list {suite}; add it to suites, or take {usual}"
+        ))
+    })
+}
+
 /// Later commands read the lab's recipe without the system's file, so the recipe names its packages.
 fn with_packages_of(
     software: &Software,
     image: &Recipe,
     choice: &LabChoice,
 ) -> Result<Recipe, Failure> {
-    let (name, suite) = (software.name, image.suite());
-    let packages = software.packages_in(suite).ok_or_else(|| {
-        let usual = software.default_suite();
-        Failure::usage(format!(
-            "suite: the file of {name} does not list {suite}; add it to suites, or take {usual}"
-        ))
-    })?;
+    let packages = packages_of_file(software, image.suite())?;
     let extra = image.extra_packages();
     let is_kept = choice.lab.is_some() || packages.iter().all(|package| extra.contains(*package));
     let kept = extra.iter().filter(|_| is_kept).cloned();
@@ -325,9 +333,9 @@ pub fn spec_with_only(choice: &LabChoice, with: &[String]) -> Result<LabSpec, Fa
     };
     let suite = with
         .iter()
-        .find_map(|name| other_suite(choice, image, Software::named(name, catalog()).ok()?));
+        .find_map(|name| other_suite(choice, image, software_named(name).ok()?));
     let suite = suite.unwrap_or(image.suite());
-    *image = complete_for(choice, &image.on_suite(suite).with_systems(systems(with)))?;
+    *image = complete_for(choice, &with_only(&image.on_suite(suite), with)?)?;
     Ok(spec)
 }
 
@@ -398,11 +406,48 @@ fn spec(mut spec: LabSpec, nodes: Option<usize>, suite: Option<&str>) -> Result<
 
 pub fn recipe(suite: &str, with: &[String], packages: &[String]) -> Result<Recipe, Failure> {
     let suite = suite.parse::<Suite>().map_err(Failure::usage_of)?;
-    resolved(&Recipe::new(suite, systems(with), packages.to_vec()).map_err(Failure::usage_of)?)
+    let bare = Recipe::new(suite, [], packages.to_vec()).map_err(Failure::usage_of)?;
+    resolved(&with_only(&bare, with)?)
 }
 
-fn systems(names: &[String]) -> impl Iterator<Item = String> {
-    names.iter().filter(|name| !name.is_empty()).cloned()
+/// The default suite, or if that lacks one of these systems, the first suite that has that system.
+pub fn default_suite(with: &[String]) -> Suite {
+    let mut all = with.iter().filter_map(|name| software_named(name).ok());
+    let lacking = all.find(|software| software.packages_in(Suite::default()).is_none());
+    lacking.map_or_else(Suite::default, Software::default_suite)
+}
+
+/// What an item of `--with` names: a built-in system, or a system's file.
+fn software_named(name: &str) -> Result<&'static Software, Failure> {
+    if !from_file::is_path(name) {
+        return Software::named(name, catalog()).map_err(Failure::usage_of);
+    }
+    let software = systems::given(name)?.software.first();
+    software.ok_or_else(|| Failure::usage(format!("with: {name} has no software; leave it out")))
+}
+
+/// The image with the systems of `--with` in place of its own. Files alone give the image that their runs use:
+/// the default system, and their packages.
+fn with_only(image: &Recipe, with: &[String]) -> Result<Recipe, Failure> {
+    let (mut names, mut packages) = (Vec::new(), image.extra_packages().clone());
+    for name in with.iter().filter(|name| !name.is_empty()) {
+        if !from_file::is_path(name) {
+            names.push(name.clone());
+            continue;
+        }
+        let software = software_named(name)?;
+        if is_built_in(software) {
+            names.push(software.name.to_owned());
+        } else {
+            let own = packages_of_file(software, image.suite())?;
+            packages.extend(own.iter().map(|package| (*package).to_owned()));
+        }
+    }
+    if names.is_empty() && with.iter().any(|name| from_file::is_path(name)) {
+        names.push(DEFAULT_SYSTEM.to_owned());
+    }
+    let image = image.with_systems(names);
+    image.with_extra(packages).map_err(Failure::usage_of)
 }
 
 #[cfg(test)]
@@ -435,6 +480,27 @@ mod tests {
         }]);
         assert_eq!(complete(&built).unwrap(), built);
         assert_eq!(without_own_builds(&built).to_string(), "forky+dqlite");
+    }
+
+    #[test]
+    fn a_file_among_the_systems_gives_the_image_of_its_runs() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("mine.yaml");
+        let text =
+            "{name: mine, packages: [curl], suites: [trixie], program: x, start: x, write: x}";
+        std::fs::write(&file, text).unwrap();
+        let with = [file.display().to_string()];
+        let choice = LabChoice {
+            ignores_running: true,
+            ..LabChoice::default()
+        };
+        let of_run = spec_with(&choice, software_named(&with[0]).ok()).unwrap();
+        assert_eq!(of_run.recipe().unwrap().to_string(), "trixie+dqlite+curl");
+        assert_eq!(spec_with_only(&choice, &with).unwrap(), of_run);
+        let built = recipe(default_suite(&with).name(), &with, &[]).unwrap();
+        assert_eq!(Some(&built), of_run.recipe());
+        let refused = recipe("bookworm", &with, &[]).unwrap_err().message;
+        assert!(refused.contains("or take trixie"), "{refused}");
     }
 
     #[test]

@@ -11,6 +11,7 @@ use harness_config::{
     yaml::{Document, YamlError, YamlStep},
 };
 use harness_core::{sync::Lock, text::Position};
+use harness_lab::inventory;
 use harness_run::scenario::{Scenario, unknown};
 use harness_workloads::systems;
 use serde::Deserialize;
@@ -18,7 +19,7 @@ use serde_json::Value;
 
 use super::{conditions, declared, default_system, file::ConfigEntries};
 use crate::{
-    failure::Failure,
+    failure::{Failure, chain},
     lab::{LabChoice, spec_with},
 };
 
@@ -27,7 +28,7 @@ pub const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenar
 /// The default `time-limit` of a scenario with steps, whose load ends with the last one.
 const STEPS_TIME_LIMIT: &str = "10m";
 /// Options that only the command line may give.
-const NOT_IN_FILES: [&str; 4] = ["scenario", "variant", "results", "lab"];
+const NOT_IN_FILES: [&str; 3] = ["scenario", "variant", "results"];
 
 #[derive(Clone)]
 pub struct NamedScenario {
@@ -129,8 +130,15 @@ impl NamedScenario {
         found.map_or_else(|| value.clone(), Value::from)
     }
 
-    /// Adds the options of the variant, then those of the suite, then those of the file.
-    fn add_options(&self, values: &mut Values, suite: &str) -> Result<(), YamlError> {
+    /// Adds the options of the variant, then those of the suite, then those of the file. The scenario's lab is left
+    /// out if `configured` chooses a lab or a provider.
+    fn add_options(
+        &self,
+        values: &mut Values,
+        suite: &str,
+        configured: &Values,
+    ) -> Result<(), YamlError> {
+        let has_lab = configured.get("lab").is_some() || configured.get("provider").is_some();
         let document = &self.scenario.document;
         let file = self.layers.get_or_init(|| document.parse());
         let file = file.as_ref().map_err(Clone::clone)?;
@@ -151,18 +159,36 @@ impl NamedScenario {
                         format!("is not part of a scenario; give --{name} to the command"),
                     ));
                 }
+                let value = self.with_found_paths(name, value);
+                if *name == "lab" {
+                    if has_lab {
+                        continue;
+                    }
+                    require_built_in(&value).map_err(|problem| document.error(&path, problem))?;
+                }
                 let at = document
                     .position(&path)
                     .unwrap_or(Position { line: 1, column: 1 });
                 values.add(
                     name,
-                    self.with_found_paths(name, value),
+                    value,
                     OptionOrigin::File(document.file().to_owned(), at),
                 );
             }
         }
         Ok(())
     }
+}
+
+/// A scenario may be a stranger's, so it must not choose a server or machines that exist.
+fn require_built_in(lab: &Value) -> Result<(), String> {
+    let file = Path::new(lab.as_str().unwrap_or_default());
+    let problem = match inventory::read_without_files(file, systems::catalog()) {
+        Ok(spec) if spec.built_in().is_some() => return Ok(()),
+        Ok(_) => "a scenario can name only a lab of provider lxc or qemu".to_owned(),
+        Err(error) => chain(&error),
+    };
+    Err(format!("{problem}; give --lab to the command"))
 }
 
 /// Adds the options of the scenario that `configured` names, if any. `configured` is `values` with `harness.yaml`,
@@ -183,7 +209,7 @@ pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedSce
         values.set("variant", variant.name.as_str());
     }
     let mut general = values.clone();
-    named.add_options(&mut general, "")?;
+    named.add_options(&mut general, "", configured)?;
     let mut suite = general.text("suite").or(configured.text("suite"));
     let mut default_suite = None;
     if suite.is_none() {
@@ -194,7 +220,7 @@ pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedSce
         let software = systems::given(system)
             .ok()
             .and_then(|system| system.software_for(&general));
-        suite = match configured.text("lab") {
+        suite = match configured.text("lab").or(general.text("lab")) {
             Some(file) => {
                 let choice = LabChoice {
                     lab: Some(file.into()),
@@ -211,7 +237,7 @@ pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedSce
             }
         };
     }
-    named.add_options(values, suite.unwrap_or_default())?;
+    named.add_options(values, suite.unwrap_or_default(), configured)?;
     if let Some(suite) = default_suite {
         // Otherwise a lab that is up would decide, and the options might be those of another suite.
         values.set_default("suite", suite);

@@ -10,7 +10,7 @@ use harness_report::{
         sentence::Sentence,
     },
     number::counted,
-    text::{clip, shell_word, slug},
+    text::{clip, slug},
 };
 use harness_run::{
     load::LoadedRun,
@@ -21,8 +21,7 @@ use harness_run::{
 };
 use serde_json::json;
 
-use super::display_path;
-use crate::{failure::chain, options::scenario::BUILT_IN};
+use crate::{failure::chain, options::scenario::BUILT_IN, shrink::scenario_command};
 
 /// How much of a failed step and its answer is shown.
 const STOPPED_CHARS: usize = 400;
@@ -193,10 +192,10 @@ pub(super) fn shrunk(run: &LoadedRun, model: &Model) -> Option<SuggestedCommand>
         .iter()
         .map(|signature| results.join(format!("shrinks/{id}-{}/shrunk.yaml", signature.id)))
         .find(|file| file.is_file())?;
-    let file = shell_word(&display_path(&file).display().to_string());
+    let lab = Some(run.folder.path("lab.yaml")).filter(|lab| lab.is_file());
     Some(SuggestedCommand {
         purpose: "Run the smaller scenario that harness shrink found",
         verb: "shrunk",
-        line: format!("harness scenario run {file}"),
+        line: scenario_command(&file, lab.as_deref()),
     })
 }

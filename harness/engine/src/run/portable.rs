@@ -1,13 +1,31 @@
 //! Options for a scenario that must repeat a run from any folder, and after the run is deleted.
 
-use std::path::Path;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
-use harness_lab::provider::LabSpec;
+use harness_lab::{
+    inventory,
+    provider::{BuiltInSpec, LabSpec},
+};
 use harness_run::files::{self, FileOwner};
 use harness_workloads::{membership::digest, systems::from_file};
 
 use super::PreparedRun;
 use crate::{campaign::stored::unwritable, failure::Failure, request::OptionMap};
+
+/// Starts the name of the folder of copies, which ends with their digest.
+const INPUTS: &str = "inputs-";
+const LAB_COPY: &str = "lab.yaml";
+
+/// The copy of the lab that the scenarios in `folder` name, if they name one.
+pub(crate) fn copied_lab(folder: &Path) -> Option<PathBuf> {
+    let entries = fs::read_dir(folder).ok()?.flatten();
+    let inputs = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(INPUTS));
+    let mut copies = inputs.map(|entry| entry.path().join(LAB_COPY));
+    copies.find(|file| file.is_file())
+}
 
 impl PreparedRun {
     /// Copies the input files into `folder`, where the scenario will be. Returns the options that name the copies,
@@ -24,6 +42,8 @@ impl PreparedRun {
         for (name, text) in system.iter().flat_map(|system| &system.files) {
             copies.push((format!("system/{name}"), text));
         }
+        let lab = self.portable_lab().as_ref().map(inventory::write);
+        copies.extend(lab.as_deref().map(|text| (LAB_COPY.to_owned(), text)));
         // The current folder is searched first, so only equal files may have the same path there.
         let mut contents = serde_json::json!(copies).to_string();
         contents.extend(
@@ -31,7 +51,7 @@ impl PreparedRun {
                 .iter()
                 .flat_map(|system| system.digests().into_values()),
         );
-        let inputs = format!("inputs-{}", digest(&contents));
+        let inputs = format!("{INPUTS}{}", digest(&contents));
         let texts = copies
             .into_iter()
             .map(|(name, text)| (name, text.as_bytes()));
@@ -46,7 +66,7 @@ impl PreparedRun {
             }
         }
         let mut options = OptionMap::new();
-        for option in documents.into_keys() {
+        for option in documents.into_keys().chain(lab.is_some().then_some("lab")) {
             options.insert(option.into(), format!("{inputs}/{option}.yaml").into());
         }
         if let Some(lab) = &self.lab
@@ -60,12 +80,25 @@ impl PreparedRun {
         }
         Ok(options)
     }
+
+    /// The lab that the scenario names, if options cannot describe it. A scenario names no server and no existing
+    /// machines, so of a server's lab only the image is kept.
+    fn portable_lab(&self) -> Option<LabSpec> {
+        let lab = self.lab.as_ref()?;
+        if lab.built_in().is_some() {
+            return self.needs_lab_file().then(|| lab.clone());
+        }
+        let image = lab.recipe().filter(|_| self.has_further_packages())?;
+        Some(LabSpec::Lxc(BuiltInSpec {
+            nodes: lab.node_names().len(),
+            image: image.clone(),
+            ..BuiltInSpec::default()
+        }))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
     use crate::{request::RunRequest, system_file};
 
@@ -80,13 +113,12 @@ mod tests {
         PreparedRun::new(&request).unwrap()
     }
 
-    #[test]
-    fn a_moved_scenario_has_the_lab_and_the_system_of_its_run() {
-        let top = tempfile::tempdir().unwrap();
-        let [own, found, moved] = ["own", "found", "moved"].map(|name| top.path().join(name));
+    /// Writes the scenario of a run on this lab, deletes the run's files, and moves the scenario's folder.
+    fn moved_scenario(top: &Path, lab_text: &str) -> (PreparedRun, PathBuf) {
+        let [own, found, moved] = ["own", "found", "moved"].map(|name| top.join(name));
         let system = &system_file::create(&own, "mine", Some("etcd")).unwrap()[0];
         let lab = own.join("lab.yaml");
-        fs::write(&lab, "{provider: lxc, nodes: 7, suite: forky}").unwrap();
+        fs::write(&lab, lab_text).unwrap();
         let run = prepare(&[("system", system), ("lab", &lab)]);
         let scenario = serde_json::json!({
             "title": "found",
@@ -96,9 +128,59 @@ mod tests {
         fs::write(found.join("s.yaml"), scenario.to_string()).unwrap();
         fs::remove_dir_all(own).unwrap();
         fs::rename(found, &moved).unwrap();
-        let again = prepare(&[("scenario", &moved.join("s.yaml"))]);
-        assert_eq!(again.config.system.name, "mine");
-        assert_eq!(again.node_names().len(), 7);
-        assert_eq!(again.config.values.text("suite"), Some("forky"));
+        (run, moved.join("s.yaml"))
+    }
+
+    #[test]
+    fn a_moved_scenario_has_the_lab_and_the_system_of_its_run() {
+        for lab in [
+            "{provider: lxc, nodes: 7, suite: forky, packages: [curl], subnet: 10.93.0.0/24}",
+            "{provider: qemu, nodes: 3, with: [dqlite, nats], memory: 2GiB, cpus: 2}",
+        ] {
+            let top = tempfile::tempdir().unwrap();
+            let (run, scenario) = moved_scenario(top.path(), lab);
+            let again = prepare(&[("scenario", &scenario)]);
+            assert_eq!(again.config.system.name, "mine");
+            assert_eq!(again.lab, run.lab);
+        }
+    }
+
+    #[test]
+    fn a_scenario_from_a_server_has_its_image_in_containers() {
+        let top = tempfile::tempdir().unwrap();
+        let lab = "{provider: lxd, remote: socket, nodes: 4, suite: forky, packages: [curl]}";
+        let (run, scenario) = moved_scenario(top.path(), lab);
+        let again = prepare(&[("scenario", &scenario)]).lab.unwrap();
+        assert!(matches!(again, LabSpec::Lxc(BuiltInSpec { nodes: 4, .. })));
+        assert_eq!(again.recipe(), run.lab.unwrap().recipe());
+    }
+
+    #[test]
+    fn a_lab_or_a_provider_of_the_command_replaces_the_lab_of_the_scenario() {
+        let top = tempfile::tempdir().unwrap();
+        let (_, scenario) = moved_scenario(top.path(), "{provider: lxc, bridge: other0}");
+        let given = top.path().join("given.yaml");
+        fs::write(&given, "provider: lxc").unwrap();
+        for option in [("lab", &*given), ("provider", Path::new("qemu"))] {
+            let lab = prepare(&[("scenario", &scenario), option]).lab.unwrap();
+            assert_eq!(lab.network(), LabSpec::default().network());
+        }
+    }
+
+    #[test]
+    fn a_scenario_cannot_name_a_server_or_existing_machines() {
+        let top = tempfile::tempdir().unwrap();
+        let scenario = top.path().join("s.yaml");
+        let text = "{title: t, options: {lab: l.yaml}, reproduced: [{checker: crashes}]}";
+        fs::write(&scenario, text).unwrap();
+        let request = RunRequest::default().with("scenario", scenario.to_string_lossy());
+        for lab in [
+            "{provider: lxd, remote: socket}",
+            "{provider: ssh, nodes: [{name: n1, address: 192.0.2.1, agent: true, known_hosts: k}]}",
+        ] {
+            fs::write(top.path().join("l.yaml"), lab).unwrap();
+            let refusal = PreparedRun::new(&request).err().unwrap().message;
+            assert!(refusal.contains("give --lab to the command"), "{refusal}");
+        }
     }
 }

@@ -66,7 +66,7 @@ impl PreparedRun {
     }
 
     /// Each release of `--upgrade-to` with its image, unless a command installs it.
-    fn upgrade_images(&self) -> Result<Vec<(&String, Option<Recipe>)>, Failure> {
+    pub(super) fn upgrade_images(&self) -> Result<Vec<(&String, Option<Recipe>)>, Failure> {
         let names = self
             .config
             .workload

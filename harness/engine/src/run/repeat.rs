@@ -9,18 +9,24 @@
 //! | `scenario.yaml` | the scenario |
 //! | `system.yaml`, `system/` | the system's file and its files, unless built-in |
 //! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
-//! | `lab.yaml` | the lab, unless built-in; keys and certificates get absolute paths and are not copied |
+//! | `lab.yaml` | the lab, unless options describe it; keys and certificates get absolute paths and are not copied |
 
 use std::path::Path;
 
 use harness_config::options::Values;
 use harness_core::{meta::Meta, seed::Seed};
-use harness_lab::{inventory, provider::LabSpec};
+use harness_lab::{
+    inventory,
+    provider::{LabSpec, QemuSpec},
+};
 use harness_run::store::{RunFolder, StoreError};
 use harness_workloads::systems::from_file::{self, Definition};
 
 use super::PreparedRun;
-use crate::{options::file::NO_FILE, results::origin};
+use crate::{
+    options::file::NO_FILE,
+    results::{origin, without_parents},
+};
 
 /// The copy of a file that an option names.
 struct CopiedInput {
@@ -35,6 +41,29 @@ impl PreparedRun {
     fn own_system(&self) -> Option<&'static Definition> {
         let loaded = from_file::of(self.config.system)?;
         (!loaded.is_built_in).then_some(loaded.definition)
+    }
+
+    /// Whether the image has packages that the system does not ask for.
+    pub(super) fn has_further_packages(&self) -> bool {
+        let Some(recipe) = self.lab.as_ref().and_then(LabSpec::recipe) else {
+            return false;
+        };
+        let software = self.config.configured.software;
+        let of_system = software.and_then(|software| software.packages_in(recipe.suite()));
+        let of_system = of_system.unwrap_or_default();
+        let mut extra = recipe.extra_packages().iter();
+        extra.any(|package| !of_system.contains(&package.as_str()))
+    }
+
+    /// Whether `nodes`, `suite` and `provider` would give another lab. A run without `lab` may have used one that was
+    /// brought up from a file.
+    pub(super) fn needs_lab_file(&self) -> bool {
+        let is_unusual = match &self.lab {
+            None | Some(LabSpec::Lxc(_)) => false,
+            Some(LabSpec::Qemu(machines)) => *machines != QemuSpec::new(machines.lab.clone()),
+            Some(LabSpec::Lxd(_) | LabSpec::Ssh(_)) => true,
+        };
+        is_unusual || self.config.lab.is_some() || self.has_further_packages()
     }
 
     fn inputs(&self) -> Vec<CopiedInput> {
@@ -64,10 +93,10 @@ impl PreparedRun {
         if let Some(definition) = self.own_system() {
             inputs.push(input("system", "", "system", definition.document.text()));
         }
-        match &self.lab {
-            Some(spec) if spec.built_in().is_some() && self.config.lab.is_none() => {}
-            Some(spec) => inputs.push(input("lab", "", "lab", &inventory::write(spec))),
-            None => {}
+        if let Some(spec) = &self.lab
+            && self.needs_lab_file()
+        {
+            inputs.push(input("lab", "", "lab", &inventory::write(spec)));
         }
         inputs
     }
@@ -94,11 +123,27 @@ impl PreparedRun {
         let mut values = self.config.values.clone();
         for input in self.inputs() {
             // Absolute, so that the line works in any folder.
-            let path = folder.path(&input.file);
+            let path = without_parents(folder.folder()).join(&input.file);
             let path = std::path::absolute(&path).unwrap_or(path);
             values.set(input.option, format!("{}{}", input.prefix, path.display()));
         }
+        // The steps of a scenario name a release as it was written.
+        if self.scenario.is_none()
+            && let Some(releases) = self.releases_with_absolute_paths()
+        {
+            values.set("upgrade-to", releases.join(","));
+        }
         arguments(values, self.lab.as_ref(), seed, self.had_file)
+    }
+
+    /// The items of `upgrade-to`, if there are any.
+    fn releases_with_absolute_paths(&self) -> Option<Vec<String>> {
+        let mut releases = Vec::new();
+        for (name, image) in self.upgrade_images().ok()? {
+            let build = image.as_ref().and_then(|image| image.own_builds().first());
+            releases.push(build.map_or(name.clone(), |build| build.path.display().to_string()));
+        }
+        (!releases.is_empty()).then_some(releases)
     }
 }
 
@@ -145,7 +190,8 @@ fn arguments(
 /// The repeat arguments, with the paths of copied files moved to `folder`. Such a path is recognized by its
 /// directory, which ends with the run's id.
 pub fn relocated(meta: &Meta, folder: &Path) -> Vec<String> {
-    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    let folder = without_parents(folder);
+    let folder = std::path::absolute(&folder).unwrap_or(folder);
     relocated_as(meta, &folder)
 }
 
@@ -175,6 +221,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::{request::RunRequest, results};
 
     fn line(chosen: &Values, spec: Option<&LabSpec>) -> String {
         let config = crate::options::RunConfig::new(chosen.clone()).unwrap();
@@ -226,6 +273,37 @@ mod tests {
                 !line.contains("--nodes") && !line.contains("--suite"),
                 "{line}"
             );
+        }
+    }
+
+    #[test]
+    fn the_line_of_a_run_with_own_builds_gives_its_lab_in_any_folder() {
+        let top = tempfile::tempdir().unwrap();
+        let path = |name: &str| top.path().join(name).display().to_string();
+        for build in ["old/usr", "new/usr"] {
+            std::fs::create_dir_all(path(build)).unwrap();
+        }
+        std::fs::write(path("mine.yaml"), "{provider: lxc, packages: [curl]}").unwrap();
+        let up_to_root = "../".repeat(std::env::current_dir().unwrap().iter().count());
+        let request = RunRequest::default()
+            .with("lab", path("mine.yaml"))
+            .with("with-file", path("old"))
+            .with("upgrade-to", up_to_root + &path("new"));
+        let first = PreparedRun::new(&request).unwrap();
+        // The second run finds the lab up, and does not name its file.
+        let mut without_file = request.clone();
+        without_file.options.remove("lab");
+        let second = PreparedRun::on_lab(&without_file, first.lab.clone().unwrap()).unwrap();
+        std::fs::remove_file(path("mine.yaml")).unwrap();
+        for run in [first, second] {
+            let folder = results::store(top.path()).create("run", 1).unwrap();
+            run.store_inputs(&folder).unwrap();
+            let mut again = RunRequest::default();
+            for [flag, value] in run.repeat_arguments(&folder, Seed(7))[1..].as_chunks().0 {
+                again = again.with(&flag[2..], value.as_str());
+            }
+            assert_eq!(again.options["upgrade-to"], path("new"));
+            assert_eq!(PreparedRun::new(&again).unwrap().lab, run.lab);
         }
     }
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use harness_core::sweep::{Sweep, SweepHead};
-use harness_report::{model::warning, sweep::page_with_warnings};
+use harness_report::{model::warning, sweep::page_with_warnings, text::shell_word};
 use harness_run::{
     files::{self, FileOwner},
     store::{LATEST, SWEEPS},
@@ -18,6 +18,8 @@ use crate::{
     failure::{Failure, chain, write_remedy},
     results::{self, PAGE},
 };
+
+const LAB_FLAGS: [&str; 4] = ["--lab", "--provider", "--suite", "--with-file"];
 
 pub struct StoredSweep {
     pub folder: PathBuf,
@@ -110,14 +112,25 @@ pub fn warnings(folder: &Path, sweep: &Sweep) -> Vec<String> {
     }))
 }
 
+/// A resumed sweep takes its lab from the command, never from the folder, so the command names the lab again.
+pub fn resume_command(folder: &Path, head: &SweepHead) -> String {
+    let mut command = format!("harness sweep --resume {}", results::path_word(folder));
+    for [flag, value] in head.system_arguments.as_chunks().0 {
+        if LAB_FLAGS.contains(&flag.as_str()) {
+            command += &format!(" {flag} {}", shell_word(value));
+        }
+    }
+    command
+}
+
 pub(super) fn write_results(folder: &Path, sweep: &Sweep) -> Result<(), Failure> {
     let owner = FileOwner::from_sudo();
     let message = |name: &str, error: &(dyn std::error::Error + 'static)| {
         Failure::harness(format!(
-            "{name} was not written: {}; {}, then harness sweep --resume {}",
+            "{name} was not written: {}; {}, then {}",
             chain(error),
             write_remedy(error),
-            results::path_word(folder)
+            resume_command(folder, &sweep.head)
         ))
     };
     files::write_json(&folder.join("sweep.json"), sweep, owner)

@@ -21,6 +21,7 @@ use harness_workloads::{
 use regex::Regex;
 
 use crate::{
+    campaign::absolute,
     failure::{Failure, chain},
     lab::{self, LabChoice},
     options::ChosenSystem,
@@ -268,7 +269,7 @@ impl SweepRequest {
         })
     }
 
-    /// The options that have no field in the head, by name: those of the system, its build, and `upgrade-to`.
+    /// The options that have no field in the head, by name: those of the system, its lab, its build, and `upgrade-to`.
     pub fn options(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.head.system_arguments.as_chunks().0.iter();
         pairs.map(|[flag, value]| (flag.trim_start_matches('-'), value.as_str()))
@@ -453,10 +454,13 @@ fn stored_arguments(
             arguments.extend([format!("--{name}"), value.to_owned()]);
         }
     };
+    if let Some(file) = &lab.lab {
+        add("lab", Some(&absolute(file).to_string_lossy()));
+    }
     add("provider", lab.provider.as_deref());
     add("suite", lab.suite.as_deref());
     for path in &lab.with_file {
-        add("with-file", Some(&path.to_string_lossy()));
+        add("with-file", Some(&absolute(path).to_string_lossy()));
     }
     add("at", choice.is_at_files()?.then_some("files"));
     add("upgrade-to", choice.upgrade_to);

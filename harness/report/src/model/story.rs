@@ -54,7 +54,7 @@ fn unknown(scene: &StoryInput<'_>) -> Vec<Sentence> {
     if scene.checks.is_empty() {
         let again = format!(
             "Judge what was recorded: harness check {}.",
-            scene.input.folder
+            crate::text::shell_word(scene.input.folder)
         );
         sentences.push(
             Sentence::new(Verdict::Unknown, "Nothing was judged", again)
@@ -148,7 +148,7 @@ fn faults_without_effect(faults: &FaultTable) -> Option<Sentence> {
 
 fn remedy_for(check: &CheckView, scene: &StoryInput<'_>) -> String {
     use UnknownCause as Cause;
-    let folder = scene.input.folder;
+    let folder = crate::text::shell_word(scene.input.folder);
     let judge = |how: &str| format!("Judge the stored run {how}: harness check {folder}.");
     let repeat = |how: &str| format!("Repeat the run{how}.");
     let cause = check.result(scene.input).map(CheckResult::cause);

@@ -121,7 +121,7 @@ fn confirmation(head: &SweepHead, point: &CrashPoint) -> Option<String> {
     let pairs = head
         .system_arguments
         .chunks(2)
-        .filter(|pair| pair[0] != "--provider");
+        .filter(|pair| !["--provider", "--lab"].contains(&&*pair[0]));
     let provider = ["--provider", "qemu"].map(str::to_owned);
     let real = SweepHead {
         system_arguments: pairs.flatten().cloned().chain(provider).collect(),
