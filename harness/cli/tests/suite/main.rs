@@ -11,6 +11,7 @@ mod live;
 mod membership;
 mod nightly;
 mod offline;
+mod printed;
 mod procedures;
 mod promise;
 mod released;

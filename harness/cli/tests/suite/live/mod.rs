@@ -21,6 +21,7 @@ mod named_processes;
 mod nodes;
 mod own_build;
 mod package;
+mod printed;
 mod procedures;
 mod process;
 mod queue_counter;

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::support::{Folder, expect_code, harness, stdout};
 
-const PLANTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/live/planted.yaml");
+pub const PLANTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/live/planted.yaml");
 const RUN: &str = "run --results=. --seed=1 --time-limit=2 --concurrency=1 --rate=40 --system";
 
 /// Each line of `cases` has flags, the exit code, and a part of the output.
