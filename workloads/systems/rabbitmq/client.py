@@ -12,6 +12,9 @@ import pika  # type: ignore[import-untyped, import-not-found, unused-ignore]
 Json = Any
 QUEUE = "harness"
 PROBE = b"probe"
+# How long the queue keeps a message for a consumer whose node is gone. The default of 60 s would outlast the drain,
+# which ends after the settle time, and the message would count as lost.
+DISCONNECTED_TIMEOUT_MS = 1000
 
 
 class Expired(BaseException):
@@ -100,8 +103,13 @@ def serve() -> None:
 def command(name: str) -> None:
     channel = connect(confirms=True)
     if name == "declare":
-        # By default, a message is dropped after 20 deliveries.
-        arguments = {"x-queue-type": "quorum", "x-quorum-initial-group-size": 99, "x-delivery-limit": -1}
+        arguments = {
+            "x-queue-type": "quorum",
+            "x-quorum-initial-group-size": 99,
+            # By default, a message is dropped after 20 deliveries.
+            "x-delivery-limit": -1,
+            "x-consumer-disconnected-timeout": DISCONNECTED_TIMEOUT_MS,
+        }
         channel.queue_declare(QUEUE, durable=True, arguments=arguments)
     else:
         # A write to each raft group: the queue's, and that of the cluster's metadata.
