@@ -71,7 +71,8 @@ settle: 25s
 # A primary that is cut off serves for as long as that lasts.
 service-bounds: {cut-off-leader: 24h}
 
-crashes: {assertion: '==> .* is not true|Guru Meditation'}
+# A child that writes a snapshot can crash while the server runs on.
+crashes: {assertion: '==> .* is not true|Guru Meditation', crash-report: 'crashed by signal: [0-9]+'}
 crash-points: '^(sentinel(Failover|StartFailover|AbortFailover|Vote|FlushConfig|Reset|SendReplicaOf)|replication(Set|Unset|Cache|Resurrect|Create|Attach)|syncWithPrimary|readSyncBulkPayload|rewriteConfigOverwriteFile|(start|stop)AppendOnly|loadAppendOnlyFiles|persistAofManifest|aof(Open|Del)|background\w+DoneHandler|finishShutdown)'
 client:
   at: node

@@ -4,6 +4,7 @@
 //! `invalid`; lines that also appear without a bug, or refuse injected damage, give notes. Logs are untrusted, so excerpts are escaped
 //! and truncated. The verdict is unknown if there are no logs or a node's logs were not collected.
 
+mod origin;
 pub mod patterns;
 mod planted;
 mod refusal;
@@ -27,6 +28,7 @@ use crate::{
     verify::{self, Verifier},
     words,
 };
+use origin::{ends_only_a_connection, origin};
 use patterns::PATTERNS;
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -166,8 +168,7 @@ impl Checker for LogSearch {
                 });
                 true
             };
-            if let Err(exhausted) = scan(log, &self.set, budget, &mut lines, &mut found, is_refusal)
-            {
+            if let Err(exhausted) = scan(log, self, budget, &mut lines, &mut found, is_refusal) {
                 limit = Some(exhausted);
                 break;
             }
@@ -245,7 +246,7 @@ impl Checker for LogSearch {
 /// `is_refusal` gets the number of the pattern, and the offset and bytes of a line that matches.
 fn scan(
     log: &LogText<'_>,
-    set: &RegexSet,
+    search: &LogSearch,
     budget: &dyn Budget,
     lines: &mut u64,
     found: &mut BTreeMap<usize, PatternMatches>,
@@ -260,10 +261,13 @@ fn scan(
             budget.spend(0)?;
         }
         let prefix = &line[..line.len().min(LINE_LIMIT_BYTES)];
-        let Some(at) = set.matches(prefix).iter().next() else {
+        let Some(at) = search.set.matches(prefix).iter().next() else {
             continue;
         };
-        if is_refusal(at, start, prefix) {
+        let kind = &search.kinds[at].kind;
+        let origin = origin(kind, &log.bytes[..start], prefix);
+        let is_harmless = origin.iter().any(|name| ends_only_a_connection(kind, name));
+        if is_harmless || is_refusal(at, start, prefix) {
             continue;
         }
         let entry = found.entry(at).or_default();
@@ -287,6 +291,7 @@ fn scan(
             facts.file = Some(log.path.to_owned());
             (facts.line_number, facts.line) = (Some(number + 1), Some(words::escaped(line)));
             facts.signal = shown.iter().find_map(|line| signal_in(line));
+            facts.detail = origin.map(|name| format!("{kind}: {name}"));
             entry.first = Some(FirstMatch {
                 node: log.node.to_owned(),
                 lines: shown.join(" ⏎ "),

@@ -2,8 +2,8 @@
 //!
 //! An **error** is something that a correct program never prints, whatever the network and the machine do to
 //! it. A line that casts doubt on the lab is a **warning**, and one that healthy clusters print too is **routine**:
-//! neither changes a verdict. Sources: the C library's, Go's, Rust's and the sanitizers'
-//! messages; libraft and libdqlite as packaged in Debian.
+//! neither changes a verdict. Sources: the C library's, Go's, Rust's, Java's, Python's and the sanitizers'
+//! messages; the reports of Erlang's supervisors; libraft and libdqlite as packaged in Debian.
 
 use harness_core::verdict::Severity;
 
@@ -59,6 +59,9 @@ const fn routine(
     }
 }
 
+pub(super) const SUPERVISOR_GAVE_UP: &str = "supervisor-gave-up";
+pub(super) const UNCAUGHT_EXCEPTION: &str = "uncaught-exception";
+
 /// If several patterns match a line, the first wins.
 pub const PATTERNS: &[Pattern] = &[
     error(
@@ -95,7 +98,25 @@ pub const PATTERNS: &[Pattern] = &[
         "panic",
         "The program panicked.",
         "a panic is an unhandled failure",
-        r"(?-u)(^|\s)panic: |http: panic serving|thread '.{1,200}' panicked at ",
+        r"(?-u)(^|\s)panic: |http: panic serving|thread '.{1,200}' (\(\d+\) )?panicked at ",
+    ),
+    error(
+        SUPERVISOR_GAVE_UP,
+        "An Erlang supervisor gave up.",
+        "its child crashed more often than it may be restarted",
+        r"(?-u)\breached_max_restart_intensity\b",
+    ),
+    error(
+        UNCAUGHT_EXCEPTION,
+        "A thread died of an exception.",
+        "Java and Python print this only for an exception that nothing caught",
+        r#"(?-u)(^|\s)Exception in thread ("[^"]{0,200}" [\w$]+\.[\w.$]+|[^\s"].{0,200}:\r?\n?$)"#,
+    ),
+    error(
+        "runtime-abort",
+        "The Java or Python runtime aborted.",
+        "the runtime stops only on errors of the program or of itself",
+        r"(?-u)A fatal error has been detected by the Java Runtime Environment|(^|\s)Fatal Python error: ",
     ),
     error(
         "heap",
@@ -122,6 +143,12 @@ pub const PATTERNS: &[Pattern] = &[
         r"(?-u)Out of memory: Killed process|oom-kill:",
     ),
     warning(
+        "java-out-of-memory",
+        "Java ran out of memory.",
+        "the program leaks, or its heap is too small for the run",
+        r"(?-u)java\.lang\.OutOfMemoryError",
+    ),
+    warning(
         "disk-full",
         "The disk was full.",
         "expected under a disk fault; without one the machine was too small",
@@ -138,6 +165,12 @@ pub const PATTERNS: &[Pattern] = &[
         "No leader was known.",
         "also printed while quorum is really lost, as under a partition",
         r"(?-u)no known leader|no available dqlite leader server found",
+    ),
+    routine(
+        "handled-crash",
+        "An Erlang process crashed, or Python printed a traceback.",
+        "a supervisor restarts such a process, and programs also log the exceptions that they handle",
+        r"(?-u)\*\* (Generic server|State machine) .{1,200} terminating|Traceback \(most recent call last\):",
     ),
     routine(
         "gave-up",

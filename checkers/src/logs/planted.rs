@@ -12,7 +12,10 @@ const NODES: usize = 3;
 const LINES: std::ops::Range<usize> = 20..80;
 
 /// Log lines of healthy processes, some under faults. `#` stands for a number.
-const HEALTHY: [&str; 11] = [
+const HEALTHY: [&str; 14] = [
+    "[error] <0.#.0>     supervisor: {<0.#.0>,rabbit_channel_sup}\n    errorContext: shutdown\n    reason: reached_max_restart_intensity",
+    "Traceback (most recent call last):",
+    "WARN Exception in thread pool was handled: java.net.ConnectException",
     "Error: database is locked",
     "time=\"2026-01-05T07:#:04Z\" level=info msg=\"Started cluster heartbeat\" local=\"10.0.0.#:8443\"",
     "level=warning msg=\"Failed heartbeat\" err=\"Failed to send heartbeat request: dial tcp 10.0.0.#:8443: connect: connection refused\"",
@@ -27,7 +30,7 @@ const HEALTHY: [&str; 11] = [
 ];
 
 /// The kind of witness, which names the bug, and the log line to insert.
-static BROKEN: [(&str, &str); 9] = [
+static BROKEN: [(&str, &str); 12] = [
     (
         "assertion",
         "lxd: src/membership.c:#: f: Assertion `i < n' failed.",
@@ -58,6 +61,15 @@ static BROKEN: [(&str, &str); 9] = [
         "committed-conflict",
         "ERROR: raft: entry # conflicts with committed entry",
     ),
+    (
+        "supervisor-gave-up",
+        "[error] <0.#.0>     supervisor: {<0.#.0>,ra_server_sup}\n    errorContext: shutdown\n    reason: reached_max_restart_intensity",
+    ),
+    (
+        "uncaught-exception",
+        "Exception in thread \"raft-#\" java.lang.IllegalStateException: gap in the log",
+    ),
+    ("runtime-abort", "Fatal Python error: Aborted"),
 ];
 
 fn fill_in(rng: &mut ChaCha8Rng, template: &str) -> String {

@@ -2,7 +2,7 @@
 
 use harness_core::{fault::FaultRecord, text::stamp_in};
 
-use super::patterns::PATTERNS;
+use super::patterns::{PATTERNS, SUPERVISOR_GAVE_UP, UNCAUGHT_EXCEPTION};
 use crate::damage::NodeDamage;
 
 /// Many logs have whole seconds.
@@ -25,6 +25,8 @@ pub(super) fn cause<'a>(
     let line = onward.clone().next()?;
     let can_refuse = match kind {
         "restart-failure" => true,
+        // These are also the ways in which a program refuses to start.
+        SUPERVISOR_GAVE_UP | UNCAUGHT_EXCEPTION => damage.has_refusal(),
         "panic" => {
             let line = String::from_utf8_lossy(line);
             damage.has_refusal() && !UNMEANT_PANICS.iter().any(|part| line.contains(part))

@@ -42,7 +42,7 @@ pub struct SystemDescriptor {
     /// A known cause of a symptom in this run, shown beside the witness.
     pub explain: fn(&Meta, Symptom) -> Option<&'static str>,
     /// Lines of its logs that only a broken program prints, each a kind and a regular expression. The checker `logs`
-    /// knows those of the C library, Go, Rust and dqlite.
+    /// knows those of the C library, Go, Rust, Erlang, Java, Python and dqlite.
     pub log_errors: &'static [(&'static str, &'static str)],
     /// Further checkers of its runs.
     pub checkers: fn(&Meta) -> Checkers,

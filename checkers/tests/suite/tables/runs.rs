@@ -84,7 +84,22 @@ fn a_systems_own_lines_are_errors_only_with_its_option() {
 
 #[test]
 fn logs() {
-    let bad: [(&str, &str); 16] = [
+    let bad = [
+        ("panic", "thread 'main' (812) panicked at src/main.rs:4:5:"),
+        (
+            "uncaught-exception",
+            r#"Exception in thread "SyncThread:1" java.lang.OutOfMemoryError: Java heap space"#,
+        ),
+        ("uncaught-exception", "Exception in thread Thread-1 (run):"),
+        (
+            "runtime-abort",
+            "# A fatal error has been detected by the Java Runtime Environment:",
+        ),
+        ("runtime-abort", "Fatal Python error: Aborted"),
+        (
+            "supervisor-gave-up",
+            "Supervisor: {local,db_sup}. Context: shutdown. Reason: reached_max_restart_intensity.",
+        ),
         (
             "assertion",
             "dqlite-demo: src/leader.c:42: leader__close: Assertion `rc == 0' failed.",
@@ -154,6 +169,12 @@ fn logs() {
         ),
         ("write: No space left on device", Severity::Warning),
         ("Error: database is locked", Severity::Info),
+        ("Traceback (most recent call last):", Severity::Info),
+        ("** Generic server <0.9.0> terminating", Severity::Info),
+        (
+            "WARN java.lang.OutOfMemoryError: Metaspace",
+            Severity::Warning,
+        ),
     ] {
         let result = logs_of(line.as_bytes());
         assert_eq!(result.verdict, Verdict::Valid, "{line}");
