@@ -16,7 +16,9 @@
 //! - if exec fails, the caller gets the errno;
 //! - the supervisor shares no pipe, terminal or session with the agent, so it gets no SIGHUP and survives
 //!   the death of the agent or sshd;
-//! - `exit_file` is written atomically, and only after the program has exited.
+//! - `exit_file` is written atomically, and only after the program has exited;
+//! - the supervisor adopts the program's orphans and lives until the last has ended, so its descendants are all
+//!   that the program started, however they detached.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -36,7 +38,10 @@ use std::{
 use harness_core::frame::message::{End, Failure, SpawnRequest};
 use rustix::{
     io::Errno,
-    process::{Resource, Rlimit, getrlimit, setrlimit, setsid},
+    process::{
+        Resource, Rlimit, WaitOptions, getpid, getrlimit, set_child_subreaper, setrlimit, setsid,
+        wait,
+    },
 };
 use serde::Serialize;
 
@@ -158,7 +163,7 @@ pub fn main_supervisor(arguments: &[String]) -> ExitCode {
         }
     };
     answer(&End::Spawned { pid: child.id() });
-    match detach_stdio().and_then(|()| files.watch(child)) {
+    match detach_stdio().and_then(|()| files.watch(child.id())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
@@ -241,6 +246,7 @@ impl<'a> Files<'a> {
             .create(true)
             .append(true)
             .open(self.log_file)?;
+        set_child_subreaper(Some(getpid()))?;
         let (gate, program_side) = UnixStream::pair()?;
         let mut child = Command::new(OWN_BINARY)
             .arg(PROGRAM)
@@ -264,9 +270,26 @@ impl<'a> Files<'a> {
         write_atomically(self.pid_file, &format!("{pid} {start_time}\n"))
     }
 
-    fn watch(&self, mut child: Child) -> io::Result<()> {
-        let pid = child.id();
-        let status = child.wait()?;
+    /// Reaps the program and its orphans until none is left.
+    fn watch(&self, program: u32) -> io::Result<()> {
+        let mut recorded = None;
+        loop {
+            match wait(WaitOptions::empty()) {
+                // An orphan may get the program's id later.
+                Ok(Some((pid, status)))
+                    if recorded.is_none()
+                        && pid.as_raw_nonzero().get().unsigned_abs() == program =>
+                {
+                    recorded =
+                        Some(self.record_exit(program, ExitStatus::from_raw(status.as_raw())));
+                }
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(error) => return recorded.unwrap_or_else(|| Err(error.into())),
+            }
+        }
+    }
+
+    fn record_exit(&self, pid: u32, status: ExitStatus) -> io::Result<()> {
         let record = ExitRecord::new(pid, status);
         write_atomically(self.exit_file, &(serde_json::to_string(&record)? + "\n"))
     }

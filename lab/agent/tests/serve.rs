@@ -442,3 +442,20 @@ fn a_daemon_may_dump_core_although_the_login_may_not() {
     let (hard, soft) = (read("hard"), read("log"));
     assert!(soft == hard || soft == "unlimited\n", "{soft} of {hard}");
 }
+
+#[test]
+fn the_supervisor_adopts_an_orphan_and_records_the_exit_before_it_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let orphan = "for _ in $(seq 1000); do [ -s exit ] && break; sleep 0.02; done; grep PPid: /proc/$$/status";
+    let words = "supervise-inner --pid-file ./pid --log-file ./log --exit-file ./exit -- sh -c";
+    let mut supervisor = Command::new(AGENT)
+        .args(words.split(' '))
+        .arg(format!("setsid -f sh -c '{orphan}'; exit 3"))
+        .current_dir(folder.path())
+        .spawn()
+        .unwrap();
+    assert!(supervisor.wait().unwrap().success());
+    let read = |file| fs::read_to_string(folder.path().join(file)).unwrap();
+    assert_eq!(read("log"), format!("PPid:\t{}\n", supervisor.id()));
+    assert!(read("exit").contains(r#""code":3"#), "{}", read("exit"));
+}

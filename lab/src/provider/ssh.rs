@@ -108,20 +108,21 @@ const SYSTEMS_FOLDER: &str = "/srv/harness";
 
 /// A script that kills every system that the harness started on a node.
 pub fn kill_systems() -> String {
-    let kill_marked = crate::shell::kill_marked();
+    let functions = crate::shell::family_functions();
     format!(
         r#"
-{kill_marked}
+{functions}
 for file in {SYSTEMS_FOLDER}/*/pid; do
   pid= start= n=0
   [ -e "$file" ] && read -r pid start <"$file" || [ -n "$start" ] || continue
   # The start time distinguishes it from a later process with the same id.
   while stat=$(cat "/proc/$pid/stat" 2>/dev/null) && set -- ${{stat##*) }} && [ "$1" != Z ] && [ "${{20}}" = "$start" ]; do
     n=$((n+1)); [ $n -le 100 ] || {{ echo "process $pid does not end" >&2; exit 1; }}
-    kill -KILL "$pid" "-$pid" 2>/dev/null || true
+    find_family "${{file%/pid}}" "$pid $start"
+    kill -KILL "$pid" "-$pid" $family 2>/dev/null || true
     sleep 0.1
   done
-  kill_marked "$pid $start" || {{ echo "process $marked does not end" >&2; exit 1; }}
+  kill_family "${{file%/pid}}" "$pid $start" || {{ echo "process $family does not end" >&2; exit 1; }}
   # Its supervisor writes the exit record.
   [ $n = 0 ] || sleep 0.5
 done

@@ -109,7 +109,7 @@ pub(crate) enum Applied {
 /// How an action reaches several nodes at one instant.
 pub(crate) enum Simultaneity {
     None,
-    /// The agents send this signal instead of [`Action::apply`].
+    /// The agents send this signal at the instant, and the capability follows.
     BySignal(ProbeSignal),
     /// The command of [`LockedProcess::stop`] waits on each node for the instant.
     ByCommand,
@@ -140,6 +140,25 @@ pub(crate) trait Action: Sync {
 /// Kills or freezes the process.
 pub(crate) struct Signal(pub ProbeSignal);
 
+impl Signal {
+    /// Calls the system's capability for this signal.
+    pub(super) async fn call(
+        &self,
+        capabilities: &Capabilities,
+        node: &Node,
+    ) -> Result<ProcessEvidence, String> {
+        let Capabilities { kill, pause, .. } = capabilities;
+        match self.0 {
+            ProbeSignal::Kill => {
+                call_with_timeout("kill", kill.as_ref().map(|it| it.kill(node))).await
+            }
+            ProbeSignal::Stop => {
+                call_with_timeout("pause", pause.as_ref().map(|it| it.pause(node))).await
+            }
+        }
+    }
+}
+
 #[async_trait]
 impl Action for Signal {
     fn state(&self) -> HeldState {
@@ -164,17 +183,7 @@ impl Action for Signal {
     }
 
     async fn apply(&self, process: &mut LockedProcess<'_>) -> Applied {
-        let (capabilities, node) = (&process.capabilities, process.node);
-        let result = match self.0 {
-            ProbeSignal::Kill => {
-                call_with_timeout("kill", capabilities.kill.as_ref().map(|it| it.kill(node)))
-            }
-            ProbeSignal::Stop => call_with_timeout(
-                "pause",
-                capabilities.pause.as_ref().map(|it| it.pause(node)),
-            ),
-        };
-        let result = result.await;
+        let result = self.call(&process.capabilities, process.node).await;
         process.conclude(self.state(), result)
     }
 }

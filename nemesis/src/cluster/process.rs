@@ -281,7 +281,8 @@ impl Processes {
             }
             absent.remove(&at);
         }
-        for (at, sent) in signal::send_together(&self.nodes, running, signal).await {
+        let capabilities = self.capabilities_for(fault);
+        for (at, sent) in signal::send_together(&self.nodes, running, signal, &capabilities).await {
             answers.push((
                 at,
                 Some(sent.map_or_else(Applied::Failed, Applied::Observed)),

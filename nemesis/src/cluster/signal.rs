@@ -3,9 +3,14 @@
 //! The processes are looked up first, so no request comes between the instant and the signal. Each
 //! agent gets the instant on its own clock; the error bound of that is part of the evidence.
 
-use std::{collections::BTreeMap, io, path::Path, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::Path,
+    time::Duration,
+};
 
-use harness_capabilities::Program;
+use harness_capabilities::{Capabilities, Program};
 use harness_core::frame::signal::{SignalEnd, SignalName, SignalRequest};
 use harness_lab::remedy::chain;
 use harness_lab::{Node, TransportError, patience::scaled, probe::ProbeSignal};
@@ -14,6 +19,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
+use super::action::Signal;
 use crate::instant::{Instants, NodeInstant};
 
 /// Lead time for the request to reach every agent, even on a busy machine.
@@ -71,10 +77,14 @@ pub(crate) async fn common_instant(
 }
 
 /// Sends the signal to these processes at one instant. Returns evidence or an error for each node.
+///
+/// A process may be only a wrapper of the server. So the system's own capability follows, which reaches all that
+/// the process started, and fails if any of that still runs.
 pub(crate) async fn send_together(
     nodes: &[Node],
     processes: Vec<(usize, ProcessId)>,
     signal: ProbeSignal,
+    capabilities: &Capabilities,
 ) -> Vec<(usize, Result<String, String>)> {
     let measured: Vec<&Node> = processes.iter().map(|(at, _)| &nodes[*at]).collect();
     let instants = Instants::measure(&measured).await.after(AHEAD);
@@ -88,7 +98,19 @@ pub(crate) async fn send_together(
             }
         });
     }
-    sending.join_all().await
+    let mut results = sending.join_all().await;
+    let mut following = JoinSet::new();
+    for at in BTreeSet::from_iter(results.iter().map(|(at, _)| *at)) {
+        let (node, capabilities) = (nodes[at].clone(), capabilities.clone());
+        following.spawn(async move { (at, Signal(signal).call(&capabilities, &node).await) });
+    }
+    for (at, followed) in following.join_all().await {
+        if let Err(why) = followed {
+            results.retain(|(other, sent)| *other != at || sent.is_err());
+            results.push((at, Err(why)));
+        }
+    }
+    results
 }
 
 async fn send(

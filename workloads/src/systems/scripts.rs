@@ -5,18 +5,21 @@
 //! that holds `pid` (`PID STARTTIME`), `exit.json` (the last exit), `exits.jsonl` (earlier exits) and the
 //! log.
 //!
-//! The process leads its group. Ending it also ends that group, and all that a `marked` script started.
+//! The process leads its group. Ending it also ends that group, and its family: all that a `marked` script
+//! started, however it detached. Pausing it also pauses the family.
 //!
 //! [`super::supervised`] parses their output:
 //! `running PID`, `absent`, `gone PID`, `alive PID`, `state PID S`.
 
 use harness_core::frame::POWER_CUT_FLAG;
-use harness_lab::shell::{PROCESS_MARK, kill_marked, quote};
+use harness_lab::shell::{ANCESTOR_FILE, PROCESS_MARK, family_functions, quote};
 
 /// How long a killed process may take to vanish.
 pub const KILL_WAIT_S: u32 = 10;
 /// How long SIGSTOP and SIGCONT may take to change the process state.
 pub const PAUSE_WAIT_S: u32 = 5;
+/// About how long it takes to signal a family and to read its states.
+const SIGNAL_ROUND_MS: u32 = 40;
 /// Between a system's folder and the name of a process that is not its first. They share the first one's data folder.
 pub(super) const OTHER_PROCESS: &str = ".process-";
 /// The usual command for [`stop`].
@@ -100,12 +103,17 @@ alive() {{
 }
 
 /// Wraps the script of the supervised process, so that what it starts can be found after its end.
+///
+/// The agent's supervisor adopts all orphans. A start from the ledger has none, so the process itself is the ancestor.
 pub(super) fn marked(base: &str, script: &str) -> String {
     // `/proc` shows the environment of the last exec, so the subshells of this shell would have no mark.
     format!(
-        "read -r {PROCESS_MARK} <{}/pid; export {PROCESS_MARK}\nexec /bin/sh -c {}\n",
-        quote(base),
-        quote(script)
+        r#"read -r {PROCESS_MARK} <{base}/pid; export {PROCESS_MARK}
+if grep -qsxzF supervise-inner /proc/$PPID/cmdline; then cut -d' ' -f1,22 /proc/$PPID/stat; else echo "${PROCESS_MARK}"; fi >{base}/{ANCESTOR_FILE}
+exec /bin/sh -c {script}
+"#,
+        base = quote(base),
+        script = quote(script)
     )
 }
 
@@ -122,7 +130,7 @@ pub fn probe(base: &str) -> String {
 fn end(base: &str, command: &str, before: &str, wait_s: u32) -> String {
     format!(
         r#"{find}
-{kill_marked}kill_rest() {{ [ -z "$pid" ] || kill_marked "$pid $start" || {{ echo alive $marked; exit 0; }}; }}
+{functions}kill_rest() {{ [ -z "$pid" ] || kill_family "$base" "$pid $start" || {{ echo alive $family; exit 0; }}; }}
 alive || {{ kill_rest; echo absent; exit 0; }}
 {before}
 {command}
@@ -140,7 +148,7 @@ while [ ! -s "$base/exit.json" ] && [ $m -lt 25 ]; do m=$((m+1)); sleep 0.02; do
 cat "$base/exit.json" 2>/dev/null || true
 "#,
         find = find(base),
-        kill_marked = kill_marked(),
+        functions = family_functions(),
         turns = wait_s * 50
     )
 }
@@ -168,37 +176,46 @@ pub fn lateness_us(stdout: &str) -> Option<u64> {
 
 /// SIGKILL; works on a stopped process too.
 pub fn kill(base: &str) -> String {
-    end(base, "kill -KILL \"$pid\"", ":", KILL_WAIT_S)
+    // Without a supervisor, the descendants can be found only while the process lives.
+    let before = r#"find_family "$base" "$pid $start""#;
+    let command = r#"kill -KILL "$pid" $family 2>/dev/null || true"#;
+    end(base, command, before, KILL_WAIT_S)
 }
 
-/// Sends SIGSTOP or SIGCONT. Prints `state PID S` once the state has changed, or `alive PID` on timeout.
-fn change_state(base: &str, signal: &str, test: &str) -> String {
+/// Sends SIGSTOP or SIGCONT to the process and its family, until none has a state that matches `unchanged`.
+/// Prints `state PID S` then, or on timeout `alive PID` with one that is left.
+fn change_state(base: &str, signal: &str, test: &str, unchanged: &str) -> String {
     format!(
         r#"{find}
-alive || {{ echo absent; exit 0; }}
-kill -{signal} "$pid"
+{functions}alive || {{ echo absent; exit 0; }}
 n=0
 while alive; do
-  if [ "$state" {test} T ]; then echo "state $pid $state"; exit 0; fi
-  n=$((n+1))
-  [ $n -gt {turns} ] && {{ echo "alive $pid"; exit 0; }}
+  find_family "$base" "$pid $start"
+  kill -{signal} $family "$pid" 2>/dev/null || true
   sleep 0.02
+  find_family "$base" "$pid $start"
+  left=$(grep -lsE '^State:.{unchanged}' /dev/null $(printf '/proc/%s/status ' $family) | cut -d/ -f3)
+  if [ -z "$left" ] && alive && [ "$state" {test} T ]; then echo "state $pid $state"; exit 0; fi
+  n=$((n+1))
+  [ $n -gt {turns} ] && {{ echo alive $left "$pid"; exit 0; }}
 done
 echo absent
 "#,
         find = find(base),
-        turns = PAUSE_WAIT_S * 50
+        functions = family_functions(),
+        turns = PAUSE_WAIT_S * 1000 / SIGNAL_ROUND_MS
     )
 }
 
 /// Sends SIGSTOP. Prints `state PID T`, or `alive PID` on timeout.
 pub fn pause(base: &str) -> String {
-    change_state(base, "STOP", "=")
+    // A parent whose child was stopped before its exec stays in state D, and runs nothing either.
+    change_state(base, "STOP", "=", "[RS]")
 }
 
 /// Sends SIGCONT. Prints `state PID S` once the state is not T, or `alive PID` on timeout.
 pub fn resume(base: &str) -> String {
-    change_state(base, "CONT", "!=")
+    change_state(base, "CONT", "!=", "T")
 }
 
 /// Kills a process that has not stopped `stop_wait_s` after it was asked to, and what the last process left running.
@@ -216,7 +233,7 @@ if [ -e "$base/stopping" ]; then
   rm -f "$base/stopping"
 fi
 if alive; then echo "running $pid $state"; exit 0; fi
-{kill_marked}[ -z "$pid" ] || kill_marked "$pid $start" || {{ echo "process $marked does not end" >&2; exit 1; }}
+{functions}[ -z "$pid" ] || kill_family "$base" "$pid $start" || {{ echo "process $family does not end" >&2; exit 1; }}
 {altered}
 own=$base base=${{base%{OTHER_PROCESS}*}}
 {mount}mount_data || {{ echo "the file system of $base/data cannot be mounted" >&2; exit 1; }}
@@ -226,7 +243,7 @@ if [ -s "$base/exit.json" ]; then cat "$base/exit.json" >>"$base/exits.jsonl"; e
 echo absent
 "#,
         find = find(base),
-        kill_marked = kill_marked(),
+        functions = family_functions(),
         altered = super::alterations::apply_script(),
         mount = MOUNT_DATA,
         layer = MOUNT_LAYER,
@@ -291,5 +308,18 @@ pub fn release(base: &str, release: &str) -> String {
         "{find}\nif alive; then echo \"alive $pid\"; exit 0; fi\n{release}echo absent\n",
         release = change_data(base, release),
         find = find(base)
+    )
+}
+
+/// Prints the id of each process that listens on a TCP port and is not stopped.
+pub(super) fn running_listeners(port: u16) -> String {
+    format!(
+        r#"grep -hsE '^ *[0-9]+: [0-9A-F]+:{port:04X} [0-9A-F:]+ 0A ' /proc/net/tcp /proc/net/tcp6 |
+while read -r _ _ _ _ _ _ _ _ _ inode _; do
+  find /proc/[0-9]*/fd -lname "socket:\[$inode\]" 2>/dev/null | cut -d/ -f3
+done | while read -r pid; do
+  if grep -qsE '^State:.[RS]' "/proc/$pid/status"; then echo "$pid"; fi
+done
+"#
     )
 }

@@ -116,9 +116,14 @@ impl FileSystem {
 impl Wipe for FileSystem {
     async fn wipe(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
         let script = self.clear_script(node);
-        self.process
+        let seen = self
+            .process
             .end(node, "SIGKILL", script, scripts::KILL_WAIT_S)
-            .await
+            .await?;
+        for process in self.processes_on(node) {
+            process.require_no_listener(node, "wipe").await?;
+        }
+        Ok(seen)
     }
 
     fn wipe_script(&self, node: &Node) -> String {

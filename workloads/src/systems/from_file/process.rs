@@ -280,6 +280,47 @@ impl Stop for FileProcess {
         node: &Node,
         at_ns: Option<i64>,
     ) -> Result<ProcessEvidence, CapabilityError> {
+        let seen = self.request_stop(node, at_ns).await?;
+        self.require_no_listener(node, "stop").await?;
+        Ok(seen)
+    }
+}
+
+impl FileProcess {
+    /// Fails if the product still serves after `action`. That finds a server which is no descendant of the
+    /// command `start`, because a service manager or another daemon started it.
+    pub async fn require_no_listener(
+        &self,
+        node: &Node,
+        action: &str,
+    ) -> Result<(), CapabilityError> {
+        let ports = match self.name() {
+            "" => &self.system.file.ports,
+            _ => &self.written.ports,
+        };
+        let Some(port) = ports.first() else {
+            return Ok(());
+        };
+        let script = scripts::running_listeners(*port);
+        let found = supervised::script(node, "look at its port", script, SCRIPT_TIMEOUT).await?;
+        let Some(pid) = found.lines().next() else {
+            return Ok(());
+        };
+        Err(CapabilityError::failed(
+            format!("{action} {}", self.written.program),
+            node,
+            format!(
+                "process {pid} still listens on port {port}; let {} run the program itself, and name its account under user",
+                self.field("start")
+            ),
+        ))
+    }
+
+    async fn request_stop(
+        &self,
+        node: &Node,
+        at_ns: Option<i64>,
+    ) -> Result<ProcessEvidence, CapabilityError> {
         let (system, process) = (&self.system, self.supervised);
         let (Some(command), Some(pid)) =
             (&self.written.stop, process.running_by_files(node).await?)
@@ -297,7 +338,31 @@ impl Stop for FileProcess {
     }
 }
 
-supervised::signal_faults!(FileProcess, |this| this.supervised);
+#[async_trait]
+impl Kill for FileProcess {
+    async fn kill(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+        let seen = self.supervised.kill(node).await?;
+        self.require_no_listener(node, "kill").await?;
+        Ok(seen)
+    }
+}
+
+#[async_trait]
+impl Pause for FileProcess {
+    async fn pause(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+        let seen = self.supervised.pause(node).await?;
+        self.require_no_listener(node, "pause").await?;
+        Ok(seen)
+    }
+
+    async fn resume(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
+        self.supervised.resume(node).await
+    }
+
+    fn resume_script(&self, _node: &Node) -> String {
+        scripts::resume(self.supervised.base)
+    }
+}
 
 #[async_trait]
 impl Program for FileProcess {

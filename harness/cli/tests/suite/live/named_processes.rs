@@ -56,7 +56,7 @@ fn expect(folder: &Folder, words: &str, plant: Option<&str>, code: i32, part: &s
         .args(words.split(' '))
         .arg("--lab=lab.yaml");
     let output = call
-        .args(plant.map(|script| format!("--set=plant={script}")))
+        .args(plant.map(|option| format!("--set={option}")))
         .output()
         .unwrap();
     expect_code(&output, code);
@@ -83,7 +83,7 @@ fn a_fault_on_one_process_neither_hits_nor_excuses_another() {
 #[test]
 fn a_process_that_does_not_restart_or_that_outlives_its_stop_is_found() {
     let folder = project("etcd, nats, ovsdb");
-    let once = Some("mkdir started || exit 7");
+    let once = Some("plant=mkdir started || exit 7");
     expect(
         &folder,
         &format!("{RUN} --only=restart"),
@@ -91,7 +91,8 @@ fn a_process_that_does_not_restart_or_that_outlives_its_stop_is_found() {
         1,
         "(proxy) on n4 exited by itself with code 7",
     );
-    let escapes = Some("setsid -f env -i sleep 600 >/dev/null 2>&1");
+    // What `start` leaves behind ends with its process, but no fault reaches what another command started.
+    let escapes = Some("plant-in-write=setsid -f env -i sleep 600 >/dev/null 2>&1");
     expect(
         &folder,
         "system check proxied.yaml",

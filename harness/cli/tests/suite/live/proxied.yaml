@@ -3,7 +3,7 @@ name: proxied
 packages: [etcd-server, etcd-client, curl, python3]
 suites: [trixie]
 files: [tools]
-options: {plant: ":"}
+options: {plant: ":", plant-in-write: ":"}
 lists:
   peers: {of: members, process: server, each: "{node}=http://{address}:2380"}
 processes:
@@ -23,5 +23,7 @@ processes:
     start: |
       id -un >>{data}/starts && eval {plant}
       exec etcd grpc-proxy start --endpoints {via-address}:2379 --listen-addr 127.0.0.1:23790
-write: curl -fsS http://{address}:2379/v3/kv/put -d '{"key":"cHJvYmU=","value":"MQ=="}'
+write: |
+  eval {plant-in-write}
+  curl -fsS http://{address}:2379/v3/kv/put -d '{"key":"cHJvYmU=","value":"MQ=="}'
 client: {run: "python3 -IS {files}/tools/client.py", workloads: [set]}

@@ -64,7 +64,7 @@ impl FileProcess {
                 if runs != wanted && (magic != "#!" || runs.ends_with("sh")) =>
             {
                 Err(format!(
-                    "process {pid} is {runs}, and the {role} is its child; put exec before {program}"
+                    "process {pid} is {runs}, and the {role} is its child; put exec before {program}, and in place of su or sudo name the account under user"
                 ))
             }
             _ => Ok(format!("process {pid} on {} is the {role}", node.name)),

@@ -13,7 +13,7 @@ options: {heartbeat-ms: 100}     # --set heartbeat-ms=50
 lists:
   peers: {of: members, each: "{address}:7000", separator: ","}
 
-# It must stay in the foreground. The same command starts it again after a fault.
+# It must stay in the foreground. The same command starts it again after a fault. For another account than root, set user.
 start: NAME-server --name {node} --listen {address}:7000 --data {data} --peers {peers} --heartbeat {heartbeat-ms}
 # Succeeds only if the cluster accepts a write through this node.
 write: NAME-cli --server {address}:7000 put probe 1
