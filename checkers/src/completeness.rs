@@ -5,7 +5,9 @@
 //! - a node stopped answering, or was rebooted from outside the harness;
 //! - a node's exit statuses, core dumps or logs were not collected.
 //!
-//! A temporary outage of a node whose data was collected is only a warning.
+//! A temporary outage of a node whose data was collected is only a warning. So is a replica that was not read.
+
+mod copies;
 
 use harness_core::{
     meta::{Meta, NodeData, Outage, Phase},
@@ -17,15 +19,21 @@ use harness_core::{
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::{descriptor::CheckerInfo, final_reads, reach, selftest, verify::Verifier, words};
+pub use self::copies::Copies;
+use crate::{
+    descriptor::{CheckerInfo, option_names, parse_options},
+    final_reads, reach, selftest,
+    verify::Verifier,
+    words,
+};
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: NAME,
     about: "the run went to its end, and every node was read",
     aliases: Vec::new,
-    options: Vec::new,
+    options: option_names::<Copies>,
     models: Vec::new,
-    make: |_, _| Ok(Box::new(Completeness)),
+    make: |_, options| Ok(Box::new(WithCopies(parse_options(options)?))),
     verifier: Verifier::None,
     planted: || vec![selftest::runs::gaps()],
 };
@@ -39,6 +47,19 @@ const LOAD: &str = "load";
 pub struct Completeness;
 
 impl Checker for Completeness {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+        WithCopies(Copies::default()).check(input, budget)
+    }
+}
+
+/// The checker for a run that has recorded whose copies it read.
+struct WithCopies(Copies);
+
+impl Checker for WithCopies {
     fn name(&self) -> &'static str {
         NAME
     }
@@ -92,6 +113,7 @@ impl Checker for Completeness {
         result.notes = gaps;
         result.notes.extend(answered_again(meta));
         result.notes.extend(not_running(meta));
+        result.notes.extend(self.0.notes());
         words::finish(result)
     }
 }
@@ -232,7 +254,7 @@ fn answered_again(meta: &Meta) -> Vec<Note> {
 mod tests {
     use harness_core::{
         history::History,
-        meta::{NodeMeta, ProcessExit},
+        meta::{NodeMeta, ProcessExit, RecordedChecker},
         verdict::{LogText, Unlimited},
     };
 
@@ -318,6 +340,29 @@ mod tests {
         unread.workload_options = json!({"initial_members": ["n1", "n3"]});
         let (verdict, summary) = judge(&Completeness, &unread, &["n1", "n3"]);
         assert_eq!(verdict, Verdict::Valid, "{summary}");
+    }
+
+    #[test]
+    fn a_replica_that_was_not_read_is_a_warning() {
+        let warnings = |is_read: fn(&str) -> bool| {
+            let mut recorded = [RecordedChecker {
+                name: NAME.to_owned(),
+                options: json!(null),
+            }];
+            let nodes = ["n1", "n2", "n3"].map(str::to_owned);
+            Copies::of(nodes.into_iter(), is_read).record_in(&mut recorded);
+            let checker = crate::registry::checker(NAME, &recorded[0].options).unwrap();
+            let (history, meta) = (History::default(), run());
+            let result = checker.check(&CheckInput::of_history(&history, &meta), &Unlimited);
+            let notes = result.notes.into_iter();
+            let warnings = notes.filter(|note| note.severity == Severity::Warning);
+            Vec::from_iter(warnings.map(|note| note.text))
+        };
+        assert_eq!(warnings(|_| true), [""; 0]);
+        assert_eq!(
+            warnings(|node| node == "n1"),
+            ["the replicas on n2, n3 were not read, so one that lacks data would not be noticed"]
+        );
     }
 
     #[test]

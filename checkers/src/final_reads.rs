@@ -5,6 +5,8 @@
 //! total are. A member whose last try failed makes the verdict **unknown**. For sets, `set-full` does both.
 //!
 //! In another tool's history, the final reads are those with Jepsen's `:final?`, and each process stands for a member.
+//!
+//! The leader may have given all those answers. `completeness` says whose own copies were read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -154,7 +156,10 @@ impl Checker for MembersAgree {
         } else {
             (
                 Verdict::Valid,
-                format!("{} agree in {reads}", members.join(", ")),
+                format!(
+                    "{reads} through each of {} had one answer",
+                    members.join(", ")
+                ),
             )
         };
         result.set_figure("differing_count", differing);

@@ -61,11 +61,35 @@ pub struct OpenError {
     pub message: String,
 }
 
+/// How a final read ended.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum FinalRead {
+    /// What the copy of the client's own node holds. It may lag.
+    Local(Value),
+    /// The read ended like any other, so it says nothing about the copy of that node.
+    Ordinary(Completion),
+}
+
+impl From<FinalRead> for Completion {
+    fn from(read: FinalRead) -> Self {
+        match read {
+            FinalRead::Local(value) => Self::Ok(value),
+            FinalRead::Ordinary(completion) => completion,
+        }
+    }
+}
+
 /// A single-threaded client of the system.
 #[async_trait]
 pub trait Client: Send {
     /// Runs one operation, under the contract at the top of this module.
     async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion;
+
+    /// Runs a read after the last write, on the copy of the client's own node if the system allows that.
+    async fn read_final(&mut self, invocation: Invocation<'_>) -> FinalRead {
+        FinalRead::Ordinary(self.invoke(invocation).await)
+    }
 }
 
 /// A client factory.

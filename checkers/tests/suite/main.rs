@@ -12,6 +12,7 @@ mod marked_reads;
 mod membership;
 mod nothing;
 mod objects;
+mod planted_replicas;
 mod processor;
 mod properties;
 mod queues;

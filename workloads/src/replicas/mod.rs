@@ -12,6 +12,7 @@ mod dump;
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use harness_checkers::completeness::Copies;
 use harness_core::replica::Replica;
 use harness_lab::patience::scaled;
 use tokio::time::{Instant, sleep, timeout};
@@ -39,6 +40,18 @@ pub trait ReplicatedDatabase: Send + Sync {
 
 /// Returns one replica per node, in order. A failure becomes [`Replica::skipped`].
 pub async fn collect(database: Arc<dyn ReplicatedDatabase>, nodes: &[String]) -> Vec<Replica> {
+    dump_all(database, nodes).await.replicas
+}
+
+#[non_exhaustive]
+pub struct Dumps {
+    pub replicas: Vec<Replica>,
+    /// Of the nodes that should have a copy, those that could be judged, and the others.
+    pub copies: Copies,
+}
+
+/// Like [`collect`], and tells a node that lags or does not answer from one that has no copy.
+pub async fn dump_all(database: Arc<dyn ReplicatedDatabase>, nodes: &[String]) -> Dumps {
     let mut copies: Vec<NodeCopy> = nodes.iter().map(|_| NodeCopy::default()).collect();
     for marker in 1..=ROUND_LIMIT {
         let replicating = match bounded(database.write(&marker_statements(marker))).await {
@@ -53,6 +66,7 @@ pub async fn collect(database: Arc<dyn ReplicatedDatabase>, nodes: &[String]) ->
         let mut reads = Vec::new();
         for (node, copy) in nodes.iter().zip(&mut copies) {
             if !replicating.contains(node) {
+                copy.receives_no_log = true;
                 copy.exclude("it is a spare or not a member, so it receives no log".to_owned());
             } else if !copy.excluded {
                 let read = read_at(Arc::clone(&database), node.clone(), marker);
@@ -70,9 +84,16 @@ pub async fn collect(database: Arc<dyn ReplicatedDatabase>, nodes: &[String]) ->
         }
     }
     let named = nodes.iter().zip(&copies);
-    named
-        .map(|(node, copy)| copy.digest(node, &copies))
-        .collect()
+    let replicas = Vec::from_iter(named.clone().map(|(node, copy)| copy.digest(node, &copies)));
+    let holders = named.filter(|(_, copy)| !copy.receives_no_log);
+    let is_judged = |node: &str| {
+        let mut own = replicas.iter().filter(|replica| replica.node == node);
+        own.any(|replica| replica.marker.is_some() || !replica.corruption.is_empty())
+    };
+    Dumps {
+        copies: Copies::of(holders.map(|(node, _)| node.clone()), is_judged),
+        replicas,
+    }
 }
 
 /// The second insert tells the followers that the first is committed, which saves waiting for a heartbeat.
@@ -122,6 +143,7 @@ struct NodeCopy {
     skipped: Option<String>,
     /// The node is not dumped again.
     excluded: bool,
+    receives_no_log: bool,
 }
 
 impl NodeCopy {

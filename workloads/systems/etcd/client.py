@@ -1,4 +1,7 @@
-"""The workloads register, set and append on etcd's JSON gateway. All reads are linearizable."""
+"""The workloads register, set and append on etcd's JSON gateway. All reads are linearizable.
+
+A member answers such a read from its own copy, once that has caught up with the leader's log.
+"""
 
 import base64
 import json
@@ -94,7 +97,7 @@ def outcome(facts: Json, request: Json) -> Json:
         return {"type": "ok"}
     etcd = Etcd(facts["address"], request["timeout_ms"])
     try:
-        return {"type": "ok", "value": getattr(etcd, facts["workload"])(request["f"], request["value"])}
+        return {"type": "ok", "value": getattr(etcd, facts["workload"])(request["f"], request["value"]), "local": True}
     except NoEffect as error:
         return {"type": "fail", "error": error.args[0], "message": error.args[1]}
     except (OSError, json.JSONDecodeError) as error:

@@ -12,6 +12,9 @@ import time
 from typing import Any
 
 Json = Any
+# The cluster puts a consumer on a replica that it draws at random.
+PLACEMENT_TRIES = 40
+CONSUMER = {"ack_policy": "none", "mem_storage": True, "num_replicas": 1}
 
 
 class Nats:
@@ -20,6 +23,8 @@ class Nats:
         self.link = socket.create_connection((address, 4222), timeout_s)
         self.link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.lines = self.link.makefile("rb")
+        # The first line is INFO with a JSON object.
+        self.server = json.loads(self.lines.readline().removeprefix(b"INFO"))["server_name"]
         self.inbox = f"inbox.{os.urandom(8).hex()}"
         hello = json.dumps({"user": user, "pass": user, "verbose": False})
         self.link.sendall(f"CONNECT {hello}\r\nSUB {self.inbox}.answer 1\r\nSUB {self.inbox}.data 2\r\n".encode())
@@ -54,7 +59,7 @@ class Nats:
         if not info.get("cluster", {}).get("leader"):
             raise OSError("the stream has no leader")
         last = info["state"]["last_seq"]
-        config = {"deliver_subject": f"{self.inbox}.data", "ack_policy": "none", "mem_storage": True, "num_replicas": 1}
+        config = {"deliver_subject": f"{self.inbox}.data", **CONSUMER}
         found: dict[int, Json] = {}
         if last:
             self.send(f"$JS.API.CONSUMER.CREATE.{stream}", {"stream_name": stream, "config": config})
@@ -72,6 +77,36 @@ class Nats:
             found[in_stream] = json.loads(payload)
         return list(found.values())
 
+    def has_replica(self, stream: str) -> bool:
+        cluster = self.request(f"$JS.API.STREAM.INFO.{stream}", None).get("cluster", {})
+        if not cluster.get("leader"):
+            raise OSError("the stream has no leader")
+        return self.server in [cluster["leader"], *(replica["name"] for replica in cluster.get("replicas", []))]
+
+    def consumer_on_own_server(self, stream: str) -> Json:
+        """It delivers nothing until its subject has a subscriber."""
+        for attempt in range(PLACEMENT_TRIES):
+            config = {"deliver_subject": f"{self.inbox}.copy{attempt}", **CONSUMER}
+            consumer = self.request(f"$JS.API.CONSUMER.CREATE.{stream}", {"stream_name": stream, "config": config})
+            if consumer.get("cluster", {}).get("leader") == self.server:
+                return consumer
+            self.request(f"$JS.API.CONSUMER.DELETE.{stream}.{consumer['name']}", None)
+        raise OSError(f"none of {PLACEMENT_TRIES} consumers was put on {self.server}")
+
+    def read_own_copy(self, stream: str) -> list[Json]:
+        """A consumer delivers the messages of the replica that it runs on."""
+        consumer = self.consumer_on_own_server(stream)
+        self.link.sendall(f"SUB {consumer['config']['deliver_subject']} 3\r\n".encode())
+        found: list[Json] = []
+        pending = consumer["num_pending"]
+        while pending:
+            words, payload = self.message()
+            in_consumer, _, pending = map(int, words[3].split(".")[-3:])
+            found.append(json.loads(payload))
+            if in_consumer != len(found):
+                raise OSError("a message was dropped on its way")
+        return found
+
 
 def checked(payload: bytes) -> Json:
     answer = json.loads(payload)
@@ -85,6 +120,8 @@ def outcome(address: str, request: Json) -> Json:
     try:
         nats = Nats(address, "app", request["timeout_ms"] / 1000)
         with nats.link, nats.lines:
+            if request.get("final") and nats.has_replica("set"):
+                return {"type": "ok", "value": nats.read_own_copy("set"), "local": True}
             if f == "read":
                 return {"type": "ok", "value": nats.read("set")}
             if f == "setup":
@@ -117,7 +154,7 @@ def main() -> None:
                 print(Nats(address, user, 5).request(subject, json.loads(body)))
             case _:
                 serve()
-    except OSError as error:
+    except (OSError, json.JSONDecodeError) as error:
         sys.exit(str(error))
 
 

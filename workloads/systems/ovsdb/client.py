@@ -55,7 +55,8 @@ def outcome(address: str, request: Json) -> Json:
             # Any server answers a plain read from its own copy, which may be old. With a write it goes through the log.
             select = {"op": "select", "table": "Element", "where": [], "columns": ["_uuid", "value"]}
             rows = transact(link, [select, {"op": "insert", "table": "Probe", "row": {}}])[0]["rows"]
-            return {"type": "ok", "value": [row["value"] for row in rows]}
+            # The rows still come from this server's copy.
+            return {"type": "ok", "value": [row["value"] for row in rows], "local": True}
     except OSError as error:
         kind = "timeout" if isinstance(error, TimeoutError) else "unavailable"
         return {"type": "info" if may_have_added else "fail", "error": kind, "message": str(error)}

@@ -1,4 +1,7 @@
-"""The workloads set and counter, on the primary that Sentinel names. The node's own Sentinel is asked first."""
+"""The workloads set and counter, on the primary that Sentinel names. The node's own Sentinel is asked first.
+
+A final read goes to the node's own server, which may be a replica.
+"""
 
 import json
 import sys
@@ -7,30 +10,38 @@ from typing import Any
 import redis  # type: ignore[import-not-found, unused-ignore]
 
 Json = Any
+# The library would send an add again after a lost answer.
+ONCE = {"retry": redis.retry.Retry(redis.backoff.NoBackoff(), 0)}
 
 
 def connect(facts: Json, timeout_s: float) -> Any:
     others = [node["address"] for node in facts["nodes"] if node["address"] != facts["address"]]
-    # The library would send an add again after a lost answer.
-    once = {"retry": redis.retry.Retry(redis.backoff.NoBackoff(), 0)}
     sentinels = redis.Sentinel(
         [(address, 26379) for address in [facts["address"], *others]],
-        sentinel_kwargs={"socket_timeout": timeout_s / 4 / len(facts["nodes"]), **once},
+        sentinel_kwargs={"socket_timeout": timeout_s / 4 / len(facts["nodes"]), **ONCE},
     )
-    return sentinels.master_for("harness", socket_timeout=timeout_s / 3, **once)
+    return sentinels.master_for("harness", socket_timeout=timeout_s / 3, **ONCE)
 
 
-def perform(primary: Any, workload: str, f: str, value: Json) -> Json:
+def perform(server: Any, workload: str, f: str, value: Json) -> Json:
     match workload, f:
         case "set", "add":
-            primary.sadd("set", value)
+            server.sadd("set", value)
         case "set", "read":
-            return [int(element) for element in primary.smembers("set")]
+            return [int(element) for element in server.smembers("set")]
         case "counter", "add":
-            primary.incrby("counter", value)
+            server.incrby("counter", value)
         case "counter", "read":
-            return int(primary.get("counter") or 0)
+            return int(server.get("counter") or 0)
     return value
+
+
+def read_own_copy(facts: Json, request: Json) -> Json:
+    try:
+        with redis.Redis(facts["address"], socket_timeout=request["timeout_ms"] / 1000 / 3, **ONCE) as server:
+            return {"type": "ok", "value": perform(server, facts["workload"], "read", None), "local": True}
+    except redis.RedisError as error:
+        return {"type": "fail", "error": "unavailable", "message": str(error)[:200]}
 
 
 def outcome(primary: Any, workload: str, request: Json) -> Json:
@@ -54,7 +65,8 @@ def main() -> None:
     for line in sys.stdin:
         request = json.loads(line)
         primary = primary or connect(facts, request["timeout_ms"] / 1000)
-        print(json.dumps({"id": request["id"], **outcome(primary, facts["workload"], request)}), flush=True)
+        answer = read_own_copy(facts, request) if request.get("final") else outcome(primary, facts["workload"], request)
+        print(json.dumps({"id": request["id"], **answer}), flush=True)
 
 
 if __name__ == "__main__":

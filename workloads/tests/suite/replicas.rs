@@ -85,8 +85,8 @@ impl ReplicatedDatabase for Cluster {
     }
 }
 
-/// Runs `sql` on n2 alone, dumps the cluster, and judges the run as it would be stored.
-async fn judge(behaviour: Behaviour, sql: &str) -> CheckResult {
+/// Runs `sql` on n2 alone, and dumps the cluster.
+async fn dump(behaviour: Behaviour, sql: &str) -> replicas::Dumps {
     let folder = tempfile::tempdir().unwrap();
     let connections = NODES.map(|node| Connection::open(folder.path().join(node)).unwrap());
     for connection in &connections {
@@ -98,8 +98,13 @@ async fn judge(behaviour: Behaviour, sql: &str) -> CheckResult {
         connections: Mutex::new(connections.into()),
         behaviour,
     };
+    replicas::dump_all(Arc::new(cluster), &NODES.map(str::to_owned)).await
+}
+
+/// Judges those dumps as a run would store them.
+async fn judge(behaviour: Behaviour, sql: &str) -> CheckResult {
     let meta = Meta {
-        replicas: replicas::collect(Arc::new(cluster), &NODES.map(str::to_owned)).await,
+        replicas: dump(behaviour, sql).await.replicas,
         ..Meta::default()
     };
     let meta: Meta = serde_json::from_str(&serde_json::to_string(&meta).unwrap()).unwrap();
@@ -186,6 +191,19 @@ async fn a_node_at_another_position_is_not_compared() {
     }
     let leaderless = judge(Behaviour::NoLeader, CHANGE).await;
     assert_eq!(leaderless.verdict, Verdict::NotApplicable);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_lags_counts_as_not_read_and_a_spare_does_not() {
+    for (behaviour, not_read) in [
+        (Behaviour::Follows, &[][..]),
+        (Behaviour::Spare, &[]),
+        (Behaviour::Lags, &["n2"]),
+        (Behaviour::Down, &["n2"]),
+        (Behaviour::NoLeader, &NODES),
+    ] {
+        assert_eq!(dump(behaviour, "").await.copies.replicas_not_read, not_read);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,24 +5,30 @@
 
 use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    sync::Arc,
     time::Duration,
 };
 
 use harness_checkers::{
+    completeness::Copies,
     final_reads::{NOT_RUNNING, PHASE, READERS},
     lost_writes::RECEIPTS,
     total_queue::DRAINED,
 };
 use harness_core::{
     event::{Event, EventType},
-    generator::{Combine, Context, Generator, Next, Op, OpSpec},
+    generator::{BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec},
     length,
 };
 use harness_lab::Node;
-use harness_workloads::workload::membership::data;
+use harness_workloads::{client::Clients, workload::membership::data};
 use serde_json::{Value, json};
 
-use super::{ActiveRun, ConductError, InterpreterCall, membership::SETTLE};
+use super::{
+    ActiveRun, ConductError, InterpreterCall,
+    membership::SETTLE,
+    own_copies::{BEHIND, CopyReaders},
+};
 use crate::{cancel::Cancel, collect, recorder::Recorder};
 
 /// How long a member may fail a read before it is left out.
@@ -39,30 +45,69 @@ impl ActiveRun<'_> {
             return Ok(());
         }
         if workload.options().get(DRAINED).is_some() {
+            // A dequeue is a write, so no single copy can answer it.
+            self.record_copies(&self.certain_members(recorder)?, |_| false);
             return self.drain(recorder).await;
         }
-        let mut reads = workload.reads_of_all(&recorder.keys());
-        let (generator, clients, concurrency) = if reads.is_empty() {
-            let Some(generator) = workload.final_reads(&self.load_parameters()) else {
-                return Ok(());
-            };
-            (generator, self.clients(), self.setup.concurrency)
-        } else {
-            let members = self.running_members(recorder).await?;
-            let clients = system.clients(&members, &data::of(&workload));
-            reads.extend(clients.keeps_receipts().then(|| OpSpec::new(RECEIPTS, ())));
-            let readers = (0..members.len()).map(|thread| clients.node_of_thread(thread));
-            // The answers of clients that are bound to no node say nothing about one member.
-            if let Some(readers) = readers.collect::<Option<Vec<_>>>() {
-                self.record_fact(READERS, json!(readers));
-            }
-            if members.is_empty() {
-                return Ok(());
-            }
-            let settle = system.timing().map_or(SETTLE, |timing| timing.settle);
-            let rounds = UntilAgreed::new(reads, members.len(), settle);
-            (rounds.boxed(), clients, members.len())
+        let reads = workload.reads_of_all(&recorder.keys());
+        if !reads.is_empty() {
+            return self.read_through_members(reads, recorder).await;
+        }
+        let Some(generator) = workload.final_reads(&self.load_parameters()) else {
+            return Ok(());
         };
+        self.record_copies(&self.certain_members(recorder)?, |_| false);
+        self.run_final_reads(generator, self.clients(), self.setup.concurrency, recorder)
+            .await
+    }
+
+    async fn read_through_members(
+        &mut self,
+        mut reads: Vec<OpSpec>,
+        recorder: &Recorder,
+    ) -> Result<(), ConductError> {
+        let members = self.running_members(recorder).await?;
+        let system = self.setup.system.clone();
+        let clients = system.clients(&members, &data::of(&self.setup.workload));
+        reads.extend(clients.keeps_receipts().then(|| OpSpec::new(RECEIPTS, ())));
+        let readers = (0..members.len()).map(|thread| clients.node_of_thread(thread));
+        // The answers of clients that are bound to no node say nothing about one member.
+        if let Some(readers) = readers.collect::<Option<Vec<_>>>() {
+            self.record_fact(READERS, json!(readers));
+        }
+        if members.is_empty() {
+            return Ok(());
+        }
+        let settle = system.timing().map_or(SETTLE, |timing| timing.settle);
+        let rounds = UntilAgreed::new(reads, members.len(), settle);
+        let readers = Arc::new(CopyReaders::new(clients, settle));
+        self.run_final_reads(rounds.boxed(), readers.clone(), members.len(), recorder)
+            .await?;
+        // A member without the server has no copy: another node stands in for it.
+        let servers = members.iter().enumerate().filter(|(thread, node)| {
+            let reader = readers.node_of_thread(*thread);
+            reader.is_none_or(|reader| *reader == *node.name.as_str())
+        });
+        let servers = Vec::from_iter(servers.map(|(_, node)| node.clone()));
+        self.record_copies(&servers, |node| readers.has_read_copy_of(node));
+        Ok(())
+    }
+
+    /// A simulation has no copies.
+    fn record_copies(&mut self, members: &[Node], is_read: impl Fn(&str) -> bool) {
+        if !self.meta.simulated {
+            let names = members.iter().map(|node| node.name.to_string());
+            self.copies = Copies::of(names, is_read);
+        }
+    }
+
+    async fn run_final_reads(
+        &mut self,
+        generator: BoxGenerator,
+        clients: Arc<dyn Clients>,
+        concurrency: usize,
+        recorder: &Recorder,
+    ) -> Result<(), ConductError> {
         self.begin_phase(PHASE, None)?;
         self.interpret(InterpreterCall {
             generator: self.without_lost(generator, &*clients, concurrency),
@@ -201,6 +246,11 @@ impl Generator for UntilAgreed {
             EventType::Ok => {
                 reader.answers.push(digest(&event.value));
                 reader.failing_since_ns = None;
+            }
+            // The member has answered, and `CopyReaders` limits how long it may lag.
+            EventType::Fail if event.error.iter().any(|error| error.kind == BEHIND) => {
+                reader.failing_since_ns = None;
+                reader.not_before_ns = event.time_ns + self.settle_ns / ROUNDS_MAX;
             }
             EventType::Fail | EventType::Info => {
                 reader.is_left_out |= event.time_ns - since_ns >= length::ns(ANSWER_LIMIT);

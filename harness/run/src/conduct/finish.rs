@@ -118,7 +118,8 @@ impl ActiveRun<'_> {
         if let (Some(database), None) = (self.setup.system.replicas(), &self.setup.point) {
             let nodes = self.setup.nodes.iter();
             let names: Vec<String> = nodes.map(|node| node.name.to_string()).collect();
-            self.meta.replicas = replicas::collect(database, &names).await;
+            let dumps = replicas::dump_all(database, &names).await;
+            (self.meta.replicas, self.copies) = (dumps.replicas, dumps.copies);
         }
     }
 

@@ -19,6 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use harness_checkers::completeness::Copies;
 use harness_core::{
     event::Event,
     generator::BoxGenerator,
@@ -69,6 +70,7 @@ mod interrupt;
 mod leaders;
 mod load;
 mod membership;
+mod own_copies;
 mod point;
 mod procedures;
 mod processor;
@@ -199,6 +201,7 @@ async fn conduct_run(
     };
     run.meta.interrupted = cancel.is_raised();
     run.meta.checkers = judges::recorded(&run.meta);
+    run.copies.record_in(&mut run.meta.checkers);
     let failure = match ended {
         Ok(heal) => {
             // After a failure, the files may still be growing.
@@ -273,6 +276,7 @@ struct ActiveRun<'a> {
     was_load_interrupted: bool,
     /// A signal has cut the current phase short, so it gets no end.
     is_phase_cut: bool,
+    copies: Copies,
 }
 
 impl<'a> ActiveRun<'a> {
@@ -297,6 +301,7 @@ impl<'a> ActiveRun<'a> {
             settled: None,
             was_load_interrupted: false,
             is_phase_cut: false,
+            copies: Copies::default(),
         }
     }
 

@@ -25,7 +25,7 @@ use tokio::{
 
 pub(super) use self::cleanup::Cleanup;
 use super::command::excerpt;
-use crate::client::{Client, Completion, Invocation, OpenError};
+use crate::client::{Client, Completion, FinalRead, Invocation, OpenError};
 
 mod cleanup;
 
@@ -55,6 +55,10 @@ struct Reply {
     value: Value,
     error: Option<String>,
     message: Option<String>,
+    /// `true` if a final read was answered from the copy of the client's own node. A client that was written
+    /// before this key existed may use it for a value of any type.
+    #[serde(default)]
+    local: Value,
 }
 
 /// Kills the process with its group when it is dropped.
@@ -224,25 +228,33 @@ impl ProgramClient {
     }
 }
 
-#[async_trait]
-impl Client for ProgramClient {
-    async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
+impl ProgramClient {
+    /// Sends an operation, and reads its reply. The error is the completion of an operation without a proper one.
+    async fn request(
+        &mut self,
+        invocation: Invocation<'_>,
+        is_final: bool,
+    ) -> Result<Reply, Completion> {
         self.last_id += 1;
         let timeout_ms = harness_core::length::ms(invocation.deadline.mul_f64(CLIENT_SHARE));
-        let request = json!({ "id": self.last_id, "f": invocation.f, "value": invocation.value, "timeout_ms": timeout_ms });
-        if let Err((kind, message)) = self.exchange(&request, invocation.deadline).await {
-            return Completion::info(kind, message);
+        let mut request = json!({ "id": self.last_id, "f": invocation.f, "value": invocation.value, "timeout_ms": timeout_ms });
+        if is_final {
+            request["final"] = true.into();
         }
-        let reply = match serde_json::from_slice::<Reply>(&self.line) {
-            Ok(reply) if reply.id == self.last_id => reply,
-            Ok(_) => {
-                return Completion::info(
-                    "garbage",
-                    self.garbage(format!("expected the id {}", self.last_id)),
-                );
-            }
-            Err(error) => return Completion::info("garbage", self.garbage(error)),
-        };
+        if let Err((kind, message)) = self.exchange(&request, invocation.deadline).await {
+            return Err(Completion::info(kind, message));
+        }
+        match serde_json::from_slice::<Reply>(&self.line) {
+            Ok(reply) if reply.id == self.last_id => Ok(reply),
+            Ok(_) => Err(Completion::info(
+                "garbage",
+                self.garbage(format!("expected the id {}", self.last_id)),
+            )),
+            Err(error) => Err(Completion::info("garbage", self.garbage(error))),
+        }
+    }
+
+    fn completion(&self, invocation: Invocation<'_>, reply: Reply) -> Completion {
         let kind = String::from_iter(
             reply
                 .error
@@ -269,122 +281,27 @@ impl Client for ProgramClient {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LIMIT: Duration = Duration::from_secs(20);
-
-    async fn start(after_greeting: &str) -> ProgramClient {
-        let script = format!("read -r _; echo '{{\"protocol\":1}}'; read -r _; {after_greeting}");
-        ProgramClient::spawn(&script)
-            .unwrap()
-            .greet(json!({}), LIMIT)
-            .await
-            .unwrap()
-    }
-
-    async fn invoke(client: &mut ProgramClient, f: &str, deadline: Duration) -> String {
-        match client
-            .invoke(Invocation {
-                f,
-                value: &json!(7),
-                process: 0,
-                deadline,
-            })
-            .await
-        {
-            Completion::Ok(value) => format!("ok {value}"),
-            Completion::Fail(error) => format!("fail {} {}", error.kind, error.message),
-            Completion::Info(error) => format!("info {} {}", error.kind, error.message),
+#[async_trait]
+impl Client for ProgramClient {
+    async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
+        match self.request(invocation, false).await {
+            Ok(reply) => self.completion(invocation, reply),
+            Err(completion) => completion,
         }
     }
 
-    #[tokio::test]
-    async fn only_a_proper_answer_is_ok_or_fail() {
-        for (f, script, expected) in [
-            ("add", r#"echo '{"id":1,"type":"ok"}'"#, "ok 7"),
-            (
-                "read",
-                r#"printf '{"id":1,"type":"ok","value":[]}\r\n'"#,
-                "ok []",
-            ),
-            (
-                "add",
-                r#"echo '{"id":1,"type":"fail","error":"full","message":"no room"}'"#,
-                "fail full no room",
-            ),
-            ("add", r#"echo '{"id":1,"type":"info"}'"#, "info error"),
-            (
-                "read",
-                r#"echo '{"id":1,"type":"ok"}'"#,
-                "info garbage expected a value",
-            ),
-            (
-                "add",
-                r#"echo '{"id":0,"type":"fail"}'"#,
-                "info garbage expected the id 1",
-            ),
-            ("add", r"printf 'connecting \377\n'", "info garbage"),
-            (
-                "add",
-                "cat /dev/zero",
-                "info garbage the client printed a line of more",
-            ),
-            (
-                "add",
-                r#"printf '{"id":1,"type":"fail"}'"#,
-                "info client-died",
-            ),
-            ("add", "exit 1", "info client-died"),
-        ] {
-            let outcome = invoke(&mut start(script).await, f, LIMIT).await;
-            assert!(outcome.starts_with(expected), "{script}: {outcome}");
+    async fn read_final(&mut self, invocation: Invocation<'_>) -> FinalRead {
+        let reply = match self.request(invocation, true).await {
+            Ok(reply) => reply,
+            Err(completion) => return FinalRead::Ordinary(completion),
+        };
+        let is_local = reply.local == true;
+        match self.completion(invocation, reply) {
+            Completion::Ok(value) if is_local => FinalRead::Local(value),
+            completion => FinalRead::Ordinary(completion),
         }
-    }
-
-    #[tokio::test]
-    async fn a_client_that_hangs_is_killed_with_its_children() {
-        for (prefix, is_harness_killed) in [
-            ("", false),
-            ("setsid", false),
-            ("env -i", true),
-            ("setsid", true),
-        ] {
-            let child = r#"sh -c 'echo "{\"id\":1,\"type\":\"ok\",\"value\":$$}"; exec sleep 600'"#;
-            let mut client = start(&format!("{prefix} {child} & wait")).await;
-            let stat = format!(
-                "/proc/{}/stat",
-                &invoke(&mut client, "add", LIMIT).await[3..]
-            );
-            let outcome = invoke(&mut client, "add", Duration::from_millis(50)).await;
-            assert!(outcome.starts_with("info timeout"), "{outcome}");
-            let is_alive =
-                || std::fs::read_to_string(&stat).is_ok_and(|text| !text.contains(") Z"));
-            assert!(is_alive());
-            // A kill of the harness closes its pipes, and drops nothing.
-            let ProgramClient {
-                _process: process, ..
-            } = client;
-            let _undropped = process
-                .map(|(group, _)| group)
-                .filter(|_| is_harness_killed);
-            let gone = async {
-                while is_alive() {
-                    sleep(LAST_WORDS).await;
-                }
-            };
-            timeout(LIMIT, gone).await.expect(prefix);
-        }
-    }
-
-    #[tokio::test]
-    async fn another_version_is_refused() {
-        let client = ProgramClient::spawn(r#"read -r _; echo '{"protocol":2}'"#).unwrap();
-        let error = client.greet(json!({}), LIMIT).await.err().unwrap();
-        assert!(
-            error.message.starts_with(r#"expected {"protocol":1}"#),
-            "{error}"
-        );
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,6 +2,7 @@
 
 mod campaign;
 mod defects;
+mod detached;
 mod end_of_run;
 mod explore;
 mod faults;
@@ -27,6 +28,7 @@ mod process;
 mod queue_counter;
 mod refusals;
 mod released;
+mod replicas;
 mod runs;
 mod scenario;
 mod sweep;

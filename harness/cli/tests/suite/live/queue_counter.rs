@@ -26,10 +26,11 @@ fn expect(lab: &str, command: &str, system: &str, cases: &str) -> Folder {
 
 #[test]
 fn a_loss_is_told_from_a_late_element_and_from_a_stale_read() {
-    let cases = r#"--set=bug=late | 0 | valid
+    let cases = r#"--set=bug=late | 0 | warning replicas-not-read
         --set=bug=lose | 1 | 1 lost
         --set=bug=twice --checker-options={"total-queue":{"at_least_once":true}} | 0 | valid
         --set=bug=lose --workload=counter | 1 | the counter ends at
+        --set=bug=replica-lacks --workload=counter | 1 | The data of n3 differs
         --set=bug=stale --workload=counter | 0 | warning stale"#;
     let folder = expect("with: [dqlite]", RUN, PLANTED, cases);
     let page = fs::read_to_string(folder.path().join("runs/latest/report.html")).unwrap();
@@ -62,6 +63,7 @@ fn an_excuse_goes_no_further_than_its_reason() {
         --set=bug=unsure | 0 | warning maybe-lost
         --set=bug=endless | 1 | unexpected
         --set=bug=never-empty | 2 | the drain did not finish
+        --set=bug=replica-lags --workload=counter --model=linearizable | 0 | valid
         --set=bug=twice --workload=counter | 1 | out of bounds
         --set=bug=stale --workload=counter --model=linearizable | 1 | counter as linearizable";
     expect("with: [dqlite]", RUN, PLANTED, cases);

@@ -1,4 +1,4 @@
-"""A client for the workload set. Replace the two functions that talk to the product."""
+"""A client for the workload set. Replace the three functions that talk to the product."""
 
 import json
 import sys
@@ -17,9 +17,19 @@ def read(address: str, timeout_s: float) -> list[int]:
     raise NotImplementedError(f"write read() in client.py: return all elements from {address} within {timeout_s} s")
 
 
+def read_own_copy(address: str, timeout_s: float) -> list[int] | None:
+    """Return the elements that this very server stores, without asking the leader.
+
+    None means that the product cannot do that. Each run then warns that the replicas were not read.
+    """
+    return None
+
+
 def outcome(address: str, request: Any) -> dict[str, object]:
     timeout_s = request["timeout_ms"] / 1000
     try:
+        if request.get("final") and (copy := read_own_copy(address, timeout_s)) is not None:
+            return {"type": "ok", "value": copy, "local": True}
         if request["f"] == "read":
             return {"type": "ok", "value": read(address, timeout_s)}
         if request["f"] == "add":

@@ -5,7 +5,8 @@ import json
 import sys
 import time
 
-BUG = json.loads(input())["options"]["bug"]
+FACTS = json.loads(input())
+BUG = FACTS["options"]["bug"]
 
 
 def answer(data, f, value):
@@ -34,6 +35,13 @@ def answer(data, f, value):
     return {}
 
 
+def own_copy(data):
+    """The replica on n3 lacks the first add, for a second or for good."""
+    is_early = time.monotonic() < data.setdefault("first final read", time.monotonic()) + 1
+    is_behind = FACTS["node"] == "n3" and (BUG == "replica-lacks" or is_early)
+    return {"value": sum(data["items"][1:] if is_behind else data["items"]), "local": True}
+
+
 print('{"protocol":1}', flush=True)
 for line in sys.stdin:
     request = json.loads(line)
@@ -41,7 +49,10 @@ for line in sys.stdin:
         fcntl.flock(file, fcntl.LOCK_EX)
         file.seek(0)
         stored = json.loads(file.read() or "{}")
-        reply = answer(stored, request["f"], request["value"])
+        if request.get("final") and BUG.startswith("replica-"):
+            reply = own_copy(stored)
+        else:
+            reply = answer(stored, request["f"], request["value"])
         file.truncate(0)
         json.dump(stored, file)
     print(json.dumps({"id": request["id"], "type": "ok", **reply}), flush=True)
