@@ -157,7 +157,7 @@ impl Checker for MembersAgree {
             (
                 Verdict::Valid,
                 format!(
-                    "{reads} through each of {} had one answer",
+                    "{reads} gave the same answer through {}",
                     members.join(", ")
                 ),
             )

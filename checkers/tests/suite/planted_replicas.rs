@@ -11,10 +11,15 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use crate::{common::judge, membership::recorded::folder};
+use crate::common::judge;
+
+const FOLDER: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/recorded/planted-replicas"
+);
 
 fn recorded(name: &str) -> String {
-    std::fs::read_to_string(folder("planted-replicas").join(name)).unwrap()
+    std::fs::read_to_string(format!("{FOLDER}/{name}")).unwrap()
 }
 
 #[test]
