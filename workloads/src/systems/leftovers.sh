@@ -9,9 +9,11 @@ ROUND_S=0.05
 # Notes without this last line were cut short, and would make everything look new.
 LAST_LINE=complete
 
-# Prints `PID COMMAND` of the processes that were detached, except the SSH server's and the agent's.
+# Prints `PID COMMAND` of the processes that were detached, except the SSH server's and the agent's. Their parent
+# is process 1, or the agent's supervisor, which adopts the orphans of a system.
 detached() {
-  grep -lsx 'PPid:[[:space:]]*1' /proc/[0-9]*/status | cut -d/ -f3 | while read -r pid; do
+  supervisors=$(grep -lsxzF supervise-inner /proc/[0-9]*/cmdline | cut -d/ -f3 | tr '\n' '|')
+  grep -lsxE "PPid:[[:space:]]*(${supervisors}1)" /proc/[0-9]*/status | cut -d/ -f3 | while read -r pid; do
     case $(readlink "/proc/$pid/exe") in
       '' | */sshd* | */agent-* | */agent | */agent\ *) ;;
       *) echo "$pid $(tr '\0\n' '  ' 2>/dev/null <"/proc/$pid/cmdline")" ;;
