@@ -10,9 +10,9 @@ last-seen:
   - libdqlite0 1.18.7
   - go-dqlite 3.0.4
   - etcd-server 3.5.30
-  - ovsdb-server 4.0.0
+  - ovsdb 4.0.0
   - rabbitmq-server 4.3.6
-  - valkey-server 8.1.1
+  - valkey-tools 8.1.1
 known:
   # LXD and Incus
   - title: A joiner that dies in cluster.Join stays pending
@@ -218,7 +218,7 @@ known:
   # Incus has another raft, and so has a product from a file.
   - title: *truncation
     words: "raft-rules: logs-differ, an older entry stays during a snapshot"
-    version: &dqlite [libdqlite0 1.11 and later]
+    version: &dqlite [libdqlite0 1.11 and later, libdqlite1.17-0 1 and later, libdqlite1.18-0 1 and later, lxd 5.0 and later]
   - { title: *truncation, words: "raft-rules: malformed-log, segments overlap during a snapshot", version: *dqlite }
   - { title: *truncation, words: is past last snapshot, needs: { consequence: true, within: 15s } }
   - { title: *truncation, words: "replica-divergence: ", needs: &around { consequence: true, any-node: true, within: 15s } }
@@ -229,6 +229,13 @@ known:
     words: "raft-rules: logs-differ, after an I/O error"
     version: *dqlite
   - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error", version: *dqlite }
+  - { title: *unclosed, words: "replica-divergence: ", needs: *around }
+  - { title: *unclosed, words: "set-full: lost", needs: *around }
+  - { title: *unclosed, words: "lost-writes: lost-write", needs: *around }
+  - title: *unclosed
+    words: "availability: not-recovered"
+    needs: &gap { consequence: true, log: unexpected closed segment }
+  - { title: *unclosed, words: "crashes: process exited with code 1", needs: *gap }
   # Which way it dies depends on what the heap held.
   - title: &no-snapshot A leader that cannot write an entry sends a snapshot that it does not have
     words: "crashes: process died of SIGSEGV"

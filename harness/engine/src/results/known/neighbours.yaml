@@ -183,6 +183,15 @@
     faults: [[io-error, 6, 12, null]]
   new: [[io-error, partition], [0.15.0-1, 0.22.1], [SIGSEGV, SIGBUS], ["6, 12", "40, 50"]]
 - run: |
+    version: dqlite 1.18.7
+    packages: {libdqlite0: 1.18.7-1}
+    witnesses:
+      - [raft-rules, malformed-log, 9, 15, {member: n4, detail: "malformed-log, after an I/O error"}, []]
+      - [availability, not-recovered, 10, 35, {member: n4}, []]
+      - [set-full, lost, 3, 21, {}, []]
+    logs: [[n4, 11, "Error: raft_start(): io: unexpected closed segment"]]
+  new: [[", after an I/O error", ", a gap"], [unexpected closed segment, no known leader], ["35, {member: n4", "35, {member: n1"]]
+- run: |
     version: rabbitmq 4.3.6
     witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
     faults: [[lose-writes, 6, 12, null]]
