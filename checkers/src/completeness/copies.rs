@@ -13,7 +13,7 @@ use crate::words;
 
 /// The options of `completeness`. Both lists are empty if the run read no data, and in older runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Copies {
     pub replicas_read: Vec<String>,

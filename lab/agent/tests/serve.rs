@@ -452,6 +452,7 @@ fn the_supervisor_adopts_an_orphan_and_records_the_exit_before_it_ends() {
         .args(words.split(' '))
         .arg(format!("setsid -f sh -c '{orphan}'; exit 3"))
         .current_dir(folder.path())
+        .stdout(Stdio::null())
         .spawn()
         .unwrap();
     assert!(supervisor.wait().unwrap().success());
