@@ -71,7 +71,7 @@ const LEADER_STAYS: usize = 2;
 
 #[test]
 fn service_counts_the_time_in_which_a_majority_had_the_processor() {
-    // The outage lasts 29 s, and its bound is 19 s.
+    // The outage lasts 30 s, and its bound is 19 s.
     for (bug, percents, verdict) in [
         (OUTAGE, &[][..], Verdict::Invalid),
         (OUTAGE, &[0, 0, 0], Verdict::Invalid),
@@ -138,7 +138,7 @@ fn an_excused_outage_is_still_a_warning() {
     let result = judge("service", &json!({}), OUTAGE, &waits(&[50; 3]), &[]);
     let text = &result.notes[0].text;
     assert!(
-        text.contains("waited 14.50 s of those 29.00 s") && text.contains("starved"),
+        text.contains("waited 15.00 s of those 30.00 s") && text.contains("starved"),
         "{text}"
     );
 }
