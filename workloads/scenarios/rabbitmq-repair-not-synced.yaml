@@ -25,4 +25,4 @@ skip: [final-reads]
 reproduced:
   - {log: not_a_dets_file}
 false-alarm:
-  summary: The loss is one that POSIX allows. It was not tried on ext4.
+  summary: The loss is one that POSIX allows. ext4 with its default options prevents it.
