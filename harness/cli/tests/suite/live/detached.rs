@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Folder, expect_code, harness, stdout};
+use crate::support::{Folder, expect_code, harness, stderr, stdout};
 
 /// The server is an orphan behind `su -`, with a session and an environment of its own.
 const BEHIND_SU: &str = r#"
@@ -56,7 +56,7 @@ fn run(system: &str, flag: &str, code: i32) -> String {
     call.current_dir(folder.path()).args(words.split(' '));
     let output = call.args(flag.split(' ')).output().unwrap();
     expect_code(&output, code);
-    stdout(&output)
+    stdout(&output) + &stderr(&output)
 }
 
 #[test]

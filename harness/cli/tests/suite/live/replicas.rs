@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Folder, expect_code, harness, stdout};
+use crate::support::{Folder, expect_code, harness, stderr};
 
 const SCENARIOS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/live/replicas");
 
@@ -20,7 +20,7 @@ fn expect(lab: &str, cases: &[(&str, i32, &str)]) {
             .output()
             .unwrap();
         expect_code(&output, *code);
-        let printed = stdout(&output);
+        let printed = stderr(&output);
         assert!(
             printed.contains(&format!("{name}.yaml: {outcome}")),
             "{printed}"
