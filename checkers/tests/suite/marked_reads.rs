@@ -40,7 +40,7 @@ fn the_marked_reads_of_all_processes_must_agree() {
     let failed = edn(1, "read", "nil", ("info", "nil"), MARKED);
     let unmarked = edn(1, "read", "nil", ("ok", "[1]"), "");
     for (other, verdict, says) in [
-        (final_read(1, "[2 1]"), Valid, "process 0, process 1 agree"),
+        (final_read(1, "[2 1]"), Valid, "process 0, process 1"),
         (final_read(1, "[1]"), Invalid, "differ"),
         (failed, Unknown, "process 1"),
     ] {
