@@ -7,10 +7,15 @@ use std::{
 };
 
 use harness_report::campaign::{CampaignPlan, CampaignState, Shard};
-use harness_run::files::{FileOwner, make_folder};
+use harness_run::{
+    files::{FileOwner, make_folder},
+    load::LoadedRun,
+    store::RunFolder,
+};
 
 use super::{
     Judgement,
+    record::episode_command,
     stored::{self, SOURCE, StoredCampaign, unwritable},
 };
 use crate::failure::Failure;
@@ -46,9 +51,22 @@ pub fn merge(
     }
     merged.observe_runs();
     if merged.plan.exploration.is_some() {
+        point_commands_at_copies(&mut merged);
         crate::explore::merge(&mut merged, &shards)?;
     }
     Ok(merged)
+}
+
+/// The command of an episode names files in its run, which was in a shard until now.
+fn point_commands_at_copies(merged: &mut StoredCampaign) {
+    let results = merged.results().to_owned();
+    for run in merged.runs.values_mut() {
+        if let Some(folder) = &run.folder
+            && let Ok(copy) = LoadedRun::load_without_history(RunFolder::at(&results.join(folder)))
+        {
+            run.command = episode_command(&copy);
+        }
+    }
 }
 
 fn merged_plan(first: &StoredCampaign, shards: &[StoredCampaign]) -> Result<CampaignPlan, Failure> {

@@ -19,6 +19,7 @@ use crate::{
     observer,
     pool::{Finished, Labs},
     results::signatures::{Signature, command_line, without_defaults},
+    run::relocated,
 };
 
 /// The page is written after a run if it is this many times as old as writing it took.
@@ -164,9 +165,13 @@ pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> C
         && let Ok(stored) = LoadedRun::load_without_history(RunFolder::at(folder))
     {
         copy_verdict(&stored, &mut run);
-        let files = plan::files(&plan.configurations[run.configuration], plan.lab.as_deref());
-        let arguments = with_original_files(stored.meta.repeat.clone(), &files);
-        run.command = command_line(&without_defaults(&stored.meta, &arguments));
+        run.command = if plan.exploration.is_some() {
+            episode_command(&stored)
+        } else {
+            let files = plan::files(&plan.configurations[run.configuration], plan.lab.as_deref());
+            let arguments = with_original_files(stored.meta.repeat.clone(), &files);
+            command_line(&without_defaults(&stored.meta, &arguments))
+        };
         run.folder = Some(within_results(folder).display().to_string());
     }
     // A witness stands even if the harness failed afterwards; no other verdict does.
@@ -175,6 +180,12 @@ pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> C
         run.reason = Some(end.error.clone());
     }
     run
+}
+
+/// An episode's scenario is only in the folder of its run, so its command takes the other files from there too.
+pub(super) fn episode_command(stored: &LoadedRun) -> String {
+    let arguments = relocated(&stored.meta, stored.folder.folder());
+    command_line(&without_defaults(&stored.meta, &arguments))
 }
 
 /// `runs/KIND/ID`.

@@ -486,15 +486,14 @@ mod tests {
     fn a_file_among_the_systems_gives_the_image_of_its_runs() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("mine.yaml");
-        let text =
-            "{name: mine, packages: [curl], suites: [trixie], program: x, start: x, write: x}";
+        let text = "{name: mine, packages: [curl], suites: [trixie], program: x, start: x, write: x, client: {run: x, workloads: [set]}}";
         std::fs::write(&file, text).unwrap();
         let with = [file.display().to_string()];
         let choice = LabChoice {
             ignores_running: true,
             ..LabChoice::default()
         };
-        let of_run = spec_with(&choice, software_named(&with[0]).ok()).unwrap();
+        let of_run = spec_with(&choice, Some(software_named(&with[0]).unwrap())).unwrap();
         assert_eq!(of_run.recipe().unwrap().to_string(), "trixie+dqlite+curl");
         assert_eq!(spec_with_only(&choice, &with).unwrap(), of_run);
         let built = recipe(default_suite(&with).name(), &with, &[]).unwrap();

@@ -293,9 +293,13 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
 /// Commands that only the page offers: finding, comparing and sharing the run.
 pub(crate) fn next_steps(model: &Model) -> Vec<SuggestedCommand> {
     let folder = text::shell_word(&model.headline.folder);
-    let results = match model.headline.folder.rsplit_once("/runs/") {
-        None | Some(("results", _)) => String::new(),
-        Some((results, _)) => format!(" --results {}", text::shell_word(results)),
+    let results_folder = match model.headline.folder.rsplit_once("/runs/") {
+        Some((results, _)) => Some(results),
+        None => model.headline.folder.starts_with("runs/").then_some("."),
+    };
+    let results = match results_folder {
+        None | Some("results") => String::new(),
+        Some(results) => format!(" --results {}", text::shell_word(results)),
     };
     let step = |purpose, verb, arguments: &str| SuggestedCommand {
         purpose,
@@ -315,14 +319,14 @@ pub(crate) fn next_steps(model: &Model) -> Vec<SuggestedCommand> {
             step("Write the text of a bug report", "issue", &folder),
         ]);
     }
-    let both = format!("{folder} latest{results}");
-    steps.extend([
-        step("Pack it into one archive", "export", &folder),
-        step(
+    steps.push(step("Pack it into one archive", "export", &folder));
+    // An exported run is among no others.
+    if results_folder.is_some() {
+        steps.push(step(
             "Compare it with the newest run, or name another",
             "compare",
-            &both,
-        ),
-    ]);
+            &format!("{folder} latest{results}"),
+        ));
+    }
     steps
 }

@@ -24,7 +24,7 @@ const FLAGS: &str =
 fn those_of_a_run_with_a_lab_file_a_system_file_an_own_build_and_a_checkout() {
     let mut desk = Desk::new();
     desk.collect(&format!("planted='{PLANTED}'{PROJECT}"), 0);
-    let load = "--set bug=lose --time-limit 1 --concurrency 1 --rate 40 --down";
+    let load = "--set bug=lose --seed 1 --time-limit 2 --concurrency 1 --rate 40 --down";
     desk.collect(&format!("harness run {FLAGS} --source checkout {load}"), 1);
     let run = fs::canonicalize(desk.path("my results/runs/latest")).unwrap();
     assert_eq!(desk.collect_files(&run), 2, "summary and page");

@@ -145,7 +145,12 @@ pub fn in_page(html: &str) -> Vec<PrintedCommand> {
     for (entity, letter) in ENTITIES {
         text = text.replace(entity, letter);
     }
-    in_text(&text)
+    let mut lines = Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()));
+    // This row records what the user typed, and suggests nothing.
+    if let Some(label) = lines.iter().position(|line| *line == "command line") {
+        lines.remove(label + 1);
+    }
+    in_text(&lines.join("\n"))
 }
 
 #[test]
