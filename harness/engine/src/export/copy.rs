@@ -64,7 +64,12 @@ impl RunCopy<'_> {
                 continue;
             }
             let Some(clean) = secrets.redact_file(name, bytes) else {
-                changes.leave_out(name, "secrets cannot be removed from this kind of file");
+                let why = if name.starts_with("system") {
+                    "secrets cannot be removed from this kind of file; put it back before a replay"
+                } else {
+                    "secrets cannot be removed from this kind of file"
+                };
+                changes.leave_out(name, why);
                 continue;
             };
             if clean[..] != bytes[..] {

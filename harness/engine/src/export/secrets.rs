@@ -45,6 +45,8 @@ const OBSERVATIONS: [&str; 7] = [
 /// What a step sets where there is no secret, as on the first node of a cluster.
 const NO_VALUE: &str = "none";
 const BRACKETS_MAX: usize = 64;
+/// How an executable or a shared library begins.
+const PROGRAM: &[u8] = b"\x7fELF";
 /// Gzip, xz, zstd and zip.
 const COMPRESSED: [&[u8]; 4] = [b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"PK\x03\x04"];
 
@@ -126,6 +128,10 @@ impl Secrets {
         }
         match extension(name) {
             "html" => None,
+            // A program cannot be edited, so it is taken whole or not at all.
+            _ if name.starts_with("system") && bytes.starts_with(PROGRAM) => {
+                (!self.has_secret(bytes)).then_some(bytes.into())
+            }
             // It may be a key.
             _ if name.starts_with("system") && text::decode(bytes).is_err() => None,
             _ if COMPRESSED.iter().any(|magic| bytes.starts_with(magic)) => None,

@@ -5,7 +5,10 @@
 pub mod desk;
 mod extract;
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use desk::Desk;
 
@@ -115,6 +118,11 @@ fn with_recorded(archive: &str) -> Desk {
     desk
 }
 
+fn only_run(desk: &Desk, kind: &str) -> PathBuf {
+    let mut runs = fs::read_dir(desk.path("results/runs").join(kind)).unwrap();
+    runs.next().unwrap().unwrap().path()
+}
+
 /// Asserts that each dry run has the network of the lab's file, and an own build.
 #[track_caller]
 pub fn assert_on_own_lab(dry_runs: &[String]) {
@@ -130,8 +138,7 @@ pub fn assert_on_own_lab(dry_runs: &[String]) {
 fn those_of_stored_runs_with_a_lab_file_and_a_system_file_or_a_checkout() {
     for kind in ["toy-queue-kill", "dqlite-set-none"] {
         let mut desk = with_recorded("runs.tar.gz");
-        let mut runs = fs::read_dir(desk.path("results/runs").join(kind)).unwrap();
-        let run = runs.next().unwrap().unwrap().path();
+        let run = only_run(&desk, kind);
         let folder = run.display();
         desk.collect(
             &format!("harness report {folder}; harness show {folder} || true"),
@@ -152,7 +159,7 @@ fn that_of_a_finding_has_its_lab_after_the_files_of_the_search_are_gone() {
     let merged = desk.path("merged/campaigns/latest");
     desk.collect_files(&merged);
     desk.collect("rm -r toy.yaml toy ../shard", 0);
-    let dry_runs = desk.type_all("elsewhere", &["scenario run", "replay"]);
+    let dry_runs = desk.type_all("elsewhere", &["scenario run", "run", "replay"]);
     assert_on_own_lab(&dry_runs);
 }
 
@@ -179,4 +186,27 @@ fn those_of_a_comparison_work_in_a_checkout_on_a_machine_without_its_builds() {
     desk.collect("harness campaign report --results ../compared", 0);
     let dry_runs = desk.type_all("elsewhere", &["scenario run"]);
     assert_eq!(dry_runs.len(), 5, "one for each finding");
+}
+
+#[test]
+fn an_export_has_the_programs_of_a_system_and_names_the_binary_files_to_put_back() {
+    let mut desk = with_recorded("runs.tar.gz");
+    let run = only_run(&desk, "toy-queue-kill");
+    let system = fs::read_to_string(run.join("system.yaml")).unwrap();
+    let system = system.replace("[client.py]", "[client.py, tool]");
+    let system = system.replace("{bug: none}", "{bug: none, password: Zq7x9Kp2}");
+    fs::write(run.join("system.yaml"), system).unwrap();
+    let program = fs::read("/bin/true").unwrap();
+    fs::write(run.join("system/tool"), &program).unwrap();
+    desk.type_shared(&run);
+    let copy = desk.path("received").join(run.file_name().unwrap());
+    assert!(fs::read(copy.join("system/tool")).unwrap() == program);
+
+    let with_password = [&program[..], b"\0Zq7x9Kp2\0"].concat();
+    for unsafe_file in [&with_password[..], b"\xff\0 a key"] {
+        fs::write(run.join("system/tool"), unsafe_file).unwrap();
+        let text = desk.collect(&format!("harness export {}", run.display()), 0);
+        let line = text.lines().find(|it| it.contains("left out system/tool"));
+        assert!(line.is_some_and(|it| it.contains("put it back")), "{text}");
+    }
 }
