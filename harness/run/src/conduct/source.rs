@@ -31,6 +31,15 @@ fn where_to_install(program: Option<&Path>) -> String {
     format!("{place}; install yours there, and a library under the soname that this program loads")
 }
 
+/// The file of a build that has the name of the system's program and another path, if nothing of that name is in use.
+fn misplaced<'a>(program: &Path, unused: &'a [String], used: &[String]) -> Option<&'a String> {
+    let is_namesake = |file: &&String| Path::new(file).file_name() == program.file_name();
+    let is_installed = used.iter().any(|file| is_namesake(&file))
+        || unused.iter().any(|file| program == Path::new(file));
+    let namesake = unused.iter().find(is_namesake);
+    namesake.filter(|_| program.is_absolute() && !is_installed)
+}
+
 impl ActiveRun<'_> {
     /// Fails if the build has binaries and no process uses any of its files: the run would test Debian's package.
     pub(super) async fn prove_source(&mut self) -> Result<(), ConductError> {
@@ -39,7 +48,8 @@ impl ActiveRun<'_> {
         }
         let program = self.setup.system.capabilities().program;
         let program = program.map(|program| program.program());
-        let (mut nodes, mut files, mut unused) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut nodes, mut files) = (Vec::new(), Vec::new());
+        let (mut used, mut unused) = (Vec::new(), Vec::new());
         for node in &self.setup.nodes {
             let exec = Exec::new(["/bin/sh", "-c", SCRIPT, "sh", &format!("/{MANIFEST}")]);
             let Ok(output) = node.transport.exec(exec.timeout(scaled(TIMEOUT))).await else {
@@ -57,6 +67,7 @@ impl ActiveRun<'_> {
                 match state {
                     "used" => {
                         nodes.push(node.name.as_str());
+                        used.extend(file.rsplit_once(" (sha256 ").map(|it| it.0.to_owned()));
                         files.extend(Some(file.to_owned()).filter(|file| !files.contains(file)));
                     }
                     "unused-binary" => unused.push(file.to_owned()),
@@ -72,18 +83,21 @@ impl ActiveRun<'_> {
             }
         }
         nodes.dedup();
-        // The file with the name of the system's program is the most likely to be in the wrong place.
-        let name = program.as_deref().and_then(Path::file_name);
-        let namesake = unused
-            .iter()
-            .find(|file| Path::new(file).file_name() == name);
-        let proof = match namesake.or(unused.last()) {
+        // A library of the build may be in use, while its daemon is not.
+        let path = program.as_deref();
+        if let Some(file) = path.and_then(|path| misplaced(path, &unused, &used)) {
+            return Err(ConductError::OtherBuild(format!(
+                "no process uses {file}: {}",
+                where_to_install(path)
+            )));
+        }
+        let proof = match unused.last() {
             _ if !nodes.is_empty() => format!("{} on {}", files.join(", "), nodes.join(", ")),
             // After a load, its faults may have ended every process.
             Some(file) if !self.load_forms() => {
                 return Err(ConductError::OtherBuild(format!(
                     "no process uses {file} or another of its files: {}",
-                    where_to_install(program.as_deref())
+                    where_to_install(path)
                 )));
             }
             _ => {
@@ -95,5 +109,26 @@ impl ActiveRun<'_> {
             .environment
             .insert("source in use".to_owned(), proof);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_daemon_in_the_wrong_folder_is_named_with_the_right_one() {
+        let program = Path::new("/usr/libexec/incus/incusd");
+        let [wrong, right, library] = [
+            "/usr/local/bin/incusd",
+            "/usr/libexec/incus/incusd",
+            "/usr/lib/libraft.so.0",
+        ]
+        .map(|file| [file.to_owned()]);
+        assert_eq!(misplaced(program, &wrong, &library), Some(&wrong[0]));
+        assert_eq!(misplaced(program, &wrong, &right), None);
+        assert_eq!(misplaced(program, &right, &library), None);
+        assert_eq!(misplaced(Path::new("incusd"), &wrong, &library), None);
+        assert!(where_to_install(Some(program)).contains(&right[0]));
     }
 }
