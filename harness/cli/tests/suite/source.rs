@@ -76,7 +76,7 @@ fn a_module_is_built_in_only_for_the_system_that_has_it() {
     expect_dry(&folder, line, 254, "say how it is built");
     let settings = "suite: trixie\nbuild-command: make\nbuild-packages: >\n  gcc\n  make\n";
     write(&folder, "harness.yaml", settings);
-    expect_dry(&folder, line, 0, "trixie+lxd");
+    expect_dry(&folder, line, 0, "containers of trixie+");
     write(&folder, "harness.yaml", &settings.replace("gcc", "-o"));
     expect_dry(
         &folder,

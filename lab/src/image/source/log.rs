@@ -8,6 +8,8 @@ use std::{
     path::Path,
 };
 
+use harness_core::text::without_colours;
+
 const HEAD_BYTES: usize = 8 << 20;
 const TAIL_BYTES: usize = 1 << 20;
 /// How many lines from the end go into the error of a failed build.
@@ -69,11 +71,7 @@ impl BuildLog {
     /// Some projects turn the compiler's colours on for any output.
     fn plain_end(&self, most_bytes: usize) -> String {
         let end = self.end(most_bytes);
-        let text = String::from_utf8_lossy(&end);
-        let mut parts = text.split("\x1b[");
-        let mut plain = parts.next().unwrap_or_default().to_owned();
-        plain.extend(parts.filter_map(|part| Some(part.split_once(char::is_alphabetic)?.1)));
-        plain
+        without_colours(&String::from_utf8_lossy(&end)).into_owned()
     }
 
     pub fn last_line(&self) -> String {
