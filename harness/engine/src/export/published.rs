@@ -15,6 +15,8 @@ const ENTITIES: [(&str, &str); 5] = [
     ("\"", "&quot;"),
     ("'", "&apos;"),
 ];
+/// What ends a piece of text in [`MARKDOWN`].
+const MARKUP: &[u8] = b"\\*|`#<>[]";
 /// A line that is a command, or the text between markup.
 static MARKDOWN: LazyLock<Regex> =
     LazyLock::new(|| fixed(r"(?m)(^ *harness .*)|(?:\\.|&#64;|[^\\*|`#<>\[\]\n])+"));
@@ -44,7 +46,7 @@ impl Secrets {
             }
         };
         // In a block of code nothing is escaped, so a value there may span what looks like markup.
-        let page = self.redact_marked(page);
+        let page = self.redact_values_with(MARKUP, page);
         MARKDOWN.replace_all(&page, piece).into_owned()
     }
 

@@ -191,6 +191,15 @@ impl Secrets {
         String::from_utf8_lossy(&self.marked.replace_all(text.as_bytes().into())).into_owned()
     }
 
+    /// Removes only the known values that have one of these characters.
+    pub fn redact_values_with(&self, characters: &[u8], text: &str) -> String {
+        let clean = self.values.replace(text.as_bytes().into(), |text, place| {
+            let value = &text[place.clone()];
+            value.iter().any(|byte| characters.contains(byte))
+        });
+        String::from_utf8_lossy(&clean).into_owned()
+    }
+
     /// Whether the text has a form or a value that is secret anywhere.
     fn has_secret(&self, text: &[u8]) -> bool {
         let mut patterns = self.forms.iter().chain(&self.assigned_words);

@@ -14,7 +14,6 @@ use regex::bytes::Regex;
 
 use super::*;
 
-const SEEDS: [u64; 2] = [1, 2];
 /// A failure shows so much of what precedes a leak.
 const CONTEXT_BYTES: usize = 80;
 const BUILD: &str = "/srv/state/images/.builds/done/0a/toy-1b";
@@ -48,7 +47,7 @@ exit "$CODE"
 struct Planted(Vec<(&'static str, String)>);
 
 impl Planted {
-    /// The letters are ones that follow each other in no page or program.
+    /// Each test has its own seed. The letters are ones that follow each other in no page or program.
     fn new(seed: u64) -> Self {
         let mut state = seed;
         let mut draw = |start: &str, letters: &str, length: usize| {
@@ -348,23 +347,21 @@ fn unpack_results(archive: &Path, into: &Folder) {
 
 #[test]
 fn an_export_and_an_issue_have_no_marked_value() {
-    for seed in SEEDS {
-        let runner = Runner::new(seed);
-        let Runner { folder, planted } = &runner;
-        runner.store_run(&folder.at(GHOST));
-        let exported = folder.answer("export 0263");
-        assert_eq!(exported["replay_problem"], Value::Null);
-        planted.assert_absent_below(&folder.at(exported["archive"].as_str().unwrap()));
-        planted.assert_absent("issue", &folder.command("issue 0263", 0).stdout);
-        folder.command("report 0263", 0);
-        for name in ["summary.md", "junit.xml"] {
-            planted.assert_absent_below(&folder.at(GHOST).join(name));
-        }
-        let elsewhere = Folder::new();
-        let unpacked = sharing::unpack(folder, &exported, &elsewhere);
-        assert_eq!(read(&unpacked.join("system/conf/public")), "for all\n");
-        assert!(read(&unpacked.join("README.md")).contains(".pgpass, conf/licence, given, long"));
+    let runner = Runner::new(1);
+    let Runner { folder, planted } = &runner;
+    runner.store_run(&folder.at(GHOST));
+    let exported = folder.answer("export 0263");
+    assert_eq!(exported["replay_problem"], Value::Null);
+    planted.assert_absent_below(&folder.at(exported["archive"].as_str().unwrap()));
+    planted.assert_absent("issue", &folder.command("issue 0263", 0).stdout);
+    folder.command("report 0263", 0);
+    for name in ["summary.md", "junit.xml"] {
+        planted.assert_absent_below(&folder.at(GHOST).join(name));
     }
+    let elsewhere = Folder::new();
+    let unpacked = sharing::unpack(folder, &exported, &elsewhere);
+    assert_eq!(read(&unpacked.join("system/conf/public")), "for all\n");
+    assert!(read(&unpacked.join("README.md")).contains(".pgpass, conf/licence, given, long"));
 }
 
 #[test]
@@ -387,46 +384,43 @@ fn a_plain_marked_word_leaves_the_names_and_words_that_contain_it() {
 
 #[test]
 fn the_job_for_a_change_publishes_no_secret_and_its_finding_repeats_elsewhere() {
-    for seed in SEEDS {
-        let runner = Runner::new(seed);
-        let campaign = runner.store_exploration(&runner.folder.at("out/results"));
-        runner.step("change/explore out", &campaign, 255);
-        runner.step("change/pack out", &campaign, 0);
-        let summary = runner.assert_publishes_no_secret("test-change.yml", "explore");
-        for part in [
-            "was not judged (exit code 255)",
-            "page results/campaigns/",
-            "logs are in results/runs/toy-2/",
-            "--set given=REDACTED --source .",
-            "before a replay: .erlang.cookie, .pgpass, conf/licence, given, long, pin, short, word",
-        ] {
-            assert!(summary.contains(part), "{part} in {summary}");
-        }
-        assert!(!summary.contains("left out results/"), "{summary}");
-
-        let elsewhere = Folder::new();
-        copy(&runner.folder.at("out/upload"), elsewhere.path());
-        drop(runner);
-        unpack_results(&elsewhere.at("results.tar.gz"), &elsewhere);
-        write(&elsewhere.at("harness.yaml"), "build-command: make\n");
-        let in_archive = format!(
-            "results/campaigns/{}/{FINDING}",
-            campaign.file_name().unwrap().display()
-        );
-        let page = read(&elsewhere.at("report.html"));
-        assert!(
-            page.contains(&format!("harness scenario run {in_archive}"))
-                && !page.contains("--results")
-        );
-        for scenario in [FINDING, &in_archive] {
-            let dry = elsewhere.answer(&format!("run --dry-run --scenario {scenario}"));
-            assert_eq!(dry["settings"]["source"]["value"], ".");
-            assert_eq!(dry["config"]["system_file"]["name"], "toy");
-        }
-        let run = elsewhere.at("results/runs/toy-1/20261218T020739Z-0263");
-        assert!(run.join("report.html").is_file() && !run.join(CORE).exists());
-        elsewhere.command(&format!("replay --dry-run {}", run.display()), 0);
+    let runner = Runner::new(2);
+    let campaign = runner.store_exploration(&runner.folder.at("out/results"));
+    runner.step("change/explore out", &campaign, 255);
+    runner.step("change/pack out", &campaign, 0);
+    let summary = runner.assert_publishes_no_secret("test-change.yml", "explore");
+    for part in [
+        "was not judged (exit code 255)",
+        "page results/campaigns/",
+        "logs are in results/runs/toy-2/",
+        "--set given=REDACTED --source .",
+        "before a replay: .erlang.cookie, .pgpass, conf/licence, given, long, pin, short, word",
+    ] {
+        assert!(summary.contains(part), "{part} in {summary}");
     }
+    assert!(!summary.contains("left out results/"), "{summary}");
+
+    let elsewhere = Folder::new();
+    copy(&runner.folder.at("out/upload"), elsewhere.path());
+    drop(runner);
+    unpack_results(&elsewhere.at("results.tar.gz"), &elsewhere);
+    write(&elsewhere.at("harness.yaml"), "build-command: make\n");
+    let in_archive = format!(
+        "results/campaigns/{}/{FINDING}",
+        campaign.file_name().unwrap().display()
+    );
+    let page = read(&elsewhere.at("report.html"));
+    assert!(
+        page.contains(&format!("harness scenario run {in_archive}")) && !page.contains("--results")
+    );
+    for scenario in [FINDING, &in_archive] {
+        let dry = elsewhere.answer(&format!("run --dry-run --scenario {scenario}"));
+        assert_eq!(dry["settings"]["source"]["value"], ".");
+        assert_eq!(dry["config"]["system_file"]["name"], "toy");
+    }
+    let run = elsewhere.at("results/runs/toy-1/20261218T020739Z-0263");
+    assert!(run.join("report.html").is_file() && !run.join(CORE).exists());
+    elsewhere.command(&format!("replay --dry-run {}", run.display()), 0);
 }
 
 #[test]
@@ -451,7 +445,7 @@ fn an_upload_has_the_files_of_nodes_on_request() {
 
 #[test]
 fn the_nightly_publishes_no_secret_and_its_shards_merge() {
-    let runner = Runner::new(SEEDS[0]);
+    let runner = Runner::new(3);
     let out = runner.folder.at("results/nightly");
     for number in 1..=2 {
         let results = out.join(format!("shard-{number}"));

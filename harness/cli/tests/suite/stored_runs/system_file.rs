@@ -1,4 +1,5 @@
-//! What is shared of a run whose system is a user's file. Every made-up secret contains `Zq`.
+//! What is shared of a run whose system is a user's file. Every made-up secret contains `Zq`, or `Yk` if it is not
+//! to be found by way of the marked value `Zq`.
 
 use super::{sharing::unpack, *};
 
@@ -6,10 +7,11 @@ const SYSTEM: &str = r#"
 name: toy
 program: toyd
 files: [client.py]
-options: {db-pass: Zq-default, cookie: Zq-cookie, pin: Zq1, greeting: hi}
+options: {db-pass: Zq-default, cookie: Zq-cookie, pin: Zq1, greeting: hi, pw: Yk1, shared-key: Yk2}
 secrets: [pin, ticket]
 config:
   toy.conf: "requirepass Zq-redis\nrootpassword Zq-line\nmasterauth {db-pass}\n"
+  toy.xml: "<password>Yk3</password>\nuser default on >Yk4 ~*\n"
   toy.yaml: "name: {node}\npassword: Zq-yaml\n"
 start: PASSWORD={db-pass} toyd --secret "{cookie}"
 write: MYSQL_PWD=Zq-env; TOKEN=$(cat t) curl -u admin:Zq-curl-user http://me:{pin}@{address}
@@ -19,7 +21,10 @@ join:
   - run: |
       # greet the member
       printf '<%s>' {greeting} `echo x`
-remove: [{run: toy leave}]
+remove:
+  - run: |
+      rabbitmqctl add_user me Yk5; psql -c "CREATE USER me WITH PASSWORD 'Yk6'"
+      REDISCLI_AUTH=Yk7 curl -H "Authorization: Token Yk8-of-a-header" {address}
 sources: [{run: toy list}]
 "#;
 const CLIENT: &str = "token = reply['token']\npassword = 'Zq-client'\n";
@@ -63,7 +68,7 @@ fn assert_no_secret(file: &Path) {
     let text = read(file);
     let leak = text
         .lines()
-        .find(|line| line.contains("Zq") && !line.contains("sha256-"));
+        .find(|line| (line.contains("Zq") || line.contains("Yk")) && !line.contains("sha256-"));
     assert_eq!(leak, None, "{}", file.display());
 }
 

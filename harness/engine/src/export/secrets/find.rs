@@ -14,7 +14,7 @@ use super::{
 use crate::{export::encoded::EncodedSecrets, failure::Failure};
 
 /// The end of a secret's name. A bare `key` is a path or a register, and a `host_key` is public.
-const NAME: &str = r"(?i:password|passwd|passphrase|[._-](?:pass|pwd?)|requirepass|masterauth|cookie|secret|token|credentials?|(?:api|private|secret|access|auth|client|encryption)[._-]?key)";
+const NAME: &str = r"(?i:password|passwd|passphrase|[._-](?:pass|pwd?)|requirepass|masterauth|rediscli_auth|cookie|secret|token|credentials?|(?:api|private|secret|access|auth|client|encryption|shared)[._-]?key)";
 /// Shorter values that are not marked are removed only by name.
 const WORD_BYTES_MIN: usize = 3;
 /// From this length, a value that is not just lower-case letters cannot be mistaken for data.
@@ -78,7 +78,10 @@ fn could_be_a_token(value: &str) -> bool {
 fn forms() -> Result<Vec<Regex>, regex::Error> {
     let assigned = [
         &format!(r#"{NAME}\\*["']?[ \t]*[:=][ \t]*|(?:--[\w.-]*|[._]){NAME}[ \t]+"#),
-        r"\b(?:requirepass|masterauth|IDENTIFIED BY|sshpass -p)[ \t]+",
+        r"\b(?:requirepass|masterauth|IDENTIFIED BY|WITH PASSWORD|sshpass -p)[ \t]+",
+        r"\brabbitmqctl (?:[^\n;|&]* )?(?:add_user|change_password) \S+[ \t]+",
+        // A rule of Redis's ACL.
+        r"(?i:user) \S+ on >",
         r"\b(?:mysql|mariadb)\w* (?:[^\n;|&]* )?-p|\b(?:redis|valkey)-cli (?:[^\n;|&]* )?-a ",
     ];
     let assigned = format!("(?:{})", assigned.join("|"));
@@ -92,7 +95,8 @@ fn forms() -> Result<Vec<Regex>, regex::Error> {
             // JSON in base64: join tokens and web tokens.
             r"eyJ[\w+/-]{16,}(?:\.[\w-]+)*=*".to_owned(),
             r"(?P<before>://[^\s/:@]+:)[^\s/]+(?P<after>@)".to_owned(),
-            r"(?P<before>Bearer |Authorization: Basic )[\w.+/=~-]{8,}".to_owned(),
+            r"(?P<before>Bearer |Authorization: (?:Basic|Token) )[\w.+/=~-]{8,}".to_owned(),
+        format!(r"(?P<before><[\w.-]*{NAME}>)[^<\n]+(?P<after></)"),
             format!(r#"(?P<before>{user_flag}(?:\\*["']{user}|{user}\\*["']))[^"'\\\n]+"#),
             format!(r#"(?P<before>{user_flag}{user})[^\s"'\\/][^\s"'\\]*"#),
             format!(r#"(?P<before>{assigned}\\+")[^"\n]*?[^"\\\n](?P<after>\\+")"#),
@@ -169,7 +173,7 @@ impl Secrets {
     /// Recognizes secrets only by name, mark and form.
     fn without_values(marks: Marks) -> Result<Self, regex::Error> {
         Ok(Self {
-            name: Regex::new(&format!(r"(?-u)^[\w.-]*{NAME}$"))?,
+            name: Regex::new(&format!(r"(?-u)^(?:[\w.-]*{NAME}|pass|pw)$"))?,
             marks,
             forms: forms()?,
             directive: Regex::new(&format!(
