@@ -57,6 +57,6 @@ variants:
       - heal: errors
       - wait: 3s
       - {fault: stop:$victim, as: down}
-      - {heal: down, expect: any}
+      - heal: down
     reproduced:
       - {log: unexpected closed segment}
