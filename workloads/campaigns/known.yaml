@@ -302,6 +302,7 @@ known:
   - title: A stand-by that misses its promotion refuses to vote
     words: "service: no write while a voter lacks its promotion"
     version: *dqlite
+  - { title: Dials to peers that are cut off delay an election, words: "service: no", scenario: dqlite-dials-block-election }
   - title: A leader whose disk stalls keeps leading, and no write succeeds
     link: https://github.com/canonical/dqlite/issues/589
     ids: { ff674e64: "dqlite service: no write during stall-io of the leader" }
