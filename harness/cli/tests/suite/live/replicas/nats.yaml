@@ -1,7 +1,8 @@
 title: A replica of the stream lacks its first messages
 options: {system: nats, workload: set, nodes: 3, rate: 10}
 steps:
-  - wait: 3s
+  - {repeat: 6, steps: [{send: add, via: n3}]}
+  - wait: 1s
   - {fault: "stop:n3", as: down}
   # A record starts with its length in four bytes. Without the index, the server takes the block as it is.
   - via: n3

@@ -1,7 +1,8 @@
 title: A server's log lacks the rows of its first transactions
 options: {system: ovsdb, workload: set, nodes: 3, rate: 10}
 steps:
-  - wait: 3s
+  - {repeat: 6, steps: [{send: add, via: n3}]}
+  - wait: 1s
   - {fault: "stop:n3", as: down}
   - via: n3
     shell: |

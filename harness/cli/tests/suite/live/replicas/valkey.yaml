@@ -1,7 +1,8 @@
 title: A replica lacks old data for good, and a child of its server crashes
 options: {system: valkey, workload: set, nodes: 3, rate: 10}
 steps:
-  - wait: 3s
+  - {repeat: 6, steps: [{send: add, via: n3}]}
+  - wait: 1s
   - shell: valkey-cli role | head -n 1; valkey-cli config set replica-read-only no; valkey-cli del set; valkey-cli config set replica-read-only yes
     via: n3
     matches: slave
