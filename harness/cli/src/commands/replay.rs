@@ -31,6 +31,8 @@ pub fn replay(args: ReplayArgs) -> Result<Exit, Failure> {
     );
     if args.dry_run {
         consent::show(&effects, args.recorded.consent)?;
+        // The checkout is not built, so it stands in for the build that a scenario may name.
+        let request = request.with_given("source", args.recorded.source.clone());
         return dry::in_pool(request, args.recorded.json);
     }
     consent::confirm(&effects, args.recorded.consent)?;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use harness_config::options::Values;
 use harness_lab::{
-    image::{OwnBuild, Recipe, Software, Suite},
+    image::{OwnBuild, Recipe, Software, Suite, source::is_build},
     inventory,
     provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec, ProviderKind},
     state::StateFolder,
@@ -129,6 +129,13 @@ pub(crate) fn without_image(option: &str) -> Failure {
 }
 
 pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
+    let is_gone = |path: &&PathBuf| is_build(path) && matches!(path.try_exists(), Ok(false));
+    if let Some(path) = paths.iter().find(is_gone) {
+        return Err(Failure::usage(format!(
+            "with-file: {} was built from a checkout, and is not on this machine; add --source with the checkout's folder",
+            path.display()
+        )));
+    }
     let builds: Result<_, _> = paths.iter().map(|path| OwnBuild::read(path)).collect();
     builds.map_err(|error| Failure::usage(format!("with-file: {}", chain(&error))))
 }

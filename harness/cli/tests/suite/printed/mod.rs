@@ -186,6 +186,18 @@ fn those_of_a_comparison_work_in_a_checkout_on_a_machine_without_its_builds() {
     desk.collect("harness campaign report --results ../compared", 0);
     let dry_runs = desk.type_all("elsewhere", &["scenario run"]);
     assert_eq!(dry_runs.len(), 5, "one for each finding");
+
+    // The job's summary is read where its artifact was unpacked.
+    let pack = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.github/pack");
+    let pack = pack.display();
+    let upload = format!(r#"'{pack}' "$0" ../compared ../upload false --source=checkout"#);
+    desk.collect(&format!("{upload}; cat ../upload/summary.md"), 0);
+    let download = "rm -r ../compared; tar -xf ../upload/results.tar.gz -C ../elsewhere";
+    desk.collect(download, 0);
+    desk.type_all("elsewhere", &["scenario run"]);
+    let replay = "cd ../elsewhere; harness replay 9692 --dry-run";
+    assert!(desk.collect(replay, 254).contains("add --source"));
+    desk.collect(&format!("{replay} --source checkout"), 0);
 }
 
 #[test]
