@@ -122,8 +122,11 @@ fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
     for case in cases.into_iter().chain([results]) {
         let (mut stored, mut reworded) = (merge(case.clone()), merge(case));
         for (old, new) in stored.results.iter_mut().zip(&mut reworded.results) {
-            // These never stored a result without facts.
-            if !["raft-rules", "service"].contains(&old.checker.as_str()) {
+            // These checkers and kinds of witnesses were never stored without facts.
+            let has_newer_kind = old.witnesses.iter().any(|witness| {
+                ["supervisor-gave-up", "uncaught-exception"].contains(&witness.kind.as_str())
+            });
+            if !has_newer_kind && !["raft-rules", "service"].contains(&old.checker.as_str()) {
                 old.figures.remove(FIGURE);
             }
             for witness in &mut new.witnesses {
