@@ -73,7 +73,7 @@ impl Checker for WithCopies {
         let mut gaps: Vec<Note> = cut_off(input, last).into_iter().collect();
         let is_cut_off = !gaps.is_empty();
         gaps.extend(interrupted_phase(meta).map(|phase| {
-            let text = format!("interrupted after the load, in the phase {}", phase.name);
+            let text = format!("stopped after the load, in the phase {}", phase.name);
             gap("cut-off", text)
         }));
         gaps.extend(out_of_reach(meta));

@@ -281,7 +281,7 @@ fn an_interrupt_ends_a_later_phase_too() {
     assert_eq!(verdict["verdict"], "unknown");
     assert_eq!(
         checker(&verdict, "completeness")["summary"],
-        "interrupted after the load, in the phase settle"
+        "stopped after the load, in the phase settle"
     );
 }
 
