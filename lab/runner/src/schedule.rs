@@ -28,7 +28,8 @@ const IMAGES: [&str; 5] = [
     "--suite trixie --with etcd,nats,ovsdb",
     "--suite bookworm --with dqlite",
 ];
-const FULL_IMAGES: [&str; 8] = [
+const FULL_IMAGES: [&str; 9] = [
+    "--suite forky --with incus",
     "--suite trixie --with valkey",
     "--suite forky --with rabbitmq",
     "--suite forky --with dqlite@app",

@@ -1,7 +1,12 @@
 //! Runs on real Incus in the built-in lab.
 
-use super::{defects::assert_only_defects_of_the_product, lab::run};
+use super::{
+    defects::assert_only_defects_of_the_product,
+    lab::{lab, lines, run},
+};
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
+
+const INPUTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/live/incus");
 
 fn runs_dqlite() -> bool {
     let search = ["lab", "exec", "n1", "--", "pgrep", "-x", "dqlite-demo"];
@@ -13,8 +18,8 @@ fn runs_dqlite() -> bool {
 #[test]
 fn joins_and_removes_without_faults_are_judged() {
     // With sudo, this is the image of the test of locked-down machines too.
-    let lab = Folder::new();
-    let file = lab.path().join("lab.yaml");
+    let lab_folder = Folder::new();
+    let file = lab_folder.path().join("lab.yaml");
     let text = "provider: lxc\nsuite: trixie\nwith: [dqlite, incus]\npackages: [sudo]\n";
     std::fs::write(&file, text).expect("written");
     let up = harness().args(["lab", "up", "--lab"]).arg(file).output();
@@ -59,7 +64,47 @@ fn joins_and_removes_without_faults_are_judged() {
     // Only root can read the key of the built-in lab.
     if rustix::process::geteuid().is_root() {
         let doctor = harness().args(["doctor", "--system", "incus"]).output();
-        let lines = stdout(&doctor.expect("the binary starts"));
-        assert!(lines.contains("generation 0.1 to 6.x"), "{lines}");
+        let report = stdout(&doctor.expect("the binary starts"));
+        assert!(report.contains("generation 0.1 to 6.x"), "{report}");
     }
+}
+
+fn bring_up_newest_release() {
+    let options = ["up", "--suite=forky", "--with=incus", "--nodes=4"];
+    expect_code(&lab(&options), 0);
+}
+
+#[test]
+#[ignore = "needs --full"]
+fn a_run_that_makes_a_bridge_or_a_container_can_be_repeated_on_one_lab() {
+    bring_up_newest_release();
+    let options = format!("--incus-options={INPUTS}/bridge.options.yaml");
+    let scenario = format!("--scenario={INPUTS}/running-instance.yaml");
+    let with_bridge = [
+        "--system=incus",
+        "--workload=set",
+        "--nodes=3",
+        "--rate=2",
+        "--time-limit=5",
+        &options,
+    ];
+    for arguments in [&with_bridge[..], &[&scenario]] {
+        for _ in 0..2 {
+            expect_code(&run(&Folder::new(), arguments), 0);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs --full"]
+fn a_member_whose_removal_is_refused_is_not_forced_out() {
+    bring_up_newest_release();
+    let folder = Folder::new();
+    let scenario = format!("--scenario={INPUTS}/refused-removal.yaml");
+    expect_code(&run(&folder, &[&scenario]), 0);
+    let history = lines(&folder, "history.jsonl");
+    let removals = history.iter().filter(|event| event["f"] == "remove");
+    let types = Vec::from_iter(removals.map(|event| &event["type"]));
+    assert_eq!(types, ["invoke", "fail"]);
+    assert!(history.iter().all(|event| event["value"]["force"] != true));
 }
