@@ -224,6 +224,8 @@ known:
   - { title: *truncation, words: "replica-divergence: ", needs: &around { consequence: true, any-node: true, within: 15s } }
   - { title: *truncation, words: "set-full: lost", needs: *around }
   - { title: *truncation, words: "lost-writes: lost-write", needs: *around }
+  # Once that follower leads, a node that lags copies its log.
+  - { title: *truncation, words: "raft-rules: logs-differ, an older entry stays", needs: *around }
   # The checker says "after an I/O error" only if that left a segment open on the node.
   - title: &unclosed A segment that could not be closed moves to the end of the log
     words: "raft-rules: logs-differ, after an I/O error"

@@ -116,6 +116,7 @@
     packages: {libdqlite0: 1.18.7-1}
     witnesses:
       - [raft-rules, logs-differ, 30, 33, {member: n4, detail: "logs-differ, an older entry stays during a snapshot"}, []]
+      - [raft-rules, logs-differ, 30, 45, {member: n1, detail: "logs-differ, an older entry stays"}, []]
       - [set-full, lost, 26, 50, {}, []]
       - [lost-writes, lost-write, 27, 28, {}, []]
       - [replica-divergence, diverged-table, 0, 0, {}, []]
