@@ -385,7 +385,7 @@ async fn leadership_goes_to_a_voter_that_does_not_lead() {
 
 #[tokio::test(start_paused = true)]
 async fn agents_signal_several_nodes_at_one_instant() {
-    for (kind, signal) in [("kill", "Kill"), ("pause", "Stop")] {
+    for (kind, signal, by_system) in [("kill", "Kill", "killed"), ("pause", "Stop", "paused")] {
         let sim = Sim::new(5);
         let setup = with_agents(&sim);
         let faults = vec![planned(1, 0, &format!("{kind}:n1+n2+n3"), 1, 5)];
@@ -395,13 +395,11 @@ async fn agents_signal_several_nodes_at_one_instant() {
             "{}",
             evidence_text(&sim, 1)
         );
-        for node in ["n1", "n2", "n3"] {
-            assert!(sim.happened(&format!("{node} {signal} at true")), "{kind}");
-        }
-        assert!(
-            !sim.happened("n1 killed") && !sim.happened("n1 paused"),
-            "{kind}"
-        );
+        // The system's own capability reaches the descendants, and must not come before any agent's signal.
+        let nodes = ["n1", "n2", "n3"];
+        let signalled = nodes.map(|node| sim.when(&format!("{node} {signal} at true")));
+        let followed = nodes.map(|node| sim.when(&format!("{node} {by_system}")));
+        assert!(signalled.iter().max() < followed.iter().min(), "{kind}");
         assert!(
             evidence_text(&sim, 1).contains("sent 9 µs after the instant"),
             "{}",

@@ -1,6 +1,6 @@
 //! Measures how long a daemon waits for a processor, for the checkers that judge by a bound on time.
 //!
-//! Source: the kernel's "Scheduler Statistics", section "/proc/<pid>/schedstat", and proc_stat(5).
+//! Source: the kernel's "Scheduler Statistics", on `/proc/PID/schedstat`, and proc_stat(5).
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -19,7 +19,7 @@ use super::{alterations, scripts};
 
 mod exits;
 #[cfg(test)]
-mod on_a_real_process;
+mod real_process_tests;
 mod program;
 
 pub use program::SupervisedProgram;
