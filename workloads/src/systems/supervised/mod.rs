@@ -18,9 +18,9 @@ use self::exits::{ExitFile, exits_in};
 use super::{alterations, scripts};
 
 mod exits;
+mod program;
 #[cfg(test)]
 mod real_process_tests;
-mod program;
 
 pub use program::SupervisedProgram;
 pub(crate) use program::signal_faults;
