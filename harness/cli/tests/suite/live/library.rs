@@ -94,9 +94,9 @@ static FLAG: Fault = Fault::of_scripts(
     &Scripted {
         check: |_| String::new(),
         render: |_, _, _| Scripts {
-            inject: "touch /run/flag /run/flag-was-there\n".to_owned(),
-            observe: "[ -e /run/flag ] && echo seen the flag || echo unseen no flag\n".to_owned(),
-            heal: "rm -f /run/flag\n".to_owned(),
+            inject: "touch /tmp/flag /tmp/flag-was-there\n".to_owned(),
+            observe: "[ -e /tmp/flag ] && echo seen the flag || echo unseen no flag\n".to_owned(),
+            heal: "rm -f /tmp/flag\n".to_owned(),
         },
         recheck: None,
     },
@@ -123,9 +123,9 @@ fn a_test_injects_and_heals_a_fault_of_its_own() {
     );
     assert!(holds_on(
         "n2",
-        "[ -e /run/flag-was-there ] && [ ! -e /run/flag ]"
+        "[ -e /tmp/flag-was-there ] && [ ! -e /tmp/flag ]"
     ));
-    assert!(holds_on("n1", "[ ! -e /run/flag-was-there ]"));
+    assert!(holds_on("n1", "[ ! -e /tmp/flag-was-there ]"));
 }
 
 /// Cargo resolves newer dependencies than this project's lock file has, and nothing is downloaded yet.
