@@ -462,10 +462,8 @@ async fn a_library_s_export_is_a_crash_point_and_nothing_of_a_probe_is_left() {
     assert_eq!(lab.entry_in(0, first, &point.function).await[0], 0xcc);
     assert!(lab.probe_fd_count(1).await > 0);
     let ended = point.probe.disarm().await.unwrap();
-    assert_eq!(
-        (ended.hits.as_slice(), ended.elsewhere),
-        ([0].as_slice(), 0)
-    );
+    // The labs of other tests run the same file, so their joins may count as hits elsewhere.
+    assert_eq!(ended.hits, [0]);
     assert!(matches!(
         point.probe.wait_fired().await,
         Err(ProbeError::NotFired { hits: 0, .. })
