@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     defects::assert_only_defects_of_the_product,
-    lab::{LIGHT_BANK, holds_on, lab, lines, run, run_until_observed},
+    lab::{LIGHT_BANK, count_steps, holds_on, lab, lines, run, run_until_observed},
     process::{signal, worker},
 };
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
@@ -19,6 +19,8 @@ use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The options of every run here: one fault of six seconds.
 const RUN: [&str; 2] = ["--time-limit=15", "--interval=6s/4s"];
+/// The same with a fault of 30 seconds.
+const LONG_RUN: [&str; 2] = ["--time-limit=37", "--interval=30s/4s"];
 /// Options of a run whose controller is killed. Its fault lasts much longer than the node's lease.
 const UNATTENDED: [&str; 3] = [
     "--time-limit=300",
@@ -242,13 +244,24 @@ fn every_fault_has_tests_and_most_are_offered_everywhere() {
     }
 }
 
+/// Starts a run, and returns it with the fault's node once the test has seen the fault's effect there.
+fn start_and_see(fault: &str) -> (Folder, Child, String) {
+    for options in [RUN, LONG_RUN] {
+        let folder = Folder::new();
+        let (mut child, node) = start(&folder, fault, &options);
+        if holds_on(&node, effect(fault)) {
+            return (folder, child, node);
+        }
+        // On a starved machine the look can end after the fault, and then proves nothing.
+        let is_over = count_steps(&folder, "heal-asked") > 0;
+        assert!(is_over, "{fault} is not seen on {node}");
+        child.wait().expect("it ends");
+    }
+    panic!("{fault} was over each time before the test had looked for it");
+}
+
 fn assert_seen_and_healed(fault: &str) {
-    let folder = Folder::new();
-    let (mut child, node) = start(&folder, fault, &RUN);
-    assert!(
-        holds_on(&node, effect(fault)),
-        "{fault} is not seen on {node}"
-    );
+    let (folder, mut child, node) = start_and_see(fault);
     let code = child.wait().expect("it ends").code();
     let lines = lines(&folder, "ledger.jsonl");
     let steps: Vec<&str> = lines
