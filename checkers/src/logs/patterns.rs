@@ -98,7 +98,7 @@ pub const PATTERNS: &[Pattern] = &[
         "panic",
         "The program panicked.",
         "a panic is an unhandled failure",
-        r"(?-u)(^|\s)panic: |http: panic serving|thread '.{1,200}' (\(\d+\) )?panicked at ",
+        r"(?-u)(^|\s)panic: |: panic serving |thread '.{1,200}' (\(\d+\) )?panicked at ",
     ),
     error(
         SUPERVISOR_GAVE_UP,

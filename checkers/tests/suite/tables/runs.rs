@@ -54,7 +54,7 @@ fn logs_of(text: &[u8]) -> CheckResult {
 
 #[test]
 fn a_systems_own_lines_are_errors_only_with_its_option() {
-    use harness_checkers::{registry, verify::Finding};
+    use harness_checkers::{registry, verify::Verification};
     let bytes = b"started\nE0042 wal is corrupt\n";
     assert_eq!(logs_of(bytes).verdict, Verdict::Valid);
     let (history, meta) = (History::default(), Meta::default());
@@ -77,7 +77,7 @@ fn a_systems_own_lines_are_errors_only_with_its_option() {
     );
     assert!(matches!(
         registry::verify(&options, &input, &result)[..],
-        [Finding::Confirmed]
+        [Verification::Confirmed]
     ));
     assert!(registry::checker("logs", &json!({"errors": {"open": "("}})).is_err());
 }
@@ -115,6 +115,10 @@ fn logs() {
         (
             "panic",
             "2026/01/01 12:00:00 http: panic serving 10.0.0.1:5: boom",
+        ),
+        (
+            "panic",
+            "[1898] 2026/12/30 09:33:15.254900 [ERR] monitoring: panic serving 10.83.0.12:48578: runtime error: invalid memory address or nil pointer dereference",
         ),
         ("panic", "thread 'main' panicked at src/main.rs:4:5:"),
         (

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::{
     Cluster, Flavor, Options, commands,
-    flavor::Program,
+    flavor::FlavorProgram,
     rest::{Database, PROJECT},
 };
 use crate::systems::{
@@ -25,6 +25,8 @@ use crate::systems::{
 
 /// Time for the daemon to stop its instances before it exits.
 const INSTANCES_WAIT_S: u32 = 30;
+/// The daemon survives a panic in a handler of its HTTPS interface, and logs it at the level "info", which needs this flag.
+const LOGS_PANICS: &str = "--verbose";
 
 impl<F: Flavor> Options<F> {
     /// The daemon's program with its environment, as the start of a shell command.
@@ -61,7 +63,9 @@ impl<F: Flavor> Product for Options<F> {
     }
 
     fn command_line(&self) -> (&str, Vec<String>) {
-        (&self.daemon, self.arguments.clone())
+        let mut arguments = self.arguments.clone();
+        arguments.push(LOGS_PANICS.to_owned());
+        (&self.daemon, arguments)
     }
 
     fn environment(&self) -> Vec<(String, String)> {
@@ -96,7 +100,7 @@ impl<F: Flavor> Product for Options<F> {
         let arguments = ["waitready", "--timeout", &timeout_s];
         // The program's own timeout must come first: its message says why.
         let timeout = scaled(STEP_TIMEOUT) + Duration::from_secs(5);
-        let ready = cluster.run(node, Program::Daemon, &arguments, timeout);
+        let ready = cluster.run(node, FlavorProgram::Daemon, &arguments, timeout);
         ready.await.map(drop)
     }
 
@@ -188,7 +192,12 @@ impl<F: Flavor> Cluster<F> {
     async fn configure(&self, node: &Node, settings: &[String]) -> Result<(), CapabilityError> {
         let mut arguments = vec!["config", "set"];
         arguments.extend(settings.iter().map(String::as_str));
-        let set = self.run(node, Program::Client, &arguments, scaled(STEP_TIMEOUT));
+        let set = self.run(
+            node,
+            FlavorProgram::Client,
+            &arguments,
+            scaled(STEP_TIMEOUT),
+        );
         set.await.map(drop)
     }
 }
