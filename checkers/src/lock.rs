@@ -42,7 +42,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     aliases: Vec::new,
     options: names::options::<()>,
     models: Vec::new,
-    make: |_, _| Ok(Box::new(Lock)),
+    make: |_, _| Ok(Box::new(LockChecker)),
     verifier: Verifier::Each(verify::classics::lock),
     planted: || vec![planted_bugs()],
 };
@@ -51,7 +51,10 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 const HOLD_BYTES: usize = 64;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Lock;
+pub struct LockChecker;
+
+/// The released name of [`LockChecker`].
+pub use self::LockChecker as Lock;
 
 /// An interval in which a process certainly held the lock.
 struct LockHold<'a> {
@@ -61,7 +64,7 @@ struct LockHold<'a> {
     to: u64,
 }
 
-impl Checker for Lock {
+impl Checker for LockChecker {
     fn name(&self) -> &'static str {
         CHECKER.name
     }

@@ -14,7 +14,7 @@ use crate::{
     descriptor::names::{self, RENAME, Renamed, Renaming},
     descriptor::{Alias, CheckerInfo},
     linear::descriptor::LINEARIZABLE,
-    verify::{Finding, Verifier},
+    verify::{Verification, Verifier},
 };
 
 #[derive(Debug, Error)]
@@ -109,7 +109,7 @@ fn split_options(name: &str, options: &Value) -> Result<(Value, Option<Renaming>
 }
 
 /// Verifies each witness of a result independently. `options` are those that the checker had.
-pub fn verify(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
+pub fn verify(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Verification> {
     let verifier = info(&result.checker).map_or(Verifier::None, |info| info.verifier);
     if let Ok((options, Some(renaming))) = split_options(&result.checker, options) {
         let history = &renaming.apply(input.history);

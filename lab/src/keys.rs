@@ -14,7 +14,7 @@ use crate::{
 
 /// An ed25519 key pair in OpenSSH's form.
 #[derive(Clone)]
-pub(crate) struct KeyPair {
+pub(crate) struct SshKeyPair {
     pub private: String,
     /// The public half: `ssh-ed25519 AAAA…`, without a comment.
     pub public: String,
@@ -42,7 +42,7 @@ pub(crate) const PRIVATE_KEY: &str = "id_ed25519";
 const PUBLIC_KEY: &str = "id_ed25519.pub";
 
 /// Makes a new pair; `folder` holds it for a moment and must be private.
-pub(crate) fn generate(folder: &Path, comment: &str) -> Result<KeyPair, LabError> {
+pub(crate) fn generate(folder: &Path, comment: &str) -> Result<SshKeyPair, LabError> {
     let private = folder.join(format!(".new-{comment}-{}", std::process::id()));
     let public = private.with_extension("pub");
     let clear = || state::remove_file(&private).and_then(|()| state::remove_file(&public));
@@ -57,7 +57,7 @@ pub(crate) fn generate(folder: &Path, comment: &str) -> Result<KeyPair, LabError
     let read =
         |path: &Path| fs::read_to_string(path).map_err(state::StateError::io("cannot read", path));
     let public_line = read(&public)?;
-    let pair = KeyPair {
+    let pair = SshKeyPair {
         private: read(&private)?,
         public: public_line
             .split_whitespace()

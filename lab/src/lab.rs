@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::{
     BoxFuture, Exec, TransportError, firewall, host,
-    image::{BuildOptions, Catalog, ImageStore, Recipe},
+    image::{BuildOptions, ImageStore, Recipe, SoftwareCatalog},
     marker,
     node::Node,
     patience,
@@ -49,7 +49,7 @@ pub struct UpOptions {
 
 impl UpOptions {
     /// The defaults, for images of this catalog.
-    pub fn new(catalog: Catalog) -> Self {
+    pub fn new(catalog: SoftwareCatalog) -> Self {
         Self {
             build: BuildOptions {
                 mirror: None,

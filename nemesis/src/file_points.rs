@@ -158,11 +158,11 @@ pub async fn arm_for(
                 () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => break None,
             };
             match line.ok().flatten().as_deref().and_then(parse_report) {
-                Some(Report::Hit(operation, hit)) => {
+                Some(FileProbeEvent::Hit(operation, hit)) => {
                     reported.locked().push(operation);
                     progress.send_modify(|progress| progress.note(hit));
                 }
-                Some(Report::End(matches)) => break Some(matches),
+                Some(FileProbeEvent::End(matches)) => break Some(matches),
                 None => break None,
             }
         };
@@ -179,18 +179,18 @@ pub async fn arm_for(
     Ok(FileProbe { probe, names })
 }
 
-enum Report {
+enum FileProbeEvent {
     Hit(String, ProbeHit),
     /// With the number of matches.
     End(u64),
 }
 
-fn parse_report(line: &str) -> Option<Report> {
+fn parse_report(line: &str) -> Option<FileProbeEvent> {
     match line.split_once(' ')? {
-        ("end", matches) => matches.parse().ok().map(Report::End),
+        ("end", matches) => matches.parse().ok().map(FileProbeEvent::End),
         ("hit", rest) => {
             let (operation, hit) = rest.split_once(' ')?;
-            Some(Report::Hit(
+            Some(FileProbeEvent::Hit(
                 operation.to_owned(),
                 serde_json::from_str(hit).ok()?,
             ))

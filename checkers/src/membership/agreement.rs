@@ -12,21 +12,21 @@ use harness_core::{
 
 use super::{
     analysis::{MembershipAnalysis, SettledState},
-    judgement::{InvariantFinding, Judgement, join_names},
+    judgement::{InvariantFinding, InvariantJudgement, join_names},
     presence::{describe_copies, describe_interval},
     roster::Id,
     since::since,
 };
 
-pub(super) fn three_source_agreement(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn three_source_agreement(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let sources: Vec<Source> = analysis.rules.core_sources().collect();
     if sources.len() < 2 {
         let kept = sources.first().map_or("caches", |source| source.as_str());
-        return Judgement::not_applicable(format!(
+        return InvariantJudgement::not_applicable(format!(
             "this system stores membership only in {kept}: there is nothing to compare"
         ));
     }
-    Judgement::at_quiescence(analysis, "database, truststore and raft agree", |settled| {
+    InvariantJudgement::at_quiescence(analysis, "database, truststore and raft agree", |settled| {
         analysis
             .roster
             .ids()

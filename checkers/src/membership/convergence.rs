@@ -13,7 +13,7 @@ use serde_json::json;
 use super::{
     analysis::{MembershipAnalysis, SettledState},
     disturbance::{DisturbanceCause, QuietWindow},
-    judgement::{InvariantFinding, Judgement},
+    judgement::{InvariantFinding, InvariantJudgement},
     quiet,
 };
 use crate::words::{self, TimeFormatter};
@@ -28,16 +28,16 @@ enum ConvergenceOutcome {
     NotMeasured,
 }
 
-pub(super) fn convergence_time(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn convergence_time(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let disturbances = || {
         let all = analysis.disturbances.iter();
         all.filter(|disturbance| disturbance.cause != DisturbanceCause::Forming)
     };
     if disturbances().next().is_none() {
-        return Judgement::not_applicable("the run had no join, remove or fault");
+        return InvariantJudgement::not_applicable("the run had no join, remove or fault");
     }
     let samples = complete_samples(analysis);
-    let mut judgement = Judgement::default();
+    let mut judgement = InvariantJudgement::default();
     let (mut operations_ns, mut heals_ns, mut unmeasured) = (Vec::new(), Vec::new(), 0_usize);
     for disturbance in disturbances() {
         match outcome_after(analysis, disturbance.end_ns, &samples) {

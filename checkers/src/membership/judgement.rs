@@ -169,7 +169,7 @@ impl InvariantFinding {
 
 /// The result of one invariant, before it becomes a `CheckResult`.
 #[derive(Debug, Default)]
-pub(super) struct Judgement {
+pub(super) struct InvariantJudgement {
     /// Why there is nothing to judge.
     pub not_applicable: Option<String>,
     pub findings: Vec<InvariantFinding>,
@@ -182,7 +182,7 @@ pub(super) struct Judgement {
     pub valid: String,
 }
 
-impl Judgement {
+impl InvariantJudgement {
     pub fn not_applicable(why: impl Into<String>) -> Self {
         Self {
             not_applicable: Some(why.into()),

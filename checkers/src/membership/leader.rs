@@ -22,7 +22,7 @@ use harness_core::{
 use super::{
     analysis::{MatchedView, MembershipAnalysis},
     disturbance::QuietWindow,
-    judgement::{InvariantFinding, Judgement, join_names},
+    judgement::{InvariantFinding, InvariantJudgement, join_names},
     presence::describe_interval,
     roster::Id,
 };
@@ -109,14 +109,16 @@ fn lasted(analysis: &MembershipAnalysis<'_>, window: QuietWindow, reported: &Lea
     reported.until_ns.saturating_sub(from_ns) >= analysis.rules.settle_ns / 2
 }
 
-pub(super) fn leader_is_voter(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn leader_is_voter(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let names_one = |reading: &MatchedView<'_>| {
         reading.view.source == Source::Raft && leader(analysis, reading).is_some()
     };
     if !analysis.readings.iter().any(names_one) {
-        return Judgement::not_applicable("no reading of raft names a leader and gives its role");
+        return InvariantJudgement::not_applicable(
+            "no reading of raft names a leader and gives its role",
+        );
     }
-    let mut judgement = Judgement::default();
+    let mut judgement = InvariantJudgement::default();
     let mut too_short = None;
     for window in &analysis.windows {
         let reported: Vec<LeaderReport> = analysis

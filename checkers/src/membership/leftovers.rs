@@ -28,7 +28,7 @@ use harness_core::{
 use super::{
     analysis::{MembershipAnalysis, SettledState},
     disturbance::QuietWindow,
-    judgement::{InvariantFinding, Judgement},
+    judgement::{InvariantFinding, InvariantJudgement},
     presence::sources_of,
     quiet::complete,
     roster::Id,
@@ -177,7 +177,7 @@ fn contradicted<'b, 'a>(
     probes: &[&'b Change<'a>],
     which: impl Fn(&Change<'a>) -> bool,
     contradicts: impl Fn(&Change<'a>, &SettledState<'a>) -> bool,
-    judgement: &mut Judgement,
+    judgement: &mut InvariantJudgement,
 ) -> Option<(&'b Change<'a>, SettledState<'a>)> {
     let undisturbed = |change: &&&Change<'a>| {
         let end_ns = change.end_ns().min(analysis.horizon_ns);
@@ -212,7 +212,7 @@ pub(super) fn judge<'a>(
     analysis: &MembershipAnalysis<'a>,
     member: Id,
     probes: &[&Change<'a>],
-    judgement: &mut Judgement,
+    judgement: &mut InvariantJudgement,
 ) {
     let in_store = |change: &Change<'_>, state: &SettledState<'_>| {
         holding(analysis, state, member).iter().any(|number| {

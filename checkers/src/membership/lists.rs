@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis},
-    judgement::{InvariantFinding, Judgement},
+    judgement::{InvariantFinding, InvariantJudgement},
     roster::Id,
     standing::Change,
 };
@@ -46,13 +46,13 @@ fn is_list(operation: &Operation) -> bool {
 pub(super) fn linearizable_membership(
     analysis: &MembershipAnalysis<'_>,
     budget: &dyn Budget,
-) -> Judgement {
+) -> InvariantJudgement {
     if !analysis.input.history.operations.iter().any(is_list) {
-        return Judgement::not_applicable(
+        return InvariantJudgement::not_applicable(
             "no list operation succeeded, so there is nothing to check joins and removes against",
         );
     }
-    let mut judgement = Judgement::default();
+    let mut judgement = InvariantJudgement::default();
     if analysis.changes.initial.is_none() {
         let why = "the initial members are unknown".to_owned();
         judgement.gaps.push(("no-initial-members", why));
@@ -179,7 +179,11 @@ fn overlaps(list: &Operation, (from_ns, until_ns): Interval) -> bool {
     list.invoked_ns <= until_ns && from_ns <= end_ns(list)
 }
 
-fn add_result(analysis: &MembershipAnalysis<'_>, result: CheckResult, judgement: &mut Judgement) {
+fn add_result(
+    analysis: &MembershipAnalysis<'_>,
+    result: CheckResult,
+    judgement: &mut InvariantJudgement,
+) {
     if result.verdict == Verdict::Unknown {
         judgement.gaps.push(("not-decided", result.summary));
     }

@@ -6,7 +6,7 @@
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis, SettledState},
-    judgement::{InvariantFinding, Judgement, nodes_of},
+    judgement::{InvariantFinding, InvariantJudgement, nodes_of},
     presence::{describe_copies, describe_interval},
     roster::Id,
 };
@@ -19,11 +19,11 @@ fn has_status(reading: &MatchedView<'_>) -> bool {
     members.any(|(_, member)| member.online.is_some())
 }
 
-pub(super) fn members_online(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn members_online(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     if !analysis.readings.iter().any(has_status) {
-        return Judgement::not_applicable("no source says whether a member is online");
+        return InvariantJudgement::not_applicable("no source says whether a member is online");
     }
-    let mut judgement = Judgement::at_quiescence(
+    let mut judgement = InvariantJudgement::at_quiescence(
         analysis,
         "every running member is shown as online",
         |settled| {

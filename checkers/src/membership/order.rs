@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use super::{
     analysis::{MembershipAnalysis, error_suffix},
     disturbance::DisturbanceCause,
-    judgement::{InvariantFinding, Judgement},
+    judgement::{InvariantFinding, InvariantJudgement},
 };
 use crate::words::{self, TimeFormatter, cut};
 
-pub(super) fn token_single_use(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn token_single_use(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let mut by_token: BTreeMap<String, Vec<&Operation>> = BTreeMap::new();
     for change in &analysis.changes.all {
         if change.kind != ChangeKind::Join {
@@ -34,15 +34,15 @@ pub(super) fn token_single_use(analysis: &MembershipAnalysis<'_>) -> Judgement {
         }
     }
     if by_token.is_empty() {
-        return Judgement::not_applicable("no join recorded its token");
+        return InvariantJudgement::not_applicable("no join recorded its token");
     }
-    let mut judgement = Judgement {
+    let mut judgement = InvariantJudgement {
         looked_at: by_token.len(),
         valid: format!(
             "{}, none used by more than one member",
             words::plural(by_token.len(), "token", "tokens")
         ),
-        ..Judgement::default()
+        ..InvariantJudgement::default()
     };
     for (token, joins) in &by_token {
         let admitted: Vec<&Operation> = joins
@@ -83,22 +83,22 @@ pub(super) fn token_single_use(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judgement
 }
 
-pub(super) fn no_hang(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn no_hang(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let about_membership = |operation: &&Operation| {
         change(&operation.f).is_some() || matches!(&*operation.f, LIST | REMOVED_PROBE)
     };
     let operations = &analysis.input.history.operations;
     let judged: Vec<&Operation> = operations.iter().filter(about_membership).collect();
     if judged.is_empty() {
-        return Judgement::not_applicable("the run had no membership operation");
+        return InvariantJudgement::not_applicable("the run had no membership operation");
     }
-    let mut judgement = Judgement {
+    let mut judgement = InvariantJudgement {
         looked_at: judged.len(),
         valid: format!(
             "none of {} timed out without a fault",
             words::plural(judged.len(), "operation", "operations")
         ),
-        ..Judgement::default()
+        ..InvariantJudgement::default()
     };
     for operation in judged {
         let member = member_of(operation).unwrap_or_default();

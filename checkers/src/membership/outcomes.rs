@@ -18,7 +18,7 @@ use harness_core::{history::Outcome, membership::ChangeKind};
 
 use super::{
     analysis::{MembershipAnalysis, SettledState},
-    judgement::{InvariantFinding, Judgement, nodes_of},
+    judgement::{InvariantFinding, InvariantJudgement, nodes_of},
     presence::{describe_copies, describe_interval, readings_that, sources_of},
     since::since,
     standing::{Change, MemberStatus},
@@ -33,7 +33,7 @@ pub(super) struct OutcomeRule {
     valid: &'static str,
 }
 
-pub(super) fn judge(analysis: &MembershipAnalysis<'_>, rule: &OutcomeRule) -> Judgement {
+pub(super) fn judge(analysis: &MembershipAnalysis<'_>, rule: &OutcomeRule) -> InvariantJudgement {
     let candidates = analysis
         .changes
         .all
@@ -46,10 +46,10 @@ pub(super) fn judge(analysis: &MembershipAnalysis<'_>, rule: &OutcomeRule) -> Ju
     };
     let outcome = rule.outcome.as_str();
     if candidates == 0 {
-        return Judgement::not_applicable(format!("no {kind} ended {outcome}"));
+        return InvariantJudgement::not_applicable(format!("no {kind} ended {outcome}"));
     }
     let mut judged: Vec<u64> = Vec::new();
-    let mut judgement = Judgement::at_quiescence(analysis, rule.valid, |settled| {
+    let mut judgement = InvariantJudgement::at_quiescence(analysis, rule.valid, |settled| {
         let mut findings = Vec::new();
         for standing in &settled.statuses {
             let Some(cause) = standing.cause else {
@@ -67,7 +67,7 @@ pub(super) fn judge(analysis: &MembershipAnalysis<'_>, rule: &OutcomeRule) -> Ju
     judged.dedup();
     judgement.looked_at = judged.len();
     if judged.is_empty() && judgement.gaps.is_empty() {
-        return Judgement::not_applicable(format!(
+        return InvariantJudgement::not_applicable(format!(
             "not judged: every {kind} that ended {outcome} was soon followed by another change of that member"
         ));
     }

@@ -10,7 +10,7 @@ use harness_core::view::{MemberState, Source};
 
 use super::{
     analysis::{MembershipAnalysis, SettledState},
-    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
+    judgement::{InvariantFinding, InvariantJudgement, join_names, nodes_of},
     roster::Id,
     shell::{self, ShellEffect},
     since::since,
@@ -18,30 +18,34 @@ use super::{
 };
 use crate::words::TimeFormatter;
 
-pub(super) fn no_ghost(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    let judgement = Judgement::at_quiescence(analysis, "no source lists a non-member", |settled| {
-        let ghosts = analysis.roster.ids().filter(|id| {
-            settled.statuses[*id].status == MemberStatus::Out || analysis.roster.is_foreign(*id)
+pub(super) fn no_ghost(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
+    let judgement =
+        InvariantJudgement::at_quiescence(analysis, "no source lists a non-member", |settled| {
+            let ghosts = analysis.roster.ids().filter(|id| {
+                settled.statuses[*id].status == MemberStatus::Out || analysis.roster.is_foreign(*id)
+            });
+            ghosts
+                .filter_map(|id| ghost_or_lost(analysis, settled, id, true))
+                .collect()
         });
-        ghosts
-            .filter_map(|id| ghost_or_lost(analysis, settled, id, true))
-            .collect()
-    });
     shell::add_gaps(analysis, judgement, |change| {
         change.effect == ShellEffect::Joined
     })
 }
 
-pub(super) fn no_lost(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    let judgement =
-        Judgement::at_quiescence(analysis, "every member is listed everywhere", |settled| {
+pub(super) fn no_lost(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
+    let judgement = InvariantJudgement::at_quiescence(
+        analysis,
+        "every member is listed everywhere",
+        |settled| {
             analysis
                 .roster
                 .ids()
                 .filter(|id| settled.statuses[*id].status == MemberStatus::In)
                 .filter_map(|id| ghost_or_lost(analysis, settled, id, false))
                 .collect()
-        });
+        },
+    );
     shell::add_gaps(analysis, judgement, |change| {
         change.effect == ShellEffect::Removed
     })
@@ -162,13 +166,13 @@ fn ghost_or_lost(
     )
 }
 
-pub(super) fn no_pending(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn no_pending(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     if !analysis.rules.has(Source::Database) {
-        return Judgement::not_applicable(
+        return InvariantJudgement::not_applicable(
             "this system has no member database, so no member can be pending",
         );
     }
-    Judgement::at_quiescence(analysis, "no member is pending", |settled| {
+    InvariantJudgement::at_quiescence(analysis, "no member is pending", |settled| {
         analysis
             .roster
             .ids()

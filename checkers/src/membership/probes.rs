@@ -20,7 +20,7 @@ use harness_core::{
 
 use super::{
     analysis::MembershipAnalysis,
-    judgement::{InvariantFinding, Judgement, join_names},
+    judgement::{InvariantFinding, InvariantJudgement, join_names},
     leftovers,
     order::still_inside,
     roster::Id,
@@ -31,7 +31,7 @@ use crate::{
     words::{self, TimeFormatter},
 };
 
-pub(super) fn removed_is_out(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn removed_is_out(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let end_ns = analysis.horizon_ns;
     let mut probes: BTreeMap<Id, Vec<&Operation>> = BTreeMap::new();
     for operation in &analysis.input.history.operations {
@@ -54,15 +54,15 @@ pub(super) fn removed_is_out(analysis: &MembershipAnalysis<'_>) -> Judgement {
         })
         .collect();
     if removed.is_empty() && probes.is_empty() {
-        return Judgement::not_applicable("no member stayed removed");
+        return InvariantJudgement::not_applicable("no member stayed removed");
     }
-    let mut judgement = Judgement {
+    let mut judgement = InvariantJudgement {
         looked_at: probes.values().map(Vec::len).sum(),
         valid: format!(
             "{} probed; none can read or write any more",
             words::plural(probes.len(), "removed node was", "removed nodes were")
         ),
-        ..Judgement::default()
+        ..InvariantJudgement::default()
     };
     for (id, probes) in &probes {
         let name = analysis.name(*id);
@@ -164,7 +164,7 @@ fn attempts_of<'b, 'a>(
     }
 }
 
-pub(super) fn membership_progress(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn membership_progress(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let mut probed: BTreeMap<(bool, Id), Vec<&Change<'_>>> = BTreeMap::new();
     let mut lasts: BTreeMap<Id, &Change<'_>> = BTreeMap::new();
     for change in &analysis.changes.all {
@@ -180,7 +180,7 @@ pub(super) fn membership_progress(analysis: &MembershipAnalysis<'_>) -> Judgemen
                 .push(change),
         }
     }
-    let mut judgement = Judgement::default();
+    let mut judgement = InvariantJudgement::default();
     let canaries = probed.keys().filter(|(canary, _)| *canary).count();
     for (member, last) in &lasts {
         if last.operation.outcome == Outcome::Info {
@@ -188,7 +188,7 @@ pub(super) fn membership_progress(analysis: &MembershipAnalysis<'_>) -> Judgemen
         }
     }
     if probed.is_empty() && analysis.input.meta.phase("recover").is_none() {
-        return Judgement::not_applicable(
+        return InvariantJudgement::not_applicable(
             "the run never reached its final phase, and no member is in doubt",
         );
     }
@@ -200,7 +200,7 @@ pub(super) fn membership_progress(analysis: &MembershipAnalysis<'_>) -> Judgemen
     }
     for ((canary, member), probes) in &probed {
         judgement.looked_at += probes.len();
-        let mut own = Judgement::default();
+        let mut own = InvariantJudgement::default();
         for kind in [ChangeKind::Join, ChangeKind::Remove] {
             judge_probe(analysis, (*canary, *member), probes, kind, &mut own);
         }
@@ -237,7 +237,7 @@ fn judge_probe(
     (canary, member): (bool, Id),
     probes: &[&Change<'_>],
     kind: ChangeKind,
-    judgement: &mut Judgement,
+    judgement: &mut InvariantJudgement,
 ) {
     let name = analysis.name(member);
     let (verb, again) = match (kind, canary) {

@@ -17,7 +17,7 @@ use harness_core::{
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis},
-    judgement::{InvariantFinding, Judgement, join_names},
+    judgement::{InvariantFinding, InvariantJudgement, join_names},
     standing::MemberStatus,
 };
 use crate::words::{self, TimeFormatter};
@@ -34,9 +34,9 @@ fn positioned<'b, 'a>(
 }
 
 /// A configuration for comparing: id, host and role of each.
-type Configuration = BTreeMap<(Option<u64>, Option<String>), Option<Role>>;
+type ComparedConfiguration = BTreeMap<(Option<u64>, Option<String>), Option<Role>>;
 
-fn configuration(reading: &MatchedView<'_>) -> Configuration {
+fn configuration(reading: &MatchedView<'_>) -> ComparedConfiguration {
     let members = reading.members.iter().flatten();
     members
         .map(|(_, member)| ((member.raft_id, member.address.clone()), member.role))
@@ -79,7 +79,7 @@ fn pair_finding(
         .on([one.view.node.to_string(), other.view.node.to_string()])
 }
 
-pub(super) fn one_leader_per_term(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn one_leader_per_term(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let known: Vec<(&MatchedView<'_>, u64, u64)> = positioned(analysis)
         .filter_map(|(reading, at)| {
             let leader = at.leader.filter(|leader| *leader != 0)?;
@@ -88,17 +88,17 @@ pub(super) fn one_leader_per_term(analysis: &MembershipAnalysis<'_>) -> Judgemen
         .collect();
     if known.is_empty() {
         let mut judgement =
-            Judgement::not_applicable("no reading gives a term together with its leader");
+            InvariantJudgement::not_applicable("no reading gives a term together with its leader");
         judgement.notes.extend(two_at_once(analysis));
         return judgement;
     }
-    let mut judgement = Judgement {
+    let mut judgement = InvariantJudgement {
         looked_at: known.len(),
         valid: format!(
             "one leader per term in {}",
             words::plural(known.len(), "reading", "readings")
         ),
-        ..Judgement::default()
+        ..InvariantJudgement::default()
     };
     let mut leaders: BTreeMap<u64, (&MatchedView<'_>, u64)> = BTreeMap::new();
     for (reading, term, leader) in &known {
@@ -176,7 +176,7 @@ fn two_at_once(analysis: &MembershipAnalysis<'_>) -> Option<harness_core::verdic
     ))
 }
 
-pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     // Compare within one node: logs of different nodes may differ at uncommitted indices.
     let mut by_node: BTreeMap<(&str, u64), &MatchedView<'_>> = BTreeMap::new();
     for (reading, at) in positioned(analysis) {
@@ -186,7 +186,7 @@ pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> Judgement {
                 .or_insert(reading);
         }
     }
-    let mut judgement = Judgement::default();
+    let mut judgement = InvariantJudgement::default();
     for ((node, index), reading) in &by_node {
         let previous = reading.view.raft.and_then(|at| at.previous_index);
         let Some(before) = previous.and_then(|previous| by_node.get(&(*node, previous))) else {
@@ -226,7 +226,7 @@ pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> Judgement {
         }
     }
     if judgement.looked_at == 0 {
-        return Judgement::not_applicable(
+        return InvariantJudgement::not_applicable(
             "no reading gives two successive configurations of a log: data folders were not read",
         );
     }
@@ -241,9 +241,9 @@ pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> Judgement {
     judgement
 }
 
-pub(super) fn config_prefix(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn config_prefix(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let mut by_index: BTreeMap<u64, Vec<(&MatchedView<'_>, RaftPosition)>> = BTreeMap::new();
-    let mut judgement = Judgement::default();
+    let mut judgement = InvariantJudgement::default();
     for (reading, at) in positioned(analysis) {
         let Some(index) = at
             .index
@@ -283,7 +283,7 @@ pub(super) fn config_prefix(analysis: &MembershipAnalysis<'_>) -> Judgement {
         different.push((reading, at));
     }
     if by_index.is_empty() {
-        return Judgement::not_applicable(
+        return InvariantJudgement::not_applicable(
             "no reading of raft gives an index: data folders were not read",
         );
     }

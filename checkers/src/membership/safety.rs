@@ -19,13 +19,13 @@ use harness_core::{
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis},
-    judgement::{InvariantFinding, Judgement, join_names},
+    judgement::{InvariantFinding, InvariantJudgement, join_names},
     roster::Id,
     standing::Change,
 };
 use crate::words::{self, TimeFormatter};
 
-pub(super) fn no_resurrection(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn no_resurrection(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let removes: Vec<&Change<'_>> = analysis
         .changes
         .all
@@ -33,15 +33,15 @@ pub(super) fn no_resurrection(analysis: &MembershipAnalysis<'_>) -> Judgement {
         .filter(|change| change.is(ChangeKind::Remove, Outcome::Ok))
         .collect();
     if removes.is_empty() {
-        return Judgement::not_applicable("no member was removed");
+        return InvariantJudgement::not_applicable("no member was removed");
     }
-    let mut judgement = Judgement {
+    let mut judgement = InvariantJudgement {
         looked_at: removes.len(),
         valid: format!(
             "no member reappeared after {}",
             words::plural(removes.len(), "remove", "removes")
         ),
-        ..Judgement::default()
+        ..InvariantJudgement::default()
     };
     if analysis
         .readings
@@ -164,7 +164,7 @@ fn came_back(
     .caused_by(analysis, Some(remove))
 }
 
-pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let accepted: Vec<&Change<'_>> = analysis
         .changes
         .all
@@ -172,7 +172,7 @@ pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
         .filter(|change| change.operation.outcome == Outcome::Ok)
         .collect();
     if accepted.is_empty() {
-        return Judgement::not_applicable("no join or remove was accepted");
+        return InvariantJudgement::not_applicable("no join or remove was accepted");
     }
     let of_raft = analysis
         .readings
@@ -185,9 +185,9 @@ pub(super) fn quorum_safety(analysis: &MembershipAnalysis<'_>) -> Judgement {
     if !analysis.rules.has(Source::Raft)
         || (is_read && entries.all(|(_, member)| member.role.is_none()))
     {
-        return Judgement::not_applicable("no source of raft says which members vote");
+        return InvariantJudgement::not_applicable("no source of raft says which members vote");
     }
-    let mut judgement = Judgement::default();
+    let mut judgement = InvariantJudgement::default();
     for change in &accepted {
         let copies = voters_after(analysis, change);
         let Some((reading, voters)) = copies.first() else {

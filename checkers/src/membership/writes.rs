@@ -10,7 +10,7 @@ use harness_core::{
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis, error_suffix},
-    judgement::{InvariantFinding, Judgement},
+    judgement::{InvariantFinding, InvariantJudgement},
     roster::Id,
     standing::MemberStatus,
 };
@@ -19,7 +19,7 @@ use crate::{
     words::{self, TimeFormatter, end_ns},
 };
 
-pub(super) fn progress_after_heal(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn progress_after_heal(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let healed = analysis
         .input
         .faults
@@ -31,7 +31,7 @@ pub(super) fn progress_after_heal(analysis: &MembershipAnalysis<'_>) -> Judgemen
         .map(|phase| u64::try_from(phase.start_ns).unwrap_or(0))
         .or(healed);
     let Some(start_ns) = start else {
-        return Judgement::not_applicable("the run never reached the recover phase");
+        return InvariantJudgement::not_applicable("the run never reached the recover phase");
     };
     let last_sample = analysis.by_sample.last();
     let stopped = |id: Id| {
@@ -51,13 +51,13 @@ pub(super) fn progress_after_heal(analysis: &MembershipAnalysis<'_>) -> Judgemen
         .filter(|id| analysis.status_at(*id, analysis.horizon_ns).status == MemberStatus::In)
         .filter(|id| meant(id) && !stopped(*id))
         .collect();
-    let mut judgement = Judgement {
+    let mut judgement = InvariantJudgement {
         looked_at: live.len(),
         valid: format!(
             "{} accepted a write",
             words::plural(live.len(), "live member", "live members")
         ),
-        ..Judgement::default()
+        ..InvariantJudgement::default()
     };
     if live.is_empty() {
         judgement
@@ -74,7 +74,7 @@ fn judge_writes(
     analysis: &MembershipAnalysis<'_>,
     id: Id,
     start_ns: u64,
-    judgement: &mut Judgement,
+    judgement: &mut InvariantJudgement,
 ) {
     let name = analysis.name(id);
     let attempts: Vec<&Operation> = analysis

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use harness_core::view::{Member, View};
 
 use super::{
-    FolderState, Rule, Violation,
+    FolderState, RaftRule, Violation,
     commits::{Commit, Proof},
     epoch::{Epoch, is_majority, show_each_configuration, voters},
 };
@@ -113,7 +113,7 @@ pub(super) fn by_minority<'a>(
         },
         epoch.voter_names(best.members)
     );
-    let mut violation = Violation::new(Rule::Election, shown, best.before, story);
+    let mut violation = Violation::new(RaftRule::Election, shown, best.before, story);
     violation.since_ns = best.before.start_ns;
     violation.blamed.extend(best.votes);
     if let Some(committed) = committed.filter(|_| best.is_outdated) {

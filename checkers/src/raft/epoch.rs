@@ -12,7 +12,7 @@ use harness_core::{
 
 use super::{
     FolderState,
-    excuses::{Change, Excuse},
+    excuses::{Excuse, FolderChange},
 };
 
 pub(super) struct Epoch<'a> {
@@ -123,7 +123,7 @@ impl<'a> Epoch<'a> {
     /// Whether the node may have lost what it had synced.
     pub fn may_forget(&self, node: &str, from_ns: u64, until_ns: u64) -> bool {
         let mut all = self.excuses.iter();
-        all.any(|one| one.change != Change::Unsynced && one.covers(node, from_ns, until_ns))
+        all.any(|one| one.change != FolderChange::Unsynced && one.covers(node, from_ns, until_ns))
     }
 
     /// The index up to which damage or a recovery excuses this log.
@@ -170,7 +170,7 @@ impl<'a> Epoch<'a> {
                 && cut.heal_asked_ns.is_none_or(|ns| until_ns <= ns)
                 // A boot clears the rules, and a new address escapes them.
                 && !faults().any(|boot| ["reboot", "power-cut"].contains(&&*boot.kind) && overlaps(boot, cut.intended_ns, until_ns))
-                && !self.excuses.iter().any(|one| one.change == Change::Recovered && one.covers(node, cut.intended_ns, until_ns))
+                && !self.excuses.iter().any(|one| one.change == FolderChange::Recovered && one.covers(node, cut.intended_ns, until_ns))
         };
         let cuts = Vec::from_iter(
             faults()

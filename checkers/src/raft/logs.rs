@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 use harness_core::view::{Member, Role, View};
 
 use super::{
-    FolderState, Rule, Violation,
+    FolderState, RaftRule, Violation,
     epoch::{Epoch, overlaps},
-    excuses::Change,
+    excuses::FolderChange,
 };
 use crate::words;
 
@@ -37,7 +37,7 @@ pub(super) fn malformed<'a>(
         let (node, before) = (&first.node, states[..at].last());
         let since_ns = before.map_or(0, |state| state.end_ns);
         let is_left_over = epoch.excuses.iter().any(|one| {
-            matches!(one.change, Change::Damaged | Change::Recovered)
+            matches!(one.change, FolderChange::Damaged | FolderChange::Recovered)
                 && one.covers(node, since_ns, first.end_ns)
         });
         for flaw in &first.flaws {
@@ -74,7 +74,7 @@ pub(super) fn malformed<'a>(
                 words::excerpt(flaw.text.as_bytes())
             );
             let violation =
-                Violation::new(Rule::WellFormed, first, later, story).because(&flaw.kind);
+                Violation::new(RaftRule::WellFormed, first, later, story).because(&flaw.kind);
             return Some(match flaw.index {
                 Some(index) => violation.at(index).in_snapshot(epoch, index),
                 None => violation,
@@ -100,7 +100,7 @@ pub(super) fn mismatches<'a>(epoch: &Epoch<'a>) -> Vec<Violation<'a>> {
                 Some((ours, theirs)) if ours != theirs => {
                     let story = format!("{both}, but the entry before it has term {ours} on {} and term {theirs} on {}.", state.node, other.node);
                     let (stale, other) = if ours < theirs { (state, other) } else { (other, state) };
-                    let violation = Violation::new(Rule::Matching, stale, other, story);
+                    let violation = Violation::new(RaftRule::Matching, stale, other, story);
                     Some(violation.because(STALE).at(index - 1).in_snapshot(epoch, index))
                 }
                 _ => (known != digest).then(|| {
@@ -110,7 +110,7 @@ pub(super) fn mismatches<'a>(epoch: &Epoch<'a>) -> Vec<Violation<'a>> {
                         nodes.filter(|all| all.iter().any(|one| one.digest_at(index) == Some(digest))).count()
                     };
                     let (rarer, other) = if holders(known) < holders(digest) { (other, state) } else { (state, other) };
-                    Violation::new(Rule::Matching, rarer, other, story).at(index)
+                    Violation::new(RaftRule::Matching, rarer, other, story).at(index)
                 }),
             }
         })
@@ -139,7 +139,7 @@ pub(super) fn shifted_terms<'a>(epoch: &Epoch<'a>) -> Vec<Violation<'a>> {
                     "Term {term} begins at index {early} on {}, but at {late} on {}, which keeps an older entry before it.",
                     other.node, stale.node
                 );
-                let violation = Violation::new(Rule::Matching, stale, other, story);
+                let violation = Violation::new(RaftRule::Matching, stale, other, story);
                 found.push(violation.because(STALE).at(early).in_snapshot(epoch, late));
             }
         }
@@ -156,7 +156,7 @@ pub(super) fn forgotten<'a>(
             "{node} had stored term {term}, and later term {}.",
             new.term
         );
-        return Some(Violation::new(Rule::Term, new, old, story));
+        return Some(Violation::new(RaftRule::Term, new, old, story));
     }
     let vote = old
         .vote
@@ -166,7 +166,7 @@ pub(super) fn forgotten<'a>(
         .map_or("none".to_owned(), |id| format!("one for {id}"));
     let story =
         format!("In term {term}, {node} had stored a vote for raft id {vote}, and later {later}.");
-    Some(Violation::new(Rule::Vote, new, old, story))
+    Some(Violation::new(RaftRule::Vote, new, old, story))
 }
 
 /// A leader uses a configuration before it is stored and a follower after, so only a lasting difference counts.
@@ -219,7 +219,7 @@ pub(super) fn unlogged_configuration<'a>(epoch: &Epoch<'a>, node: &str) -> Optio
                     "{node} keeps answering with ({}), but its newest configuration, at index {index}, is ({logged}).",
                     list(&used)
                 );
-                return Some(Violation::new(Rule::Configuration, old, new, story));
+                return Some(Violation::new(RaftRule::Configuration, old, new, story));
             }
         }
     }

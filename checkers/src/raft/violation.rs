@@ -14,7 +14,7 @@ use crate::words;
 const CONTEXT_ENTRIES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rule {
+pub(super) enum RaftRule {
     Term,
     Vote,
     Election,
@@ -25,7 +25,7 @@ pub(super) enum Rule {
     Configuration,
 }
 
-impl Rule {
+impl RaftRule {
     /// The witness's kind and title.
     pub fn words(self) -> (&'static str, &'static str) {
         match self {
@@ -51,7 +51,7 @@ impl Rule {
 }
 
 pub(super) struct Violation<'a> {
-    pub rule: Rule,
+    pub rule: RaftRule,
     /// Fixed words, for the signature.
     pub details: Vec<&'a str>,
     pub story: String,
@@ -67,7 +67,12 @@ pub(super) struct Violation<'a> {
 }
 
 impl<'a> Violation<'a> {
-    pub fn new(rule: Rule, state: &'a FolderState, other: &'a FolderState, story: String) -> Self {
+    pub fn new(
+        rule: RaftRule,
+        state: &'a FolderState,
+        other: &'a FolderState,
+        story: String,
+    ) -> Self {
         Self {
             rule,
             details: Vec::new(),
@@ -107,12 +112,12 @@ impl<'a> Violation<'a> {
 
     /// A wrong log on a node that could not close a segment is one failure, whatever its shape.
     pub fn with_io_errors(mut self, epoch: &Epoch<'a>) -> Self {
-        if !(Rule::WellFormed..=Rule::Durable).contains(&self.rule) {
+        if !(RaftRule::WellFormed..=RaftRule::Durable).contains(&self.rule) {
             return self;
         }
         let mut suspects = vec![self.state];
         // Where two logs only have different contents, either may be the wrong one.
-        if self.rule == Rule::Matching && self.details.is_empty() {
+        if self.rule == RaftRule::Matching && self.details.is_empty() {
             suspects.push(self.other);
         }
         let seen_ns = self.state.end_ns.max(self.other.end_ns);

@@ -25,7 +25,7 @@ use serde_json::Value;
 
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
-    verify::{Finding, Verifier},
+    verify::{Verification, Verifier},
     words,
 };
 
@@ -189,12 +189,12 @@ fn verify(
     input: &CheckInput<'_>,
     witness: &Witness,
     facts: &WitnessFacts,
-) -> Finding {
+) -> Verification {
     let all = input.meta.replicas.iter();
     let named = all.filter(|copy| witness.nodes.contains(&copy.node));
     if witness.kind == CORRUPT {
         let corrupt = named.clone().any(|copy| !copy.corruption.is_empty());
-        return Finding::of(corrupt, "that copy passed the integrity check");
+        return Verification::of(corrupt, "that copy passed the integrity check");
     }
     let differ = |one: &Replica, other: &Replica| {
         one.marker.is_some()
@@ -207,7 +207,7 @@ fn verify(
     let proved = named
         .clone()
         .any(|one| named.clone().any(|other| differ(one, other)));
-    Finding::of(
+    Verification::of(
         proved,
         "no two of these copies differ in that table at one marker",
     )

@@ -20,7 +20,7 @@ pub(crate) mod txn;
 use harness_core::verdict::{CheckInput, CheckResult, Severity, Unlimited, Verdict};
 use serde::Serialize;
 
-use crate::{CHECKERS, parallel, registry, verify::Finding, words};
+use crate::{CHECKERS, parallel, registry, verify::Verification, words};
 use family::{Family, Judge, SimulatedRun};
 
 /// The results of one checker for one bug, over all seeds.
@@ -238,9 +238,9 @@ fn compare_with_expected(
     let mut tried = true;
     for finding in made.with_input(|input| registry::verify(&judge.options, input, result)) {
         match finding {
-            Finding::Confirmed => {}
-            Finding::NotTried(_) => tried = false,
-            Finding::Refuted(why) => return Err(format!("refuted by the verifier: {why}")),
+            Verification::Confirmed => {}
+            Verification::NotTried(_) => tried = false,
+            Verification::Refuted(why) => return Err(format!("refuted by the verifier: {why}")),
         }
     }
     Ok(tried)

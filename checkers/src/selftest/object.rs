@@ -28,11 +28,11 @@ pub(crate) struct ObjectRequest {
 }
 
 impl ObjectRequest {
-    fn invocation(&self) -> Step {
+    fn invocation(&self) -> ObjectEvent {
         (EventType::Invoke, self.f, self.input.clone(), None)
     }
 
-    fn answer(&self, applied: Result<Value, &'static str>) -> Step {
+    fn answer(&self, applied: Result<Value, &'static str>) -> ObjectEvent {
         match applied {
             Ok(value) => (EventType::Ok, self.f, value, None),
             Err(kind) => (EventType::Fail, self.f, self.input.clone(), Some(kind)),
@@ -109,11 +109,11 @@ pub(crate) fn histories<T: SimulatedObject + Default>() -> Simulate {
 }
 
 /// An event's type, `f`, value, and kind of error.
-type Step = (EventType, &'static str, Value, Option<&'static str>);
+type ObjectEvent = (EventType, &'static str, Value, Option<&'static str>);
 
 enum InFlight {
     Invoked(ObjectRequest),
-    Answered(Step),
+    Answered(ObjectEvent),
 }
 
 fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> Vec<Event> {
@@ -179,7 +179,12 @@ fn history(seed: u64, object: &mut dyn SimulatedObject, bug: &mut BugSwitch) -> 
     events
 }
 
-fn push(events: &mut Vec<Event>, process: u64, time_ns: u64, (event_type, f, value, error): Step) {
+fn push(
+    events: &mut Vec<Event>,
+    process: u64,
+    time_ns: u64,
+    (event_type, f, value, error): ObjectEvent,
+) {
     events.push(Event {
         index: events.len() as u64,
         time_ns,

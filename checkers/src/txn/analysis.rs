@@ -13,7 +13,7 @@ use super::{
     input::{DataType, Transactions},
     list_anomalies,
     lists::Lists,
-    model::Model,
+    model::ConsistencyModel,
     register_anomalies,
     registers::Registers,
     settle, unread, visibility,
@@ -28,7 +28,7 @@ pub(super) struct Analysis {
     /// Why the order of unread appends is undecided; matters only to models that need a version order.
     pub unread: Option<String>,
     /// A partially checked model that a dedicated search decided for this history.
-    pub decided: Option<Model>,
+    pub decided: Option<ConsistencyModel>,
     /// The assumed initial register values, as a message.
     pub assumed: Option<String>,
     /// Why the analysis is inconclusive.
@@ -37,7 +37,7 @@ pub(super) struct Analysis {
 
 impl Analysis {
     /// Whether something was found that the model forbids.
-    pub fn violates(&self, model: Model) -> bool {
+    pub fn violates(&self, model: ConsistencyModel) -> bool {
         let mut kinds = self.findings.counts();
         kinds.any(|(anomaly, _)| model.forbids(anomaly))
     }
@@ -49,7 +49,7 @@ impl Analysis {
     }
 
     /// Whether the model holds for certain.
-    pub fn proves(&self, model: Model) -> bool {
+    pub fn proves(&self, model: ConsistencyModel) -> bool {
         let in_order = self.unread.is_none();
         model.holds(&self.possible_anomalies(), self.decided, in_order) && self.undecided.is_none()
     }
@@ -58,7 +58,7 @@ impl Analysis {
     fn decide_by_sessions(
         &mut self,
         registers: Registers,
-        model: Model,
+        model: ConsistencyModel,
         threads: usize,
         budget: &dyn Budget,
     ) {
@@ -88,7 +88,7 @@ impl Analysis {
 pub(super) fn analyze(
     txns: Transactions,
     initial: Initial,
-    model: Model,
+    model: ConsistencyModel,
     threads: usize,
     budget: &dyn Budget,
 ) -> Result<Analysis, Exhausted> {
@@ -102,7 +102,7 @@ pub(super) fn analyze(
 
 fn analyze_lists(
     lists: Lists,
-    model: Model,
+    model: ConsistencyModel,
     threads: usize,
     budget: &dyn Budget,
 ) -> Result<Analysis, Exhausted> {
@@ -141,7 +141,7 @@ fn analyze_lists(
 
 fn analyze_registers(
     registers: Registers,
-    model: Model,
+    model: ConsistencyModel,
     threads: usize,
     budget: &dyn Budget,
 ) -> Result<Analysis, Exhausted> {
@@ -266,7 +266,7 @@ impl DependencyInput<'_> {
     fn unread(
         &self,
         lists: &Lists,
-        model: Model,
+        model: ConsistencyModel,
         (orders, analysis): (&[Order], &Analysis),
         budget: &dyn Budget,
     ) -> Result<UnreadOrder, Exhausted> {

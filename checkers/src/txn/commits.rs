@@ -22,7 +22,7 @@ use super::{
     findings::{Findings, edge, equals, explain_commit_edge, name, witness},
     graph::{ALL, Graph, PROCESS, WR, WW, node},
     input::NONE,
-    model::Model,
+    model::ConsistencyModel,
     registers::{ExternalRead, INITIAL, Registers},
     scc::components,
     versions::TRANSACTIONS_LIMIT,
@@ -34,16 +34,16 @@ use super::{
 /// applies, the history is too large, or visibility is cyclic.
 pub(super) fn decide(
     registers: &Registers,
-    model: Model,
+    model: ConsistencyModel,
     findings: &mut Findings,
     budget: &dyn Budget,
-) -> Result<Option<Model>, Exhausted> {
+) -> Result<Option<ConsistencyModel>, Exhausted> {
     let count = registers.took_effect.iter().filter(|took| **took).count();
     // Consistent view does not imply causal, but forbids its cycles.
     let forbids_cycles = model.forbids(Anomaly::CausalityViolation(Order::Plain));
     let Some(decided) = model
         .visibility_model()
-        .or_else(|| Model::named("causal").filter(|_| forbids_cycles))
+        .or_else(|| ConsistencyModel::named("causal").filter(|_| forbids_cycles))
         .filter(|_| count <= TRANSACTIONS_LIMIT)
     else {
         return Ok(None);

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{
     DEFAULT_MODEL, Options, Transactional,
     input::DataType,
-    model::Model,
+    model::ConsistencyModel,
     models,
     weak::{self, WeakIsolation},
 };
@@ -71,7 +71,7 @@ fn make(name: &'static str, shape: DataType, options: Options) -> MakeResult {
     Ok(Box::new(Transactional {
         name,
         shape,
-        model: Model::named(model).ok_or_else(|| unknown_model(model, &models()))?,
+        model: ConsistencyModel::named(model).ok_or_else(|| unknown_model(model, &models()))?,
         explanation_for_realtime: options.explanation_for_realtime,
         initial: options.initial,
     }))

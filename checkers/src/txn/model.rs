@@ -30,7 +30,7 @@ use super::anomaly::{
 
 /// An index into `ROWS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Model(usize);
+pub(super) struct ConsistencyModel(usize);
 
 struct ModelRow {
     name: &'static str,
@@ -226,7 +226,7 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
     ROWS.iter().map(|row| row.name)
 }
 
-impl Model {
+impl ConsistencyModel {
     pub fn named(name: &str) -> Option<Self> {
         let name = ALIASES
             .iter()
@@ -312,16 +312,17 @@ impl Model {
 
 /// The weakest models that these anomalies rule out, and the stronger ones that fall with them.
 pub(super) fn ruled_out(anomalies: &[Anomaly]) -> (Vec<&'static str>, Vec<&'static str>) {
-    let out: Vec<Model> = (0..ROWS.len())
-        .map(Model)
+    let out: Vec<ConsistencyModel> = (0..ROWS.len())
+        .map(ConsistencyModel)
         .filter(|model| anomalies.iter().any(|anomaly| model.forbids(*anomaly)))
         .collect();
-    let (weakest, rest): (Vec<Model>, Vec<Model>) = out.iter().partition(|model| {
-        !out.iter()
-            .any(|other| other != *model && model.implies(*other))
-    });
-    let names = |models: Vec<Model>| {
-        let mut names: Vec<&str> = models.into_iter().map(Model::name).collect();
+    let (weakest, rest): (Vec<ConsistencyModel>, Vec<ConsistencyModel>) =
+        out.iter().partition(|model| {
+            !out.iter()
+                .any(|other| other != *model && model.implies(*other))
+        });
+    let names = |models: Vec<ConsistencyModel>| {
+        let mut names: Vec<&str> = models.into_iter().map(ConsistencyModel::name).collect();
         names.sort_unstable();
         names
     };
@@ -337,13 +338,13 @@ mod tests {
         for (index, row) in ROWS.iter().enumerate() {
             for name in row.implies {
                 assert!(
-                    Model::named(name).is_some_and(|model| model.0 < index),
+                    ConsistencyModel::named(name).is_some_and(|model| model.0 < index),
                     "{name}"
                 );
             }
         }
         for (_, name) in ALIASES {
-            assert!(Model::named(name).is_some(), "{name}");
+            assert!(ConsistencyModel::named(name).is_some(), "{name}");
         }
     }
 
@@ -358,7 +359,7 @@ mod tests {
             ("strong-read-uncommitted", 3),
             ("strict-serializable", 3),
         ] {
-            let orders = Model::named(name).map(Model::orders);
+            let orders = ConsistencyModel::named(name).map(ConsistencyModel::orders);
             assert_eq!(orders.map_or(0, |orders| orders.len()), number, "{name}");
         }
     }
@@ -420,8 +421,12 @@ mod tests {
             ("serializable", false),
             ("strict-serializable", false),
         ] {
-            let model = Model::named(name);
-            assert_eq!(model.map(Model::needs_order), Some(needs), "{name}");
+            let model = ConsistencyModel::named(name);
+            assert_eq!(
+                model.map(ConsistencyModel::needs_order),
+                Some(needs),
+                "{name}"
+            );
             // The version order is unknown.
             let holds = model.map(|model| model.holds(&[plain(CycleClass::G2Item)], None, false));
             assert_eq!(holds, Some(name == "read-committed"), "{name}");
@@ -441,8 +446,8 @@ mod tests {
             ),
             ("monotonic-view", None),
         ] {
-            let found = Model::named(name).and_then(Model::visibility_model);
-            assert_eq!(found.map(Model::name), decided, "{name}");
+            let found = ConsistencyModel::named(name).and_then(ConsistencyModel::visibility_model);
+            assert_eq!(found.map(ConsistencyModel::name), decided, "{name}");
         }
         let single = [plain(CycleClass::GSingle)];
         for (name, decided, holds) in [
@@ -452,8 +457,8 @@ mod tests {
             ("prefix", Some("causal"), false),
             ("consistent-view", Some("causal"), false),
         ] {
-            let model = Model::named(name)
-                .map(|model| model.holds(&single, decided.and_then(Model::named), true));
+            let model = ConsistencyModel::named(name)
+                .map(|model| model.holds(&single, decided.and_then(ConsistencyModel::named), true));
             assert_eq!(model, Some(holds), "{name}");
         }
     }

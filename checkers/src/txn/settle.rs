@@ -30,7 +30,7 @@ use super::{
     findings::{Findings, describe_txn, edge, equals, key, name, witness},
     graph::node,
     input::NONE,
-    model::Model,
+    model::ConsistencyModel,
     register_anomalies,
     registers::Registers,
     serial,
@@ -55,7 +55,7 @@ enum ProofNeeded {
     Enough(Order),
 }
 
-fn need(model: Model) -> ProofNeeded {
+fn need(model: ConsistencyModel) -> ProofNeeded {
     let orders = model.orders();
     let order = orders.last().copied().unwrap_or(Order::Plain);
     let forbids = |order, cycle| model.forbids(Anomaly::Cycle(order, cycle));
@@ -71,7 +71,7 @@ fn need(model: Model) -> ProofNeeded {
 }
 
 /// Whether the model called for a commit order, and the history was too large for [`commits`].
-pub(super) fn skipped_commits(registers: &Registers, model: Model) -> bool {
+pub(super) fn skipped_commits(registers: &Registers, model: ConsistencyModel) -> bool {
     let effective = registers.took_effect.iter().filter(|took| **took);
     matches!(need(model), ProofNeeded::Enough(_)) && effective.count() > TRANSACTIONS_LIMIT
 }
@@ -79,7 +79,7 @@ pub(super) fn skipped_commits(registers: &Registers, model: Model) -> bool {
 /// Proves the model, adds a violation to `findings`, or returns why it is undecided.
 pub(super) fn decide(
     registers: &Registers,
-    model: Model,
+    model: ConsistencyModel,
     findings: &mut Findings,
     budget: &dyn Budget,
 ) -> Result<ModelDecision, Exhausted> {
@@ -118,7 +118,7 @@ pub(super) fn decide(
 
 /// Whether the cycle search alone decides the model. It does not after a non-repeatable read, which orders
 /// versions without creating an edge.
-fn cycles_decide(registers: &Registers, model: Model, findings: &Findings) -> bool {
+fn cycles_decide(registers: &Registers, model: ConsistencyModel, findings: &Findings) -> bool {
     let mut kinds = findings.counts().map(|(kind, _)| kind);
     matches!(need(model), ProofNeeded::Enough(Order::Plain))
         && !kinds.any(|kind| kind == Anomaly::Internal)
@@ -135,7 +135,7 @@ fn has_serial_order(registers: &Registers, order: Order, attempts: Range<u64>) -
 /// Searches for a serial order, then a version order. Returns the reason if the model stays undecided.
 fn search_orders(
     registers: &Registers,
-    model: Model,
+    model: ConsistencyModel,
     findings: &mut Findings,
     budget: &dyn Budget,
 ) -> Result<Option<String>, Exhausted> {
@@ -214,7 +214,7 @@ fn search_orders(
 /// Minimizes a violation within the work limit and records it for the weakest model that it refutes.
 fn record_violation(
     registers: &Registers,
-    model: Model,
+    model: ConsistencyModel,
     (mut members, mut cycle): (Vec<u32>, Vec<OrderEdge>),
     (order, split): (Order, bool),
     findings: &mut Findings,

@@ -128,7 +128,7 @@ fn by_sessions(
     }
     let mut builder = TxnBuilder::new(shape);
     let mut position = 0;
-    let mut each = |transaction: sessions::Transaction<'_>| {
+    let mut each = |transaction: sessions::SessionTransaction<'_>| {
         let txn = builder.begin(&TxnInvocation {
             index: position,
             invoked_ns: position,

@@ -24,7 +24,7 @@ use super::{
     graph::{ALL, Graph, PASS, WW, node},
     input::{NONE, Transactions},
     lists::Lists,
-    model::Model,
+    model::ConsistencyModel,
     paths::{self, PathEdge},
 };
 
@@ -106,7 +106,7 @@ const WORK_LIMIT: usize = 100_000_000;
 pub(super) fn neither_first(
     graph: &Graph,
     all: &[UnreadGroup],
-    (txns, model, orders): (&Transactions, Model, &[Order]),
+    (txns, model, orders): (&Transactions, ConsistencyModel, &[Order]),
     budget: &dyn Budget,
 ) -> Result<Option<NeitherFirst>, Exhausted> {
     let mut index = vec![u32::MAX; graph.len()];
@@ -175,7 +175,7 @@ struct Component<'m> {
     graph: Graph,
     /// How many of its nodes are transactions: they come first.
     transactions: u32,
-    model: Model,
+    model: ConsistencyModel,
     orders: &'m [Order],
     /// Inferred ww edges, whose reverse would close a forbidden cycle.
     before: Vec<(u32, u32)>,

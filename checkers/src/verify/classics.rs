@@ -6,7 +6,7 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::{Finding, collections::number};
+use super::{Verification, collections::number};
 
 const NO_OPERATIONS: &str = "it names no operations of the history that could prove it";
 
@@ -37,13 +37,13 @@ fn pairs<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a Operation)
 }
 
 /// Verifies `out-of-bounds` against the smallest and largest sum of the certain and possible adds.
-pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let bad = named(input, &witness.culprits);
     let [read] = bad.as_slice() else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
     let (Some(seen), Some(end)) = (number(&read.output), read.completed_index) else {
-        return Finding::Refuted("that read gave no number".to_owned());
+        return Verification::Refuted("that read gave no number".to_owned());
     };
     let (mut least, mut most) = (0_i128, 0_i128);
     for add in &input.history.operations {
@@ -62,25 +62,25 @@ pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
         least += if must { amount } else { amount.min(0) };
         most += if must { amount } else { amount.max(0) };
     }
-    Finding::of(
+    Verification::of(
         is(read, "read", Outcome::Ok) && !(least..=most).contains(&i128::from(seen)),
         "that read is within the bounds of the adds",
     )
 }
 
 /// Identifiers: `duplicated`.
-pub(crate) fn ids(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn ids(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let given = named(input, &witness.operations);
     let twice = pairs(&given).into_iter().any(|(one, other)| {
         let both = [one, other];
         let handed_out = both.iter().all(|one| is(one, "generate", Outcome::Ok));
         handed_out && one.output == other.output
     });
-    Finding::of(twice, "no two of its operations returned the same id")
+    Verification::of(twice, "no two of its operations returned the same id")
 }
 
 /// A lock: `two-owners`, `not-owner`.
-pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let all = &input.history.operations;
     // The first release by the same process that may have counted, after an acquisition.
     let released = |acquire: &Operation| {
@@ -108,7 +108,7 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
                     && had < got
                     && got < released(one)
             });
-            Finding::of(
+            Verification::of(
                 overlap,
                 "no two of its owners certainly held the lock at once",
             )
@@ -116,7 +116,7 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
         "not-owner" => {
             let bad = named(input, &witness.culprits);
             let [release] = bad.as_slice() else {
-                return Finding::Refuted(NO_OPERATIONS.to_owned());
+                return Verification::Refuted(NO_OPERATIONS.to_owned());
             };
             let earlier = |f: &str, possible: &[Outcome]| {
                 let own = all.iter().filter(|other| {
@@ -128,12 +128,12 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
             };
             let has = earlier("acquire", &[Outcome::Ok, Outcome::Info])
                 > earlier("release", &[Outcome::Ok]);
-            Finding::of(
+            Verification::of(
                 is(release, "release", Outcome::Ok) && !has,
                 "the releasing process may have held the lock",
             )
         }
-        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
+        other => Verification::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 
@@ -148,7 +148,7 @@ fn reads(operation: &Operation) -> Vec<(&Value, bool)> {
 }
 
 /// Long forks: `long-fork`.
-pub(crate) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let readers = named(input, &witness.operations);
     // Keys that the first found written and the second not.
     let ahead = |one: &Operation, other: &Operation| {
@@ -161,14 +161,14 @@ pub(crate) fn fork(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
     let forked = pairs(&readers)
         .into_iter()
         .any(|(one, other)| ahead(one, other) && ahead(other, one));
-    Finding::of(forked, "one of its readers saw all that the other saw")
+    Verification::of(forked, "one of its readers saw all that the other saw")
 }
 
 /// Causal reversals: `causal-reverse`.
-pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let bad = named(input, &witness.culprits);
     let [read] = bad.as_slice() else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
     let seen = read
         .output
@@ -184,7 +184,7 @@ pub(crate) fn reverse(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
             && seen.contains(&later.input)
             && !seen.contains(&earlier.input)
     });
-    Finding::of(
+    Verification::of(
         is(read, "read", Outcome::Ok) && reversed,
         "the read does not contain a later write while missing an earlier one",
     )

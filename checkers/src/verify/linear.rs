@@ -16,14 +16,14 @@ use harness_core::{
 use serde_json::{Value, json};
 
 use super::{
-    Finding, keys,
+    Verification, keys,
     order::{self, ModelOp},
 };
 
 /// The default model of the checker.
 const MODEL: &str = "cas-register";
 
-pub(crate) fn queue(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn queue(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let mut options = options.clone();
     if options.is_null() {
         options = json!({});
@@ -32,7 +32,7 @@ pub(crate) fn queue(options: &Value, input: &CheckInput<'_>, witness: &Witness) 
     self::witness(&options, input, witness)
 }
 
-pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let operations = &input.history.operations;
     let find = |index: &u64| {
         operations
@@ -40,10 +40,12 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
             .find(|operation| operation.index == *index)
     };
     let Some(culprit) = witness.culprits.first().and_then(find) else {
-        return Finding::Refuted("it names no operation of the history".to_owned());
+        return Verification::Refuted("it names no operation of the history".to_owned());
     };
     if witness.operations.iter().any(|index| find(index).is_none()) {
-        return Finding::Refuted("it names an operation that is not in the history".to_owned());
+        return Verification::Refuted(
+            "it names an operation that is not in the history".to_owned(),
+        );
     }
     let model = options
         .get("model")
@@ -52,28 +54,28 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
     let counted = counted(options, operations);
     let given = initial_value(options, model, &counted, culprit);
     let (Some(initial), Some(kinds)) = (order::initial(model, given), order::kinds(model)) else {
-        return Finding::NotTried(format!("the model {model} is unknown to the verifier"));
+        return Verification::NotTried(format!("the model {model} is unknown to the verifier"));
     };
     if let Some(strange) = counted.iter().find(|one| !kinds.contains(&&*one.f)) {
-        return Finding::NotTried(format!(
+        return Verification::NotTried(format!(
             "{} is not an operation of the verifier's {model} model",
             strange.f
         ));
     }
     let acts = acts(options, model, counted, culprit);
     if let Some(strange) = acts.iter().find(|act| !order::fits(model, act)) {
-        return Finding::NotTried(format!(
+        return Verification::NotTried(format!(
             "{} is not a possible result of {model}",
             strange.result
         ));
     }
     let Some(target) = acts.iter().find(|act| act.operation.index == culprit.index) else {
-        return Finding::Refuted("the culprit is not among its key's operations".to_owned());
+        return Verification::Refuted("the culprit is not among its key's operations".to_owned());
     };
     let registers = matches!(model, "register" | "cas-register");
     if registers && witness.kind != "not-linearizable" {
         let Some(value) = observed_value(target) else {
-            return Finding::Refuted("the culprit saw nothing".to_owned());
+            return Verification::Refuted("the culprit saw nothing".to_owned());
         };
         return wrong_value(&initial, &acts, target, &value, witness);
     }
@@ -91,8 +93,8 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
         }
     }
     match order::exists(model, &initial, &cut(prefix, until)) {
-        Some(exists) => Finding::of(!exists, "there is a legal order"),
-        None => Finding::NotTried("too many operations to try all orders".to_owned()),
+        Some(exists) => Verification::of(!exists, "there is a legal order"),
+        None => Verification::NotTried("too many operations to try all orders".to_owned()),
     }
 }
 
@@ -297,7 +299,7 @@ fn wrong_value(
     target: &ModelOp<'_>,
     value: &Value,
     witness: &Witness,
-) -> Finding {
+) -> Verification {
     let culprit = target.operation;
     let end = culprit.completed_index.unwrap_or(u64::MAX);
     let reads = |act: &ModelOp<'_>| matches!(&*act.operation.f, "read" | "r" | "get");
@@ -312,7 +314,7 @@ fn wrong_value(
         witness.kind.as_str(),
         "unwritten-read" | "failed-write-read" | "future-read"
     ) {
-        return Finding::of(
+        return Verification::of(
             writers.is_empty() && value != initial,
             "it may have been written in time",
         );
@@ -332,7 +334,7 @@ fn wrong_value(
                         .is_some_and(|ended| ended < evidence.index)
             })
     };
-    Finding::of(
+    Verification::of(
         acts.iter().any(|act| proves(&act)),
         "no operation that it names shows that the value had been replaced",
     )

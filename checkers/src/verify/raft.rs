@@ -7,10 +7,10 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::Finding;
+use super::Verification;
 use crate::raft::{self, FolderState};
 
-pub(crate) fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let (all, answers) = raft::decode(input).unwrap_or_default();
     let is_named = |state: &&FolderState| {
         witness.nodes.contains(&state.node)
@@ -26,13 +26,13 @@ pub(crate) fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness
         "malformed-log" => |old, new| !old.flaws.is_empty() && !new.flaws.is_empty(),
         "logs-differ" => |old, new| differ(old, new) || differ(new, old),
         _ if counts_prove(input, witness, &all, &answers) == Some(true) => {
-            return Finding::Confirmed;
+            return Verification::Confirmed;
         }
-        _ => return Finding::NotTried("it needs more than a count of voters".to_owned()),
+        _ => return Verification::NotTried("it needs more than a count of voters".to_owned()),
     };
     let is_proved =
         (0..states.len()).any(|at| states[..at].iter().any(|old| proves(old, states[at])));
-    Finding::of(is_proved, "no two reads of these nodes show that")
+    Verification::of(is_proved, "no two reads of these nodes show that")
 }
 
 fn term(state: &FolderState, index: u64) -> Option<u64> {

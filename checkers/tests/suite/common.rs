@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use harness_checkers::{registry, verify::Finding};
+use harness_checkers::{registry, verify::Verification};
 use harness_core::{
     format::{self, Format},
     history::{History, Outcome},
@@ -43,7 +43,7 @@ pub fn judge_edn(checker: &str, options: &Value, text: &str) -> CheckResult {
         );
         let input = CheckInput::of_history(&history, &meta);
         for finding in registry::verify(options, &input, &result) {
-            assert_eq!(finding, Finding::Confirmed, "{format:?}: {text}");
+            assert_eq!(finding, Verification::Confirmed, "{format:?}: {text}");
         }
         result
     });

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     format::{self, Format},
@@ -38,7 +38,7 @@ fn of_run(name: &str, options: &Value, text: &str, meta: &Meta) -> CheckResult {
     let history = format::read(text.as_bytes(), Format::Edn).unwrap();
     let result = judge(&*registry::checker(name, options).unwrap(), &history, meta);
     for found in verify(options, &CheckInput::of_history(&history, meta), &result) {
-        assert_eq!(found, Finding::Confirmed, "{name} {text}: {result:#?}");
+        assert_eq!(found, Verification::Confirmed, "{name} {text}: {result:#?}");
     }
     result
 }

@@ -3,7 +3,7 @@
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -33,7 +33,7 @@ fn serial(operations: &Value) -> History {
     pair(events).unwrap()
 }
 
-fn judged(checker: &str, options: &Value, operations: &Value) -> (CheckResult, Vec<Finding>) {
+fn judged(checker: &str, options: &Value, operations: &Value) -> (CheckResult, Vec<Verification>) {
     let (history, meta) = (serial(operations), Meta::default());
     let result = judge(
         &*registry::checker(checker, options).unwrap(),
@@ -115,7 +115,7 @@ fn objects_of_one_history_are_judged_apart() {
         assert!(is_keyed(&result), "{context}");
         assert_eq!(found.is_empty(), verdict != Invalid, "{context}");
         assert!(
-            found.iter().all(|found| *found == Finding::Confirmed),
+            found.iter().all(|found| *found == Verification::Confirmed),
             "{context}: {found:?}"
         );
     }
@@ -137,7 +137,7 @@ fn locks_of_two_keys_may_have_two_owners() {
     let (result, found) = judged("linearizable", &options, &locks(0));
     assert_eq!(
         (result.verdict, found),
-        (Verdict::Invalid, vec![Finding::Confirmed])
+        (Verdict::Invalid, vec![Verification::Confirmed])
     );
     let no = json!({"model": "mutex", "keyed": "no"});
     assert_eq!(

@@ -1,6 +1,6 @@
 //! `set-full` judges the last read of every member.
 
-use harness_checkers::{registry, verify::Finding};
+use harness_checkers::{registry, verify::Verification};
 use harness_core::{
     format::{self, Format},
     meta::{Meta, Phase},
@@ -42,7 +42,7 @@ fn check(text: &str) -> CheckResult {
             .unwrap()
             .check(&input, &Unlimited);
         for finding in registry::verify(&Value::Null, &input, &result) {
-            assert_eq!(finding, Finding::Confirmed, "{text}");
+            assert_eq!(finding, Verification::Confirmed, "{text}");
         }
         result
     });

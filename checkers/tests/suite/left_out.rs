@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use harness_checkers::{registry, selftest, verify::Finding};
+use harness_checkers::{registry, selftest, verify::Verification};
 use harness_core::{
     format::{self, Format},
     history::{Operation, Outcome},
@@ -24,7 +24,7 @@ fn check(name: &str, options: &Value, text: &str, meta: &Meta) -> CheckResult {
     let loaded = checker.check(&input, &Unlimited);
     for finding in registry::verify(options, &input, &loaded) {
         assert!(
-            !matches!(finding, Finding::Refuted(_)),
+            !matches!(finding, Verification::Refuted(_)),
             "{name} {options}: {finding:?}\n{text}"
         );
     }

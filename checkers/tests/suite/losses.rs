@@ -1,6 +1,6 @@
 //! The witnesses of a loss say when it happened, so that a known defect cannot hide a loss at another time.
 
-use harness_checkers::{registry, verify::Finding};
+use harness_checkers::{registry, verify::Verification};
 use harness_core::{
     format::{self, Format},
     meta::{Meta, Phase},
@@ -34,7 +34,7 @@ fn witnessed(checker: &str, options: Value, operations: &[(u64, &str, String)]) 
     let judge = registry::checker(checker, &options).unwrap();
     let result = judge.check(&input, &Unlimited);
     for finding in registry::verify(&options, &input, &result) {
-        assert_eq!(finding, Finding::Confirmed, "{result:?}");
+        assert_eq!(finding, Verification::Confirmed, "{result:?}");
     }
     let second_of = |index: &u64| {
         let mut all = history.operations.iter();

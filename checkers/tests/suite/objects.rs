@@ -3,7 +3,7 @@
 use crate::common::{any_succeeded, judge};
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -160,7 +160,7 @@ fn queues_stacks_and_sets_are_judged_as_by_the_search() {
             for finding in verify(&json!({"model": model}), &input, &fast) {
                 assert_eq!(
                     finding,
-                    Finding::Confirmed,
+                    Verification::Confirmed,
                     "{model} seed {seed}: {:?}",
                     fast.witnesses
                 );

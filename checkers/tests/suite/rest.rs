@@ -3,7 +3,7 @@
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, OpError, Process},
@@ -438,7 +438,7 @@ fn reads_that_share_some_keys_are_compared_by_these() {
         assert_eq!(result.verdict, expected, "seed {seed}: {reads:?}");
         let input = CheckInput::of_history(&history, &meta);
         for found in verify(&Value::Null, &input, &result) {
-            assert_eq!(found, Finding::Confirmed, "seed {seed}: {reads:?}");
+            assert_eq!(found, Verification::Confirmed, "seed {seed}: {reads:?}");
         }
         valid += u32::from(expected == Verdict::Valid);
         invalid += u32::from(forked);

@@ -6,7 +6,7 @@ use crate::common::judge;
 use harness_checkers::{
     generate::{self, GeneratedWorkload, Parameters, Plant},
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, OpError, Process},
@@ -58,7 +58,7 @@ fn both(what: &str, bytes: &[u8], format: Format, options: &Value) -> (bool, Ver
     let meta = Meta::default();
     let input = CheckInput::of_history(&history, &meta);
     for finding in verify(options, &input, &fast) {
-        let refuted = matches!(finding, Finding::Refuted(_));
+        let refuted = matches!(finding, Verification::Refuted(_));
         assert!(!refuted, "{what}: {finding:?}: {:?}", fast.witnesses);
     }
     (true, slow.verdict)
@@ -465,6 +465,6 @@ fn the_verifier_takes_the_value_of_a_write_from_its_completion() {
             &CheckInput::of_history(&history, &meta),
             &claim,
         );
-        assert_eq!(found[0] == Finding::Confirmed, holds, "{found:?}");
+        assert_eq!(found[0] == Verification::Confirmed, holds, "{found:?}");
     }
 }

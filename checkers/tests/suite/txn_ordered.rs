@@ -6,7 +6,7 @@
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -119,7 +119,7 @@ fn verdict(checker: &str, model: &str, history: &History) -> Verdict {
     assert!(
         !found
             .iter()
-            .any(|found| matches!(found, Finding::Refuted(_))),
+            .any(|found| matches!(found, Verification::Refuted(_))),
         "{model}: {found:?}"
     );
     result.verdict

@@ -13,7 +13,7 @@ use std::{
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -281,7 +281,7 @@ fn assert_confirmed(history: &History, result: &CheckResult) {
     {
         assert_eq!(
             finding,
-            Finding::Confirmed,
+            Verification::Confirmed,
             "{witness:#?} {:#?}",
             history.operations
         );

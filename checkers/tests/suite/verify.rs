@@ -6,7 +6,7 @@ use crate::common::judge;
 use harness_checkers::{
     generate::{self, GeneratedWorkload, Parameters, Plant},
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     format::{self, Format},
@@ -90,7 +90,7 @@ fn planted_anomalies_are_confirmed_and_what_was_not_planted_is_refuted() {
             for (finding, witness) in found.iter().zip(&result.witnesses) {
                 assert_eq!(
                     *finding,
-                    Finding::Confirmed,
+                    Verification::Confirmed,
                     "{plant:?} seed {seed}: {}",
                     witness.story
                 );
@@ -120,7 +120,7 @@ fn planted_anomalies_are_confirmed_and_what_was_not_planted_is_refuted() {
                 witness.operations.retain(|index| *index != culprit);
                 witness.operations.push(other.index);
                 let findings = verify(&options, &CheckInput::of_history(&history, &meta), &lie);
-                refuted += u32::from(matches!(findings[0], Finding::Refuted(_)));
+                refuted += u32::from(matches!(findings[0], Verification::Refuted(_)));
             }
         }
         assert!(confirmed >= 10, "{plant:?}: {confirmed} confirmed");
@@ -143,7 +143,10 @@ fn a_witness_that_names_nothing_is_refuted() {
     for culprits in [vec![], vec![999_999]] {
         result.witnesses[0].culprits = culprits;
         let findings = verify(&options, &CheckInput::of_history(&history, &meta), &result);
-        assert!(matches!(findings[0], Finding::Refuted(_)), "{findings:?}");
+        assert!(
+            matches!(findings[0], Verification::Refuted(_)),
+            "{findings:?}"
+        );
     }
 }
 
@@ -183,9 +186,9 @@ fn witnesses_of_the_corpora_are_confirmed() {
             let result = judged(name, &options, &history, &meta);
             for finding in verify(&options, &CheckInput::of_history(&history, &meta), &result) {
                 match finding {
-                    Finding::Confirmed => confirmed += 1,
-                    Finding::NotTried(_) => not_tried += 1,
-                    Finding::Refuted(why) => {
+                    Verification::Confirmed => confirmed += 1,
+                    Verification::NotTried(_) => not_tried += 1,
+                    Verification::Refuted(why) => {
                         panic!("{}: {why}: {:?}", path.display(), result.witnesses)
                     }
                 }

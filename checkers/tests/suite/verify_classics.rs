@@ -4,7 +4,7 @@
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -121,7 +121,7 @@ fn witnesses_are_confirmed_and_lies_refuted() {
             for (finding, witness) in reported.iter().zip(&result.witnesses) {
                 assert_eq!(
                     *finding,
-                    Finding::Confirmed,
+                    Verification::Confirmed,
                     "{checker} seed {seed}: {}",
                     witness.story
                 );
@@ -146,7 +146,7 @@ fn witnesses_are_confirmed_and_lies_refuted() {
                 lie.witnesses[0].culprits = vec![other.index];
                 let findings = verify(&Value::Null, &input, &lie);
                 assert!(
-                    matches!(findings[0], Finding::Refuted(_)),
+                    matches!(findings[0], Verification::Refuted(_)),
                     "{checker} seed {seed}: {findings:?}"
                 );
                 refuted += 1;

@@ -5,7 +5,7 @@ use harness_checkers::{
     membership::MembershipChecker,
     registry::verify,
     selftest::membership::{ModelRun, Mutation, TABLE, run},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::verdict::{CheckInput, CheckResult, Checker, Unlimited, Verdict};
 use serde_json::Value;
@@ -22,7 +22,7 @@ fn broken(mutation: &Mutation) -> impl Iterator<Item = (ModelRun, ModelRun)> {
         .take(crate::common::repetitions(1, 30))
 }
 
-fn findings(run: &ModelRun, result: &CheckResult) -> Vec<Finding> {
+fn findings(run: &ModelRun, result: &CheckResult) -> Vec<Verification> {
     let history = run.history();
     let input = CheckInput {
         views: &run.views,
@@ -32,8 +32,8 @@ fn findings(run: &ModelRun, result: &CheckResult) -> Vec<Finding> {
     verify(&Value::Null, &input, result)
 }
 
-fn is_refuted(finding: &Finding) -> bool {
-    matches!(finding, Finding::Refuted(_))
+fn is_refuted(finding: &Verification) -> bool {
+    matches!(finding, Verification::Refuted(_))
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn witnesses_hold_only_on_the_mutated_run() {
                 let found = findings(&broken, result);
                 assert!(!found.is_empty(), "{}", context());
                 assert!(
-                    found.iter().all(|one| *one == Finding::Confirmed),
+                    found.iter().all(|one| *one == Verification::Confirmed),
                     "{found:?} {}",
                     context()
                 );
@@ -75,7 +75,7 @@ fn the_combined_checker_is_verified_too() {
             };
             let result = MembershipChecker.check(&input, &Unlimited);
             let found = verify(&Value::Null, &input, &result);
-            let confirmed = found.iter().all(|one| *one == Finding::Confirmed);
+            let confirmed = found.iter().all(|one| *one == Verification::Confirmed);
             assert!(
                 confirmed && !found.is_empty(),
                 "{}: {found:?}",

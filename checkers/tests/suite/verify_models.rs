@@ -7,7 +7,7 @@
 use crate::common::{any_succeeded, judge};
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -196,7 +196,7 @@ fn all_kinds_of_all_models_are_verified_as_the_search_judges_them() {
                     let found = verify(&options, &input, &result);
                     assert_eq!(
                         found,
-                        [Finding::Confirmed],
+                        [Verification::Confirmed],
                         "{model} seed {seed}: {:#?}",
                         history.operations
                     );
@@ -210,7 +210,7 @@ fn all_kinds_of_all_models_are_verified_as_the_search_judges_them() {
                     };
                     let found = verify(&options, &input, &claim);
                     assert!(
-                        matches!(found[0], Finding::Refuted(_)),
+                        matches!(found[0], Verification::Refuted(_)),
                         "{model} seed {seed}: {found:?} {:#?}",
                         history.operations
                     );
@@ -291,7 +291,7 @@ fn two_objects_are_judged_and_verified_as_each_by_itself() {
             assert!(result.notes.iter().any(|note| note.kind == "keyed"));
             let found = verify(&options, &CheckInput::of_history(&both, &meta), &result);
             assert!(
-                found.iter().all(|found| *found == Finding::Confirmed),
+                found.iter().all(|found| *found == Verification::Confirmed),
                 "{context}: {found:?}"
             );
             valid += u32::from(result.verdict == Verdict::Valid);
@@ -344,9 +344,9 @@ fn collection_reads_must_be_lists_or_null() {
             let input = CheckInput::of_history(&history, &meta);
             let found = verify(&options, &input, &result);
             let fits = match verdict {
-                Verdict::Valid => matches!(found[0], Finding::Refuted(_)),
-                Verdict::Invalid => found[0] == Finding::Confirmed,
-                _ => matches!(found[0], Finding::NotTried(_)),
+                Verdict::Valid => matches!(found[0], Verification::Refuted(_)),
+                Verdict::Invalid => found[0] == Verification::Confirmed,
+                _ => matches!(found[0], Verification::NotTried(_)),
             };
             assert!(fits, "{model} {answer}: {found:?}");
         }
@@ -364,5 +364,8 @@ fn operations_outside_the_model_are_not_tried() {
     result.witnesses = lie(&history).into_iter().collect();
     let input = CheckInput::of_history(&history, &meta);
     let found = verify(&json!({"model": "counter"}), &input, &result);
-    assert!(matches!(found[..], [Finding::NotTried(_)]), "{found:?}");
+    assert!(
+        matches!(found[..], [Verification::NotTried(_)]),
+        "{found:?}"
+    );
 }

@@ -4,7 +4,7 @@
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -88,7 +88,12 @@ fn run_checker(history: &History, meta: &Meta, checker: &str, options: &Value) -
     )
 }
 
-fn findings(history: &History, meta: &Meta, options: &Value, result: &CheckResult) -> Vec<Finding> {
+fn findings(
+    history: &History,
+    meta: &Meta,
+    options: &Value,
+    result: &CheckResult,
+) -> Vec<Verification> {
     verify(options, &CheckInput::of_history(history, meta), result)
 }
 
@@ -100,14 +105,14 @@ fn availability_witnesses_are_verified() {
     let (real, meta) = attempts(&[("n1", never), ("n2", late), ("n3", soon)]);
     let result = run_checker(&real, &meta, "availability", &Value::Null);
     assert_eq!(result.witnesses.len(), 2);
-    let confirmed = vec![Finding::Confirmed; 2];
+    let confirmed = vec![Verification::Confirmed; 2];
     assert_eq!(findings(&real, &meta, &Value::Null, &result), confirmed);
     // Verify the same witness against runs that differ in one detail.
     let refuted = |of: &[(&'static str, &[(u64, bool)])], change: fn(&mut Meta)| {
         let (history, mut meta) = attempts(of);
         change(&mut meta);
         let found = findings(&history, &meta, &Value::Null, &result);
-        assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
+        assert!(matches!(found[0], Verification::Refuted(_)), "{found:?}");
     };
     let nothing = |_: &mut Meta| {};
     refuted(&[("n1", soon)], nothing);
@@ -123,7 +128,7 @@ fn availability_witnesses_are_verified() {
     // The checker's options override the stored ones.
     let patient = json!({"recovery_timeout_ms": 5000});
     let found = findings(&real, &meta, &patient, &result);
-    assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
+    assert!(matches!(found[0], Verification::Refuted(_)), "{found:?}");
 }
 
 fn exit(signal: Option<i32>, code: Option<i32>, core: bool, expected: bool) -> ProcessExit {
@@ -169,7 +174,7 @@ fn crash_witnesses_are_verified() {
         let meta = ended(exit.clone(), &["/var/crash/core.1"]);
         let result = run_checker(&none, &meta, "crashes", &Value::Null);
         let found = findings(&none, &meta, &Value::Null, &result);
-        assert_eq!(found, vec![Finding::Confirmed; 2], "{exit:?}");
+        assert_eq!(found, vec![Verification::Confirmed; 2], "{exit:?}");
         // The witnesses do not fit a clean exit, or another process, time, node or core file.
         let lies = [
             ended(clean_exit.clone(), &[]),
@@ -191,7 +196,9 @@ fn crash_witnesses_are_verified() {
         ];
         for lie in lies {
             let found = findings(&none, &lie, &Value::Null, &result);
-            let refuted = found.iter().all(|one| matches!(one, Finding::Refuted(_)));
+            let refuted = found
+                .iter()
+                .all(|one| matches!(one, Verification::Refuted(_)));
             assert!(refuted, "{exit:?} {found:?}");
         }
         // A wrong witness kind is refuted.
@@ -200,7 +207,10 @@ fn crash_witnesses_are_verified() {
             if other.witnesses[0].kind != kind {
                 other.witnesses[0].kind = kind.to_owned();
                 let found = findings(&none, &meta, &Value::Null, &other);
-                assert!(matches!(found[0], Finding::Refuted(_)), "{exit:?} {kind}");
+                assert!(
+                    matches!(found[0], Verification::Refuted(_)),
+                    "{exit:?} {kind}"
+                );
             }
         }
     }
@@ -209,7 +219,7 @@ fn crash_witnesses_are_verified() {
     let killed = ended(exit(Some(9), None, false, false), &[]);
     let result = run_checker(&none, &killed, "crashes", &Value::Null);
     let found = findings(&none, &wanted, &Value::Null, &result);
-    assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
+    assert!(matches!(found[0], Verification::Refuted(_)), "{found:?}");
 }
 
 #[test]
@@ -267,10 +277,10 @@ fn a_lock_has_one_owner_and_registers_are_read_together() {
         let result = run_checker(&broken, &meta, "linearizable", &options);
         assert!(!result.witnesses.is_empty(), "{model}: {}", result.summary);
         let found = findings(&broken, &meta, &options, &result);
-        assert_eq!(found, vec![Finding::Confirmed; found.len()], "{model}");
+        assert_eq!(found, vec![Verification::Confirmed; found.len()], "{model}");
         let found = findings(&legal, &meta, &options, &result);
         assert!(
-            matches!(found[0], Finding::Refuted(_)),
+            matches!(found[0], Verification::Refuted(_)),
             "{model}: {found:?}"
         );
     }
@@ -291,7 +301,7 @@ fn log_witnesses_are_verified() {
     assert_eq!(result.witnesses.len(), 1);
     assert_eq!(
         verify(&Value::Null, &input(&logs), &result),
-        [Finding::Confirmed]
+        [Verification::Confirmed]
     );
     let lies = [
         log("n2", "lxd.log", bytes),
@@ -306,7 +316,7 @@ fn log_witnesses_are_verified() {
     for lie in lies.chunks(1) {
         let found = verify(&Value::Null, &input(lie), &result);
         assert!(
-            matches!(found[..], [Finding::Refuted(_)]),
+            matches!(found[..], [Verification::Refuted(_)]),
             "{lie:?} {found:?}"
         );
     }

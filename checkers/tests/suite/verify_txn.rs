@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs};
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     format::{self, Format},
@@ -24,7 +24,7 @@ struct Table {
     kinds: BTreeMap<String, [u32; 4]>,
 }
 
-fn verified(history: &History, result: &CheckResult) -> Vec<Finding> {
+fn verified(history: &History, result: &CheckResult) -> Vec<Verification> {
     let meta = Meta::default();
     let input = CheckInput::of_history(history, &meta);
     verify(&json!(null), &input, result)
@@ -40,16 +40,16 @@ impl Table {
                 .entry(format!("{} {}", result.checker, witness.kind))
                 .or_default();
             match finding {
-                Finding::Confirmed => row[0] += 1,
-                Finding::NotTried(_) => row[1] += 1,
-                Finding::Refuted(detail) => panic!("{name}: {detail}: {witness:#?}"),
+                Verification::Confirmed => row[0] += 1,
+                Verification::NotTried(_) => row[1] += 1,
+                Verification::Refuted(detail) => panic!("{name}: {detail}: {witness:#?}"),
             }
             let lie = CheckResult {
                 witnesses: tamper(history, witness),
                 ..result.clone()
             };
             for finding in verified(history, &lie) {
-                let refused = matches!(finding, Finding::Refuted(_));
+                let refused = matches!(finding, Verification::Refuted(_));
                 row[if refused { 2 } else { 3 }] += 1;
             }
         }
@@ -142,7 +142,7 @@ fn all_witnesses_of_the_corpora_hold() {
 }
 
 /// Verifies a made-up witness against a history of `transactions` writes.
-fn claimed(checker: &str, kind: &str, operations: &[u64], transactions: u64) -> Vec<Finding> {
+fn claimed(checker: &str, kind: &str, operations: &[u64], transactions: u64) -> Vec<Verification> {
     let mut lines = String::new();
     for index in (0..transactions).map(|number| 2 * number) {
         for (index, kind) in [(index, "invoke"), (index + 1, "ok")] {
@@ -164,8 +164,8 @@ fn claimed(checker: &str, kind: &str, operations: &[u64], transactions: u64) -> 
 
 #[test]
 fn unknown_kinds_and_long_histories_are_not_tried() {
-    let not_tried = |found: Vec<Finding>| matches!(found[..], [Finding::NotTried(_)]);
-    let refuted = |found: Vec<Finding>| matches!(found[..], [Finding::Refuted(_)]);
+    let not_tried = |found: Vec<Verification>| matches!(found[..], [Verification::NotTried(_)]);
+    let refuted = |found: Vec<Verification>| matches!(found[..], [Verification::Refuted(_)]);
     for checker in ["append", "list-append", "rw-register"] {
         assert!(not_tried(claimed(checker, "unheard-of", &[0], 1)));
         assert!(refuted(claimed(checker, "G1a", &[], 1)));

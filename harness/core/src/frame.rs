@@ -9,7 +9,7 @@
 //!
 //! The agent starts with [`MAGIC`], so that what a login shell prints first can be skipped; then
 //! each side sends one [`FrameKind::Hello`] on stream 0. The controller opens streams, with numbers
-//! that only grow; each carries one request ([`message::Request`]) and ends with one
+//! that only grow; each carries one request ([`message::AgentRequest`]) and ends with one
 //! [`FrameKind::End`] from the agent ([`message::End`]).
 //!
 //! Guarantees:
@@ -50,7 +50,7 @@ pub enum FrameKind {
     /// Both ways, stream 0, once: [`message::Hello`] from the agent, [`message::Greeting`] from the
     /// controller.
     Hello = 0,
-    /// To the agent: opens a stream with a [`message::Request`].
+    /// To the agent: opens a stream with a [`message::AgentRequest`].
     Open = 1,
     /// To the controller: the requested connection or watch is established; no payload.
     Opened = 2,

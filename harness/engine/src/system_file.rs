@@ -14,7 +14,7 @@ use harness_lab::provider::LabSpec;
 use harness_run::cancel::CancelLevel;
 use harness_workloads::systems::from_file::{
     self, Loaded,
-    check::{Checker, Part, nodes_needed},
+    check::{Part, SystemFileChecker, nodes_needed},
 };
 
 use crate::{
@@ -77,14 +77,17 @@ pub fn create(folder: &Path, name: &str, from: Option<&str>) -> Result<Vec<PathB
 }
 
 /// A file that has been read, and the lab to try it on.
-pub struct Check {
+pub struct SystemFileCheck {
     loaded: &'static Loaded,
     system: ChosenSystem,
     inventory: Option<PathBuf>,
     pub spec: LabSpec,
 }
 
-impl Check {
+/// The released name of [`SystemFileCheck`].
+pub use self::SystemFileCheck as Check;
+
+impl SystemFileCheck {
     pub fn new(file: &str, options: &Values, choice: LabChoice) -> Result<Self, Failure> {
         let system = ChosenSystem::new(file, options)?;
         let loaded = file_of(&system)?;
@@ -115,7 +118,8 @@ impl Check {
             on_signal: |_, _| "harness: interrupted",
         };
         lab::with_lab(&request, async |_, up, cancel| {
-            let checker = Checker::new(self.loaded, &self.system.configured, &up.nodes, on_part);
+            let checker =
+                SystemFileChecker::new(self.loaded, &self.system.configured, &up.nodes, on_part);
             tokio::select! {
                 works = checker.run() => Ok(if works { Exit::Valid } else { Exit::Unknown }),
                 () = cancel.reached(CancelLevel::Stop) => Ok(Exit::Interrupted),

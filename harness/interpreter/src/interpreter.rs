@@ -80,7 +80,7 @@ pub enum InterpreterEnd {
 }
 
 #[derive(Clone, Debug)]
-pub struct RunSummary {
+pub struct InterpreterSummary {
     pub ended: InterpreterEnd,
     pub invoked: u64,
     pub ok: u64,
@@ -96,6 +96,9 @@ pub struct RunSummary {
     /// At most [`FAILURE_LIMIT`].
     pub harness_failures: BTreeSet<String>,
 }
+
+/// The released name of [`InterpreterSummary`].
+pub use self::InterpreterSummary as RunSummary;
 
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -125,7 +128,7 @@ pub struct Interpreter {
     open: usize,
     /// Set once generation has stopped.
     ended: Option<InterpreterEnd>,
-    summary: RunSummary,
+    summary: InterpreterSummary,
 }
 
 /// The event loop's handle to a worker.
@@ -169,7 +172,7 @@ enum Wake {
 impl Interpreter {
     /// Runs a generator to its end. Consecutive calls may share a recorder; process numbers then continue.
     /// Fails if the concurrency is out of range. Later failures are in the summary.
-    pub async fn run(spec: RunSpec) -> Result<RunSummary, InterpreterError> {
+    pub async fn run(spec: RunSpec) -> Result<InterpreterSummary, InterpreterError> {
         if spec.concurrency == 0 || spec.concurrency > CONCURRENCY_LIMIT {
             return Err(InterpreterError::Concurrency {
                 found: spec.concurrency,
@@ -210,7 +213,7 @@ impl Interpreter {
             finished,
             open: 0,
             ended: None,
-            summary: RunSummary {
+            summary: InterpreterSummary {
                 ended: InterpreterEnd::Done,
                 invoked: 0,
                 ok: 0,

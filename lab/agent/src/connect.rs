@@ -24,13 +24,13 @@ use rustix::{
     net::{AddressFamily, Shutdown, SocketAddrUnix, SocketFlags, SocketType, shutdown},
 };
 
-use crate::stream::{Inbound, Stream};
+use crate::stream::{AgentStream, Inbound};
 
 /// Time between two tries on a unix socket whose queue is full (connect gives `EAGAIN` then).
 const FULL_QUEUE_RETRY: Duration = Duration::from_millis(5);
 
 /// Connects, carries bytes both ways, and ends the stream.
-pub fn run(stream: &Stream, target: &ConnectTarget, timeout: Duration) {
+pub fn run(stream: &AgentStream, target: &ConnectTarget, timeout: Duration) {
     let socket = match open(target, timeout) {
         Ok(socket) => socket,
         Err(error) => return stream.fail(&error),
@@ -86,7 +86,7 @@ fn open_unix(address: &SocketAddrUnix, timeout: Duration) -> io::Result<OwnedFd>
     }
 }
 
-fn relay(stream: &Stream, socket: &OwnedFd) -> io::Result<()> {
+fn relay(stream: &AgentStream, socket: &OwnedFd) -> io::Result<()> {
     let mut buffer = vec![0; CHUNK_BYTES];
     let mut outgoing: Vec<u8> = Vec::new();
     let (mut reading, mut writing) = (true, true);
@@ -121,7 +121,7 @@ fn relay(stream: &Stream, socket: &OwnedFd) -> io::Result<()> {
 
 /// Writes as much of the controller's data as the socket accepts. Returns whether it made progress.
 fn write_once(
-    stream: &Stream,
+    stream: &AgentStream,
     socket: &OwnedFd,
     outgoing: &mut Vec<u8>,
     writing: &mut bool,
@@ -150,7 +150,7 @@ fn write_once(
 
 /// Reads from the peer, up to the available credit. Returns whether it made progress.
 fn read_once(
-    stream: &Stream,
+    stream: &AgentStream,
     socket: &OwnedFd,
     buffer: &mut [u8],
     reading: &mut bool,

@@ -37,7 +37,7 @@ use rustix::{
 use crate::{
     node,
     process::kill_tree,
-    stream::{Inbound, Stream},
+    stream::{AgentStream, Inbound},
 };
 
 /// Further commands queue, and the wait counts against their timeout.
@@ -91,7 +91,7 @@ impl Drop for ExecSlot<'_> {
 }
 
 /// Runs a command and ends its stream.
-pub fn run(stream: &Stream, request: &ExecRequest, slots: &ExecSlots) {
+pub fn run(stream: &AgentStream, request: &ExecRequest, slots: &ExecSlots) {
     let begun = Instant::now();
     let deadline = begun + Duration::from_millis(request.timeout_ms);
     let Some(_turn) = slots.acquire(deadline) else {
@@ -152,7 +152,7 @@ impl OutputPipe {
     }
 
     /// Reads once. Returns true on data or EOF.
-    fn read(&mut self, stream: &Stream, buffer: &mut [u8]) -> bool {
+    fn read(&mut self, stream: &AgentStream, buffer: &mut [u8]) -> bool {
         let Some(pipe) = &self.pipe else {
             return false;
         };
@@ -209,7 +209,7 @@ impl ChildDescriptors {
 }
 
 struct RunningCommand<'a> {
-    stream: &'a Stream,
+    stream: &'a AgentStream,
     child: Child,
     pid: Pid,
     pidfd: OwnedFd,
@@ -222,7 +222,7 @@ struct RunningCommand<'a> {
 }
 
 impl<'a> RunningCommand<'a> {
-    fn start(stream: &'a Stream, request: &ExecRequest) -> io::Result<Self> {
+    fn start(stream: &'a AgentStream, request: &ExecRequest) -> io::Result<Self> {
         let [program, arguments @ ..] = request.argv.as_slice() else {
             return Err(io::Error::from(Errno::INVAL));
         };

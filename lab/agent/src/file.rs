@@ -18,13 +18,13 @@ use harness_core::frame::{
 };
 use rustix::{fs::OFlags, io::Errno};
 
-use crate::stream::{Inbound, Stream};
+use crate::stream::{AgentStream, Inbound};
 
 /// The mode bits that a request may set, which exclude the file type.
 const MODE_MASK: u32 = 0o7777;
 
 /// Sends a file's bytes and ends the stream.
-pub fn read(stream: &Stream, path: &str, offset_bytes: u64, limit_bytes: u64) {
+pub fn read(stream: &AgentStream, path: &str, offset_bytes: u64, limit_bytes: u64) {
     let sent = open_regular(Path::new(path)).and_then(|mut file| {
         if offset_bytes > 0 {
             file.seek(SeekFrom::Start(offset_bytes))?;
@@ -35,7 +35,7 @@ pub fn read(stream: &Stream, path: &str, offset_bytes: u64, limit_bytes: u64) {
 }
 
 /// Sends a folder's listing and ends the stream.
-pub fn list(stream: &Stream, path: &str, heads: &[String]) {
+pub fn list(stream: &AgentStream, path: &str, heads: &[String]) {
     let sent = listing(&crate::layer::beneath(Path::new(path)), heads).and_then(|listing| {
         let bytes = serde_json::to_vec(&listing)?;
         send(stream, &mut bytes.as_slice(), bytes.len() as u64)
@@ -43,7 +43,7 @@ pub fn list(stream: &Stream, path: &str, heads: &[String]) {
     end(stream, sent);
 }
 
-fn end(stream: &Stream, copied: io::Result<u64>) {
+fn end(stream: &AgentStream, copied: io::Result<u64>) {
     match copied {
         Ok(bytes) => stream.end(&End::File { bytes }),
         Err(error) => stream.fail(&error),
@@ -80,7 +80,7 @@ fn listing(folder: &Path, heads: &[String]) -> io::Result<FolderListing> {
     Ok(listing)
 }
 
-fn send(stream: &Stream, file: &mut dyn Read, limit_bytes: u64) -> io::Result<u64> {
+fn send(stream: &AgentStream, file: &mut dyn Read, limit_bytes: u64) -> io::Result<u64> {
     let mut buffer = vec![0; limit_bytes.min(CHUNK_BYTES as u64) as usize];
     let mut sent = 0;
     while sent < limit_bytes {
@@ -113,7 +113,7 @@ fn open_regular(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-fn wait_for_credit(stream: &Stream) -> io::Result<usize> {
+fn wait_for_credit(stream: &AgentStream) -> io::Result<usize> {
     loop {
         if stream.cancelled() {
             return Err(Errno::CANCELED.into());
@@ -127,11 +127,11 @@ fn wait_for_credit(stream: &Stream) -> io::Result<usize> {
 }
 
 /// Receives a file's bytes and ends the stream.
-pub fn write(stream: &Stream, path: &str, mode: u32) {
+pub fn write(stream: &AgentStream, path: &str, mode: u32) {
     end(stream, receive(stream, Path::new(path), mode));
 }
 
-fn receive(stream: &Stream, path: &Path, mode: u32) -> io::Result<u64> {
+fn receive(stream: &AgentStream, path: &Path, mode: u32) -> io::Result<u64> {
     let name = path.file_name().ok_or(Errno::ISDIR)?;
     let folder = path.parent().unwrap_or_else(|| Path::new("."));
     if !folder.as_os_str().is_empty() {
@@ -170,7 +170,7 @@ impl Drop for PartialFile {
     }
 }
 
-fn fill(stream: &Stream, temporary: &Path, mode: u32) -> io::Result<u64> {
+fn fill(stream: &AgentStream, temporary: &Path, mode: u32) -> io::Result<u64> {
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -197,7 +197,7 @@ fn fill(stream: &Stream, temporary: &Path, mode: u32) -> io::Result<u64> {
 }
 
 /// Ends the stream with the file's metadata.
-pub fn stat(stream: &Stream, path: &str) {
+pub fn stat(stream: &AgentStream, path: &str) {
     match fs::symlink_metadata(path) {
         Ok(data) => stream.end(&End::Stat(Stat {
             size_bytes: data.len(),

@@ -40,7 +40,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     node::{self, OWN_BINARY},
     probe::kept,
-    stream::Stream,
+    stream::AgentStream,
 };
 
 /// The subcommand that leaves the caller's session.
@@ -77,7 +77,7 @@ struct GuardState {
 }
 
 /// Updates the guard and ends the stream with the heals that it has run.
-pub fn run(stream: &Stream, request: &GuardRequest) {
+pub fn run(stream: &AgentStream, request: &GuardRequest) {
     match own_folder().and_then(|folder| folder.apply(request)) {
         Ok(end) => stream.end(&End::Guarded(end)),
         Err(error) => stream.fail(&error),

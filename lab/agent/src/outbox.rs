@@ -23,12 +23,12 @@ const WRITE_BATCH_BYTES: usize = 128 * 1024;
 /// Frames that wait to be written.
 #[derive(Default)]
 pub struct Outbox {
-    queue: Mutex<Queue>,
+    queue: Mutex<OutboxQueue>,
     ready: Condvar,
 }
 
 #[derive(Default)]
-struct Queue {
+struct OutboxQueue {
     control: Vec<u8>,
     data: VecDeque<Vec<u8>>,
     closed: bool,

@@ -14,7 +14,7 @@ use rustix::{
     system::{RebootCommand, reboot},
 };
 
-use crate::stream::Stream;
+use crate::stream::AgentStream;
 
 /// The initial pid namespace, as `/proc/self/ns/pid` shows it.
 const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
@@ -22,7 +22,7 @@ const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
 const SYSTEMD: &str = "/run/systemd/system";
 
 /// Reboots. The stream is ended only on failure, since success kills the agent.
-pub fn run(stream: &Stream) {
+pub fn run(stream: &AgentStream) {
     if let Err(error) = reboot_node() {
         stream.fail(&error);
     }

@@ -20,14 +20,14 @@ use std::{
 use harness_core::{
     frame::{
         Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
-        message::{End, Failure, Greeting, Request},
+        message::{AgentFailure, AgentRequest, End, Greeting},
     },
     sync::Lock,
 };
 use rustix::event::{PollFd, PollFlags, poll};
 
 use crate::{
-    connect, exec, file, guard, node, outbox::Outbox, probe, reboot, signal, stream::Stream,
+    connect, exec, file, guard, node, outbox::Outbox, probe, reboot, signal, stream::AgentStream,
     supervise, watch,
 };
 
@@ -90,7 +90,7 @@ struct AgentServer {
 
 #[derive(Default)]
 struct Streams {
-    open: HashMap<u32, Arc<Stream>>,
+    open: HashMap<u32, Arc<AgentStream>>,
     last: u32,
 }
 
@@ -174,7 +174,7 @@ impl AgentServer {
             streams.last = id;
             streams.open.len() >= MAX_STREAMS
         };
-        let request: Request = match serde_json::from_slice(&frame.payload) {
+        let request: AgentRequest = match serde_json::from_slice(&frame.payload) {
             Ok(request) => request,
             Err(error) => {
                 self.refuse(id, format!("the request cannot be read: {error}"));
@@ -185,7 +185,7 @@ impl AgentServer {
             self.refuse(id, format!("more than {MAX_STREAMS} streams are open"));
             return Ok(());
         }
-        let stream = match Stream::new(id, Arc::clone(&self.outbox)) {
+        let stream = match AgentStream::new(id, Arc::clone(&self.outbox)) {
             Ok(stream) => Arc::new(stream),
             Err(error) => {
                 self.refuse(id, format!("cannot create a stream: {error}"));
@@ -193,7 +193,7 @@ impl AgentServer {
             }
         };
         // Reading the clock cannot block, so it needs no thread.
-        if matches!(request, Request::Clock) {
+        if matches!(request, AgentRequest::Clock) {
             stream.end(&End::Clock(node::clock()));
             return Ok(());
         }
@@ -212,27 +212,27 @@ impl AgentServer {
         Ok(())
     }
 
-    fn work(&self, stream: &Stream, request: &Request) {
+    fn work(&self, stream: &AgentStream, request: &AgentRequest) {
         match request {
-            Request::Exec(request) => exec::run(stream, request, &self.turns),
-            Request::Spawn(request) => supervise::spawn(stream, request),
-            Request::ReadFile {
+            AgentRequest::Exec(request) => exec::run(stream, request, &self.turns),
+            AgentRequest::Spawn(request) => supervise::spawn(stream, request),
+            AgentRequest::ReadFile {
                 path,
                 offset_bytes,
                 limit_bytes,
             } => file::read(stream, path, *offset_bytes, *limit_bytes),
-            Request::WriteFile { path, mode } => file::write(stream, path, *mode),
-            Request::ListFolder { path, heads } => file::list(stream, path, heads),
-            Request::Stat { path } => file::stat(stream, path),
-            Request::Connect { target, timeout_ms } => {
+            AgentRequest::WriteFile { path, mode } => file::write(stream, path, *mode),
+            AgentRequest::ListFolder { path, heads } => file::list(stream, path, heads),
+            AgentRequest::Stat { path } => file::stat(stream, path),
+            AgentRequest::Connect { target, timeout_ms } => {
                 connect::run(stream, target, Duration::from_millis(*timeout_ms));
             }
-            Request::Probe(request) => probe::run(stream, request),
-            Request::Guard(request) => guard::run(stream, request),
-            Request::Signal(request) => signal::run(stream, request),
-            Request::Reboot => reboot::run(stream),
-            Request::Watch(request) => watch::run(stream, request),
-            _ => stream.end(&End::Failed(Failure {
+            AgentRequest::Probe(request) => probe::run(stream, request),
+            AgentRequest::Guard(request) => guard::run(stream, request),
+            AgentRequest::Signal(request) => signal::run(stream, request),
+            AgentRequest::Reboot => reboot::run(stream),
+            AgentRequest::Watch(request) => watch::run(stream, request),
+            _ => stream.end(&End::Failed(AgentFailure {
                 errno: None,
                 message: "this agent does not know that request".into(),
             })),
@@ -240,7 +240,7 @@ impl AgentServer {
     }
 
     fn refuse(&self, id: u32, message: String) {
-        let end = End::Failed(Failure {
+        let end = End::Failed(AgentFailure {
             errno: None,
             message,
         });

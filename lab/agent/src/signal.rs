@@ -17,7 +17,7 @@ use rustix::{
     time::{ClockId, Timespec},
 };
 
-use crate::{node, process::ProcessStat, realtime, stream::Stream};
+use crate::{node, process::ProcessStat, realtime, stream::AgentStream};
 
 /// The subcommand that waits for an instant.
 pub const WAIT: &str = "wait-until";
@@ -26,7 +26,7 @@ pub const WAIT: &str = "wait-until";
 const TIMER_SLACK_NS: NonZeroU64 = NonZeroU64::MIN;
 
 /// Signals a process and ends the stream with the result.
-pub fn run(stream: &Stream, request: &SignalRequest) {
+pub fn run(stream: &AgentStream, request: &SignalRequest) {
     match send(request) {
         Ok(end) => stream.end(&End::Signalled(end)),
         Err(error) => stream.fail(&error),

@@ -1,8 +1,8 @@
 //! The agent's side of a stream: received data and flow control credit in both directions.
 //!
 //! Invariants:
-//! - the frame reader only calls [`Stream::deliver`], which never waits;
-//! - a worker waits on [`Stream::wake_fd`] together with whatever else it waits for;
+//! - the frame reader only calls [`AgentStream::deliver`], which never waits;
+//! - a worker waits on [`AgentStream::wake_fd`] together with whatever else it waits for;
 //! - each stream ends with exactly one [`FrameKind::End`], sent by its worker.
 
 use std::{
@@ -16,7 +16,7 @@ use std::{
 use harness_core::{
     frame::{
         Frame, FrameKind,
-        message::{End, Failure},
+        message::{AgentFailure, End},
         window::{ReceiveWindow, SendWindow, WindowError},
     },
     sync::Lock,
@@ -34,7 +34,7 @@ pub enum Inbound {
     Nothing,
 }
 
-pub struct Stream {
+pub struct AgentStream {
     id: u32,
     outbox: Arc<Outbox>,
     wake: OwnedFd,
@@ -54,7 +54,7 @@ struct AgentStreamState {
     receive: ReceiveWindow,
 }
 
-impl Stream {
+impl AgentStream {
     pub fn new(id: u32, outbox: Arc<Outbox>) -> io::Result<Self> {
         Ok(Self {
             id,
@@ -113,12 +113,12 @@ impl Stream {
         self.state.locked().kept
     }
 
-    /// Readable after a delivery, until [`Stream::clear_wake`].
+    /// Readable after a delivery, until [`AgentStream::clear_wake`].
     pub fn wake_fd(&self) -> BorrowedFd<'_> {
         self.wake.as_fd()
     }
 
-    /// Resets [`Stream::wake_fd`]. Check the stream's state afterwards, or a wake-up may be missed.
+    /// Resets [`AgentStream::wake_fd`]. Check the stream's state afterwards, or a wake-up may be missed.
     pub fn clear_wake(&self) {
         // Fails if no wake-up was pending.
         let _ = rustix::io::read(&self.wake, &mut [0_u8; 8]);
@@ -128,7 +128,7 @@ impl Stream {
         self.state.locked().cancelled
     }
 
-    /// Returns the next input. Call [`Stream::consumed`] once the bytes are used.
+    /// Returns the next input. Call [`AgentStream::consumed`] once the bytes are used.
     pub fn next_inbound(&self) -> Inbound {
         let mut state = self.state.locked();
         match state.inbox.pop_front() {
@@ -152,7 +152,7 @@ impl Stream {
         self.state.locked().send.available_bytes()
     }
 
-    /// Sends bytes, which must fit in [`Stream::credit_bytes`].
+    /// Sends bytes, which must fit in [`AgentStream::credit_bytes`].
     pub fn send(&self, kind: FrameKind, bytes: &[u8]) {
         self.state.locked().send.take(bytes.len());
         self.outbox.data(self.id, kind, bytes);
@@ -196,8 +196,8 @@ impl Stream {
     }
 }
 
-pub fn failure(error: &io::Error) -> Failure {
-    Failure {
+pub fn failure(error: &io::Error) -> AgentFailure {
+    AgentFailure {
         errno: error.raw_os_error(),
         message: error.to_string(),
     }

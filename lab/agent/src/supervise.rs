@@ -35,7 +35,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use harness_core::frame::message::{End, Failure, SpawnRequest};
+use harness_core::frame::message::{AgentFailure, End, SpawnRequest};
 use rustix::{
     io::Errno,
     process::{
@@ -48,7 +48,7 @@ use serde::Serialize;
 use crate::{
     node::{self, OWN_BINARY},
     process::ProcessStat,
-    stream::{Stream, failure},
+    stream::{AgentStream, failure},
 };
 
 /// The subcommand of the supervisor itself.
@@ -65,7 +65,7 @@ const FIRST_FREE_FD: i32 = 3;
 const GO: u8 = b'g';
 
 /// Starts a daemon and ends the stream with its process id.
-pub fn spawn(stream: &Stream, request: &SpawnRequest) {
+pub fn spawn(stream: &AgentStream, request: &SpawnRequest) {
     match start(request) {
         Ok(end) => stream.end(&end),
         Err(error) => stream.fail(&error),
@@ -148,8 +148,8 @@ pub fn main_detach(arguments: &[String]) -> ExitCode {
 
 /// `supervise-inner`: starts the program, waits for it, records its end.
 pub fn main_supervisor(arguments: &[String]) -> ExitCode {
-    let Some(files) = Files::parse(arguments) else {
-        answer(&End::Failed(Failure {
+    let Some(files) = SuperviseArguments::parse(arguments) else {
+        answer(&End::Failed(AgentFailure {
             errno: Some(Errno::INVAL.raw_os_error()),
             message: "invalid arguments for supervise".into(),
         }));
@@ -190,7 +190,7 @@ fn detach_stdio() -> io::Result<()> {
 }
 
 /// The arguments of `supervise`.
-struct Files<'a> {
+struct SuperviseArguments<'a> {
     pid_file: &'a Path,
     log_file: &'a Path,
     exit_file: &'a Path,
@@ -210,7 +210,7 @@ struct ExitRecord {
     wall_ns: u128,
 }
 
-impl<'a> Files<'a> {
+impl<'a> SuperviseArguments<'a> {
     fn parse(arguments: &'a [String]) -> Option<Self> {
         match arguments {
             [a, pid_file, b, log_file, c, exit_file, d, argv @ ..]

@@ -17,7 +17,7 @@ use std::{
 use harness_core::frame::{
     Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
     guard::{GuardEnd, GuardHeal, GuardRequest},
-    message::{End, Greeting, Request},
+    message::{AgentRequest, End, Greeting},
 };
 use leftovers::Mark;
 
@@ -66,7 +66,7 @@ impl Node {
             version: "test".into(),
         };
         let mut input = child.stdin.take().unwrap();
-        let request = serde_json::to_vec(&Request::Guard(request)).unwrap();
+        let request = serde_json::to_vec(&AgentRequest::Guard(request)).unwrap();
         for (stream, kind, payload) in [
             (0, FrameKind::Hello, serde_json::to_vec(&greeting).unwrap()),
             (1, FrameKind::Open, request),

@@ -13,7 +13,7 @@ use std::{
 
 use harness_core::frame::{
     Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
-    message::{End, Failure, Greeting, Request},
+    message::{AgentFailure, AgentRequest, End, Greeting},
     probe::{Fire, MAX_SITES, ProbeRequest, ProbeSignal, Site},
 };
 
@@ -24,7 +24,7 @@ const NOBODY: u32 = 65_534;
 static COPYING: Mutex<()> = Mutex::new(());
 
 /// Sends one request to an unprivileged agent and returns the failure.
-fn refused(request: ProbeRequest) -> Failure {
+fn refused(request: ProbeRequest) -> AgentFailure {
     let folder = tempfile::tempdir().unwrap();
     let agent = folder.path().join("agent");
     // A concurrent fork would inherit the write descriptor and cause ETXTBSY.
@@ -54,7 +54,7 @@ fn refused(request: ProbeRequest) -> Failure {
         (
             1,
             FrameKind::Open,
-            serde_json::to_vec(&Request::Probe(request)).unwrap(),
+            serde_json::to_vec(&AgentRequest::Probe(request)).unwrap(),
         ),
     ] {
         let frame = Frame {
@@ -72,7 +72,7 @@ fn refused(request: ProbeRequest) -> Failure {
     failure
 }
 
-fn end_of(output: &mut impl Read) -> Failure {
+fn end_of(output: &mut impl Read) -> AgentFailure {
     let mut decoder = Decoder::new();
     let mut buffer = [0; 4096];
     loop {

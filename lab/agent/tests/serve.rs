@@ -15,7 +15,7 @@ use std::{
 
 use harness_core::frame::{
     CHUNK_BYTES, Decoder, Frame, FrameKind, MAGIC, MagicFinder, PROTOCOL_VERSION,
-    message::{End, Ending, ExecEnd, ExecRequest, Greeting, Hello, Request},
+    message::{AgentRequest, End, Ending, ExecEnd, ExecRequest, Greeting, Hello},
 };
 
 use leftovers::Mark;
@@ -87,7 +87,7 @@ impl Agent {
         self.input.as_mut().unwrap().write_all(bytes).unwrap();
     }
 
-    fn open(&mut self, stream: u32, request: &Request) {
+    fn open(&mut self, stream: u32, request: &AgentRequest) {
         self.send(
             stream,
             FrameKind::Open,
@@ -157,17 +157,17 @@ impl Drop for Flag {
 }
 
 /// Like `exec`, with a large output limit.
-fn exec_with_output(script: &str, timeout_ms: u64) -> Request {
-    let Request::Exec(mut request) = exec(script) else {
+fn exec_with_output(script: &str, timeout_ms: u64) -> AgentRequest {
+    let AgentRequest::Exec(mut request) = exec(script) else {
         unreachable!("exec makes that")
     };
     request.output_limit_bytes = 4_000_000;
     request.timeout_ms = timeout_ms;
-    Request::Exec(request)
+    AgentRequest::Exec(request)
 }
 
-fn exec(script: &str) -> Request {
-    Request::Exec(ExecRequest {
+fn exec(script: &str) -> AgentRequest {
+    AgentRequest::Exec(ExecRequest {
         argv: vec!["/bin/sh".into(), "-c".into(), script.into()],
         env: vec![],
         stdin: false,
@@ -284,7 +284,7 @@ fn malformed_requests_fail_only_their_stream() {
             End::Failed(_)
         ));
     }
-    agent.open(5, &Request::Clock);
+    agent.open(5, &AgentRequest::Clock);
     assert!(matches!(
         serde_json::from_slice(&agent.frame().payload).unwrap(),
         End::Clock(_)
@@ -308,8 +308,8 @@ fn a_broken_protocol_ends_it() {
         }),
         ("a stream opened twice", &|agent| {
             agent.greet(PROTOCOL_VERSION);
-            agent.open(1, &Request::Clock);
-            agent.open(1, &Request::Clock);
+            agent.open(1, &AgentRequest::Clock);
+            agent.open(1, &AgentRequest::Clock);
         }),
         ("a frame for the controller", &|agent| {
             agent.greet(PROTOCOL_VERSION);
@@ -317,11 +317,11 @@ fn a_broken_protocol_ends_it() {
         }),
         ("more than the credit", &|agent| {
             agent.greet(PROTOCOL_VERSION);
-            let Request::Exec(mut request) = exec("sleep 1000") else {
+            let AgentRequest::Exec(mut request) = exec("sleep 1000") else {
                 unreachable!("exec makes that")
             };
             request.stdin = true;
-            agent.open(1, &Request::Exec(request));
+            agent.open(1, &AgentRequest::Exec(request));
             let piece = vec![0; window / 2 + 1];
             agent.send(1, FrameKind::Data, &piece);
             agent.send(1, FrameKind::Data, &piece);

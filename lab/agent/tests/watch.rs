@@ -11,7 +11,7 @@ use std::{
 
 use harness_core::frame::{
     Decoder, Frame, FrameKind, MAGIC, PROTOCOL_VERSION,
-    message::{End, Greeting, Request},
+    message::{AgentRequest, End, Greeting},
     watch::{FileEvent, WatchEnd, WatchRequest, WatchTarget},
 };
 
@@ -49,7 +49,7 @@ impl Agent {
         };
         agent.send(0, FrameKind::Hello, &serde_json::to_vec(&greeting).unwrap());
         assert_eq!(agent.frame().kind, FrameKind::Hello);
-        let request = Request::Watch(WatchRequest { what, nth });
+        let request = AgentRequest::Watch(WatchRequest { what, nth });
         agent.send(
             STREAM,
             FrameKind::Open,

@@ -44,7 +44,7 @@ impl Test {
 }
 
 #[derive(Deserialize)]
-struct Metadata {
+struct CargoMetadata {
     packages: Vec<Package>,
     target_directory: PathBuf,
     workspace_root: PathBuf,
@@ -61,26 +61,26 @@ struct Package {
 #[derive(Deserialize)]
 struct Artifact {
     package_id: String,
-    target: Target,
-    profile: Profile,
+    target: CargoTarget,
+    profile: CargoProfile,
     executable: String,
 }
 
 #[derive(Deserialize)]
-struct Target {
+struct CargoTarget {
     name: String,
     kind: Vec<String>,
 }
 
 #[derive(Deserialize)]
-struct Profile {
+struct CargoProfile {
     test: bool,
 }
 
 pub fn workspace() -> Result<Workspace> {
     let cargo = env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let metadata = stdout(&cargo, &["metadata", "--no-deps", "--format-version=1"])?;
-    let metadata: Metadata = serde_json::from_str(&metadata).context("cargo metadata")?;
+    let metadata: CargoMetadata = serde_json::from_str(&metadata).context("cargo metadata")?;
     let build = [
         "--no-run",
         "--quiet",

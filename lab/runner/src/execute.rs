@@ -32,7 +32,7 @@ const EXIT_TIMED_OUT: i32 = 124;
 /// As `.cargo/config.toml` sets it for `cargo test`.
 const SEED: (&str, &str) = ("PROPTEST_RNG_SEED", "1");
 
-pub struct Outcome {
+pub struct TestOutcome {
     /// How the test ended, unless it passed.
     pub failure: Option<String>,
     pub took: Duration,
@@ -41,14 +41,14 @@ pub struct Outcome {
     pub log: PathBuf,
 }
 
-pub struct Executor {
+pub struct TestExecutor {
     harness: PathBuf,
     logs: PathBuf,
     is_full: bool,
     labs_made: AtomicU32,
 }
 
-impl Executor {
+impl TestExecutor {
     pub fn new(workspace: &Workspace, is_full: bool) -> Result<Self> {
         let logs = workspace.target.join("test-logs");
         let _ = fs::remove_dir_all(&logs);
@@ -65,14 +65,14 @@ impl Executor {
         &self.logs
     }
 
-    pub fn build_image(&self, options: &str) -> Result<Outcome> {
+    pub fn build_image(&self, options: &str) -> Result<TestOutcome> {
         let mut command = Command::new(&self.harness);
         command.args(["lab", "image", "build"]);
         command.args(options.split(' ')).stdin(Stdio::null());
         self.run_logged(&format!("image {options}"), command, &[])
     }
 
-    pub fn run(&self, test: &Test) -> Result<Outcome> {
+    pub fn run(&self, test: &Test) -> Result<TestOutcome> {
         let mut variables: Vec<(OsString, OsString)> = vec![(SEED.0.into(), SEED.1.into())];
         variables.extend(env::vars_os());
         variables.push(("CARGO_MANIFEST_DIR".into(), test.folder.clone().into()));
@@ -148,7 +148,7 @@ impl Executor {
         Ok((command, input))
     }
 
-    fn run_logged(&self, title: &str, mut command: Command, input: &[u8]) -> Result<Outcome> {
+    fn run_logged(&self, title: &str, mut command: Command, input: &[u8]) -> Result<TestOutcome> {
         let name = title.replace("::", ".").replace([' ', '/'], "_");
         let log = self.logs.join(format!("{name}.log"));
         // Not a pipe: a daemon that the test leaves would hold it open.
@@ -171,7 +171,7 @@ impl Executor {
             Some(EXIT_TIMED_OUT) => Some("timed out".to_owned()),
             _ => Some(status.to_string()),
         };
-        Ok(Outcome {
+        Ok(TestOutcome {
             failure,
             took: started.elapsed(),
             processor_time,

@@ -16,7 +16,7 @@ use std::{num::NonZeroUsize, process::ExitCode};
 use anyhow::{Result, ensure};
 use clap::Parser;
 
-use crate::{execute::Executor, report::Report};
+use crate::{execute::TestExecutor, report::TestReport};
 
 const EXIT_USAGE: u8 = 254;
 const EXIT_CANNOT_RUN: u8 = 255;
@@ -66,8 +66,8 @@ fn run(options: &Options) -> Result<ExitCode> {
             return Ok(ExitCode::from(EXIT_USAGE));
         }
     }
-    let executor = Executor::new(&workspace, options.full)?;
-    let report = Report::new(&workspace.tests);
+    let executor = TestExecutor::new(&workspace, options.full)?;
+    let report = TestReport::new(&workspace.tests);
     schedule::run(&workspace.tests, options, &executor, &report)?;
     report.finish(executor.logs())
 }

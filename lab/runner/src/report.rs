@@ -14,9 +14,9 @@ use std::{
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
 
-use crate::{discover::Test, execute::Outcome, needs::Need};
+use crate::{discover::Test, execute::TestOutcome, needs::Need};
 
-pub struct Report {
+pub struct TestReport {
     started: Instant,
     /// Drawn on a terminal only.
     bar: ProgressBar,
@@ -26,8 +26,8 @@ pub struct Report {
 #[derive(Default)]
 struct Tally {
     /// The number of each group's tests, and the results so far.
-    groups: BTreeMap<String, (usize, Count)>,
-    total: Count,
+    groups: BTreeMap<String, (usize, TestCounts)>,
+    total: TestCounts,
     /// A heading and a log for each.
     failures: Vec<(String, PathBuf)>,
     skips: BTreeMap<String, usize>,
@@ -35,13 +35,13 @@ struct Tally {
 }
 
 #[derive(Clone, Copy, Default)]
-struct Count {
+struct TestCounts {
     passed: usize,
     failed: usize,
     skipped: usize,
 }
 
-impl fmt::Display for Count {
+impl fmt::Display for TestCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             passed,
@@ -59,7 +59,7 @@ fn group_of(test: &Test) -> String {
     }
 }
 
-impl Report {
+impl TestReport {
     pub fn new(tests: &[Test]) -> Self {
         let mut tally = Tally::default();
         for test in tests {
@@ -79,7 +79,7 @@ impl Report {
         self.count(test, |count| count.skipped += 1);
     }
 
-    pub fn ended(&self, test: &Test, outcome: &Outcome) {
+    pub fn ended(&self, test: &Test, outcome: &TestOutcome) {
         self.record(test.title(), outcome);
         match outcome.failure {
             None => self.count(test, |count| count.passed += 1),
@@ -87,7 +87,7 @@ impl Report {
         }
     }
 
-    pub fn image_ended(&self, image: &str, outcome: &Outcome) {
+    pub fn image_ended(&self, image: &str, outcome: &TestOutcome) {
         self.record(format!("harness lab image build {image}"), outcome);
         self.tally().total.failed += usize::from(outcome.failure.is_some());
     }
@@ -126,7 +126,7 @@ impl Report {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn record(&self, title: String, outcome: &Outcome) {
+    fn record(&self, title: String, outcome: &TestOutcome) {
         let mut tally = self.tally();
         if let Some(failure) = &outcome.failure {
             self.print(&format!("FAILED  {title}"));
@@ -138,7 +138,7 @@ impl Report {
             .push((outcome.took, outcome.processor_time, title));
     }
 
-    fn count(&self, test: &Test, add: fn(&mut Count)) {
+    fn count(&self, test: &Test, add: fn(&mut TestCounts)) {
         let (mut tally, group) = (self.tally(), group_of(test));
         add(&mut tally.total);
         self.bar.inc(1);

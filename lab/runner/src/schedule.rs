@@ -15,7 +15,7 @@ use std::{
 use anyhow::Result;
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::{Options, discover::Test, execute::Executor, needs::Need, report::Report};
+use crate::{Options, discover::Test, execute::TestExecutor, needs::Need, report::TestReport};
 
 const LABS_PER_PROCESSOR: usize = 3;
 const LABS_MAX: usize = 12;
@@ -40,7 +40,12 @@ const FULL_IMAGES: [&str; 9] = [
     "--suite forky --with dqlite",
 ];
 
-pub fn run(tests: &[Test], options: &Options, executor: &Executor, report: &Report) -> Result<()> {
+pub fn run(
+    tests: &[Test],
+    options: &Options,
+    executor: &TestExecutor,
+    report: &TestReport,
+) -> Result<()> {
     let (mut offline, mut live, mut alone) = (Vec::new(), Vec::new(), Vec::new());
     for test in tests {
         let unmet = test.needs.iter().find_map(|need| need.unmet(options));
@@ -82,7 +87,7 @@ pub fn run(tests: &[Test], options: &Options, executor: &Executor, report: &Repo
 }
 
 /// Measures how much processor time busy threads get. The load average would not show a share of a control group.
-fn labs_that_fit(processors: usize, report: &Report) -> Result<usize> {
+fn labs_that_fit(processors: usize, report: &TestReport) -> Result<usize> {
     let usual = (LABS_PER_PROCESSOR * processors).min(LABS_MAX);
     let threads = usual.div_ceil(LABS_PER_PROCESSOR);
     let used = || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
@@ -103,8 +108,8 @@ fn labs_that_fit(processors: usize, report: &Report) -> Result<usize> {
 fn build_images(
     options: &Options,
     workers: usize,
-    executor: &Executor,
-    report: &Report,
+    executor: &TestExecutor,
+    report: &TestReport,
 ) -> Result<bool> {
     let further = FULL_IMAGES.iter().filter(|_| options.full);
     let images: Vec<&str> = IMAGES.iter().chain(further).copied().collect();

@@ -13,7 +13,7 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    Catalog, GoProgram, ImageError, Software, Suite,
+    GoProgram, ImageError, Software, SoftwareCatalog, Suite,
     go::{self, BUILD_FLAGS, CGO_VARIABLES},
     source::{SourceError, go_checkout},
 };
@@ -88,7 +88,7 @@ impl Software {
     }
 
     /// `NAME@vX.Y.Z`: the program of the first entry of that name and major version, with this version of its library.
-    pub(super) fn published(name: &str, catalog: Catalog) -> Option<&'static Self> {
+    pub(super) fn published(name: &str, catalog: SoftwareCatalog) -> Option<&'static Self> {
         static MADE: Mutex<Vec<&Software>> = Mutex::new(Vec::new());
         let mut made = MADE.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(software) = made.iter().find(|software| software.name == name) {

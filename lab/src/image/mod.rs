@@ -45,8 +45,12 @@ pub use self::{
     go::GoProgram,
     own::{OWN_BUILDS_FILE, OwnBuild, OwnBuildError},
     recipe::{MAX_EXTRA_PACKAGES, Recipe, RecipeError, Suite},
-    software::{Catalog, Contents, RECIPE_VERSION, Software},
+    software::{Contents, RECIPE_VERSION, Software, SoftwareCatalog},
 };
+
+/// The released name of [`SoftwareCatalog`].
+pub use self::SoftwareCatalog as Catalog;
+
 use crate::{
     host::{self, HostError},
     state::{self, StateError, StateFolder},
@@ -134,7 +138,7 @@ pub struct BuildOptions {
     /// Mirror to take packages from; debootstrap's own default if there is none.
     pub mirror: Option<String>,
     /// Where the systems of a recipe are looked up.
-    pub catalog: Catalog,
+    pub catalog: SoftwareCatalog,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -277,7 +281,7 @@ impl ImageStore {
     }
 
     /// A cached image of another recipe that installs the same.
-    fn with_files_of(&self, contents: &Contents, catalog: Catalog) -> Option<Image> {
+    fn with_files_of(&self, contents: &Contents, catalog: SoftwareCatalog) -> Option<Image> {
         let wanted = contents.hash_of_files();
         self.list().ok()?.into_iter().find(|image| {
             // Its systems may have had other packages when it was built.

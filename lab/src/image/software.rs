@@ -37,7 +37,7 @@ pub struct Software {
 }
 
 /// All software that recipes may name. A name without a version means the first entry of that system.
-pub type Catalog = &'static [&'static Software];
+pub type SoftwareCatalog = &'static [&'static Software];
 
 impl Software {
     pub fn default_suite(&self) -> Suite {
@@ -80,7 +80,7 @@ impl Software {
 
     /// Looks a name up in a catalog. It may end with any published version of a Go program's library.
     /// Fails if the catalog does not have it.
-    pub fn named(name: &str, catalog: Catalog) -> Result<&'static Self, RecipeError> {
+    pub fn named(name: &str, catalog: SoftwareCatalog) -> Result<&'static Self, RecipeError> {
         let found = catalog
             .iter()
             .find(|software| software.name == name || without_version(software.name) == name);
@@ -108,7 +108,7 @@ pub struct Contents {
 impl Recipe {
     /// Looks the systems up.
     /// Fails if a system is unknown, is not in the suite, or is asked for in two versions.
-    pub fn resolve(&self, catalog: Catalog) -> Result<Contents, RecipeError> {
+    pub fn resolve(&self, catalog: SoftwareCatalog) -> Result<Contents, RecipeError> {
         let suite = self.suite();
         let mut software: Vec<&Software> = Vec::new();
         for name in self.systems() {
@@ -218,7 +218,7 @@ pub(crate) mod tests {
         }
     }
 
-    pub(crate) const CATALOG: Catalog = &[
+    pub(crate) const CATALOG: SoftwareCatalog = &[
         &software(
             "dqlite",
             &[

@@ -74,7 +74,7 @@ pub(super) struct NodeSetup {
 }
 
 /// Reports a step of one node.
-pub(super) type Step<'a> = &'a dyn Fn(&'static str);
+pub(super) type StepReporter<'a> = &'a dyn Fn(&'static str);
 
 /// Makes the bridge, calls `start` for all nodes in parallel, and records their host keys.
 pub(super) async fn up(
@@ -82,7 +82,10 @@ pub(super) async fn up(
     spec: &BuiltInSpec,
     lab: &mut LabRecord,
     progress: &ProgressFn,
-    start: impl Fn(&NodeSetup, &NodeRecord, Step<'_>) -> Result<(), LabError> + Send + Sync + 'static,
+    start: impl Fn(&NodeSetup, &NodeRecord, StepReporter<'_>) -> Result<(), LabError>
+    + Send
+    + Sync
+    + 'static,
 ) -> Result<(), LabError> {
     let (own_state, own_spec, id) = (state.clone(), spec.clone(), lab.id.clone());
     let authorized = blocking(move || {

@@ -15,7 +15,7 @@ use rustix::process::{Resource, getrlimit};
 use super::{NodeRecord, ProviderKind};
 use crate::{
     access::{Access, Credential, HostVerification, JumpAccess},
-    keys::{self, KeyPair},
+    keys::{self, SshKeyPair},
     marker::{MARKER, Marker},
     node::NodeName,
     state::{self, StateError, StateFolder},
@@ -65,7 +65,7 @@ pub(super) struct Identity<'a> {
     pub authorized: &'a str,
     /// The text of its `/etc/hosts`.
     pub hosts: &'a str,
-    pub host_key: &'a KeyPair,
+    pub host_key: &'a SshKeyPair,
 }
 
 /// A file of a node.
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_private_key_is_for_its_owner_and_the_marker_names_the_node() {
-        let host_key = KeyPair {
+        let host_key = SshKeyPair {
             private: "PRIVATE".into(),
             public: "ssh-ed25519 AAAA".into(),
         };

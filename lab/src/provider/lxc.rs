@@ -12,7 +12,7 @@ use super::{
     Provider, Record,
     answer::CONTAINER_START_TIMEOUT,
     bridge,
-    built_in::{self, DELTA, NodeSetup, PREPARED, Step},
+    built_in::{self, DELTA, NodeSetup, PREPARED, StepReporter},
     container::Container,
     identity,
     lxc_config::ContainerConfig,
@@ -72,7 +72,7 @@ impl Provider for LxcProvider {
 }
 
 /// Starts a node unless it runs, and waits for its SSH server.
-fn start(setup: &NodeSetup, node: &NodeRecord, step: Step<'_>) -> Result<(), LabError> {
+fn start(setup: &NodeSetup, node: &NodeRecord, step: StepReporter<'_>) -> Result<(), LabError> {
     let container = Container::new(&setup.state, &setup.spec, &node.name);
     if container.init_pid()?.is_some() {
         bridge::attach(&setup.spec.bridge, &container.name)?;

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use harness_core::frame::message::{End, Request};
+use harness_core::frame::message::{AgentRequest, End};
 use tokio::{
     fs::File,
     io::{AsyncReadExt, AsyncWriteExt, BufWriter},
@@ -59,7 +59,7 @@ pub(super) async fn upload(
     let path = utf8(&call, to)?;
     let failed = local("read", from);
     let mut file = File::open(from).await.map_err(&failed)?;
-    let request = |_| Request::WriteFile {
+    let request = |_| AgentRequest::WriteFile {
         path: path.clone(),
         mode,
     };
@@ -97,7 +97,7 @@ pub(super) async fn download(
         scaled(CALL_TIMEOUT),
     );
     let path = utf8(&call, from)?;
-    let request = |_| Request::ReadFile {
+    let request = |_| AgentRequest::ReadFile {
         path: path.clone(),
         offset_bytes: 0,
         // One byte more shows that it is too large.

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::frame::message::{End, Failure, Request};
+use harness_core::frame::message::{AgentFailure, AgentRequest, End};
 
 use super::{
     lazy_session::LazySession,
@@ -47,7 +47,7 @@ impl TransportCall {
     pub(super) async fn open(
         &self,
         session: &LazySession,
-        request: impl Fn(Duration) -> Request,
+        request: impl Fn(Duration) -> AgentRequest,
     ) -> Result<StreamHandle, TransportError> {
         session.open(self.begun + self.timeout, request).await
     }
@@ -66,7 +66,7 @@ impl TransportCall {
     pub(super) async fn round_trip(
         &self,
         session: &LazySession,
-        request: Request,
+        request: AgentRequest,
     ) -> Result<StreamEvent, TransportError> {
         let handle = self.open(session, |_| request.clone()).await?;
         let end = async { Ok(handle.event().await) };
@@ -115,7 +115,7 @@ impl TransportCall {
         }
     }
 
-    pub(super) fn refused(&self, failure: &Failure) -> TransportError {
+    pub(super) fn refused(&self, failure: &AgentFailure) -> TransportError {
         self.refused_with(io_error(failure))
     }
 

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use harness_core::frame::{
     guard::{GuardEnd, GuardRequest},
-    message::{End, Request},
+    message::{AgentRequest, End},
     signal::{SignalEnd, SignalRequest},
 };
 
@@ -18,7 +18,7 @@ use crate::{
 #[async_trait]
 impl Agent for SshTransport {
     async fn guard(&self, request: &GuardRequest) -> Result<GuardEnd, TransportError> {
-        let request = Request::Guard(request.clone());
+        let request = AgentRequest::Guard(request.clone());
         let call = self.call("update the guard".into(), scaled(GUARD_TIMEOUT));
         match call.round_trip(&self.control, request).await? {
             StreamEvent::End(End::Guarded(end)) => Ok(end),
@@ -28,7 +28,7 @@ impl Agent for SshTransport {
 
     async fn signal(&self, request: &SignalRequest) -> Result<SignalEnd, TransportError> {
         let what = format!("signal process {}", request.pid);
-        let request = Request::Signal(request.clone());
+        let request = AgentRequest::Signal(request.clone());
         let call = self.call(what, scaled(CALL_TIMEOUT));
         match call.round_trip(&self.control, request).await? {
             StreamEvent::End(End::Signalled(end)) => Ok(end),
@@ -38,7 +38,7 @@ impl Agent for SshTransport {
 
     async fn reboot(&self) -> Result<(), TransportError> {
         let call = self.call("reboot".into(), scaled(REBOOT_TIMEOUT));
-        match call.round_trip(&self.control, Request::Reboot).await? {
+        match call.round_trip(&self.control, AgentRequest::Reboot).await? {
             StreamEvent::Lost(_) => {
                 // The bulk session is dead too, but would notice only on its next use.
                 self.close().await;

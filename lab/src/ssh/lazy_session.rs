@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::{frame::message::Request, length};
+use harness_core::{frame::message::AgentRequest, length};
 use tokio::sync::Mutex;
 
 use super::{
@@ -51,7 +51,7 @@ impl LazySession {
     pub(super) async fn open(
         &self,
         deadline: Instant,
-        request: impl Fn(Duration) -> Request,
+        request: impl Fn(Duration) -> AgentRequest,
     ) -> Result<StreamHandle, TransportError> {
         let started_at = Instant::now();
         let mut last = None;

@@ -21,7 +21,7 @@ use std::{
 use harness_core::{
     frame::{
         self, CHUNK_BYTES, Frame, FrameKind,
-        message::{End, Hello, Request},
+        message::{AgentRequest, End, Hello},
         window::{ReceiveWindow, SendWindow},
     },
     length,
@@ -110,7 +110,10 @@ impl AgentLink {
     }
 
     /// Opens a stream, waiting for a permit.
-    pub(super) async fn open(self: &Arc<Self>, request: &Request) -> Result<StreamHandle, String> {
+    pub(super) async fn open(
+        self: &Arc<Self>,
+        request: &AgentRequest,
+    ) -> Result<StreamHandle, String> {
         let payload = serde_json::to_vec(request).map_err(|error| error.to_string())?;
         let permit = Arc::clone(&self.permits)
             .acquire_owned()

@@ -41,7 +41,7 @@ use async_trait::async_trait;
 use harness_core::{
     frame::folder::FolderListing,
     frame::message::{
-        ClockReading, ConnectTarget, End, Ending, ExecEnd, ExecRequest, Hello, Request,
+        AgentRequest, ClockReading, ConnectTarget, End, Ending, ExecEnd, ExecRequest, Hello,
         SpawnRequest, Stat,
     },
     length,
@@ -93,7 +93,7 @@ impl SshTransport {
     /// The control agent's description of itself and its node.
     pub async fn hello(&self) -> Result<Hello, TransportError> {
         let call = TransportCall::new(&self.target, "say hello".into(), scaled(CALL_TIMEOUT));
-        let handle = call.open(&self.control, |_| Request::Clock).await?;
+        let handle = call.open(&self.control, |_| AgentRequest::Clock).await?;
         Ok(handle.link().hello().clone())
     }
 
@@ -102,7 +102,7 @@ impl SshTransport {
     pub async fn stat(&self, path: &Path) -> Result<Stat, TransportError> {
         let call = self.call(format!("stat {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
-        let request = Request::Stat { path };
+        let request = AgentRequest::Stat { path };
         match call.round_trip(&self.control, request).await? {
             StreamEvent::End(End::Stat(stat)) => Ok(stat),
             other => Err(call.unexpected(other)),
@@ -113,7 +113,7 @@ impl SshTransport {
     async fn receive(
         &self,
         call: &TransportCall,
-        request: Request,
+        request: AgentRequest,
         limit_bytes: usize,
     ) -> Result<Vec<u8>, TransportError> {
         let handle = call.open(&self.control, |_| request.clone()).await?;
@@ -139,9 +139,9 @@ impl SshTransport {
 
     async fn clock_round(&self, call: &TransportCall) -> Result<ClockOffset, TransportError> {
         // The first round trip may have to connect, so it is not timed.
-        call.round_trip(&self.control, Request::Clock).await?;
+        call.round_trip(&self.control, AgentRequest::Clock).await?;
         let before = own_clock();
-        let event = call.round_trip(&self.control, Request::Clock).await?;
+        let event = call.round_trip(&self.control, AgentRequest::Clock).await?;
         let after = own_clock();
         let StreamEvent::End(End::Clock(node)) = event else {
             return Err(call.unexpected(event));
@@ -228,7 +228,7 @@ impl Transport for SshTransport {
         let program = exec.argv.first().cloned().unwrap_or_default();
         let call = self.call(format!("run {program}"), exec.timeout);
         let request = |left| {
-            Request::Exec(ExecRequest {
+            AgentRequest::Exec(ExecRequest {
                 argv: exec.argv.clone(),
                 env: exec.env.clone(),
                 stdin: !exec.stdin.is_empty(),
@@ -282,7 +282,7 @@ impl Transport for SshTransport {
             argv: daemon.argv,
             env: daemon.env,
         };
-        let request = Request::Spawn(request);
+        let request = AgentRequest::Spawn(request);
         match call.round_trip(&self.control, request).await? {
             StreamEvent::End(End::Spawned { pid }) => Ok(pid),
             other => Err(call.unexpected(other)),
@@ -297,7 +297,7 @@ impl Transport for SshTransport {
     ) -> Result<Vec<u8>, TransportError> {
         let call = self.call(format!("read {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
-        let request = Request::ReadFile {
+        let request = AgentRequest::ReadFile {
             path,
             offset_bytes,
             limit_bytes: limit_bytes as u64,
@@ -312,7 +312,7 @@ impl Transport for SshTransport {
     ) -> Result<FolderListing, TransportError> {
         let what = format!("list {}", path.display());
         let call = self.call(what.clone(), scaled(CALL_TIMEOUT));
-        let request = Request::ListFolder {
+        let request = AgentRequest::ListFolder {
             path: utf8(&call, path)?,
             heads: heads.iter().map(ToString::to_string).collect(),
         };
@@ -329,7 +329,7 @@ impl Transport for SshTransport {
     async fn write_file(&self, path: &Path, mode: u32, bytes: &[u8]) -> Result<(), TransportError> {
         let call = self.call(format!("write {}", path.display()), scaled(CALL_TIMEOUT));
         let path = utf8(&call, path)?;
-        let request = |_| Request::WriteFile {
+        let request = |_| AgentRequest::WriteFile {
             path: path.clone(),
             mode,
         };
@@ -370,7 +370,7 @@ impl Transport for SshTransport {
             Address::Unix(path) => ConnectTarget::Unix(utf8(&call, path)?),
             Address::Abstract(name) => ConnectTarget::Abstract(name.clone()),
         };
-        let request = |left| Request::Connect {
+        let request = |left| AgentRequest::Connect {
             target: target.clone(),
             timeout_ms: length::ms(left),
         };

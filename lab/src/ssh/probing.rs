@@ -6,7 +6,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::frame::{
-    message::{End, Request},
+    message::{AgentRequest, End},
     probe::{ProbeArmed, ProbeReport, ProbeRequest},
 };
 
@@ -39,7 +39,7 @@ impl Probes for SshTransport {
             keep: order.keep,
         };
         let handle = call
-            .open(&self.control, |_| Request::Probe(request.clone()))
+            .open(&self.control, |_| AgentRequest::Probe(request.clone()))
             .await?;
         let mut lines = ReportDecoder::default();
         let first = call

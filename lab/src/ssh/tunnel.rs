@@ -10,7 +10,7 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use harness_core::frame::message::{End, Failure};
+use harness_core::frame::message::{AgentFailure, End};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::link::{StreamEvent, StreamHandle};
@@ -38,7 +38,7 @@ impl Tunnel {
 }
 
 /// The kernel's error behind a failure.
-pub(super) fn io_error(failure: &Failure) -> io::Error {
+pub(super) fn io_error(failure: &AgentFailure) -> io::Error {
     match failure.errno {
         Some(errno) => io::Error::from_raw_os_error(errno),
         None => io::Error::other(failure.message.clone()),

@@ -5,7 +5,7 @@
 use std::{io, time::Duration};
 
 use async_trait::async_trait;
-use harness_core::frame::message::{End, Request};
+use harness_core::frame::message::{AgentRequest, End};
 use tokio::sync::oneshot;
 
 use super::{
@@ -27,7 +27,7 @@ impl Watches for SshTransport {
     async fn watch(&self, request: WatchRequest) -> Result<NodeWatch, TransportError> {
         let call = self.call("watch".to_owned(), scaled(WATCH_TIMEOUT));
         let handle = call
-            .open(&self.control, |_| Request::Watch(request.clone()))
+            .open(&self.control, |_| AgentRequest::Watch(request.clone()))
             .await?;
         let opened = async {
             match handle.event().await {

@@ -3,10 +3,10 @@
 
 use harness_lab::{
     UpOptions,
-    image::{Catalog, Software, Suite},
+    image::{Software, SoftwareCatalog, Suite},
 };
 
-pub const CATALOG: Catalog = &[
+pub const CATALOG: SoftwareCatalog = &[
     &Software {
         name: "dqlite",
         packages: &[

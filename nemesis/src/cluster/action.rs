@@ -117,7 +117,7 @@ pub(crate) enum Simultaneity {
 
 /// An action on the process of one node. Both steps run under the node's lock.
 #[async_trait]
-pub(crate) trait Action: Sync {
+pub(crate) trait ProcessAction: Sync {
     fn state(&self) -> HeldState {
         HeldState::Down
     }
@@ -160,7 +160,7 @@ impl Signal {
 }
 
 #[async_trait]
-impl Action for Signal {
+impl ProcessAction for Signal {
     fn state(&self) -> HeldState {
         match self.0 {
             ProbeSignal::Kill => HeldState::Down,

@@ -28,8 +28,8 @@ use tokio::{
 
 use super::{
     action::{
-        ACTION_LIMIT, Action, Applied, HeldState, Holds, LockedProcess, Members, Simultaneity,
-        call_with_timeout,
+        ACTION_LIMIT, Applied, HeldState, Holds, LockedProcess, Members, ProcessAction,
+        Simultaneity, call_with_timeout,
     },
     node::{CLOSED, heal_each, heals, index_of, join_until},
     report::{Cause, HealOutcome, NodeFailure},
@@ -170,7 +170,7 @@ impl Processes {
     pub async fn inject(
         self: &Arc<Self>,
         fault: u32,
-        action: &'static dyn Action,
+        action: &'static dyn ProcessAction,
         nodes: &[usize],
     ) -> Result<Vec<Evidence>, String> {
         let several = nodes.len() > 1;
@@ -221,7 +221,7 @@ impl Processes {
     async fn apply_each(
         self: &Arc<Self>,
         fault: u32,
-        action: &'static dyn Action,
+        action: &'static dyn ProcessAction,
         nodes: &[usize],
         instants: BTreeMap<usize, NodeInstant>,
     ) -> Answers {
@@ -246,7 +246,7 @@ impl Processes {
     async fn signal_together(
         self: Arc<Self>,
         fault: u32,
-        action: &'static dyn Action,
+        action: &'static dyn ProcessAction,
         signal: ProbeSignal,
         nodes: BTreeSet<usize>,
     ) -> Answers {
@@ -301,7 +301,7 @@ impl Processes {
         answers
     }
 
-    fn claim(&self, action: &dyn Action, holds: &mut Holds, fault: u32) -> Option<Applied> {
+    fn claim(&self, action: &dyn ProcessAction, holds: &mut Holds, fault: u32) -> Option<Applied> {
         if self.is_closed() {
             return Some(Applied::Failed(CLOSED.to_owned()));
         }

@@ -37,7 +37,7 @@ use super::{
 };
 use crate::{
     cluster::{
-        action::{Action, HeldState, Signal},
+        action::{HeldState, ProcessAction, Signal},
         node::{CLOSED, join_until},
         report::{HealOutcome, reason},
         signal::{confirm, effect, state},

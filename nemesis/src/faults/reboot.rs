@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     cluster::{
-        action::{ACTION_LIMIT, Action, Applied, Holds, LockedProcess},
+        action::{ACTION_LIMIT, Applied, Holds, LockedProcess, ProcessAction},
         node::check_each,
         report::HealOutcome,
         signal::{start_time, stat},
@@ -73,7 +73,7 @@ impl Method for Reboot {
 }
 
 #[async_trait]
-impl Action for Reboot {
+impl ProcessAction for Reboot {
     fn limit(&self) -> Duration {
         BOOT_LIMIT + ACTION_LIMIT
     }

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use super::stop;
 use crate::{
     cluster::action::{
-        Action, Applied, Holds, LockedProcess, Simultaneity, call_with_timeout, is_down,
+        Applied, Holds, LockedProcess, ProcessAction, Simultaneity, call_with_timeout, is_down,
     },
     fault::{Capability, Fault, FaultNeeds, OnProcess, options::PROCESS},
 };
@@ -23,7 +23,7 @@ pub static FAULT: Fault = Fault {
 struct Restart;
 
 #[async_trait]
-impl Action for Restart {
+impl ProcessAction for Restart {
     fn simultaneity(&self) -> Simultaneity {
         Simultaneity::ByCommand
     }

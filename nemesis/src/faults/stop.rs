@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 
 use crate::{
-    cluster::action::{Action, Applied, HeldState, Holds, LockedProcess, Simultaneity},
+    cluster::action::{Applied, HeldState, Holds, LockedProcess, ProcessAction, Simultaneity},
     fault::{
         AtFunction, Capability, ExitAfterFault, Fault, FaultNeeds, OnProcess, options::PROCESS,
     },
@@ -36,7 +36,7 @@ pub(super) fn explains_exit(exit: &ExitAfterFault) -> bool {
 struct StopAction;
 
 #[async_trait]
-impl Action for StopAction {
+impl ProcessAction for StopAction {
     fn simultaneity(&self) -> Simultaneity {
         Simultaneity::ByCommand
     }

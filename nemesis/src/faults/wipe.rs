@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::{
     cluster::{
         FaultCluster,
-        action::{Action, Applied, Holds, LockedProcess, is_down},
+        action::{Applied, Holds, LockedProcess, ProcessAction, is_down},
         node::{heal_each, heals},
         rejoin,
         report::HealOutcome,
@@ -82,7 +82,7 @@ impl Method for WipeMethod {
 }
 
 #[async_trait]
-impl Action for WipeMethod {
+impl ProcessAction for WipeMethod {
     fn claim(&self, holds: &mut Holds, fault: u32) -> Option<Applied> {
         let refusal = refusal(holds);
         if refusal.is_none() {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use dqlite_wire::Value;
 use dqlite_wire::client::{
-    BeginMode, ClientError, Connection, DiscoverOptions, ExecResult, Limits, ResultSet,
+    BeginMode, ClientError, Connection, ConnectionLimits, DiscoverOptions, ExecResult, ResultSet,
     TcpConnector, TransactionStep, connect, connect_leader,
 };
 use dqlite_wire::outcome::Sent;
@@ -49,7 +49,7 @@ async fn main() -> Result<(), Failure> {
 }
 
 async fn every_node(seed: &str) -> Result<(), Failure> {
-    let mut node = connect(&TcpConnector, seed, Limits::default(), DEADLINE).await?;
+    let mut node = connect(&TcpConnector, seed, ConnectionLimits::default(), DEADLINE).await?;
     println!("{seed}: leader {:?}", node.leader(DEADLINE).await?);
     println!(
         "{seed}: heartbeat {} ms",

@@ -87,7 +87,11 @@ pub mod raft;
 pub mod wire;
 
 pub use wire::error::{DecodeError, DecodeFault, EncodeError};
-pub use wire::frame::{DEFAULT_MAX_MESSAGE_BYTES, Frame, FrameDecoder};
+pub use wire::frame::{DEFAULT_MAX_MESSAGE_BYTES, FrameDecoder, WireFrame};
+
+/// The released name of [`WireFrame`].
+pub use self::WireFrame as Frame;
+
 pub use wire::header::{Header, Version};
 pub use wire::request::Request;
 pub use wire::response::{Dialect, DumpedFile, Response, RowsPart, Server};

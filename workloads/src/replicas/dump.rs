@@ -28,14 +28,14 @@ pub struct Dump {
 }
 
 /// Each distinct row as text, and how often it occurs.
-type Rows = BTreeMap<String, u64>;
+type RowCounts = BTreeMap<String, u64>;
 
 #[derive(Default)]
-pub(super) struct Contents {
+pub(super) struct DatabaseContents {
     /// The newest marker in the copy.
     pub marker: Option<u64>,
     pub corruption: Vec<String>,
-    pub tables: BTreeMap<String, Rows>,
+    pub tables: BTreeMap<String, RowCounts>,
 }
 
 impl Dump {
@@ -104,9 +104,9 @@ impl Dump {
     }
 
     /// A damaged database is a result. An error is the controller's own, such as a full disk.
-    pub(super) fn read(&self) -> std::io::Result<Contents> {
+    pub(super) fn read(&self) -> std::io::Result<DatabaseContents> {
         let Some(database) = self.checkpointed() else {
-            return Ok(Contents::corrupt(
+            return Ok(DatabaseContents::corrupt(
                 "the write-ahead log is malformed".to_owned(),
             ));
         };
@@ -116,16 +116,16 @@ impl Dump {
         let read = Connection::open(path).and_then(|connection| contents(&connection));
         read.or_else(|error| match error.sqlite_error_code() {
             Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
-                Ok(Contents::corrupt(error.to_string()))
+                Ok(DatabaseContents::corrupt(error.to_string()))
             }
             _ => Err(std::io::Error::other(error)),
         })
     }
 }
 
-fn contents(connection: &Connection) -> rusqlite::Result<Contents> {
+fn contents(connection: &Connection) -> rusqlite::Result<DatabaseContents> {
     connection.pragma_update(None, "synchronous", "OFF")?;
-    let mut contents = Contents::default();
+    let mut contents = DatabaseContents::default();
     let findings = texts(
         connection,
         &format!("PRAGMA integrity_check({EXAMPLE_LIMIT})"),
@@ -158,11 +158,11 @@ fn texts(connection: &Connection, query: &str) -> rusqlite::Result<Vec<String>> 
     statement.query_map([], |row| row.get(0))?.collect()
 }
 
-fn rows(connection: &Connection, query: &str) -> rusqlite::Result<Rows> {
+fn rows(connection: &Connection, query: &str) -> rusqlite::Result<RowCounts> {
     let mut statement = connection.prepare(query)?;
     let columns = statement.column_names().into_iter();
     let columns: Vec<String> = columns.map(str::to_owned).collect();
-    let (mut rows, mut cursor) = (Rows::new(), statement.query([])?);
+    let (mut rows, mut cursor) = (RowCounts::new(), statement.query([])?);
     while let Some(row) = cursor.next()? {
         let mut cells = Vec::new();
         for (index, column) in columns.iter().enumerate() {
@@ -198,7 +198,7 @@ fn example(row: &str, count: u64) -> String {
     }
 }
 
-impl Contents {
+impl DatabaseContents {
     fn corrupt(finding: String) -> Self {
         Self {
             corruption: vec![finding],
@@ -208,7 +208,7 @@ impl Contents {
 
     /// Digests each table, with examples of the rows that one of `peers` lacks or has less often.
     pub fn digests(&self, peers: &[&Self]) -> BTreeMap<String, TableDigest> {
-        let digest = |(name, rows): (&String, &Rows)| {
+        let digest = |(name, rows): (&String, &RowCounts)| {
             let mut hash = Sha256::new();
             for (row, count) in rows {
                 hash.update(format!("{count} {row}\n"));

@@ -18,7 +18,7 @@ use harness_lab::patience::scaled;
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::dump::Dump;
-use self::dump::{Contents, MARKER_TABLE};
+use self::dump::{DatabaseContents, MARKER_TABLE};
 
 /// Two rounds suffice unless a copy lags or a late write changes it.
 const ROUND_LIMIT: u64 = 4;
@@ -117,7 +117,7 @@ async fn read_at(
     database: Arc<dyn ReplicatedDatabase>,
     node: String,
     marker: u64,
-) -> Result<Contents, String> {
+) -> Result<DatabaseContents, String> {
     let until = Instant::now() + scaled(CATCH_UP_TIMEOUT);
     loop {
         let dump = bounded(database.dump(&node)).await;
@@ -137,7 +137,7 @@ async fn read_at(
 /// What the rounds so far have shown of one node.
 #[derive(Default)]
 struct NodeCopy {
-    contents: Contents,
+    contents: DatabaseContents,
     /// The marker at which `contents` is proven.
     marker: Option<u64>,
     skipped: Option<String>,
@@ -157,7 +157,7 @@ impl NodeCopy {
         self.skipped = Some(why);
     }
 
-    fn update(&mut self, contents: Contents, marker: u64) {
+    fn update(&mut self, contents: DatabaseContents, marker: u64) {
         let before = std::mem::replace(&mut self.contents, contents);
         if !self.contents.corruption.is_empty() {
             return self.exclude("it is corrupt".to_owned());
@@ -174,7 +174,7 @@ impl NodeCopy {
     }
 
     fn digest(&self, node: &str, all: &[Self]) -> Replica {
-        let peers: Vec<&Contents> = all
+        let peers: Vec<&DatabaseContents> = all
             .iter()
             .filter(|peer| peer.marker.is_some() && peer.marker == self.marker)
             .map(|peer| &peer.contents)

@@ -25,7 +25,7 @@ use harness_lab::{Node, patience::scaled};
 
 use super::{
     SqlWorkload,
-    session::{SqlError, SqlSession, Stream},
+    session::{SqlError, SqlSession, SqlStream},
 };
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
@@ -49,7 +49,7 @@ pub trait LeaderConnector: Send + Sync {
         node: &Node,
         nodes: &[Node],
         timeout: Duration,
-    ) -> Result<LeaderConnection<Stream>, DiscoverError>;
+    ) -> Result<LeaderConnection<SqlStream>, DiscoverError>;
 }
 
 /// Creates the workload's tables and initial rows.
@@ -146,7 +146,7 @@ struct SqlClient {
     nodes: Arc<[Node]>,
     workload: Arc<dyn Workload>,
     process: u64,
-    connection: Option<Connection<Stream>>,
+    connection: Option<Connection<SqlStream>>,
     is_local: bool,
 }
 

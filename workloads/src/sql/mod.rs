@@ -11,7 +11,11 @@ use serde_json::Value;
 
 use crate::client::Invocation;
 pub use client::{DATABASE, LeaderConnector, SqlClients, prepare};
-pub use session::Stream;
+pub use session::SqlStream;
+
+/// The released name of [`SqlStream`].
+pub use self::SqlStream as Stream;
+
 use session::{SqlError, SqlSession};
 
 pub(crate) const RECEIPTS_TABLE: &str =

@@ -13,7 +13,10 @@ use harness_lab::NodeStream;
 use crate::client::Invocation;
 
 /// A connection that originates on a node.
-pub type Stream = Box<dyn NodeStream>;
+pub type SqlStream = Box<dyn NodeStream>;
+
+/// The released name of [`SqlStream`].
+pub use self::SqlStream as Stream;
 
 pub type Row = Vec<Sql>;
 
@@ -48,7 +51,7 @@ pub fn integer(row: &[Sql], column: usize) -> Option<i64> {
 
 /// An open database on the leader, with the operation's deadline.
 pub struct SqlSession<'a> {
-    pub(super) connection: &'a mut Connection<Stream>,
+    pub(super) connection: &'a mut Connection<SqlStream>,
     pub(super) deadline: Deadline,
     /// Whether the leader is on the client's own node, so that no partition separates them.
     pub(super) is_local: bool,
@@ -79,7 +82,7 @@ impl SqlSession<'_> {
 
 #[must_use = "end it with `finish`"]
 pub struct SqlTransaction<'a> {
-    open: client::Transaction<'a, Stream>,
+    open: client::Transaction<'a, SqlStream>,
     deadline: Deadline,
     held_back: Option<String>,
 }

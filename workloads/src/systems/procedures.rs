@@ -16,7 +16,7 @@ use super::{SystemTiming, certificate::KeyPair, from_file};
 use crate::{
     client::op_error,
     replicas::Dump,
-    sql::{DATABASE, Stream},
+    sql::{DATABASE, SqlStream},
 };
 
 /// Limit for the data that one member hands to the others.
@@ -184,7 +184,7 @@ pub(super) fn source_last<'a>(
 
 /// [`Procedures::local_elements`] over a connection to a node's own dqlite.
 pub(super) async fn dumped_elements(
-    mut connection: Connection<Stream>,
+    mut connection: Connection<SqlStream>,
     limit: Duration,
 ) -> Result<BTreeSet<i64>, ChangeError> {
     let files = connection.dump(DATABASE, Deadline::after(limit)).await;

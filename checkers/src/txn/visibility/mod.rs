@@ -38,7 +38,7 @@ use super::{
     findings::Findings,
     input::NONE,
     lists::Lists,
-    model::Model,
+    model::ConsistencyModel,
 };
 use pass::{PassOutcome, VisibilityPass};
 use ways::VisibilityGraph;
@@ -55,7 +55,7 @@ const KINDS: [Anomaly; 4] = [
 #[derive(Default)]
 pub(super) struct ModelDecision {
     /// The model that was fully checked.
-    pub decided: Option<Model>,
+    pub decided: Option<ConsistencyModel>,
     /// Why the search was inconclusive.
     pub undecided: Option<String>,
 }
@@ -63,7 +63,7 @@ pub(super) struct ModelDecision {
 /// Searches `components`, those with a G-single, for the visibility anomalies relevant to `model`.
 pub(super) fn decide(
     lists: &Lists,
-    model: Model,
+    model: ConsistencyModel,
     components: &[&[u32]],
     findings: &mut Findings,
     budget: &dyn Budget,
@@ -108,7 +108,7 @@ pub(super) fn decide(
 }
 
 /// The visibility anomalies that a model forbids, most severe first.
-pub(super) fn kinds(decided: Model) -> impl Iterator<Item = Anomaly> {
+pub(super) fn kinds(decided: ConsistencyModel) -> impl Iterator<Item = Anomaly> {
     KINDS.into_iter().filter(move |kind| decided.forbids(*kind))
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{
     super::{
-        Finding,
+        Verification,
         order::{self, ModelOp},
     },
     NO_OPERATIONS, WitnessClaim, is_ok, refuted,
@@ -20,7 +20,7 @@ use super::{
 };
 
 /// Joins, removes and lists are not linearizable. Tries each member alone, then all together.
-pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Verification {
     let ends = claim
         .operations()
         .into_iter()
@@ -54,7 +54,7 @@ pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Finding {
         let acts = on_one(world, &begun, until, member);
         let is_first = json!(first.iter().any(|name| member == name));
         if order::exists("register", &is_first, &as_acts(&acts)) == Some(false) {
-            return Finding::Confirmed;
+            return Verification::Confirmed;
         }
     }
     let mut silent = members;
@@ -70,8 +70,8 @@ pub(super) fn order(claim: &WitnessClaim<'_, '_>) -> Finding {
     names.retain(|name| !silent.contains(name));
     names.order_by_key(Value::to_string);
     match order::exists("membership", &names.into(), &as_acts(&acts)) {
-        Some(exists) => Finding::of(!exists, "there is a legal order"),
-        None => Finding::NotTried("too many operations to try all orders".to_owned()),
+        Some(exists) => Verification::of(!exists, "there is a legal order"),
+        None => Verification::NotTried("too many operations to try all orders".to_owned()),
     }
 }
 

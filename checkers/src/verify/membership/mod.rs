@@ -17,11 +17,11 @@ use harness_core::{
     verdict::{CheckInput, CheckResult, Witness},
 };
 
-use super::Finding;
+use super::Verification;
 use world::{RunFacts, VerifiedChange};
 
 /// Dispatches on the witness's kind, so it works for one invariant or for all together.
-pub(crate) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
+pub(crate) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Verification> {
     let world = &RunFacts::new(input);
     let claims = result.witnesses_with_facts(input.meta).into_iter();
     claims
@@ -35,7 +35,7 @@ pub(crate) fn witnesses(input: &CheckInput<'_>, result: &CheckResult) -> Vec<Fin
         .collect()
 }
 
-fn verify_claim(claim: &WitnessClaim<'_, '_>) -> Finding {
+fn verify_claim(claim: &WitnessClaim<'_, '_>) -> Verification {
     match claim.witness.kind.as_str() {
         "half-a-member"
         | "ghost"
@@ -66,7 +66,7 @@ fn verify_claim(claim: &WitnessClaim<'_, '_>) -> Finding {
         "way-out-refused" => repairs::way_out(claim),
         "not-restored" => tried::not_restored(claim),
         "hung" => tried::hung(claim),
-        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
+        other => Verification::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 
@@ -115,8 +115,8 @@ fn is_ok(operation: &Operation) -> bool {
     operation.outcome == Outcome::Ok
 }
 
-fn refuted(why: &str) -> Finding {
-    Finding::Refuted(why.to_owned())
+fn refuted(why: &str) -> Verification {
+    Verification::Refuted(why.to_owned())
 }
 
 const NO_OPERATIONS: &str = "it names no operation of the history";

@@ -10,17 +10,17 @@ use harness_core::{
 };
 
 use super::{
-    super::Finding,
+    super::Verification,
     NO_OPERATIONS, WitnessClaim,
     world::{ImpliedMembership, RunFacts, SourceListings, SourceOnNode, VerifiedChange, host},
 };
 
 const BY_SHELL: &str = "the member changed in all sources after a shell step";
 
-pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Verification {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
     if !world.is_quiescent(at_ns) {
-        return Finding::Refuted("the cluster was not quiescent at its end".to_owned());
+        return Verification::Refuted("the cluster was not quiescent at its end".to_owned());
     }
     let listings = world.listings_at(at_ns);
     match claim.witness.kind.as_str() {
@@ -31,15 +31,15 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
         _ => return outcome(claim, &listings),
     }
     let Some(name) = world.subject(claim.facts.member.as_deref()) else {
-        return Finding::Refuted("it names no member".to_owned());
+        return Verification::Refuted("it names no member".to_owned());
     };
     if !claim.witness.nodes.contains(&name) && !name.starts_with("foreign ") {
-        return Finding::Refuted(format!("{name} is not among the witness's nodes"));
+        return Verification::Refuted(format!("{name} is not among the witness's nodes"));
     }
     if matches!(claim.witness.kind.as_str(), "ghost" | "lost")
         && world.changed_by_shell(&name, at_ns).is_some()
     {
-        return Finding::Refuted(BY_SHELL.to_owned());
+        return Verification::Refuted(BY_SHELL.to_owned());
     }
     let expected = match name.starts_with("foreign ") {
         true => ImpliedMembership::Out,
@@ -65,17 +65,17 @@ pub(super) fn witness(claim: &WitnessClaim<'_, '_>) -> Finding {
             .any(|(_, members)| members.iter().any(waits)),
         _ => roles(world, &listings, &name, at_ns).len() > 1,
     };
-    Finding::of(
+    Verification::of(
         proved,
         "the sources do not show that for the member at its end",
     )
 }
 
 /// The last views of a source on a member, at least four in half the settle time, show a running member as offline.
-fn offline(claim: &WitnessClaim<'_, '_>) -> Finding {
+fn offline(claim: &WitnessClaim<'_, '_>) -> Verification {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
     let Some(name) = world.subject(claim.facts.member.as_deref()) else {
-        return Finding::Refuted("it names no member".to_owned());
+        return Verification::Refuted("it names no member".to_owned());
     };
     let is_offline = |one: &Member| one.online == Some(false) && world.identify(one) == name;
     let shows = |view: &&&View| {
@@ -92,17 +92,17 @@ fn offline(claim: &WitnessClaim<'_, '_>) -> Finding {
             && world.is_quiescent(starts[0])
             && starts[0] - starts[starts.len() - 1] >= world.settle_ns() / 2
     });
-    Finding::of(
+    Verification::of(
         shown && is_member(&name) && world.runs(&name, at_ns),
         "no source showed that running member as offline for that long",
     )
 }
 
 /// Verifies that the sources contradict the outcome of a member's last change.
-fn outcome(claim: &WitnessClaim<'_, '_>, listings: &SourceListings<'_>) -> Finding {
+fn outcome(claim: &WitnessClaim<'_, '_>, listings: &SourceListings<'_>) -> Verification {
     let (world, at_ns) = (claim.world, claim.witness.end_ns);
     let Some(change) = claim.change() else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
     let lists = |members: &[Member]| world.lists(members, change.member);
     let (inside, outside) = (
@@ -139,15 +139,17 @@ fn outcome(claim: &WitnessClaim<'_, '_>, listings: &SourceListings<'_>) -> Findi
         others.is_empty()
     };
     if !change.is(kind, ended) || world.membership(change.member, at_ns) != expected {
-        return Finding::Refuted("that operation does not imply the claimed membership".to_owned());
+        return Verification::Refuted(
+            "that operation does not imply the claimed membership".to_owned(),
+        );
     }
     if ended != Info && world.changed_by_shell(change.member, at_ns).is_some() {
-        return Finding::Refuted(BY_SHELL.to_owned());
+        return Verification::Refuted(BY_SHELL.to_owned());
     }
     if ended != Info && !last(others.collect()) {
-        return Finding::Refuted("it is not the last change of that member".to_owned());
+        return Verification::Refuted("it is not the last change of that member".to_owned());
     }
-    Finding::of(
+    Verification::of(
         wrong,
         "at its end the sources match that operation's outcome",
     )
@@ -201,10 +203,10 @@ fn roles(
         .insert_all()
 }
 
-fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Finding {
+fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Verification {
     let Some(settings) = crate::membership::procedures::settings::at(world.input.meta, at_ns)
     else {
-        return Finding::Refuted("the run has no voter target".to_owned());
+        return Verification::Refuted("the run has no voter target".to_owned());
     };
     let running: BTreeSet<&str> = listings.iter().map(|((.., on), _)| *on).insert_all();
     let nodes = &world.input.meta.nodes;
@@ -213,7 +215,7 @@ fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Fi
         .iter()
         .any(|node| member(&node.name) && !running.contains(node.name.as_str()))
     {
-        return Finding::Refuted("a member did not run, and cannot be promoted".to_owned());
+        return Verification::Refuted("a member did not run, and cannot be promoted".to_owned());
     }
     let wrong = |members: &[Member]| {
         let voters = members
@@ -232,7 +234,7 @@ fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Fi
     };
     let mut raft = listings.iter().filter(|(of, _)| of.0 == Source::Raft);
     let proved = raft.any(|(_, members)| wrong(members));
-    Finding::of(proved, "raft had as many voters as it should everywhere")
+    Verification::of(proved, "raft had as many voters as it should everywhere")
 }
 
 /// The identifying attributes of a member, as name and value.
@@ -251,7 +253,7 @@ fn mixed(
     listings: &SourceListings<'_>,
     subject: Option<&str>,
     at_ns: u64,
-) -> Finding {
+) -> Verification {
     // After a shell step, a name and an address on which all sources agree replace the lab's.
     let is_replaced = |node: &str| {
         let entries = listings.iter().flat_map(|(_, members)| members.iter());
@@ -293,5 +295,5 @@ fn mixed(
     let proved = goes
         .iter()
         .any(|(pair, with)| super::is_meant(pair, subject) && with.len() > 1);
-    Finding::of(proved, "the identities are consistent at its end")
+    Verification::of(proved, "the identities are consistent at its end")
 }

@@ -10,20 +10,20 @@ use harness_core::{
 };
 
 use super::{
-    super::Finding,
+    super::Verification,
     NO_OPERATIONS, WitnessClaim,
     quiet::attributes,
     world::{RunFacts, VerifiedChange, active_interval, stops},
 };
 
 /// A source dropped a removed member and listed it again, although no join can have taken effect.
-pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Verification {
     let world = claim.world;
     let Some(remove) = claim.change() else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
     if !remove.is(ChangeKind::Remove, Outcome::Ok) {
-        return Finding::Refuted("that operation is not a successful remove".to_owned());
+        return Verification::Refuted("that operation is not a successful remove".to_owned());
     }
     let may_join = |change: &VerifiedChange<'_>| {
         change.member == remove.member
@@ -33,13 +33,13 @@ pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Finding {
             && (change.operation.outcome == Outcome::Info || !change.before(&remove))
     };
     if world.changes.iter().any(may_join) {
-        return Finding::Refuted("a join of it may have taken effect".to_owned());
+        return Verification::Refuted("a join of it may have taken effect".to_owned());
     }
     if world
         .changed_by_shell(remove.member, world.horizon_ns)
         .is_some()
     {
-        return Finding::Refuted("a shell step may have added it".to_owned());
+        return Verification::Refuted("a shell step may have added it".to_owned());
     }
     let lists = |view: &View| Some(world.lists(view.members()?, remove.member));
     let joins = world.changes.iter().filter(|join| {
@@ -71,17 +71,17 @@ pub(super) fn resurrected(claim: &WitnessClaim<'_, '_>) -> Finding {
             })
         })
     });
-    Finding::of(
+    Verification::of(
         rose,
         "no source on a stable member dropped it and listed it again",
     )
 }
 
 /// After a change was accepted, half or more of the voters did not run.
-pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Verification {
     let world = claim.world;
     let Some(change) = claim.change() else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
     let other = |one: &VerifiedChange<'_>| {
         one.operation.index != change.operation.index
@@ -89,7 +89,7 @@ pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Finding {
             && one.ended() > change.ended()
     };
     if change.operation.outcome != Outcome::Ok || world.changes.iter().any(other) {
-        return Finding::Refuted("it was not accepted, or another change followed".to_owned());
+        return Verification::Refuted("it was not accepted, or another change followed".to_owned());
     }
     let shows = |view: &&View| {
         view.source == Source::Raft
@@ -112,7 +112,7 @@ pub(super) fn quorum(claim: &WitnessClaim<'_, '_>) -> Finding {
     };
     let mut copies = world.input.views.iter().filter(shows);
     let proved = copies.any(|view| view.end_ns == claim.witness.end_ns && lost(view));
-    Finding::of(proved, "more than half of raft's voters ran")
+    Verification::of(proved, "more than half of raft's voters ran")
 }
 
 /// Whether a fault kept a node down for the whole interval.
@@ -147,13 +147,13 @@ fn is_down(world: &RunFacts<'_>, node: &str, from_ns: u64, until_ns: u64) -> boo
 }
 
 /// Voters followed a non-voting leader for half the settle time, during quiescence.
-pub(super) fn leader(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn leader(claim: &WitnessClaim<'_, '_>) -> Verification {
     let (world, until_ns) = (claim.world, claim.witness.end_ns);
     let Some(leader) = world.subject(claim.facts.member.as_deref()) else {
-        return Finding::Refuted("it names no member".to_owned());
+        return Verification::Refuted("it names no member".to_owned());
     };
     if !world.is_quiescent(until_ns) {
-        return Finding::Refuted("the cluster was not quiescent at its end".to_owned());
+        return Verification::Refuted("the cluster was not quiescent at its end".to_owned());
     }
     // The leader in a voter's view, and whether it is a voter.
     let follows = |view: &View| {
@@ -192,14 +192,14 @@ pub(super) fn leader(claim: &WitnessClaim<'_, '_>) -> Finding {
         .any(|view| view.end_ns == until_ns);
     let mut meanwhile = views.iter().filter(|view| view.start_ns > from_ns);
     let otherwise = meanwhile.any(|view| follows(view).is_some() && !wrong(&view));
-    Finding::of(
+    Verification::of(
         started && ended && !otherwise,
         "voters named a leader that votes, or named this one for a moment only",
     )
 }
 
 /// Two Raft views contradict each other.
-pub(super) fn contradicting_views(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn contradicting_views(claim: &WitnessClaim<'_, '_>) -> Verification {
     let named = |view: &&View| {
         view.source == Source::Raft
             && view.members().is_some()
@@ -208,7 +208,9 @@ pub(super) fn contradicting_views(claim: &WitnessClaim<'_, '_>) -> Finding {
             && claim.witness.nodes.iter().any(|node| **node == *view.node)
     };
     if claim.witness.kind == "many-changes" && claim.world.after_shell(claim.witness.end_ns) {
-        return Finding::Refuted("a shell step may have written that configuration".to_owned());
+        return Verification::Refuted(
+            "a shell step may have written that configuration".to_owned(),
+        );
     }
     let views: Vec<&View> = claim.world.input.views.iter().filter(named).collect();
     let contradicts: fn(&View, &View) -> bool = match claim.witness.kind.as_str() {
@@ -241,7 +243,7 @@ pub(super) fn contradicting_views(claim: &WitnessClaim<'_, '_>) -> Finding {
     let proved = views
         .iter()
         .any(|one| views.iter().any(|other| contradicts(one, other)));
-    Finding::of(
+    Verification::of(
         proved,
         "no two views of those nodes show that contradiction",
     )
@@ -262,7 +264,7 @@ fn differing(one: &View, other: &View) -> usize {
 }
 
 /// Two members of one view share an identifying attribute.
-pub(super) fn not_unique(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn not_unique(claim: &WitnessClaim<'_, '_>) -> Verification {
     let doubled = |view: &View| {
         let members = view.members().unwrap_or_default();
         (0..4).any(|which| {
@@ -281,14 +283,14 @@ pub(super) fn not_unique(claim: &WitnessClaim<'_, '_>) -> Finding {
         claim.within(view.start_ns, view.end_ns)
             && claim.witness.nodes.iter().any(|node| **node == *view.node)
     });
-    Finding::of(
+    Verification::of(
         views.any(doubled),
         "no view of those nodes has such a duplicate",
     )
 }
 
 /// The sources did not converge in the undisturbed interval after a change or fault.
-pub(super) fn never_converged(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn never_converged(claim: &WitnessClaim<'_, '_>) -> Verification {
     let (world, witness) = (claim.world, claim.witness);
     let (from_ns, until_ns) = (witness.start_ns, witness.end_ns);
     let changes = world.changes.iter();
@@ -311,16 +313,18 @@ pub(super) fn never_converged(claim: &WitnessClaim<'_, '_>) -> Finding {
         ends = faults.iter().map(|(_, end)| *end).collect();
     }
     if !ends.contains(&from_ns) {
-        return Finding::Refuted("it does not start at the end of its change or fault".to_owned());
+        return Verification::Refuted(
+            "it does not start at the end of its change or fault".to_owned(),
+        );
     }
     let mut all = changes
         .map(|change| (change.began(), change.ended()))
         .chain(faults);
     if all.any(|(start, end)| start < until_ns && end > from_ns) {
-        return Finding::Refuted("another change or fault overlaps it".to_owned());
+        return Verification::Refuted("another change or fault overlaps it".to_owned());
     }
     if until_ns < from_ns.saturating_add(world.settle_ns()) {
-        return Finding::Refuted("the settle time was not over".to_owned());
+        return Verification::Refuted("the settle time was not over".to_owned());
     }
     // The last view of each source.
     let last = |of| {
@@ -334,5 +338,5 @@ pub(super) fn never_converged(claim: &WitnessClaim<'_, '_>) -> Finding {
         listings().map(|members| world.names(members)).insert_all();
     let waits = |member: &Member| member.state == Some(MemberState::Pending);
     let pending = listings().any(|members| members.iter().any(waits));
-    Finding::of(lists.len() > 1 || pending, "all sources agreed at its end")
+    Verification::of(lists.len() > 1 || pending, "all sources agreed at its end")
 }

@@ -10,13 +10,13 @@ use harness_core::{
 };
 
 use super::{
-    super::Finding,
+    super::Verification,
     NO_OPERATIONS, WitnessClaim, is_ok, refuted,
     world::{ImpliedMembership, RunFacts, VerifiedChange},
 };
 
 /// Every attempt at a canary or repair change failed, the last one with no active fault.
-pub(super) fn refused(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn refused(claim: &WitnessClaim<'_, '_>) -> Verification {
     let Some(change) = claim.change() else {
         return refuted(NO_OPERATIONS);
     };
@@ -40,11 +40,11 @@ pub(super) fn refused(claim: &WitnessClaim<'_, '_>) -> Finding {
         && !superseded
         && !tried_later
         && !world.fault_active(change.began(), until_ns);
-    Finding::of(proved, "such a change succeeded, or a fault was active")
+    Verification::of(proved, "such a change succeeded, or a fault was active")
 }
 
 /// A partly present member could not be removed, or could not rejoin without a wipe.
-pub(super) fn way_out(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn way_out(claim: &WitnessClaim<'_, '_>) -> Verification {
     let world = claim.world;
     let named = claim.operations();
     let tried: Vec<&VerifiedChange<'_>> = world
@@ -76,7 +76,7 @@ pub(super) fn way_out(claim: &WitnessClaim<'_, '_>) -> Finding {
             }
     };
     let proved = !tried.is_empty() && tried.iter().all(proves);
-    Finding::of(
+    Verification::of(
         proved,
         "its operations were not refused that way, an earlier removal may have worked, or the member was fully present or absent",
     )

@@ -19,7 +19,7 @@ mod weak;
 use harness_core::verdict::{CheckInput, CheckResult, Witness};
 use serde_json::Value;
 
-use super::Finding;
+use super::Verification;
 use facts::{FactShape, TxnFacts};
 
 /// The largest history for visibility checks, which take quadratic time.
@@ -32,7 +32,11 @@ enum Definitions {
     BiswasEnea,
 }
 
-pub(crate) fn lists(options: &Value, input: &CheckInput<'_>, result: &CheckResult) -> Vec<Finding> {
+pub(crate) fn lists(
+    options: &Value,
+    input: &CheckInput<'_>,
+    result: &CheckResult,
+) -> Vec<Verification> {
     witnesses(FactShape::Lists, Definitions::Adya, options, input, result)
 }
 
@@ -40,7 +44,7 @@ pub(crate) fn registers(
     options: &Value,
     input: &CheckInput<'_>,
     result: &CheckResult,
-) -> Vec<Finding> {
+) -> Vec<Verification> {
     witnesses(
         FactShape::Registers,
         Definitions::Adya,
@@ -54,7 +58,7 @@ pub(crate) fn weak_isolation(
     options: &Value,
     input: &CheckInput<'_>,
     result: &CheckResult,
-) -> Vec<Finding> {
+) -> Vec<Verification> {
     witnesses(
         FactShape::Registers,
         Definitions::BiswasEnea,
@@ -70,7 +74,7 @@ fn witnesses(
     options: &Value,
     input: &CheckInput<'_>,
     result: &CheckResult,
-) -> Vec<Finding> {
+) -> Vec<Verification> {
     let weak = definitions == Definitions::BiswasEnea;
     let mut facts = TxnFacts::new(input.history, shape);
     if shape == FactShape::Registers {
@@ -80,14 +84,14 @@ fn witnesses(
     }
     let large = facts.txns.len() > WEAK_LIMIT_TRANSACTIONS;
     let too_many =
-        || Finding::NotTried(format!("more than {WEAK_LIMIT_TRANSACTIONS} transactions"));
+        || Verification::NotTried(format!("more than {WEAK_LIMIT_TRANSACTIONS} transactions"));
     if weak && large {
         return vec![too_many(); result.witnesses.len()];
     }
     let model = result.figures.get("model").and_then(Value::as_str);
     let one = |witness: &Witness| {
         if witness.operations.is_empty() {
-            return Finding::Refuted("it names no operation of the history".to_owned());
+            return Verification::Refuted("it names no operation of the history".to_owned());
         }
         if large && shape == FactShape::Registers && visibility::is_visibility(witness) {
             return too_many();
@@ -101,7 +105,7 @@ fn witnesses(
             };
             match verified {
                 Ok(false) => {
-                    return Finding::NotTried(format!(
+                    return Verification::NotTried(format!(
                         "{} with too many transactions or orders",
                         witness.kind
                     ));
@@ -114,9 +118,9 @@ fn witnesses(
             single::verify(&facts, witness).unwrap_or_else(|| cycle::verify(&facts, witness))
         };
         match verified {
-            Ok(true) => Finding::Confirmed,
-            Ok(false) => Finding::NotTried(format!("{} without its edges", witness.kind)),
-            Err(detail) => Finding::Refuted(detail),
+            Ok(true) => Verification::Confirmed,
+            Ok(false) => Verification::NotTried(format!("{} without its edges", witness.kind)),
+            Err(detail) => Verification::Refuted(detail),
         }
     };
     result.witnesses.iter().map(one).collect()

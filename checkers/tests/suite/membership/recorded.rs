@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_checkers::{registry, selftest::membership::ModelRun, verify::Finding};
+use harness_checkers::{registry, selftest::membership::ModelRun, verify::Verification};
 use harness_core::{
     fault,
     verdict::{CheckInput, CheckResult},
@@ -57,5 +57,8 @@ pub fn confirms(run: &ModelRun, result: &CheckResult) -> Vec<bool> {
     };
     let found = registry::verify(&Value::Null, &input, result);
     assert!(!found.is_empty(), "{result:#?}");
-    found.iter().map(|one| *one == Finding::Confirmed).collect()
+    found
+        .iter()
+        .map(|one| *one == Verification::Confirmed)
+        .collect()
 }

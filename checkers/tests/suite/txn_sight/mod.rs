@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -116,7 +116,7 @@ fn assert_witnesses(result: &CheckResult, history: &History) {
         .iter()
         .zip(verify(&json!(null), &input, result))
     {
-        assert_eq!(found, Finding::Confirmed, "{witness:#?} {history:#?}");
+        assert_eq!(found, Verification::Confirmed, "{witness:#?} {history:#?}");
         assert!(!witness.story.contains("by what they read"), "{witness:#?}");
         let by_sight = ["fractured", "causality"].map(|kind| witness.kind.starts_with(kind));
         let lies = CheckResult {
@@ -127,7 +127,7 @@ fn assert_witnesses(result: &CheckResult, history: &History) {
             ..result.clone()
         };
         for found in verify(&json!(null), &input, &lies) {
-            assert!(matches!(found, Finding::Refuted(_)), "{witness:#?}");
+            assert!(matches!(found, Verification::Refuted(_)), "{witness:#?}");
         }
     }
 }
@@ -388,6 +388,6 @@ fn g1c_is_not_a_causality_violation() {
         let meta = Meta::default();
         let input = CheckInput::of_history(&history, &meta);
         let found = verify(&json!(null), &input, &result);
-        assert!(matches!(found[..], [Finding::Refuted(_)]), "{found:?}");
+        assert!(matches!(found[..], [Verification::Refuted(_)]), "{found:?}");
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use crate::common::judge;
 use harness_checkers::{
     registry::{self, verify},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     event::{Event, EventType, Process},
@@ -92,7 +92,7 @@ fn verified(name: &str, options: &Value, lines: &[Line]) -> CheckResult {
     let result = check(name, options, lines);
     let (history, meta) = (history(lines), Meta::default());
     for finding in verify(options, &CheckInput::of_history(&history, &meta), &result) {
-        assert_eq!(finding, Finding::Confirmed, "{:?}", result.witnesses);
+        assert_eq!(finding, Verification::Confirmed, "{:?}", result.witnesses);
     }
     result
 }
@@ -572,5 +572,5 @@ fn consistent_view_is_refuted_if_every_version_order_has_a_g_single() {
     claim.witnesses[0].kind = "no-view-order".to_owned();
     let (history, meta) = (history(&skew), Meta::default());
     let found = verify(&options, &CheckInput::of_history(&history, &meta), &claim);
-    assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
+    assert!(matches!(found[0], Verification::Refuted(_)), "{found:?}");
 }

@@ -172,5 +172,5 @@ fn the_verifier_refutes_a_witness_that_ignores_the_request() {
         &CheckInput::of_history(&history, &meta),
         &claim,
     );
-    assert!(matches!(found[0], Finding::Refuted(_)), "{found:?}");
+    assert!(matches!(found[0], Verification::Refuted(_)), "{found:?}");
 }

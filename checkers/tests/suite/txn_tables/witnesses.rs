@@ -72,10 +72,10 @@ fn the_order_of_unread_appends_is_not_made_up() {
 #[test]
 fn a_witness_of_unread_appends_names_all_that_it_rests_on() {
     for (size, found) in [
-        (6, Finding::Confirmed),
+        (6, Verification::Confirmed),
         (
             30,
-            Finding::NotTried("no-view-order with too many transactions or orders".to_owned()),
+            Verification::NotTried("no-view-order with too many transactions or orders".to_owned()),
         ),
     ] {
         let half = size / 2;

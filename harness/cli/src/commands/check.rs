@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use harness_checkers::{registry, verify::Finding};
+use harness_checkers::{registry, verify::Verification};
 use harness_core::{
     exit::Exit,
     verdict::{Severity, Verdict, VerdictFile, Witness},
@@ -27,7 +27,7 @@ const ERROR: &str = "✗ error";
 struct CheckedTarget {
     verdict: VerdictFile,
     exit: Exit,
-    findings: Vec<Finding>,
+    findings: Vec<Verification>,
     interrupted: bool,
     /// Set if the verdict or a report could not be written.
     write_error: Option<Failure>,
@@ -229,21 +229,21 @@ impl CheckCommand<'_> {
 /// Prints the verifier's findings, and returns them as JSON.
 fn report_findings(
     target: &str,
-    findings: &[Finding],
+    findings: &[Verification],
     as_json: bool,
     refuted: &mut Option<String>,
 ) -> Value {
-    let count = |which: fn(&Finding) -> bool| findings.iter().filter(|one| which(one)).count();
-    let confirmed = count(|finding| *finding == Finding::Confirmed);
-    let untried = count(|finding| matches!(finding, Finding::NotTried(_)));
+    let count = |which: fn(&Verification) -> bool| findings.iter().filter(|one| which(one)).count();
+    let confirmed = count(|finding| *finding == Verification::Confirmed);
+    let untried = count(|finding| matches!(finding, Verification::NotTried(_)));
     let mut words = vec![verification_summary(confirmed, untried, findings.len())];
     for (number, finding) in (1..).zip(findings) {
         match finding {
-            Finding::Confirmed => {}
-            Finding::NotTried(why) => {
+            Verification::Confirmed => {}
+            Verification::NotTried(why) => {
                 words.push(format!("witness {number} was not verified: {why}"))
             }
-            Finding::Refuted(why) => {
+            Verification::Refuted(why) => {
                 let line = format!("witness {number} does not prove what it claims: {why}");
                 *refuted = Some(format!(
                     "{target}: {line}; the checker is wrong here, please report it"

@@ -69,9 +69,9 @@ const HTML: &str = "text/html; charset=utf-8";
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-type Reply = Response<Full<Bytes>>;
+type HttpReply = Response<Full<Bytes>>;
 
-struct Site {
+struct ResultsSite {
     /// The real path of the results folder.
     root: PathBuf,
     catalog: Mutex<Catalog>,
@@ -87,7 +87,7 @@ pub fn serve(args: ServeArgs) -> Result<Exit, Failure> {
             args.results.display()
         ))
     })?;
-    let site = Arc::new(Site {
+    let site = Arc::new(ResultsSite {
         catalog: Mutex::new(Catalog::open(&root)),
         root,
         answering: Semaphore::new(ANSWERS_MAX),
@@ -116,7 +116,7 @@ struct OpenConnection {
     has_request: Arc<AtomicBool>,
 }
 
-async fn accept_all(listener: TcpListener, site: Arc<Site>) -> io::Error {
+async fn accept_all(listener: TcpListener, site: Arc<ResultsSite>) -> io::Error {
     let mut open: VecDeque<OpenConnection> = VecDeque::new();
     loop {
         let stream = match listener.accept().await {
@@ -142,7 +142,7 @@ async fn accept_all(listener: TcpListener, site: Arc<Site>) -> io::Error {
     }
 }
 
-async fn converse(stream: TcpStream, site: Arc<Site>, has_request: Arc<AtomicBool>) {
+async fn converse(stream: TcpStream, site: Arc<ResultsSite>, has_request: Arc<AtomicBool>) {
     let service = service_fn(move |request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
         let site = Arc::clone(&site);
@@ -160,7 +160,7 @@ async fn converse(stream: TcpStream, site: Arc<Site>, has_request: Arc<AtomicBoo
     let _ = tokio::time::timeout(CONNECTION_TIME, connection).await;
 }
 
-fn reply(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Reply {
+fn reply(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpReply {
     let mut reply = Response::new(Full::new(body.into()));
     *reply.status_mut() = status;
     for (name, value) in [
@@ -212,8 +212,8 @@ impl AsRef<[u8]> for MappedBody {
     }
 }
 
-impl Site {
-    fn answer(&self, request: &Request<Incoming>) -> Reply {
+impl ResultsSite {
+    fn answer(&self, request: &Request<Incoming>) -> HttpReply {
         let refuse = |status, why: &str| reply(status, TEXT, format!("{why}\n"));
         let host = request
             .headers()
@@ -236,7 +236,7 @@ impl Site {
         }
     }
 
-    fn resource(&self, path: &Path) -> anyhow::Result<Option<Reply>> {
+    fn resource(&self, path: &Path) -> anyhow::Result<Option<HttpReply>> {
         let index = || self.catalog.locked().index();
         let found =
             |content_type, body: Bytes| anyhow::Ok(Some(reply(StatusCode::OK, content_type, body)));
@@ -301,7 +301,7 @@ impl Site {
 }
 
 /// Draws a run that has no page yet. Nothing is judged or stored.
-fn report_so_far(folder: RunFolder) -> anyhow::Result<Reply> {
+fn report_so_far(folder: RunFolder) -> anyhow::Result<HttpReply> {
     let running = folder.process().is_some();
     let budget = LimitedBudget::start(Limits {
         time: CONNECTION_TIME,

@@ -47,7 +47,7 @@ pub fn system(args: SystemArgs) -> Result<Exit, Failure> {
 fn check(args: &SystemCheckArgs) -> Result<Exit, Failure> {
     let mut lab = args.choice.clone();
     lab.build_source(&args.file, args.dry_run)?;
-    let check = system_file::Check::new(&args.file, &args.system_options.0, lab.into())?;
+    let check = system_file::SystemFileCheck::new(&args.file, &args.system_options.0, lab.into())?;
     if args.dry_run {
         terminal::eprint(&format!("{} is well-formed; nothing was tried", args.file));
         return Ok(Exit::Valid);

@@ -110,7 +110,7 @@ impl<'de> Visitor<'de> for AnyYamlValue<'_> {
             }
             Err(format!("`{key}` appears a second time; keep one"))
         };
-        while entries.next_key_seed(Key(&mut new_key))?.is_some() {
+        while entries.next_key_seed(KeyVisitor(&mut new_key))?.is_some() {
             entries.next_value_seed(self)?;
         }
         Ok(())
@@ -125,9 +125,9 @@ impl<'de> Visitor<'de> for AnyYamlValue<'_> {
 }
 
 /// Passes a key to a function, whose error gets the key's position.
-struct Key<'a, T>(&'a mut dyn FnMut(&str) -> Result<T, String>);
+struct KeyVisitor<'a, T>(&'a mut dyn FnMut(&str) -> Result<T, String>);
 
-impl<'de, T> DeserializeSeed<'de> for Key<'_, T> {
+impl<'de, T> DeserializeSeed<'de> for KeyVisitor<'_, T> {
     type Value = T;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<T, D::Error> {
@@ -135,7 +135,7 @@ impl<'de, T> DeserializeSeed<'de> for Key<'_, T> {
     }
 }
 
-impl<T> Visitor<'_> for Key<'_, T> {
+impl<T> Visitor<'_> for KeyVisitor<'_, T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -209,7 +209,7 @@ impl<'de> Visitor<'de> for Seek<'_> {
                 }
                 Ok(key == *name)
             };
-            while let Some(this) = entries.next_key_seed(Key(&mut is_wanted))? {
+            while let Some(this) = entries.next_key_seed(KeyVisitor(&mut is_wanted))? {
                 if this {
                     entries.next_value_seed(Self { path: rest, ..self })?;
                 } else {

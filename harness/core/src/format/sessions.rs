@@ -27,20 +27,26 @@ pub const WITHOUT_TIMES: &str = "the format has no times: only the order within 
 
 /// One operation of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Access {
+pub struct KeyAccess {
     pub write: bool,
     pub key: u64,
     /// The value written or read; `None` is the initial value.
     pub value: Option<u64>,
 }
 
+/// The released name of [`KeyAccess`].
+pub use self::KeyAccess as Access;
+
 #[derive(Clone, Copy, Debug)]
-pub struct Transaction<'a> {
+pub struct SessionTransaction<'a> {
     pub session: u64,
     /// Whether it took effect; otherwise it failed.
     pub committed: bool,
-    pub accesses: &'a [Access],
+    pub accesses: &'a [KeyAccess],
 }
+
+/// The released name of [`SessionTransaction`].
+pub use self::SessionTransaction as Transaction;
 
 /// Whether the bytes look like AWDIT's format (`Some(false)`), Plume's (`Some(true)`), or neither.
 pub(super) fn detect(start: &[u8]) -> Option<bool> {
@@ -60,7 +66,7 @@ pub fn each_transaction(
     bytes: &[u8],
     plume: bool,
     threads: usize,
-    each: &mut dyn FnMut(Transaction<'_>),
+    each: &mut dyn FnMut(SessionTransaction<'_>),
     consumed: &mut dyn FnMut(usize),
 ) -> Result<Vec<String>, FormatError> {
     let mut remarks = vec![WITHOUT_TIMES.to_owned()];
@@ -73,9 +79,9 @@ pub fn each_transaction(
     let mut lines = SessionParser::new(bytes, 0);
     let mut next = super::raw::CONSUMED_EVERY_BYTES;
     let mut accesses = Vec::new();
-    let mut emit = |session, accesses: &mut Vec<Access>| {
+    let mut emit = |session, accesses: &mut Vec<KeyAccess>| {
         if !accesses.is_empty() {
-            each(Transaction {
+            each(SessionTransaction {
                 session,
                 committed: true,
                 accesses,
@@ -123,8 +129,8 @@ pub fn each_transaction(
 pub(super) fn read(bytes: &[u8], plume: bool) -> Result<(Vec<Event>, Vec<String>), FormatError> {
     let mut events = Vec::new();
     let f: Arc<str> = Arc::from("txn");
-    let mut each = |transaction: Transaction<'_>| {
-        let step = |access: &Access, value: Value| {
+    let mut each = |transaction: SessionTransaction<'_>| {
+        let step = |access: &KeyAccess, value: Value| {
             json!([if access.write { "w" } else { "r" }, access.key, value])
         };
         let accesses = transaction.accesses;
@@ -213,14 +219,14 @@ impl<'a> SessionParser<'a> {
     }
 
     /// The rest of an operation's line in AWDIT's format.
-    fn access(&mut self, write: bool) -> Result<Access, FormatError> {
+    fn access(&mut self, write: bool) -> Result<KeyAccess, FormatError> {
         self.at += 1;
         self.expect(b' ')?;
         let key = self.number()?;
         self.expect(b' ')?;
         let value = self.number()?;
         self.end()?;
-        Ok(Access {
+        Ok(KeyAccess {
             write,
             key,
             value: Some(value),
@@ -310,7 +316,7 @@ mod tests {
     use super::*;
 
     /// Session, whether it took effect, and what it did.
-    type ParsedTransactions = Vec<(u64, bool, Vec<Access>)>;
+    type ParsedTransactions = Vec<(u64, bool, Vec<KeyAccess>)>;
 
     fn parse_all(text: &str, plume: bool) -> Result<ParsedTransactions, String> {
         let mut all = Vec::new();
@@ -325,8 +331,8 @@ mod tests {
         Ok(all)
     }
 
-    fn access(write: bool, key: u64, value: Option<u64>) -> Access {
-        Access { write, key, value }
+    fn access(write: bool, key: u64, value: Option<u64>) -> KeyAccess {
+        KeyAccess { write, key, value }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Messages of [`super::message::Request::Guard`]. The guard heals a node that has lost its controller.
+//! Messages of [`super::message::AgentRequest::Guard`]. The guard heals a node that has lost its controller.
 //!
 //! The controller periodically sends the heal scripts of all faults active on the node, which renews a lease.
 //! When the lease expires, an agent process that outlives the channel runs the scripts.

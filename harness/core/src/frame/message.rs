@@ -56,7 +56,7 @@ pub struct Hello {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum Request {
+pub enum AgentRequest {
     /// Runs a command in a process group of its own; ends with [`End::Exec`].
     Exec(ExecRequest),
     /// Starts a daemon under a supervisor; ends with [`End::Spawned`].
@@ -101,6 +101,9 @@ pub enum Request {
         heads: Vec<String>,
     },
 }
+
+/// The released name of [`AgentRequest`].
+pub use self::AgentRequest as Request;
 
 /// A command to run to its end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -188,7 +191,7 @@ pub enum End {
     Signalled(SignalEnd),
     /// The watch ended.
     Watched(WatchEnd),
-    Failed(Failure),
+    Failed(AgentFailure),
 }
 
 /// How a command ended.
@@ -228,8 +231,11 @@ pub struct ClockReading {
 
 /// The error of a failed request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
+pub struct AgentFailure {
     /// `None` if the error did not come from the kernel.
     pub errno: Option<i32>,
     pub message: String,
 }
+
+/// The released name of [`AgentFailure`].
+pub use self::AgentFailure as Failure;

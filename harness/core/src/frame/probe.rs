@@ -1,5 +1,5 @@
 //! Probes on functions of a program that runs on the node: the messages of
-//! [`super::message::Request::Probe`].
+//! [`super::message::AgentRequest::Probe`].
 //!
 //! The stream lives as long as its probes. The agent sends one JSON object per line. On `Eof` from the
 //! controller it detaches the probes and then sends [`super::message::End::Probed`]:

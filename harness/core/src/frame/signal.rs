@@ -1,4 +1,4 @@
-//! Messages of [`super::message::Request::Signal`]: signal a process immediately or at a given time.
+//! Messages of [`super::message::AgentRequest::Signal`]: signal a process immediately or at a given time.
 //!
 //! ```text
 //! Open  {"signal":{"pid":812,"start_time":2633796,"signal":"kill","at_monotonic_ns":5120004000}}

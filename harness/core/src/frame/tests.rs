@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::{
     CHUNK_BYTES, Decoder, Frame, FrameError, FrameKind, HEAD_BYTES, MAGIC, MAX_PAYLOAD_BYTES,
     MagicFinder, encode,
-    message::{ConnectTarget, End, ExecEnd, ExecRequest, Failure, Request},
+    message::{AgentFailure, AgentRequest, ConnectTarget, End, ExecEnd, ExecRequest},
     window::{GRANT_BYTES, INITIAL_WINDOW_BYTES, ReceiveWindow, SendWindow, WindowError},
 };
 
@@ -221,7 +221,7 @@ fn windows_bound_what_is_under_way() {
 
 #[test]
 fn messages_look_as_documented() {
-    let open = Request::Exec(ExecRequest {
+    let open = AgentRequest::Exec(ExecRequest {
         argv: vec!["uname".into(), "-r".into()],
         env: vec![],
         stdin: false,
@@ -232,7 +232,7 @@ fn messages_look_as_documented() {
         serde_json::to_string(&open).unwrap(),
         r#"{"exec":{"argv":["uname","-r"],"env":[],"stdin":false,"timeout_ms":30000,"output_limit_bytes":4194304}}"#
     );
-    let failed = End::Failed(Failure {
+    let failed = End::Failed(AgentFailure {
         errno: Some(2),
         message: "No such file or directory (os error 2)".into(),
     });
@@ -249,12 +249,15 @@ fn messages_look_as_documented() {
             ..
         })
     ));
-    let connect = Request::Connect {
+    let connect = AgentRequest::Connect {
         target: ConnectTarget::Abstract("dqlite".into()),
         timeout_ms: 5,
     };
     let text = serde_json::to_string(&connect).unwrap();
-    assert_eq!(serde_json::from_str::<Request>(&text).unwrap(), connect);
+    assert_eq!(
+        serde_json::from_str::<AgentRequest>(&text).unwrap(),
+        connect
+    );
 }
 
 proptest! {

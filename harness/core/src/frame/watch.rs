@@ -1,4 +1,4 @@
-//! Watching a node's files: the messages of [`super::message::Request::Watch`].
+//! Watching a node's files: the messages of [`super::message::AgentRequest::Watch`].
 //!
 //! After the agent sends `Opened`, no event is missed. The stream ends at the nth match, or when the
 //! controller sends `Eof`:

@@ -15,7 +15,7 @@ use crate::event::Event;
 pub const KEY_SKIP_LIMIT: usize = 64;
 
 /// Threads that work on one key at a time.
-struct Group {
+struct KeyGroup {
     threads: ThreadSet,
     /// None when there are no keys any more.
     current: Option<(u64, BoxGenerator)>,
@@ -28,7 +28,7 @@ pub struct PerKey<F> {
     next_key: u64,
     make: F,
     /// Empty until the threads are known.
-    groups: Vec<Group>,
+    groups: Vec<KeyGroup>,
 }
 
 /// Splits the threads into groups of `threads_per_key` (the last may be smaller), each with its own key.
@@ -60,7 +60,7 @@ where
         let sizes = std::iter::repeat_n(self.threads_per_key, count);
         for threads in split(context.threads, sizes).0 {
             let current = take_key(&mut self.next_key, self.key_count, &self.make);
-            self.groups.push(Group { threads, current });
+            self.groups.push(KeyGroup { threads, current });
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     view::Source,
 };
 
-use super::Finding;
+use super::WitnessWithFacts;
 
 /// How long after a crash point its leftovers may first appear in a sample.
 const SAMPLED_WITHIN_NS: u64 = 15_000_000_000;
@@ -105,14 +105,14 @@ pub(super) fn procedure(kind: &str, facts: &WitnessFacts) -> Option<String> {
 }
 
 /// Whether a log message ends its program. Go survives a data race, and a panic in an HTTP handler.
-pub(super) fn is_fatal(message: &Finding<'_>) -> bool {
+pub(super) fn is_fatal(message: &WitnessWithFacts<'_>) -> bool {
     let line = message.facts.line.as_deref().unwrap_or_default();
     message.kind != "data-race" && !line.contains("panic serving")
 }
 
 /// Whether a program that logs `message` then ends as `end` describes. Nodes are not compared, because
 /// `logs` names only the first node for each pattern.
-pub(super) fn is_last_message(message: &Finding<'_>, end: &WitnessFacts) -> bool {
+pub(super) fn is_last_message(message: &WitnessWithFacts<'_>, end: &WitnessFacts) -> bool {
     // The Go runtime catches fatal signals and exits with 2.
     let aborted = end.signal.as_deref() == Some("SIGABRT") || end.exit_code == Some(2);
     match message.kind {
@@ -127,7 +127,7 @@ pub(super) fn is_last_message(message: &Finding<'_>, end: &WitnessFacts) -> bool
 }
 
 /// The message of a log line, without what varies between runs and builds.
-pub(super) fn log_message(finding: &Finding<'_>) -> Option<String> {
+pub(super) fn log_message(finding: &WitnessWithFacts<'_>) -> Option<String> {
     let (witness, line) = (finding.witness?, finding.facts.line.as_deref()?);
     if witness.kind == "fatal-signal" {
         return signal_in(line).map(|signal| format!("fatal signal {signal}"));

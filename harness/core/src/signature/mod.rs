@@ -56,7 +56,7 @@ pub struct Signature {
 }
 
 /// A witness, with the facts that signatures need.
-struct Finding<'a> {
+struct WitnessWithFacts<'a> {
     checker: &'a str,
     kind: &'a str,
     witness: Option<&'a Witness>,
@@ -127,13 +127,13 @@ pub fn grouped<'a>(
     all
 }
 
-fn findings<'a>(meta: &'a Meta, verdict: &'a VerdictFile) -> Vec<Finding<'a>> {
+fn findings<'a>(meta: &'a Meta, verdict: &'a VerdictFile) -> Vec<WitnessWithFacts<'a>> {
     let mut findings = Vec::new();
     let results = verdict.results.iter();
     for result in results.filter(|result| result.verdict == Verdict::Invalid) {
         let checker = result.checker.as_str();
         if result.witnesses.is_empty() {
-            findings.push(Finding {
+            findings.push(WitnessWithFacts {
                 checker,
                 kind: "invalid",
                 witness: None,
@@ -141,7 +141,7 @@ fn findings<'a>(meta: &'a Meta, verdict: &'a VerdictFile) -> Vec<Finding<'a>> {
             });
         }
         let witnesses = result.witnesses_with_facts(meta).into_iter();
-        findings.extend(witnesses.map(|(witness, facts)| Finding {
+        findings.extend(witnesses.map(|(witness, facts)| WitnessWithFacts {
             checker,
             kind: &witness.kind,
             witness: Some(witness),
@@ -172,12 +172,12 @@ fn listing_rank(checker: &str) -> Option<usize> {
 }
 
 /// Whether `effect` is a symptom of `cause`. The relation has no cycles.
-fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
+fn explains(cause: &WitnessWithFacts<'_>, effect: &WitnessWithFacts<'_>) -> bool {
     let (Some(first), Some(second)) = (cause.witness, effect.witness) else {
         return false;
     };
     let same_node = first.nodes.iter().any(|node| second.nodes.contains(node));
-    let outage = |finding: &Finding<'_>| {
+    let outage = |finding: &WitnessWithFacts<'_>| {
         let rank = OUTAGE.iter().position(|name| *name == finding.checker);
         // This kind is about a member's leftovers, in a cluster that works.
         rank.filter(|_| finding.kind != "way-out-refused")
@@ -209,7 +209,7 @@ fn explains(cause: &Finding<'_>, effect: &Finding<'_>) -> bool {
     }
 }
 
-impl Finding<'_> {
+impl WitnessWithFacts<'_> {
     /// Foreign members count as one, since each source may have another name for them.
     fn member(&self) -> Option<&str> {
         Some(text::before(self.facts.member.as_ref()?, " "))

@@ -86,7 +86,7 @@ pub struct OkGap {
 }
 
 #[derive(Clone, Debug)]
-pub struct Series {
+pub struct TimeSeries {
     pub window_ns: u64,
     /// The windows, from 0.
     pub windows: Vec<SeriesWindow>,
@@ -100,7 +100,10 @@ pub struct Series {
     pub longest_gap: Option<OkGap>,
 }
 
-impl Series {
+/// The released name of [`TimeSeries`].
+pub use self::TimeSeries as Series;
+
+impl TimeSeries {
     pub(super) fn new(history: &History, axis: &Axis, tally: &OperationTally, near: &Near) -> Self {
         let window_ns = window_ns(axis.end_ns);
         let windows = windows(history, axis, window_ns);

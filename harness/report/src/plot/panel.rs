@@ -19,7 +19,7 @@ use super::{
 use crate::{
     model::{
         Model,
-        series::{Series, SeriesWindow},
+        series::{SeriesWindow, TimeSeries},
         tally::OutcomeCounts,
     },
     number,
@@ -171,7 +171,7 @@ pub(super) fn value_row(
 }
 
 /// The least and the greatest latency that the panel shows, in milliseconds.
-pub fn latency_range_ms(series: &Series) -> (f64, f64) {
+pub fn latency_range_ms(series: &TimeSeries) -> (f64, f64) {
     let ms = |ns: u64| ns.max(1) as f64 / number::NS_PER_MS as f64;
     let least = series.points.iter().map(|point| point.latency_ns).min();
     let most = series.points.iter().map(|point| point.latency_ns).max();

@@ -10,7 +10,7 @@ const CSS: &str = include_str!("../../assets/sweep.css");
 
 #[derive(Template)]
 #[template(path = "sweep.html")]
-struct Page<'a> {
+struct SweepPage<'a> {
     title: String,
     policy: String,
     css: &'static str,
@@ -79,7 +79,7 @@ pub fn page_with_warnings(sweep: &Sweep, warnings: &[String]) -> Result<String, 
         invalid: range.invalid.join(", "),
         struck: range.came.struck,
     });
-    let page = Page {
+    let page = SweepPage {
         title: title(&sweep.head),
         policy: crate::runs::policy_with(None, CSS),
         css: CSS,

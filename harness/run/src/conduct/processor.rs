@@ -31,7 +31,7 @@ threads "$pid" 2>/dev/null
 
 /// The kernel's totals at one time.
 #[derive(Debug, Default)]
-struct Counters {
+struct KernelTotals {
     at_ns: u64,
     /// For each processor, the time that the host of a virtual machine gave to others.
     stolen_ns: Vec<u64>,
@@ -39,7 +39,7 @@ struct Counters {
     queued_ns: BTreeMap<u32, u64>,
 }
 
-impl Counters {
+impl KernelTotals {
     fn parse(text: &str, at_ns: u64) -> Self {
         let mut counters = Self {
             at_ns,
@@ -75,7 +75,7 @@ pub(super) struct WaitMeter<'a> {
     node: &'a Node,
     process: Option<&'a str>,
     clock: RunClock,
-    last: Option<Counters>,
+    last: Option<KernelTotals>,
 }
 
 impl<'a> WaitMeter<'a> {
@@ -94,7 +94,7 @@ impl<'a> WaitMeter<'a> {
         let script = format!("pid={}\n{READ_COUNTERS}", pid?);
         let command = Exec::shell(script).timeout(scaled(READ_TIMEOUT));
         let output = self.node.transport.exec(command).await.ok()?;
-        let counters = Counters::parse(&output.stdout_text(), self.clock.now_ns());
+        let counters = KernelTotals::parse(&output.stdout_text(), self.clock.now_ns());
         let earlier = self.last.replace(counters)?;
         let now = self.last.as_ref().filter(|now| !now.queued_ns.is_empty())?;
         let mut wait = ProcessorWait::default();
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn the_wait_is_that_of_one_thread_or_of_all_processors() {
-        let earlier = Counters::parse("steal 5\nsteal 7\n10 100\n11 900\n", 0);
+        let earlier = KernelTotals::parse("steal 5\nsteal 7\n10 100\n11 900\n", 0);
         for (text, waited_ns) in [
             ("steal 5\nsteal 7\n10 400\n11 1100\n", 300),
             // A new thread has waited only since the last reading.
@@ -121,7 +121,7 @@ mod tests {
             // A boot resets the totals.
             ("steal 0\nsteal 0\n10 50\n", 0),
         ] {
-            let waited = Counters::parse(text, 1).waited_since_ns(&earlier);
+            let waited = KernelTotals::parse(text, 1).waited_since_ns(&earlier);
             assert_eq!(waited, waited_ns, "{text}");
         }
     }
@@ -132,7 +132,7 @@ mod tests {
             format!("sleep 30 >/dev/null 2>&1 & echo \"$!\" >&2; pid=$$\n{READ_COUNTERS}kill $!");
         let mut shell = std::process::Command::new("/bin/sh");
         let output = shell.args(["-c", &script]).output().unwrap();
-        let counters = Counters::parse(&String::from_utf8_lossy(&output.stdout), 0);
+        let counters = KernelTotals::parse(&String::from_utf8_lossy(&output.stdout), 0);
         let child = String::from_utf8_lossy(&output.stderr).trim().parse();
         assert!(counters.queued_ns.contains_key(&child.unwrap()));
         assert!(!counters.stolen_ns.is_empty());

@@ -14,14 +14,14 @@ use harness_workloads::client::{Completion, Invocation};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::actions::{StepCluster, StepResult, invoke};
+use super::actions::{StepAttempt, StepCluster, invoke};
 
 /// Timeout of one request of a check.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl StepCluster {
     /// The name of the leader that these nodes follow, if that node agrees.
-    pub(super) async fn leader(&self, asked: &[Node]) -> StepResult {
+    pub(super) async fn leader(&self, asked: &[Node]) -> StepAttempt {
         let system = self
             .system
             .capabilities()
@@ -40,7 +40,7 @@ impl StepCluster {
     }
 
     /// Stays out of the history, where a write probe means that the faults are over.
-    pub(super) async fn write(&self, asked: &[Node]) -> StepResult {
+    pub(super) async fn write(&self, asked: &[Node]) -> StepAttempt {
         let probes = self.system.probes(asked);
         let mut refusals = Vec::new();
         for (thread, node) in asked.iter().enumerate() {
@@ -86,7 +86,7 @@ impl StepCluster {
     }
 
     /// `ok` if one node shows the state, and `info` if none could be read.
-    pub(super) async fn view(&self, condition: &WatchCondition, asked: &[Node]) -> StepResult {
+    pub(super) async fn view(&self, condition: &WatchCondition, asked: &[Node]) -> StepAttempt {
         let WatchCondition::View {
             source,
             member,
@@ -116,7 +116,7 @@ impl StepCluster {
     }
 
     /// Whether most voters are among the nodes that answer, in the configuration of each voter that answers.
-    pub(super) async fn quorum(&self, asked: &[Node]) -> StepResult {
+    pub(super) async fn quorum(&self, asked: &[Node]) -> StepAttempt {
         let start = self.system.capabilities().start;
         let mut copies = Vec::new();
         for node in asked {

@@ -19,7 +19,7 @@ use tokio::{
 
 pub use super::actions::StepCluster;
 use super::{
-    actions::{PickedNodes, StepResult, WITHIN},
+    actions::{PickedNodes, StepAttempt, WITHIN},
     gate::LoadSwitch,
     outcome::{RequiredFault, StepLog, StepRecord},
     script::{
@@ -65,7 +65,7 @@ struct BackgroundStep<'a> {
     step: &'a ScriptStep,
     start_ns: u64,
     /// Returns the time of its end too.
-    task: JoinHandle<(StepResult, u64)>,
+    task: JoinHandle<(StepAttempt, u64)>,
 }
 
 pub struct StepDriver<'a> {
@@ -193,7 +193,7 @@ impl<'a> StepDriver<'a> {
         self.record(step, start_ns, self.now_ns(), result);
     }
 
-    fn record(&mut self, step: &ScriptStep, start_ns: u64, end_ns: u64, result: StepResult) {
+    fn record(&mut self, step: &ScriptStep, start_ns: u64, end_ns: u64, result: StepAttempt) {
         let (outcome, answer) = match result {
             Ok((outcome, answer)) => (Some(outcome), answer),
             Err(why) => (None, why),
@@ -245,7 +245,7 @@ impl<'a> StepDriver<'a> {
         number: u32,
         step: &'a ScriptStep,
         fault: &FaultAction,
-    ) -> StepResult {
+    ) -> StepAttempt {
         let executor = self.executor.as_ref().ok_or("this run takes no faults")?;
         let nodes: Vec<&str> = self
             .cluster
@@ -293,7 +293,7 @@ impl<'a> StepDriver<'a> {
     }
 
     /// Waits for the latest fault of each name, and for background steps, which have their own deadlines.
-    async fn wait_for(&mut self, names: &[String], within: Option<Duration>) -> StepResult {
+    async fn wait_for(&mut self, names: &[String], within: Option<Duration>) -> StepAttempt {
         self.finish_background(|step| is_named(step, names)).await;
         let within = within.unwrap_or(WITHIN);
         for name in names {

@@ -7,7 +7,7 @@ use harness_lab::{Exec, ExitStatus, Node, remedy::chain};
 use harness_workloads::systems::System;
 
 use super::{
-    actions::StepResult,
+    actions::StepAttempt,
     script::{Script, StepAction, StepRequest},
 };
 
@@ -27,7 +27,7 @@ pub(super) async fn run(
     system: &dyn System,
     nodes: &[Node],
     within: Duration,
-) -> StepResult {
+) -> StepAttempt {
     let mut text = String::new();
     for node in nodes {
         let name = &node.name;

@@ -22,7 +22,9 @@ use harness_nemesis::exec::{NemesisEvent, Phases};
 use harness_run::{
     cancel::{Cancel, CancelLevel},
     clock::RunClock,
-    interpreter::{GRACE, Interpreter, InterpreterEnd, InterpreterError, RunSpec, RunSummary},
+    interpreter::{
+        GRACE, Interpreter, InterpreterEnd, InterpreterError, InterpreterSummary, RunSpec,
+    },
     recorder::Recorder,
     stats::Stats,
 };
@@ -156,7 +158,7 @@ impl Bench {
         }
     }
 
-    async fn run(&self, generator: impl Combine, concurrency: usize) -> RunSummary {
+    async fn run(&self, generator: impl Combine, concurrency: usize) -> InterpreterSummary {
         Interpreter::run(self.spec(generator.boxed(), concurrency))
             .await
             .unwrap()

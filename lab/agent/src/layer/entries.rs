@@ -27,12 +27,12 @@ use super::table::Inode;
 const CHANGES_MAX: usize = 256;
 
 /// A name in a folder.
-pub struct Entry {
+pub struct FolderEntry {
     pub folder: Arc<Inode>,
     pub name: OsString,
 }
 
-impl Entry {
+impl FolderEntry {
     fn key(&self) -> (u64, OsString) {
         (self.folder.number, self.name.clone())
     }
@@ -45,18 +45,18 @@ impl Entry {
 }
 
 pub enum NameChange {
-    Create(Entry),
-    Remove(Entry, Arc<Inode>),
+    Create(FolderEntry),
+    Remove(FolderEntry, Arc<Inode>),
     Rename {
-        from: Entry,
-        to: Entry,
+        from: FolderEntry,
+        to: FolderEntry,
         replaced: Option<Arc<Inode>>,
     },
-    Exchange(Entry, Entry),
+    Exchange(FolderEntry, FolderEntry),
 }
 
 impl NameChange {
-    fn entries(&self) -> Vec<&Entry> {
+    fn entries(&self) -> Vec<&FolderEntry> {
         match self {
             Self::Create(entry) | Self::Remove(entry, _) => vec![entry],
             Self::Rename { from, to, .. } | Self::Exchange(from, to) => vec![from, to],
@@ -103,7 +103,7 @@ impl NameLog {
         let (mut folders, mut names) = (HashSet::from([folder.number]), HashSet::new());
         for change in self.take().into_iter().rev() {
             let entries = change.entries();
-            let is_needed = |entry: &&Entry| {
+            let is_needed = |entry: &&FolderEntry| {
                 folders.contains(&entry.folder.number) || names.contains(&entry.key())
             };
             if !entries.iter().any(is_needed) {
@@ -131,7 +131,7 @@ pub struct NameUndo {
 }
 
 impl NameUndo {
-    fn path(&self, entry: &Entry) -> PathBuf {
+    fn path(&self, entry: &FolderEntry) -> PathBuf {
         let folder = match self.remade.get(&entry.folder.number) {
             Some(folder) => format!("/proc/self/fd/{}", folder.as_raw_fd()).into(),
             None => entry.folder.link(),
@@ -163,7 +163,7 @@ impl NameUndo {
     }
 
     /// A file without a name cannot be linked again, so it is copied.
-    fn bring_back(&mut self, entry: &Entry, gone: &Inode) -> io::Result<()> {
+    fn bring_back(&mut self, entry: &FolderEntry, gone: &Inode) -> io::Result<()> {
         let (path, old) = (self.path(entry), fs::metadata(gone.link())?);
         let kind = FileType::from_raw_mode(old.mode());
         match kind {

@@ -25,7 +25,7 @@ use rustix::{
 
 use super::{
     Layer,
-    entries::{Entry, NameChange},
+    entries::{FolderEntry, NameChange},
     gate::IoKind,
     table::{FuseHandle, Inode},
     wire::{FuseReply, FuseRequest, ROOT, decode_device},
@@ -64,8 +64,8 @@ impl Layer {
         Ok((inode.node, stat))
     }
 
-    fn entry(&self, folder: u64, name: &[u8]) -> Result<Entry, Errno> {
-        Ok(Entry {
+    fn entry(&self, folder: u64, name: &[u8]) -> Result<FolderEntry, Errno> {
+        Ok(FolderEntry {
             folder: self.table().get(folder)?,
             name: os(name).to_owned(),
         })

@@ -11,7 +11,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    message::Failure,
+    message::AgentFailure,
     probe::{MAX_UNPROBED_SITES, ProbeMethod, ProbeRequest},
 };
 use rustix::io::Errno;
@@ -38,7 +38,7 @@ pub fn attach(
     plan: &BpfProgramSpec,
     file: &File,
     request: &ProbeRequest,
-) -> Result<Attached, Failure> {
+) -> Result<Attached, AgentFailure> {
     // Probe the file that was verified, even if its path has since been replaced.
     let path = CString::new(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
     let offsets: Vec<u64> = request.sites.iter().map(|site| site.offset).collect();
@@ -89,7 +89,7 @@ impl Attached {
         path: &CString,
         offsets: &[u64],
         first: u32,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AgentFailure> {
         match kernel::attach_multi(program, path, offsets, first.into()) {
             Ok(link) => self.held.push(link),
             Err(error) if error.raw_os_error() == Some(ENOTSUPP) => {
@@ -111,7 +111,7 @@ impl Attached {
         Ok(())
     }
 
-    fn leave_out(&mut self, site: u32) -> Result<(), Failure> {
+    fn leave_out(&mut self, site: u32) -> Result<(), AgentFailure> {
         self.unprobed.push(site);
         if self.unprobed.len() > MAX_UNPROBED_SITES {
             let message = format!(
@@ -128,7 +128,7 @@ fn attach_singly(
     path: &CString,
     offsets: &[u64],
     shown: &str,
-) -> Result<Attached, Failure> {
+) -> Result<Attached, AgentFailure> {
     if offsets.len() > MAX_SINGLE_PROBES {
         let message = format!(
             "this node's kernel attaches probes one by one, and {} are more than {MAX_SINGLE_PROBES} (remedy: Linux 6.6 or newer, or fewer functions)",
@@ -159,7 +159,7 @@ fn attach_singly(
     Ok(attached)
 }
 
-fn uprobe_pmu() -> Result<u32, Failure> {
+fn uprobe_pmu() -> Result<u32, AgentFailure> {
     let text = fs::read_to_string(UPROBE_PMU).map_err(|error| {
         let what =
             format!("read {UPROBE_PMU} (remedy: mount /sys on the node; a kernel with uprobes)");

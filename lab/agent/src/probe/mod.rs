@@ -27,7 +27,7 @@ use std::{
 use harness_core::{
     frame::{
         CHUNK_BYTES, FrameKind,
-        message::{End, Failure},
+        message::{AgentFailure, End},
         probe::{MAX_SITES, ProbeArmed, ProbeEnd, ProbeHit, ProbeReport, ProbeRequest},
     },
     length,
@@ -39,7 +39,7 @@ use rustix::{
 
 use crate::{
     node,
-    stream::{Inbound, Stream},
+    stream::{AgentStream, Inbound},
 };
 
 use attach::attach;
@@ -55,7 +55,7 @@ const TIME_OFFSETS: &str = "/proc/self/timens_offsets";
 const ENOTSUPP: i32 = 524;
 
 /// Arms the probes and streams their hits until the controller closes the stream or disconnects.
-pub fn run(stream: &Stream, request: &ProbeRequest) {
+pub fn run(stream: &AgentStream, request: &ProbeRequest) {
     let kept = request.keep.as_ref().and_then(kept::take_over);
     let armed = match kept {
         Some(given) => Armed::resume(given, request),
@@ -71,7 +71,7 @@ pub fn run(stream: &Stream, request: &ProbeRequest) {
 }
 
 /// Describes the error, with a remedy if one is known.
-fn failure(what: &str, error: &io::Error) -> Failure {
+fn failure(what: &str, error: &io::Error) -> AgentFailure {
     let remedy = match error.raw_os_error() {
         Some(libc::EPERM | libc::EACCES) => {
             " (remedy: the agent needs CAP_SYS_ADMIN, or CAP_BPF and CAP_PERFMON, in the machine's first user namespace: a \
@@ -86,14 +86,14 @@ fn failure(what: &str, error: &io::Error) -> Failure {
         }
         _ => "",
     };
-    Failure {
+    AgentFailure {
         errno: error.raw_os_error(),
         message: format!("{what}: {error}{remedy}"),
     }
 }
 
-fn refuse(errno: Errno, message: String) -> Failure {
-    Failure {
+fn refuse(errno: Errno, message: String) -> AgentFailure {
+    AgentFailure {
         errno: Some(errno.raw_os_error()),
         message,
     }
@@ -123,7 +123,7 @@ const KEEP_POLL: Duration = Duration::from_millis(200);
 
 impl Armed {
     /// Resumes a probe that another agent kept.
-    fn resume(given: KeptProbe, request: &ProbeRequest) -> Result<Self, Failure> {
+    fn resume(given: KeptProbe, request: &ProbeRequest) -> Result<Self, AgentFailure> {
         let KeptProbe { descriptors, state } = given;
         let [probe, program, ring, counters] = descriptors;
         let ring = Ring::of(ring).map_err(|error| failure("take over the ring", &error))?;
@@ -148,7 +148,7 @@ impl Armed {
         Ok(armed)
     }
 
-    fn new(request: &ProbeRequest) -> Result<Self, Failure> {
+    fn new(request: &ProbeRequest) -> Result<Self, AgentFailure> {
         if !cfg!(target_arch = "x86_64") {
             return Err(refuse(Errno::NOTSUP, "probes are for x86-64 only".into()));
         }
@@ -203,7 +203,7 @@ impl Armed {
         })
     }
 
-    fn serve(mut self, stream: &Stream) -> io::Result<ProbeEnd> {
+    fn serve(mut self, stream: &AgentStream) -> io::Result<ProbeEnd> {
         self.queue(&ProbeReport::Armed(self.report.clone()));
         // The original report may have been lost with the previous channel.
         if let Some(fired) = self.fired {
@@ -308,7 +308,7 @@ impl Armed {
     }
 
     /// Sends all reports from the ring and the queue.
-    fn flush(&mut self, stream: &Stream) -> io::Result<()> {
+    fn flush(&mut self, stream: &AgentStream) -> io::Result<()> {
         loop {
             self.take_reports();
             while self.send(stream) {}
@@ -362,7 +362,7 @@ impl Armed {
     }
 
     /// Sends queued reports, up to the available credit. Returns whether it made progress.
-    fn send(&mut self, stream: &Stream) -> bool {
+    fn send(&mut self, stream: &AgentStream) -> bool {
         let room = stream
             .credit_bytes()
             .min(CHUNK_BYTES)
@@ -378,7 +378,7 @@ impl Armed {
 }
 
 /// Opens the handover socket if the probe is to be kept.
-fn open_handover_socket(request: &ProbeRequest) -> Result<Option<HandoverSocket>, Failure> {
+fn open_handover_socket(request: &ProbeRequest) -> Result<Option<HandoverSocket>, AgentFailure> {
     let Some(keep) = &request.keep else {
         return Ok(None);
     };
@@ -392,7 +392,7 @@ fn open_handover_socket(request: &ProbeRequest) -> Result<Option<HandoverSocket>
 }
 
 /// Opens the file and checks that each site has the bytes that the request expects.
-fn check_file(request: &ProbeRequest) -> Result<File, Failure> {
+fn check_file(request: &ProbeRequest) -> Result<File, AgentFailure> {
     let file = File::open(&request.path)
         .map_err(|error| failure(&format!("open {}", request.path), &error))?;
     for site in &request.sites {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    message::Failure,
+    message::AgentFailure,
     watch::{MAX_LINE_BYTES, MAX_PATHS},
 };
 use regex_lite::Regex;
@@ -37,7 +37,7 @@ impl LogFollower {
         notifier: &Notifier,
         paths: &[String],
         pattern: &str,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, AgentFailure> {
         if paths.is_empty() || paths.len() > MAX_PATHS {
             let message = format!("{} logs to follow, not 1 to {MAX_PATHS}", paths.len());
             return Err(refuse(message));
@@ -59,7 +59,7 @@ impl LogFollower {
     }
 
     /// Idempotent.
-    fn watch_folders(&self, notifier: &Notifier) -> Result<(), Failure> {
+    fn watch_folders(&self, notifier: &Notifier) -> Result<(), AgentFailure> {
         let way = WatchFlags::CREATE
             | WatchFlags::MOVED_TO
             | WatchFlags::DELETE_SELF
@@ -81,7 +81,7 @@ impl LogFollower {
         notifier: &Notifier,
         events: &[InotifyEvent],
         seen: &mut dyn FnMut(&Path, &str),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AgentFailure> {
         let moved = ReadFlags::ISDIR | ReadFlags::IGNORED | ReadFlags::DELETE_SELF;
         let moved = moved | ReadFlags::MOVE_SELF;
         if events.iter().any(|event| event.flags.intersects(moved)) {

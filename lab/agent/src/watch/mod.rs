@@ -11,7 +11,7 @@ mod tree;
 use std::{ffi::OsString, io, mem::MaybeUninit, os::fd::OwnedFd, path::Path};
 
 use harness_core::frame::{
-    message::{End, Failure},
+    message::{AgentFailure, End},
     watch::{MAX_REPORTED_CHARS, WatchEnd, WatchHit, WatchRequest, WatchTarget},
 };
 use rustix::{
@@ -20,16 +20,16 @@ use rustix::{
     io::Errno,
 };
 
-use self::{lines::LogFollower, tree::Tree};
+use self::{lines::LogFollower, tree::WatchedTree};
 use crate::{
     node,
-    stream::{Inbound, Stream},
+    stream::{AgentStream, Inbound},
 };
 
 const EVENT_BYTES: usize = 16 * 1024;
 
 /// Watches until the nth match, or until the controller closes the stream or disconnects.
-pub fn run(stream: &Stream, request: &WatchRequest) {
+pub fn run(stream: &AgentStream, request: &WatchRequest) {
     match serve(stream, request) {
         Ok(end) => stream.end(&End::Watched(end)),
         Err(failure) => stream.end(&End::Failed(failure)),
@@ -44,16 +44,18 @@ struct InotifyEvent {
 
 enum InotifyWatch {
     Lines(LogFollower),
-    Tree(Tree),
+    Tree(WatchedTree),
 }
 
 impl InotifyWatch {
-    fn new(notifier: &Notifier, what: &WatchTarget) -> Result<Self, Failure> {
+    fn new(notifier: &Notifier, what: &WatchTarget) -> Result<Self, AgentFailure> {
         match what {
             WatchTarget::Log { paths, pattern } => {
                 LogFollower::new(notifier, paths, pattern).map(Self::Lines)
             }
-            WatchTarget::File { glob, event } => Tree::new(notifier, glob, *event).map(Self::Tree),
+            WatchTarget::File { glob, event } => {
+                WatchedTree::new(notifier, glob, *event).map(Self::Tree)
+            }
         }
     }
 
@@ -63,7 +65,7 @@ impl InotifyWatch {
         notifier: &Notifier,
         events: &[InotifyEvent],
         seen: &mut dyn FnMut(&Path, &str),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AgentFailure> {
         match self {
             Self::Lines(lines) => lines.handle_events(notifier, events, seen),
             Self::Tree(tree) => tree.handle_events(notifier, events, seen),
@@ -71,7 +73,7 @@ impl InotifyWatch {
     }
 }
 
-fn serve(stream: &Stream, request: &WatchRequest) -> Result<WatchEnd, Failure> {
+fn serve(stream: &AgentStream, request: &WatchRequest) -> Result<WatchEnd, AgentFailure> {
     if request.nth == 0 {
         return Err(refuse("matches are counted from 1, so there is no match 0"));
     }
@@ -127,7 +129,7 @@ fn hit(path: &Path, text: &str) -> WatchHit {
 struct Notifier(OwnedFd);
 
 impl Notifier {
-    fn new() -> Result<Self, Failure> {
+    fn new() -> Result<Self, AgentFailure> {
         let flags = CreateFlags::CLOEXEC | CreateFlags::NONBLOCK;
         inotify::init(flags)
             .map(Self)
@@ -135,7 +137,7 @@ impl Notifier {
     }
 
     /// Returns the watch descriptor, or `None` if the folder does not exist.
-    fn add(&self, folder: &Path, flags: WatchFlags) -> Result<Option<i32>, Failure> {
+    fn add(&self, folder: &Path, flags: WatchFlags) -> Result<Option<i32>, AgentFailure> {
         let flags = flags | WatchFlags::ONLYDIR | WatchFlags::MASK_ADD;
         match inotify::add_watch(&self.0, folder, flags) {
             Ok(number) => Ok(Some(number)),
@@ -148,7 +150,7 @@ impl Notifier {
     }
 
     /// Reads pending events without blocking.
-    fn read_events(&self) -> Result<Vec<InotifyEvent>, Failure> {
+    fn read_events(&self) -> Result<Vec<InotifyEvent>, AgentFailure> {
         let mut buffer = [MaybeUninit::uninit(); EVENT_BYTES];
         let mut reader = inotify::Reader::new(&self.0, &mut buffer);
         let mut events = Vec::new();
@@ -179,20 +181,20 @@ impl Notifier {
 }
 
 /// Describes the error, with a remedy if one is known.
-fn failure(what: &str, error: &io::Error) -> Failure {
+fn failure(what: &str, error: &io::Error) -> AgentFailure {
     let remedy = match error.raw_os_error() {
         Some(libc::EMFILE) => " (remedy: raise fs.inotify.max_user_instances)",
         Some(libc::ENOSPC) => " (remedy: raise fs.inotify.max_user_watches)",
         _ => "",
     };
-    Failure {
+    AgentFailure {
         errno: error.raw_os_error(),
         message: format!("{what}: {error}{remedy}"),
     }
 }
 
-fn refuse(message: impl Into<String>) -> Failure {
-    Failure {
+fn refuse(message: impl Into<String>) -> AgentFailure {
+    AgentFailure {
         errno: Some(libc::EINVAL),
         message: message.into(),
     }

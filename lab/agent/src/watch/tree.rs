@@ -8,7 +8,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    message::Failure,
+    message::AgentFailure,
     watch::{FileEvent, MAX_FOLDERS},
 };
 use rustix::fs::inotify::{ReadFlags, WatchFlags};
@@ -20,7 +20,7 @@ use super::{InotifyEvent, Notifier, failure, glob::Glob, refuse};
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(2);
 
 /// The watched folders that can contain matches.
-pub(super) struct Tree {
+pub(super) struct WatchedTree {
     glob: Glob,
     event: FileEvent,
     folders: HashMap<i32, PathBuf>,
@@ -28,8 +28,12 @@ pub(super) struct Tree {
     listed: HashMap<PathBuf, Instant>,
 }
 
-impl Tree {
-    pub(super) fn new(notifier: &Notifier, glob: &str, event: FileEvent) -> Result<Self, Failure> {
+impl WatchedTree {
+    pub(super) fn new(
+        notifier: &Notifier,
+        glob: &str,
+        event: FileEvent,
+    ) -> Result<Self, AgentFailure> {
         let parsed =
             Glob::new(glob).ok_or_else(|| refuse(format!("{glob:?} is not an absolute glob")))?;
         let mut tree = Self {
@@ -59,7 +63,7 @@ impl Tree {
         notifier: &Notifier,
         folder: &Path,
         created: &mut dyn FnMut(&Path, &str),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AgentFailure> {
         let Some(number) = notifier.add(folder, self.wanted())? else {
             return Ok(());
         };
@@ -90,7 +94,7 @@ impl Tree {
         notifier: &Notifier,
         path: &Path,
         created: &mut dyn FnMut(&Path, &str),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AgentFailure> {
         let text = path.to_string_lossy().into_owned();
         let names = names(&text);
         if !self.glob.leads_through(&names) {
@@ -116,7 +120,7 @@ impl Tree {
         notifier: &Notifier,
         events: &[InotifyEvent],
         seen: &mut dyn FnMut(&Path, &str),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), AgentFailure> {
         let counts = match self.event {
             FileEvent::Created => ReadFlags::CREATE | ReadFlags::MOVED_TO,
             FileEvent::Changed => ReadFlags::MODIFY,

@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     SourceError,
-    copy::{LIMIT_BYTES, SourceCopy},
+    copy::{CheckoutCopy, LIMIT_BYTES},
     git::Git,
 };
 use crate::state::{self, StateError};
@@ -191,8 +191,8 @@ impl BaseFiles {
     }
 
     /// Lets git write the files, so that their attributes apply.
-    pub fn check_out(&self, scratch: &Path) -> Result<SourceCopy, SourceError> {
-        let mut copy = SourceCopy::new(scratch)?;
+    pub fn check_out(&self, scratch: &Path) -> Result<CheckoutCopy, SourceError> {
+        let mut copy = CheckoutCopy::new(scratch)?;
         let root = copy.top.clone();
         copy.top = root.join(&self.prefix);
         for (number, tree) in self.trees.iter().enumerate() {

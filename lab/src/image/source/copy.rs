@@ -25,7 +25,7 @@ pub(super) type Index = BTreeMap<String, String>;
 
 /// The folder is removed with this value.
 #[derive(Debug)]
-pub(super) struct SourceCopy {
+pub(super) struct CheckoutCopy {
     pub folder: PathBuf,
     /// In `folder`: where the names of the files begin.
     pub top: PathBuf,
@@ -34,7 +34,7 @@ pub(super) struct SourceCopy {
     _lock: File,
 }
 
-impl SourceCopy {
+impl CheckoutCopy {
     /// Makes an empty one in `scratch`, and removes those of processes that were killed.
     pub fn new(scratch: &Path) -> Result<Self, StateError> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
@@ -103,7 +103,7 @@ impl SourceCopy {
     }
 }
 
-impl Drop for SourceCopy {
+impl Drop for CheckoutCopy {
     fn drop(&mut self) {
         // Otherwise the next copy removes it.
         let _ = state::remove_folder(&self.folder);
@@ -196,10 +196,10 @@ mod tests {
     #[test]
     fn a_copy_ends_with_its_value_or_after_its_process() {
         let scratch = tempfile::tempdir().unwrap();
-        let first = SourceCopy::new(scratch.path()).unwrap();
+        let first = CheckoutCopy::new(scratch.path()).unwrap();
         let abandoned = scratch.path().join("copies/killed");
         fs::create_dir(&abandoned).unwrap();
-        let second = SourceCopy::new(scratch.path()).unwrap().folder.clone();
+        let second = CheckoutCopy::new(scratch.path()).unwrap().folder.clone();
         assert!(first.folder.exists());
         assert!(!abandoned.exists() && !second.exists());
     }

@@ -28,10 +28,14 @@ use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
-pub use self::snapshot::Snapshot;
+pub use self::snapshot::CheckoutSnapshot;
+
+/// The released name of [`CheckoutSnapshot`].
+pub use self::CheckoutSnapshot as Snapshot;
+
 use self::{
     compile::{CONTAINER, Compilation},
-    copy::{SourceCopy, digest_of, make_room, starts_with},
+    copy::{CheckoutCopy, digest_of, make_room, starts_with},
 };
 use super::{BuildPhase, BuildProgress, GoProgram, Image, ImageError, ImageStore, OwnBuild, own};
 use crate::{
@@ -155,7 +159,7 @@ impl ImageStore {
     /// As [`Self::build_snapshot`], incrementally.
     pub fn build_source(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &CheckoutSnapshot,
         method: &BuildMethod<'_>,
         builder: &Image,
         progress: &mut dyn FnMut(&BuildProgress),
@@ -171,7 +175,7 @@ impl ImageStore {
     /// The folder of the snapshot's build. Unless that is cached, it is made in a container of `builder`.
     pub fn build_snapshot(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &CheckoutSnapshot,
         method: &BuildMethod<'_>,
         builder: &Image,
         start: BuildStart,
@@ -306,7 +310,7 @@ fn mark_as_used(folder: &Path) {
 /// Brings the workspace's sources up to date and compiles them. Returns how the build that succeeded started.
 fn compile_copy(
     compilation: &Compilation<'_>,
-    sources: &SourceCopy,
+    sources: &CheckoutCopy,
     start: BuildStart,
     on_event: &mut dyn FnMut(BuildEvent<'_>),
 ) -> Result<BuildStart, SourceError> {

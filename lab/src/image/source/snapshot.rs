@@ -11,7 +11,7 @@ use std::{
 use super::{
     ELF_MAGIC, SourceError,
     base::{self, BaseFiles},
-    copy::{LIMIT_BYTES, SourceCopy, starts_with},
+    copy::{CheckoutCopy, LIMIT_BYTES, starts_with},
     git::Git,
 };
 use crate::{host, state::StateError};
@@ -22,21 +22,21 @@ const TRACKED: u8 = b'H';
 const UNTRACKED: u8 = b'?';
 
 #[derive(Debug)]
-enum Files {
-    Copied(Arc<SourceCopy>),
+enum SnapshotFiles {
+    Copied(Arc<CheckoutCopy>),
     /// A commit does not change, so it is written only for its build.
     Committed(BaseFiles),
 }
 
 #[derive(Debug)]
-pub struct Snapshot {
+pub struct CheckoutSnapshot {
     pub(super) checkout: PathBuf,
-    files: Files,
+    files: SnapshotFiles,
     commit: Option<String>,
     is_modified: bool,
 }
 
-impl Snapshot {
+impl CheckoutSnapshot {
     /// Tracked files as they are now, and untracked ones unless they are ignored, compiled, or below `skipped`.
     /// All paths are absolute. The files are copied into `scratch`, and stay there as long as the snapshot.
     pub fn of_checkout(
@@ -47,7 +47,7 @@ impl Snapshot {
         let mut reader = CheckoutReader {
             top: checkout,
             skipped,
-            copy: SourceCopy::new(scratch)?,
+            copy: CheckoutCopy::new(scratch)?,
             size_bytes: 0,
             is_modified: false,
         };
@@ -64,7 +64,7 @@ impl Snapshot {
         Ok(Self {
             checkout: checkout.to_owned(),
             is_modified: reader.is_modified,
-            files: Files::Copied(Arc::new(reader.copy)),
+            files: SnapshotFiles::Copied(Arc::new(reader.copy)),
             commit,
         })
     }
@@ -79,7 +79,7 @@ impl Snapshot {
             .ok_or_else(|| SourceError::NoCommit(checkout.to_owned(), reference.to_owned()))?;
         Ok(Self {
             checkout: checkout.to_owned(),
-            files: Files::Committed(BaseFiles::list(checkout, &commit)?),
+            files: SnapshotFiles::Committed(BaseFiles::list(checkout, &commit)?),
             commit: Some(commit),
             is_modified: false,
         })
@@ -95,14 +95,14 @@ impl Snapshot {
     }
 
     pub(super) fn is_base(&self) -> bool {
-        matches!(self.files, Files::Committed(_))
+        matches!(self.files, SnapshotFiles::Committed(_))
     }
 
     /// The files on the disk. Those of a base are written into `scratch` now.
-    pub(super) fn files(&self, scratch: &Path) -> Result<Arc<SourceCopy>, SourceError> {
+    pub(super) fn files(&self, scratch: &Path) -> Result<Arc<CheckoutCopy>, SourceError> {
         match &self.files {
-            Files::Copied(copy) => Ok(Arc::clone(copy)),
-            Files::Committed(base) => base.check_out(scratch).map(Arc::new),
+            SnapshotFiles::Copied(copy) => Ok(Arc::clone(copy)),
+            SnapshotFiles::Committed(base) => base.check_out(scratch).map(Arc::new),
         }
     }
 }
@@ -110,7 +110,7 @@ impl Snapshot {
 struct CheckoutReader<'a> {
     top: &'a Path,
     skipped: &'a [PathBuf],
-    copy: SourceCopy,
+    copy: CheckoutCopy,
     size_bytes: u64,
     is_modified: bool,
 }
@@ -214,16 +214,17 @@ commit() { git add -A; git commit -m .; }
             host::run("sh", &["-ec", &script], 6 * host::QUICK_TIMEOUT).unwrap();
         }
 
-        fn now(&self, name: &str) -> Snapshot {
+        fn now(&self, name: &str) -> CheckoutSnapshot {
             let folder = self.0.path().join(name);
-            Snapshot::of_checkout(&folder, &[folder.join("results")], self.0.path()).unwrap()
+            CheckoutSnapshot::of_checkout(&folder, &[folder.join("results")], self.0.path())
+                .unwrap()
         }
 
-        fn base(&self, name: &str, reference: &str) -> Result<Snapshot, SourceError> {
-            Snapshot::of_base(&self.0.path().join(name), reference)
+        fn base(&self, name: &str, reference: &str) -> Result<CheckoutSnapshot, SourceError> {
+            CheckoutSnapshot::of_base(&self.0.path().join(name), reference)
         }
 
-        fn listed(&self, snapshot: &Snapshot) -> String {
+        fn listed(&self, snapshot: &CheckoutSnapshot) -> String {
             let copy = snapshot.files(self.0.path()).unwrap();
             let files = copy.digests.keys().map(|name| {
                 let bytes = fs::read(copy.top.join(name)).unwrap();

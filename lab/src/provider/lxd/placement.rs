@@ -15,7 +15,7 @@ const FIRST_FORWARDED_PORT: u16 = 20_000;
 const FORWARDED_PORTS: u32 = 10_000;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Placement {
+pub(super) struct InstancePlacement {
     pub member: String,
     /// The member's address, if it forwards ports.
     forwarding_host: Option<String>,
@@ -28,7 +28,7 @@ pub(super) fn choose(
     own: &str,
     members: &[ClusterMember],
     existing: &[ListedInstance],
-) -> Result<Option<Placement>, LabError> {
+) -> Result<Option<InstancePlacement>, LabError> {
     if members.is_empty() || spec.attach.is_some() {
         return Ok(None);
     }
@@ -55,7 +55,7 @@ pub(super) fn choose(
             )
         })?;
     let is_controller = spec.remote.is_local() && member.server_name == own;
-    Ok(Some(Placement {
+    Ok(Some(InstancePlacement {
         member: member.server_name.clone(),
         forwarding_host: (can_forward && !is_controller).then(|| host_of(&member.url).to_owned()),
     }))
@@ -70,7 +70,7 @@ fn host_of(url: &str) -> &str {
     host.trim_matches(['[', ']'])
 }
 
-impl Placement {
+impl InstancePlacement {
     /// Points the node's access at its forwarded port, unless its instance exists without one.
     pub(super) fn update_access(&self, node: &mut NodeRecord, instance: Option<&ListedInstance>) {
         if let (Some(host), IpAddr::V4(address)) = (&self.forwarding_host, node.address)

@@ -24,7 +24,7 @@ use self::{arguments::MachineConfig, machine::NodeMachine};
 use super::{
     DownOutcome, LabError, LabProgress, LabRecord, NodeRecord, NodeStatus, ProgressFn, Provider,
     QemuSpec, Record, blocking, bridge,
-    built_in::{self, DELTA, NodeSetup, PREPARED, Step, node_label},
+    built_in::{self, DELTA, NodeSetup, PREPARED, StepReporter, node_label},
     identity,
 };
 use crate::{
@@ -85,7 +85,7 @@ impl QemuProvider {
         accelerator: &Accelerator,
         setup: &NodeSetup,
         node: &NodeRecord,
-        step: Step<'_>,
+        step: StepReporter<'_>,
     ) -> Result<(), LabError> {
         let machine = self.machine_of(node);
         let config = MachineConfig {
@@ -174,7 +174,7 @@ impl Provider for QemuProvider {
         lab.note = Some(format!("machines run under {accelerator}"));
         record(lab)?;
         let this = self.clone();
-        let start = move |setup: &NodeSetup, node: &NodeRecord, step: Step<'_>| {
+        let start = move |setup: &NodeSetup, node: &NodeRecord, step: StepReporter<'_>| {
             this.start(&boot, &accelerator, setup, node, step)
         };
         built_in::up(&self.state, &self.spec.lab, lab, progress, start).await

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use harness_core::frame::{
     CHUNK_BYTES, Decoder, Frame, FrameKind,
-    message::{Hello, Request},
+    message::{AgentRequest, Hello},
 };
 
 use super::AgentLink;
@@ -39,8 +39,8 @@ fn next(link: &AgentLink) -> Vec<(u32, FrameKind)> {
 #[tokio::test]
 async fn control_frames_overtake_data_and_data_keeps_its_order() {
     let link = link();
-    let first = link.open(&Request::Clock).await.unwrap();
-    let second = link.open(&Request::Clock).await.unwrap();
+    let first = link.open(&AgentRequest::Clock).await.unwrap();
+    let second = link.open(&AgentRequest::Clock).await.unwrap();
     assert_eq!(next(&link), [(1, FrameKind::Open), (2, FrameKind::Open)]);
     assert!(first.send_all(&[7; 2 * CHUNK_BYTES]).await);
     assert!(second.send_all(&[7; CHUNK_BYTES]).await);
@@ -56,7 +56,7 @@ async fn control_frames_overtake_data_and_data_keeps_its_order() {
     ];
     assert_eq!(next(&link), expected);
     // A control frame queued between batches overtakes the remaining data.
-    let third = link.open(&Request::Clock).await.unwrap();
+    let third = link.open(&AgentRequest::Clock).await.unwrap();
     let expected = [(3, FrameKind::Open), data(2), (1, FrameKind::Eof)];
     assert_eq!(next(&link), expected);
     assert_eq!(next(&link), []);

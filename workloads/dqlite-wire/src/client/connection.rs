@@ -24,7 +24,7 @@ const READ_BYTES: usize = 16 * 1024;
 
 /// Size limits of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
+pub struct ConnectionLimits {
     /// Longest message, in bytes with its header; DUMP answers with the whole database in one.
     pub max_message_bytes: u64,
     /// Maximum number of rows in one query result.
@@ -33,7 +33,10 @@ pub struct Limits {
     pub max_result_bytes: u64,
 }
 
-impl Default for Limits {
+/// The released name of [`ConnectionLimits`].
+pub use self::ConnectionLimits as Limits;
+
+impl Default for ConnectionLimits {
     fn default() -> Self {
         Self {
             max_message_bytes: DEFAULT_MAX_MESSAGE_BYTES,
@@ -48,7 +51,7 @@ impl Default for Limits {
 pub struct Connection<S> {
     stream: S,
     decoder: FrameDecoder,
-    limits: Limits,
+    limits: ConnectionLimits,
     poison: Option<&'static str>,
     pub(super) database: Option<u32>,
 }
@@ -66,7 +69,7 @@ impl<S> Connection<S> {
     }
 
     /// This connection's size limits.
-    pub fn limits(&self) -> Limits {
+    pub fn limits(&self) -> ConnectionLimits {
         self.limits
     }
 
@@ -80,13 +83,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Sends the protocol version on a new stream. The server does not respond, so a rejection shows only
     /// on the first request.
     pub async fn handshake(stream: S, deadline: impl Into<Deadline>) -> Result<Self, ClientError> {
-        Self::handshake_with(stream, Limits::default(), deadline).await
+        Self::handshake_with(stream, ConnectionLimits::default(), deadline).await
     }
 
     /// Like [`Connection::handshake`], with limits.
     pub async fn handshake_with(
         mut stream: S,
-        limits: Limits,
+        limits: ConnectionLimits,
         deadline: impl Into<Deadline>,
     ) -> Result<Self, ClientError> {
         let bytes = Version::One.encode();

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout_at;
 
 use super::calls::NodeAddress;
-use super::connection::{Connection, Limits};
+use super::connection::{Connection, ConnectionLimits};
 use super::deadline::Deadline;
 use super::error::{ClientError, NotSentCause};
 
@@ -61,7 +61,7 @@ impl Connector for TcpConnector {
 pub async fn connect<C: Connector>(
     connector: &C,
     address: &str,
-    limits: Limits,
+    limits: ConnectionLimits,
     deadline: impl Into<Deadline>,
 ) -> Result<Connection<C::Stream>, ClientError> {
     let deadline = deadline.into();
@@ -84,14 +84,14 @@ pub struct DiscoverOptions {
     /// Timeout for connecting to one node and querying it.
     pub attempt_timeout: Duration,
     /// Limits of the connection.
-    pub limits: Limits,
+    pub limits: ConnectionLimits,
 }
 
 impl Default for DiscoverOptions {
     fn default() -> Self {
         Self {
             attempt_timeout: DEFAULT_ATTEMPT_TIMEOUT,
-            limits: Limits::default(),
+            limits: ConnectionLimits::default(),
         }
     }
 }
@@ -107,12 +107,15 @@ pub struct LeaderConnection<S> {
 
 /// One failed discovery attempt.
 #[derive(Debug)]
-pub struct Attempt {
+pub struct DiscoveryAttempt {
     /// The address that was tried.
     pub address: String,
     /// Why the attempt failed.
     pub cause: AttemptError,
 }
+
+/// The released name of [`DiscoveryAttempt`].
+pub use self::DiscoveryAttempt as Attempt;
 
 /// Why an attempt did not find the leader.
 #[derive(Debug, Error)]
@@ -135,13 +138,13 @@ pub enum AttemptError {
 #[derive(Debug, Error)]
 pub struct DiscoverError {
     /// All attempts, in order.
-    pub attempts: Vec<Attempt>,
+    pub attempts: Vec<DiscoveryAttempt>,
 }
 
 impl fmt::Display for DiscoverError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("no node reports itself as leader")?;
-        for (index, Attempt { address, cause }) in self.attempts.iter().enumerate() {
+        for (index, DiscoveryAttempt { address, cause }) in self.attempts.iter().enumerate() {
             let separator = if index == 0 { ": " } else { ", " };
             write!(formatter, "{separator}{address}: {cause}")?;
             // There are several sources, so the error chain cannot carry them.
@@ -182,7 +185,7 @@ pub async fn connect_leader<C: Connector>(
                 Ok((_, None)) => AttemptError::NoLeader,
                 Err(missed) => missed,
             };
-            attempts.push(Attempt { address, cause });
+            attempts.push(DiscoveryAttempt { address, cause });
             break;
         }
     }

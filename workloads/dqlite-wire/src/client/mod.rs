@@ -27,12 +27,20 @@ pub mod error;
 pub mod transaction;
 
 pub use calls::{ExecResult, NodeAddress, NodeMetadata, ResultSet, Statement};
-pub use connection::{Connection, Limits};
+pub use connection::{Connection, ConnectionLimits};
+
+/// The released name of [`ConnectionLimits`].
+pub use self::ConnectionLimits as Limits;
+
 pub use deadline::Deadline;
 pub use discover::{
-    Attempt, AttemptError, Connector, DiscoverError, DiscoverOptions, LeaderConnection,
+    AttemptError, Connector, DiscoverError, DiscoverOptions, DiscoveryAttempt, LeaderConnection,
     TcpConnector, connect, connect_leader,
 };
+
+/// The released name of [`DiscoveryAttempt`].
+pub use self::DiscoveryAttempt as Attempt;
+
 pub use error::{ClientError, LostCause, NotSentCause};
 pub use transaction::{
     BeginMode, StepResult, Transaction, TransactionError, TransactionPhase, TransactionStep,

@@ -26,9 +26,9 @@ const PREAMBLE_BYTES: usize = 9;
 /// Id, an empty address, role.
 const MIN_SERVER_BYTES: u64 = 10;
 
-/// One server of a [`Configuration`].
+/// One server of a [`RaftConfiguration`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Server {
+pub struct ConfiguredServer {
     /// Its raft id; never 0.
     pub id: u64,
     /// Its address, such as `10.0.0.1:9001`.
@@ -37,7 +37,10 @@ pub struct Server {
     pub role: Role,
 }
 
-impl Display for Server {
+/// The released name of [`ConfiguredServer`].
+pub use self::ConfiguredServer as Server;
+
+impl Display for ConfiguredServer {
     fn fmt(&self, formatter: &mut Formatter<'_>) -> std::fmt::Result {
         write!(formatter, "{} {} {}", self.id, self.address, self.role)
     }
@@ -45,12 +48,15 @@ impl Display for Server {
 
 /// The members of a cluster at one index of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub struct Configuration {
+pub struct RaftConfiguration {
     /// The servers in raft's order, which is that of joining.
-    pub servers: Vec<Server>,
+    pub servers: Vec<ConfiguredServer>,
 }
 
-impl Configuration {
+/// The released name of [`RaftConfiguration`].
+pub use self::RaftConfiguration as Configuration;
+
+impl RaftConfiguration {
     /// Decodes the configuration in a log entry or in a snapshot's metadata.
     ///
     /// # Errors
@@ -90,12 +96,12 @@ impl Configuration {
     }
 
     /// The server of an id.
-    pub fn server(&self, id: u64) -> Option<&Server> {
+    pub fn server(&self, id: u64) -> Option<&ConfiguredServer> {
         self.servers.iter().find(|server| server.id == id)
     }
 }
 
-impl Display for Configuration {
+impl Display for RaftConfiguration {
     /// `7 n1:9001 voter, 8 n2:9001 spare`
     fn fmt(&self, formatter: &mut Formatter<'_>) -> std::fmt::Result {
         for (i, server) in self.servers.iter().enumerate() {
@@ -107,7 +113,7 @@ impl Display for Configuration {
 }
 
 /// The server at byte `at`, and the byte after it.
-fn server_at(content: &Content<'_>, at: usize) -> Result<(Server, usize), FileFault> {
+fn server_at(content: &Content<'_>, at: usize) -> Result<(ConfiguredServer, usize), FileFault> {
     content.need(at, MIN_SERVER_BYTES)?;
     let id = content.u64(at);
     if id == 0 {
@@ -124,5 +130,5 @@ fn server_at(content: &Content<'_>, at: usize) -> Result<(Server, usize), FileFa
     content.need(end + 1, 1)?;
     let code = content.u8(end + 1);
     let role = Role::from_disk_code(code).ok_or(FileFault::UnknownRole { code })?;
-    Ok((Server { id, address, role }, end + 2))
+    Ok((ConfiguredServer { id, address, role }, end + 2))
 }

@@ -22,11 +22,11 @@
 
 use std::collections::BTreeSet;
 
-use super::configuration::Configuration;
+use super::configuration::RaftConfiguration;
 use super::log;
 use super::metadata::{self, METADATA_BYTES, Metadata};
 use super::name::{FileName, SnapshotId};
-use super::problem::{FileFault, Problem, ProblemKind, Problems, Severity};
+use super::problem::{FileFault, Problem, ProblemKind, ProblemSeverity, Problems};
 use super::segment::{Entry, EntryKind, Segment, SegmentRange};
 use super::snapshot::{Snapshot, SnapshotData, SnapshotMeta};
 
@@ -93,7 +93,7 @@ pub struct ConfigurationAt<'a> {
     /// Whether this folder proves that it is committed: see [this module](self).
     pub known_committed: bool,
     /// The servers and their roles.
-    pub configuration: &'a Configuration,
+    pub configuration: &'a RaftConfiguration,
 }
 
 /// Where a configuration was read.
@@ -137,7 +137,7 @@ impl Folder {
     /// Why raft would refuse to start, with its own message; `None` if it would start, possibly after
     /// auto-recovery sets segments aside.
     pub fn refusal(&self) -> Option<&Problem> {
-        let is_refusal = |problem: &&Problem| problem.severity == Severity::Refusal;
+        let is_refusal = |problem: &&Problem| problem.severity == ProblemSeverity::Refusal;
         self.problems.iter().find(is_refusal)
     }
 
@@ -248,7 +248,7 @@ impl Folder {
                     term,
                     before,
                 };
-                problems.add(Severity::Odd, kind);
+                problems.add(ProblemSeverity::Odd, kind);
             }
             before = term;
             if newest.is_none_or(|(_, newest)| term > newest) {
@@ -259,7 +259,7 @@ impl Folder {
                 if Some(index) == last_change {
                     problems.refuse(kind);
                 } else {
-                    problems.add(Severity::Odd, kind);
+                    problems.add(ProblemSeverity::Odd, kind);
                 }
             }
         }
@@ -271,7 +271,7 @@ impl Folder {
                 term,
                 metadata,
             };
-            problems.add(Severity::Odd, kind);
+            problems.add(ProblemSeverity::Odd, kind);
         }
         self.check_snapshot_configuration(problems);
     }
@@ -288,7 +288,7 @@ impl Folder {
             if !is_same {
                 let file = snapshot.id.to_string();
                 let kind = ProblemKind::SnapshotConfiguration { file, index };
-                problems.add(Severity::Odd, kind);
+                problems.add(ProblemSeverity::Odd, kind);
             }
         }
     }
@@ -312,12 +312,12 @@ impl<'a> ClassifiedFiles<'a> {
             let name = FileName::parse(file.name);
             if !seen.insert(file.name) {
                 let file = file.name.to_owned();
-                problems.add(Severity::Unread, ProblemKind::NameTwice { file });
+                problems.add(ProblemSeverity::Unread, ProblemKind::NameTwice { file });
                 continue;
             }
             if !file.is_whole() && needs_all(name) {
                 let file = file.name.to_owned();
-                problems.add(Severity::Unread, ProblemKind::NotReadWhole { file });
+                problems.add(ProblemSeverity::Unread, ProblemKind::NotReadWhole { file });
             }
             listed.push((name, *file));
         }
@@ -343,7 +343,7 @@ impl<'a> ClassifiedFiles<'a> {
             !matches!(name, FileName::Metadata { .. }) || (file.bytes.len() as u64) < METADATA_BYTES
         };
         if has_log && self.0.iter().all(is_missing) {
-            problems.add(Severity::Odd, ProblemKind::MetadataMissing);
+            problems.add(ProblemSeverity::Odd, ProblemKind::MetadataMissing);
         }
         metadata::newest(both, problems)
     }
@@ -354,10 +354,10 @@ impl<'a> ClassifiedFiles<'a> {
             let file = file.name.to_owned();
             match name {
                 FileName::Temporary => {
-                    problems.add(Severity::Note, ProblemKind::Temporary { file })
+                    problems.add(ProblemSeverity::Note, ProblemKind::Temporary { file })
                 }
                 FileName::Corrupt { .. } => {
-                    problems.add(Severity::Loss, ProblemKind::MovedAside { file });
+                    problems.add(ProblemSeverity::Loss, ProblemKind::MovedAside { file });
                 }
                 _ => {}
             }
@@ -380,13 +380,13 @@ impl<'a> ClassifiedFiles<'a> {
                 FileName::SnapshotMeta(id) => match self.find(FileName::SnapshotData(id)) {
                     Some(data) if data.size_bytes == 0 => {
                         let file = data.name.to_owned();
-                        problems.add(Severity::Note, ProblemKind::SnapshotEmpty { file });
+                        problems.add(ProblemSeverity::Note, ProblemKind::SnapshotEmpty { file });
                     }
                     Some(data) => snapshots.push(snapshot(id, file, data)),
-                    None => problems.add(Severity::Note, orphan()),
+                    None => problems.add(ProblemSeverity::Note, orphan()),
                 },
                 FileName::SnapshotData(id) if self.find(FileName::SnapshotMeta(id)).is_none() => {
-                    problems.add(Severity::Note, orphan());
+                    problems.add(ProblemSeverity::Note, orphan());
                 }
                 _ => {}
             }
@@ -399,7 +399,7 @@ impl<'a> ClassifiedFiles<'a> {
                 if is_newest {
                     problems.refuse(kind);
                 } else {
-                    problems.add(Severity::Odd, kind);
+                    problems.add(ProblemSeverity::Odd, kind);
                 }
             }
         }

@@ -15,7 +15,7 @@
 //! Where raft would stop, this module continues and trusts the names of closed segments, so a gap does not
 //! shift the indices of later entries.
 
-use super::problem::{ProblemKind, Problems, Severity};
+use super::problem::{ProblemKind, ProblemSeverity, Problems};
 use super::segment::{EntryKind, Segment, SegmentRange, SegmentUse, Tail};
 use super::snapshot::Snapshot;
 
@@ -111,7 +111,7 @@ fn discard(segments: &mut [Segment], snapshot: &Snapshot, problems: &mut Problem
     };
     let none_is_open = last + 1 == segments.len();
     if end < snapshot.id.index && none_is_open {
-        problems.add(Severity::Note, ProblemKind::SegmentsBehindSnapshot);
+        problems.add(ProblemSeverity::Note, ProblemKind::SegmentsBehindSnapshot);
         for segment in segments {
             segment.usage = SegmentUse::Discarded;
         }
@@ -125,7 +125,7 @@ fn discard(segments: &mut [Segment], snapshot: &Snapshot, problems: &mut Problem
             .is_some_and(|((_, end), (first, _))| end.checked_add(1) == Some(first));
         if !joined {
             let file = segments[before].name.clone();
-            problems.add(Severity::Loss, ProblemKind::NotContiguous { file });
+            problems.add(ProblemSeverity::Loss, ProblemKind::NotContiguous { file });
             break;
         }
         start = before;
@@ -154,11 +154,11 @@ fn check_closed(segment: &Segment, next: u64, recoverable: bool, problems: &mut 
 }
 
 /// The severity of a segment that fails to load.
-fn refusal(is_recoverable: bool) -> Severity {
+fn refusal(is_recoverable: bool) -> ProblemSeverity {
     if is_recoverable {
-        Severity::AutoRecovery
+        ProblemSeverity::AutoRecovery
     } else {
-        Severity::Refusal
+        ProblemSeverity::Refusal
     }
 }
 
@@ -168,7 +168,7 @@ fn check_open(segment: &Segment, torn: &mut Option<String>, problems: &mut Probl
     if let Some(torn) = torn.clone().filter(|_| !segment.entries.is_empty()) {
         let file = file.clone();
         problems.add(
-            Severity::Odd,
+            ProblemSeverity::Odd,
             ProblemKind::EntriesAfterTornBatch { file, torn },
         );
     }
@@ -179,7 +179,7 @@ fn check_open(segment: &Segment, torn: &mut Option<String>, problems: &mut Probl
         *torn = Some(file.clone());
         let (at_bytes, batch) = (half.at_bytes, half.batch);
         problems.add(
-            Severity::Loss,
+            ProblemSeverity::Loss,
             ProblemKind::TornBatch {
                 file,
                 at_bytes,
@@ -200,7 +200,7 @@ fn check_reaches_snapshot(
     if segments.iter().any(is_loaded) && last < snapshot {
         // The second pass of auto-recovery finds no open segment any more and discards the closed ones.
         let kind = ProblemKind::BehindSnapshot { last, snapshot };
-        problems.add(Severity::AutoRecovery, kind);
+        problems.add(ProblemSeverity::AutoRecovery, kind);
     }
 }
 
@@ -212,7 +212,7 @@ fn check_first_entry(segments: &[Segment], problems: &mut Problems) {
             EntryKind::Change(_) | EntryKind::MalformedChange(_)
         );
         if !is_change {
-            problems.add(Severity::Odd, ProblemKind::FirstEntry);
+            problems.add(ProblemSeverity::Odd, ProblemKind::FirstEntry);
         }
     }
 }

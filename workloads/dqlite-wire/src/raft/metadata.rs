@@ -13,7 +13,7 @@
 
 use super::DISK_FORMAT;
 use super::content::Content;
-use super::problem::{FileFault, ProblemKind, Problems, Severity};
+use super::problem::{FileFault, ProblemKind, ProblemSeverity, Problems};
 
 /// Size of a metadata file.
 pub const METADATA_BYTES: u64 = 32;
@@ -59,7 +59,10 @@ pub(super) fn load(file: &str, bytes: &[u8], problems: &mut Problems) -> Option<
     let size = bytes.len() as u64;
     if size < METADATA_BYTES {
         let bytes = size;
-        problems.add(Severity::Note, ProblemKind::MetadataTorn { file, bytes });
+        problems.add(
+            ProblemSeverity::Note,
+            ProblemKind::MetadataTorn { file, bytes },
+        );
         return None;
     }
     if size > METADATA_BYTES {

@@ -77,11 +77,22 @@ pub mod problem;
 pub mod segment;
 pub mod snapshot;
 
-pub use configuration::{Configuration, Server};
+pub use configuration::{ConfiguredServer, RaftConfiguration};
+
+/// The released name of [`ConfiguredServer`].
+pub use self::ConfiguredServer as Server;
+
+/// The released name of [`RaftConfiguration`].
+pub use self::RaftConfiguration as Configuration;
+
 pub use folder::{ConfigurationAt, ConfigurationOrigin, File, Folder};
 pub use metadata::Metadata;
 pub use name::FileName;
-pub use problem::{FileFault, Problem, ProblemKind, Severity};
+pub use problem::{FileFault, Problem, ProblemKind, ProblemSeverity};
+
+/// The released name of [`ProblemSeverity`].
+pub use self::ProblemSeverity as Severity;
+
 pub use segment::{Entry, EntryKind, Segment, SegmentRange, SegmentUse, Tail};
 pub use snapshot::{Snapshot, SnapshotData, SnapshotMeta};
 

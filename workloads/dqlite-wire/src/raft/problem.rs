@@ -2,7 +2,7 @@
 //!
 //! Where raft has a message for a problem, the same text is used here, so that a finding can be matched
 //! with a node's log. Problems that raft ignores have their own texts. Problems are listed in the order in
-//! which raft would encounter them, so the first [`Severity::Refusal`] is the one that raft reports.
+//! which raft would encounter them, so the first [`ProblemSeverity::Refusal`] is the one that raft reports.
 //!
 //! For example, a node of 1.11.1 or 1.18.1 whose closed segment is truncated by one word prints:
 //!
@@ -20,7 +20,7 @@ use super::segment::BatchFault;
 
 /// How bad a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Severity {
+pub enum ProblemSeverity {
     /// Raft expects it and cleans it up, such as a partial file after a kill.
     Note,
     /// It violates raft's invariants, but raft does not check for it.
@@ -37,12 +37,15 @@ pub enum Severity {
     Unread,
 }
 
+/// The released name of [`ProblemSeverity`].
+pub use self::ProblemSeverity as Severity;
+
 /// One thing that is wrong with a folder.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{kind}")]
 pub struct Problem {
     /// How bad it is.
-    pub severity: Severity,
+    pub severity: ProblemSeverity,
     /// The problem itself.
     pub kind: ProblemKind,
 }
@@ -324,12 +327,12 @@ impl FileFault {
 pub(super) struct Problems(Vec<Problem>);
 
 impl Problems {
-    pub(super) fn add(&mut self, severity: Severity, kind: ProblemKind) {
+    pub(super) fn add(&mut self, severity: ProblemSeverity, kind: ProblemKind) {
         self.0.push(Problem { severity, kind });
     }
 
     pub(super) fn refuse(&mut self, kind: ProblemKind) {
-        self.add(Severity::Refusal, kind);
+        self.add(ProblemSeverity::Refusal, kind);
     }
 
     pub(super) fn into_vec(self) -> Vec<Problem> {

@@ -19,7 +19,7 @@
 use thiserror::Error;
 
 use super::DISK_FORMAT;
-use super::configuration::Configuration;
+use super::configuration::RaftConfiguration;
 use super::content::Content;
 use super::problem::{FileFault, SegmentFault};
 
@@ -56,7 +56,7 @@ pub enum EntryKind {
     /// A barrier, by which a leader learns that what precedes is committed.
     Barrier,
     /// A new configuration.
-    Change(Configuration),
+    Change(RaftConfiguration),
     /// A new configuration that cannot be decoded, though its checksum holds.
     MalformedChange(FileFault),
 }
@@ -357,7 +357,7 @@ fn entry(content: &Content<'_>, at: usize, payload: usize) -> (Entry, usize) {
         TYPE_BARRIER => EntryKind::Barrier,
         TYPE_CHANGE => {
             let content = content.until(payload.saturating_add(bytes as usize));
-            match Configuration::decode_at(&content, payload) {
+            match RaftConfiguration::decode_at(&content, payload) {
                 Ok(configuration) => EntryKind::Change(configuration),
                 Err(fault) => EntryKind::MalformedChange(fault),
             }

@@ -15,7 +15,7 @@
 //! Source: raft's `uv_snapshot.c` and `compress.c`, dqlite's `fsm.c`, the LZ4 frame format.
 
 use super::DISK_FORMAT;
-use super::configuration::Configuration;
+use super::configuration::RaftConfiguration;
 use super::content::Content;
 use super::name::SnapshotId;
 use super::problem::FileFault;
@@ -56,7 +56,7 @@ pub struct SnapshotMeta {
     /// The index of the entry that set the configuration.
     pub configuration_index: u64,
     /// The active configuration.
-    pub configuration: Configuration,
+    pub configuration: RaftConfiguration,
 }
 
 /// The encoding of a snapshot's data.
@@ -101,7 +101,7 @@ impl SnapshotMeta {
             return Err(FileFault::SnapshotChecksum);
         }
         let content = content.until(META_HEADER_BYTES + length as usize);
-        let configuration = Configuration::decode_at(&content, META_HEADER_BYTES)?;
+        let configuration = RaftConfiguration::decode_at(&content, META_HEADER_BYTES)?;
         Ok(Self {
             configuration_index,
             configuration,

@@ -12,13 +12,13 @@ use super::header::WORD_BYTES;
 
 /// A cursor over the body of one message.
 #[derive(Debug, Clone)]
-pub(crate) struct Reader<'a> {
+pub(crate) struct BodyReader<'a> {
     message: &'static str,
     body: &'a [u8],
     at: usize,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> BodyReader<'a> {
     pub(crate) fn new(message: &'static str, body: &'a [u8]) -> Self {
         Self {
             message,
@@ -173,11 +173,11 @@ pub(crate) fn padded_bytes(bytes: u64) -> u64 {
 
 /// The body of a message that is being written.
 #[derive(Debug, Default)]
-pub(crate) struct Writer {
+pub(crate) struct BodyWriter {
     body: Vec<u8>,
 }
 
-impl Writer {
+impl BodyWriter {
     pub(crate) fn u8(&mut self, value: u8) {
         self.body.push(value);
     }

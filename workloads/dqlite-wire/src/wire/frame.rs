@@ -18,14 +18,17 @@ const COMPACT_BYTES: usize = 64 * 1024;
 
 /// A complete message that is not yet decoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Frame {
+pub struct WireFrame {
     /// Its header.
     pub header: Header,
     /// Its body, `header.words` words of eight bytes.
     pub body: Vec<u8>,
 }
 
-impl Frame {
+/// The released name of [`WireFrame`].
+pub use self::WireFrame as Frame;
+
+impl WireFrame {
     /// Decodes the frame as a request.
     pub fn request(&self) -> Result<Request, DecodeError> {
         Request::decode(self.header, &self.body)
@@ -101,7 +104,7 @@ impl FrameDecoder {
     }
 
     /// The next whole message, or `None` if more bytes are needed.
-    pub fn next_frame(&mut self) -> Result<Option<Frame>, DecodeError> {
+    pub fn next_frame(&mut self) -> Result<Option<WireFrame>, DecodeError> {
         if let Some(error) = &self.failed {
             return Err(error.clone());
         }
@@ -128,7 +131,7 @@ impl FrameDecoder {
         }
         let body = self.rest()[HEADER_BYTES..bytes as usize].to_vec();
         self.consume(bytes as usize);
-        Ok(Some(Frame { header, body }))
+        Ok(Some(WireFrame { header, body }))
     }
 
     fn rest(&self) -> &[u8] {

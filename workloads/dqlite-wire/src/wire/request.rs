@@ -21,7 +21,7 @@
 //!
 //! Source: canonical.com/dqlite/docs/reference/wire-protocol; `request.h` of 1.11 and 1.18.
 
-use super::bytes::{Reader, Writer};
+use super::bytes::{BodyReader, BodyWriter};
 use super::error::{DecodeError, DecodeFault, EncodeError};
 use super::header::{Header, frame_bytes};
 use super::role::{ClusterFormat, Role};
@@ -202,7 +202,7 @@ impl Request {
 
     /// The bytes of the whole message, header included.
     pub fn encode(&self) -> Result<Vec<u8>, EncodeError> {
-        let mut writer = Writer::default();
+        let mut writer = BodyWriter::default();
         match self {
             Self::Leader => writer.u64(0),
             Self::Describe => writer.u64(DESCRIBE_FORMAT_0),
@@ -268,7 +268,7 @@ impl Request {
                 fault,
             });
         }
-        let mut reader = Reader::new(message, body);
+        let mut reader = BodyReader::new(message, body);
         let request = decode_body(kind, schema, &mut reader)?;
         reader.end()?;
         Ok(request)
@@ -282,7 +282,7 @@ pub(crate) const TYPE_AT: usize = 4;
 pub(crate) const SCHEMA_AT: usize = 5;
 
 /// Decodes the fields of a request whose code has a [`name`].
-fn decode_body(kind: u8, schema: u8, reader: &mut Reader<'_>) -> Result<Request, DecodeError> {
+fn decode_body(kind: u8, schema: u8, reader: &mut BodyReader<'_>) -> Result<Request, DecodeError> {
     Ok(match kind {
         0 => {
             reader.u64()?;
@@ -350,7 +350,7 @@ fn decode_body(kind: u8, schema: u8, reader: &mut Reader<'_>) -> Result<Request,
     })
 }
 
-fn optional_role(reader: &mut Reader<'_>) -> Result<Option<Role>, DecodeError> {
+fn optional_role(reader: &mut BodyReader<'_>) -> Result<Option<Role>, DecodeError> {
     if reader.left() == 0 {
         return Ok(None);
     }
@@ -358,14 +358,14 @@ fn optional_role(reader: &mut Reader<'_>) -> Result<Option<Role>, DecodeError> {
 }
 
 /// Reads a role.
-pub(crate) fn role(reader: &mut Reader<'_>) -> Result<Role, DecodeError> {
+pub(crate) fn role(reader: &mut BodyReader<'_>) -> Result<Role, DecodeError> {
     let start = reader.position();
     let code = reader.u64()?;
     Role::from_wire_code(code)
         .ok_or_else(|| reader.fault_at(start, DecodeFault::UnknownRole { code }))
 }
 
-fn format<T>(reader: &mut Reader<'_>, of: impl Fn(u64) -> Option<T>) -> Result<T, DecodeError> {
+fn format<T>(reader: &mut BodyReader<'_>, of: impl Fn(u64) -> Option<T>) -> Result<T, DecodeError> {
     let start = reader.position();
     let code = reader.u64()?;
     of(code).ok_or_else(|| reader.fault_at(start, DecodeFault::UnknownFormat { code }))

@@ -24,7 +24,7 @@
 //!
 //! Source: canonical.com/dqlite/docs/reference/wire-protocol; `response.h` of 1.11 and 1.18.
 
-use super::bytes::{Reader, Writer};
+use super::bytes::{BodyReader, BodyWriter};
 use super::error::{DecodeError, DecodeFault, EncodeError};
 use super::header::{Header, Version, WORD_BYTES, frame_bytes};
 use super::request::{SCHEMA_AT, TYPE_AT, role};
@@ -170,7 +170,7 @@ impl Response {
 
     /// The bytes of the whole message, header included, for a client of this version.
     pub fn encode(&self, version: Version) -> Result<Vec<u8>, EncodeError> {
-        let mut writer = Writer::default();
+        let mut writer = BodyWriter::default();
         let mut schema = 0;
         match self {
             Self::Failure { code, message } => {
@@ -238,7 +238,7 @@ impl Response {
                 fault,
             });
         }
-        let mut reader = Reader::new(message, body);
+        let mut reader = BodyReader::new(message, body);
         let response = decode_body(kind, schema, dialect, &mut reader)?;
         reader.end()?;
         Ok(response)
@@ -250,7 +250,7 @@ fn decode_body(
     kind: u8,
     schema: u8,
     dialect: Dialect,
-    reader: &mut Reader<'_>,
+    reader: &mut BodyReader<'_>,
 ) -> Result<Response, DecodeError> {
     Ok(match kind {
         0 => decode_failure(reader)?,
@@ -305,7 +305,7 @@ fn decode_body(
 }
 
 /// Reads a failure, which may follow partial rows.
-fn decode_failure(reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
+fn decode_failure(reader: &mut BodyReader<'_>) -> Result<Response, DecodeError> {
     let mut plain = reader.clone();
     let decoded = plain_failure(&mut plain)
         .or_else(|error| failure_behind_rows(&mut reader.clone()).ok_or(error))?;
@@ -314,7 +314,7 @@ fn decode_failure(reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
 }
 
 /// Skips columns and rows until what is left is a failure.
-fn failure_behind_rows(reader: &mut Reader<'_>) -> Option<Response> {
+fn failure_behind_rows(reader: &mut BodyReader<'_>) -> Option<Response> {
     let columns = reader
         .count(MIN_TEXT_BYTES)
         .ok()
@@ -333,7 +333,7 @@ fn failure_behind_rows(reader: &mut Reader<'_>) -> Option<Response> {
 }
 
 /// Reads a failure that fills the rest of the body.
-fn plain_failure(reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
+fn plain_failure(reader: &mut BodyReader<'_>) -> Result<Response, DecodeError> {
     let failure = Response::Failure {
         code: reader.u64()?,
         message: reader.text_lossy()?,
@@ -341,7 +341,7 @@ fn plain_failure(reader: &mut Reader<'_>) -> Result<Response, DecodeError> {
     reader.end().map(|()| failure)
 }
 
-fn encode_servers(writer: &mut Writer, servers: &[Server]) -> Result<(), EncodeError> {
+fn encode_servers(writer: &mut BodyWriter, servers: &[Server]) -> Result<(), EncodeError> {
     let with_role = servers
         .iter()
         .filter(|server| server.role.is_some())
@@ -359,7 +359,7 @@ fn encode_servers(writer: &mut Writer, servers: &[Server]) -> Result<(), EncodeE
 }
 
 fn decode_servers(
-    reader: &mut Reader<'_>,
+    reader: &mut BodyReader<'_>,
     format: ClusterFormat,
 ) -> Result<Vec<Server>, DecodeError> {
     let with_roles = format == ClusterFormat::WithRoles;
@@ -378,7 +378,7 @@ fn decode_servers(
         .collect()
 }
 
-fn encode_rows(writer: &mut Writer, part: &RowsPart) -> Result<(), EncodeError> {
+fn encode_rows(writer: &mut BodyWriter, part: &RowsPart) -> Result<(), EncodeError> {
     let RowsPart {
         columns,
         rows,
@@ -406,7 +406,7 @@ fn encode_rows(writer: &mut Writer, part: &RowsPart) -> Result<(), EncodeError> 
     Ok(())
 }
 
-fn decode_rows(reader: &mut Reader<'_>) -> Result<RowsPart, DecodeError> {
+fn decode_rows(reader: &mut BodyReader<'_>) -> Result<RowsPart, DecodeError> {
     // 1.18 may answer a statement that yields no columns with the marker alone.
     if reader.left() == WORD_BYTES && reader.peek_word() == Some(ROWS_DONE) {
         reader.u64()?;
@@ -435,7 +435,7 @@ fn decode_rows(reader: &mut Reader<'_>) -> Result<RowsPart, DecodeError> {
     }
 }
 
-fn encode_files(writer: &mut Writer, files: &[DumpedFile]) -> Result<(), EncodeError> {
+fn encode_files(writer: &mut BodyWriter, files: &[DumpedFile]) -> Result<(), EncodeError> {
     writer.u64(files.len() as u64);
     for DumpedFile { name, data } in files {
         if data.len() % WORD_BYTES != 0 {
@@ -449,7 +449,7 @@ fn encode_files(writer: &mut Writer, files: &[DumpedFile]) -> Result<(), EncodeE
     Ok(())
 }
 
-fn decode_files(reader: &mut Reader<'_>) -> Result<Vec<DumpedFile>, DecodeError> {
+fn decode_files(reader: &mut BodyReader<'_>) -> Result<Vec<DumpedFile>, DecodeError> {
     let count = reader.count(MIN_TEXT_BYTES + WORD_BYTES as u64)?;
     (0..count)
         .map(|_| {

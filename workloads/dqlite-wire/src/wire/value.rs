@@ -21,7 +21,7 @@
 //!   [`Value::Boolean`] as 0 or 1;
 //! - a float that is not a number is stored as NULL.
 
-use super::bytes::{Reader, Writer, padded_bytes};
+use super::bytes::{BodyReader, BodyWriter, padded_bytes};
 use super::error::{DecodeError, DecodeFault, EncodeError};
 
 /// The maximum number of parameters with a one-byte count. For more, the encoder uses the four-byte count
@@ -91,7 +91,7 @@ impl Value {
         matches!(self, Self::Null)
     }
 
-    fn decode(code: u8, code_at: usize, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    fn decode(code: u8, code_at: usize, reader: &mut BodyReader<'_>) -> Result<Self, DecodeError> {
         Ok(match code {
             1 => Self::Integer(reader.i64()?),
             2 => Self::Float(reader.f64()?),
@@ -108,7 +108,7 @@ impl Value {
         })
     }
 
-    fn encode(&self, writer: &mut Writer) -> Result<(), EncodeError> {
+    fn encode(&self, writer: &mut BodyWriter) -> Result<(), EncodeError> {
         match self {
             Self::Integer(value) | Self::UnixTime(value) => writer.i64(*value),
             Self::Float(value) => writer.f64(*value),
@@ -169,7 +169,7 @@ pub(crate) fn params_schema(params: &[Value]) -> u8 {
 }
 
 /// Writes a params tuple; no parameters are written as nothing at all.
-pub(crate) fn encode_params(writer: &mut Writer, params: &[Value]) -> Result<(), EncodeError> {
+pub(crate) fn encode_params(writer: &mut BodyWriter, params: &[Value]) -> Result<(), EncodeError> {
     let count = params.len();
     if count > MAX_PARAMS {
         return Err(EncodeError::TooManyParams {
@@ -191,7 +191,7 @@ pub(crate) fn encode_params(writer: &mut Writer, params: &[Value]) -> Result<(),
 
 /// Reads a params tuple. An exhausted body means no parameters.
 pub(crate) fn decode_params(
-    reader: &mut Reader<'_>,
+    reader: &mut BodyReader<'_>,
     schema: u8,
 ) -> Result<Vec<Value>, DecodeError> {
     if reader.left() == 0 {
@@ -213,7 +213,7 @@ pub(crate) fn decode_params(
 }
 
 /// Writes a row tuple.
-pub(crate) fn encode_row(writer: &mut Writer, row: &[Value]) -> Result<(), EncodeError> {
+pub(crate) fn encode_row(writer: &mut BodyWriter, row: &[Value]) -> Result<(), EncodeError> {
     for pair in row.chunks(2) {
         let high = pair.get(1).map_or(0, Value::type_code);
         writer.u8(pair[0].type_code() | high << 4);
@@ -224,7 +224,7 @@ pub(crate) fn encode_row(writer: &mut Writer, row: &[Value]) -> Result<(), Encod
 
 /// Reads a row tuple. `columns` must be at least 1.
 pub(crate) fn decode_row(
-    reader: &mut Reader<'_>,
+    reader: &mut BodyReader<'_>,
     columns: usize,
 ) -> Result<Vec<Value>, DecodeError> {
     let start = reader.position();

@@ -7,8 +7,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use dqlite_wire::client::{
-    AttemptError, BeginMode, ClientError, Connection, Connector, Deadline, DiscoverOptions, Limits,
-    LostCause, NotSentCause, StepResult, TransactionPhase, TransactionStep, connect_leader,
+    AttemptError, BeginMode, ClientError, Connection, ConnectionLimits, Connector, Deadline,
+    DiscoverOptions, LostCause, NotSentCause, StepResult, TransactionPhase, TransactionStep,
+    connect_leader,
 };
 use dqlite_wire::outcome::{LEADERSHIP_LOST, NOT_LEADER, Outcome, Sent};
 use dqlite_wire::{FrameDecoder, Request, Response, Role, RowsPart, Server, Value, Version};
@@ -95,7 +96,7 @@ async fn serve(
 
 /// A connection to a fake server, and a task that returns the requests received.
 async fn connected(
-    limits: Limits,
+    limits: ConnectionLimits,
     answer: impl FnMut(&Request) -> Reply + Send + 'static,
 ) -> (
     Connection<DuplexStream>,
@@ -116,12 +117,13 @@ async fn opened(
     Connection<DuplexStream>,
     tokio::task::JoinHandle<Vec<String>>,
 ) {
-    let (mut connection, server) = connected(Limits::default(), move |request| match request {
-        Request::Open { .. } => Response::Db { id: 0 }.into(),
-        Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => answer(sql),
-        other => panic!("{other:?}"),
-    })
-    .await;
+    let (mut connection, server) =
+        connected(ConnectionLimits::default(), move |request| match request {
+            Request::Open { .. } => Response::Db { id: 0 }.into(),
+            Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => answer(sql),
+            other => panic!("{other:?}"),
+        })
+        .await;
     connection.open("demo", DEADLINE).await.unwrap();
     let texts = tokio::spawn(async {
         let texts = server
@@ -148,7 +150,7 @@ fn part(from: i64, to: i64, more: bool) -> Response {
 
 #[tokio::test]
 async fn every_call_sends_its_request() {
-    let (mut node, server) = connected(Limits::default(), |request| match request {
+    let (mut node, server) = connected(ConnectionLimits::default(), |request| match request {
         Request::Leader => Response::Server {
             id: 1,
             address: "a:1".to_owned(),
@@ -278,13 +280,13 @@ async fn a_failure_between_parts_ends_the_query() {
 #[tokio::test]
 async fn a_result_over_the_limit_poisons() {
     let limits = [
-        Limits {
+        ConnectionLimits {
             max_rows: 3,
-            ..Limits::default()
+            ..ConnectionLimits::default()
         },
-        Limits {
+        ConnectionLimits {
             max_result_bytes: 100,
-            ..Limits::default()
+            ..ConnectionLimits::default()
         },
     ];
     for limits in limits {
@@ -371,7 +373,8 @@ async fn unsent_request_has_no_effect() {
     drop(node);
     assert_eq!(server.await.unwrap(), ["good"]);
 
-    let (mut node, _server) = connected(Limits::default(), |_| Response::Empty.into()).await;
+    let (mut node, _server) =
+        connected(ConnectionLimits::default(), |_| Response::Empty.into()).await;
     let error = node
         .exec_sql("no database", &[], DEADLINE)
         .await
@@ -440,7 +443,7 @@ async fn unsolicited_response_poisons() {
 
 #[tokio::test]
 async fn raw_requests_can_be_sent() {
-    let (mut node, _server) = connected(Limits::default(), |request| match request {
+    let (mut node, _server) = connected(ConnectionLimits::default(), |request| match request {
         Request::QuerySql { .. } => part(0, 1, true).into(),
         _ => Response::Empty.into(),
     })

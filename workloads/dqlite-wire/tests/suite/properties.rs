@@ -2,8 +2,8 @@
 //! re-encoding a decoded message preserves it.
 
 use dqlite_wire::{
-    ClusterFormat, Dialect, DumpedFile, Frame, FrameDecoder, Header, Request, Response, Role,
-    RowsPart, Server, Value, Version,
+    ClusterFormat, Dialect, DumpedFile, FrameDecoder, Header, Request, Response, Role, RowsPart,
+    Server, Value, Version, WireFrame,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -158,7 +158,7 @@ fn response() -> impl Strategy<Value = (Response, Dialect)> {
 }
 
 /// Pushes the bytes in chunks, cycling through `sizes`, and collects all frames.
-fn in_pieces(bytes: &[u8], sizes: &[usize]) -> Vec<Frame> {
+fn in_pieces(bytes: &[u8], sizes: &[usize]) -> Vec<WireFrame> {
     let mut decoder = FrameDecoder::new();
     let mut frames = Vec::new();
     let mut rest = bytes;

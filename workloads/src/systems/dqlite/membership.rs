@@ -23,7 +23,7 @@ use std::{
 
 use async_trait::async_trait;
 use dqlite_wire::{
-    client::{ClientError, Deadline, Limits, connect},
+    client::{ClientError, ConnectionLimits, Deadline, connect},
     outcome::Sent,
 };
 use harness_capabilities::{
@@ -261,7 +261,8 @@ impl Dqlite {
         let connector = NodeConnector::new(node, left(deadline));
         let query = async {
             let address = paths::db_address(node);
-            let mut connection = connect(&connector, &address, Limits::default(), deadline).await?;
+            let mut connection =
+                connect(&connector, &address, ConnectionLimits::default(), deadline).await?;
             connection.open(paths::DATABASE, deadline).await?;
             connection
                 .query_sql("SELECT count(*) FROM sqlite_master", &[], deadline)

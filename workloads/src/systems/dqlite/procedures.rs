@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
-use dqlite_wire::client::{Deadline, Limits, connect};
+use dqlite_wire::client::{ConnectionLimits, Deadline, connect};
 use harness_capabilities::{ChangeError, Kill, Start};
 use harness_core::{
     membership::procedure::{Procedure, other_address},
@@ -94,7 +94,7 @@ impl Procedures for Dqlite {
         let own = connect(
             &connector,
             &address,
-            Limits::default(),
+            ConnectionLimits::default(),
             Deadline::after(limit),
         )
         .await;

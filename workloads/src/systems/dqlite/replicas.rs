@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use dqlite_wire::{
     Role,
-    client::{ClientError, Deadline, Limits, connect},
+    client::{ClientError, ConnectionLimits, Deadline, connect},
 };
 
 use super::{
@@ -49,7 +49,7 @@ impl ReplicatedDatabase for Dqlite {
         let node = node.ok_or("it is not in the lab")?;
         let connector = NodeConnector::new(node, scaled(REQUEST_TIMEOUT));
         let address = paths::db_address(node);
-        let connection = connect(&connector, &address, Limits::default(), until).await;
+        let connection = connect(&connector, &address, ConnectionLimits::default(), until).await;
         // No OPEN first: it would create the database.
         let mut connection = connection.map_err(message)?;
         let files = connection.dump(DATABASE, until).await.map_err(message)?;

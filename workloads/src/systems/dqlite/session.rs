@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use dqlite_wire::{
     Role,
     client::{
-        ClientError, Connection, Connector, Deadline, DiscoverError, DiscoverOptions,
-        LeaderConnection, Limits, connect, connect_leader,
+        ClientError, Connection, ConnectionLimits, Connector, Deadline, DiscoverError,
+        DiscoverOptions, LeaderConnection, connect, connect_leader,
     },
     outcome::Sent,
     wire::response::Server,
@@ -22,7 +22,7 @@ use harness_lab::{Address, Node, TransportError};
 
 use super::{outcome, paths, sources};
 use crate::{
-    sql::{LeaderConnector, Stream},
+    sql::{LeaderConnector, SqlStream},
     systems::node_queries::{most_common_answer, socket_address},
 };
 
@@ -44,7 +44,7 @@ impl LeaderConnector for OverTcp {
         node: &Node,
         nodes: &[Node],
         timeout: Duration,
-    ) -> Result<LeaderConnection<Stream>, DiscoverError> {
+    ) -> Result<LeaderConnection<SqlStream>, DiscoverError> {
         discover(node, nodes, self.0, timeout).await
     }
 }
@@ -62,9 +62,9 @@ impl<'a> NodeConnector<'a> {
 }
 
 impl Connector for NodeConnector<'_> {
-    type Stream = Stream;
+    type Stream = SqlStream;
 
-    async fn connect(&self, address: &str) -> io::Result<Stream> {
+    async fn connect(&self, address: &str) -> io::Result<SqlStream> {
         let address = socket_address(address)?;
         match self
             .node
@@ -109,7 +109,7 @@ pub async fn to_leader(
     node: &Node,
     nodes: &[Node],
     timeout: Duration,
-) -> Result<LeaderConnection<Stream>, DiscoverError> {
+) -> Result<LeaderConnection<SqlStream>, DiscoverError> {
     discover(node, nodes, paths::db_address, timeout).await
 }
 
@@ -118,7 +118,7 @@ async fn discover(
     nodes: &[Node],
     address: fn(&Node) -> String,
     timeout: Duration,
-) -> Result<LeaderConnection<Stream>, DiscoverError> {
+) -> Result<LeaderConnection<SqlStream>, DiscoverError> {
     let mut seeds = vec![address(node)];
     // Start at the next node, so that clients do not all query the same one first.
     let others = nodes
@@ -130,7 +130,7 @@ async fn discover(
     seeds.extend(others.map(address));
     let options = DiscoverOptions {
         attempt_timeout: ATTEMPT_TIMEOUT.min(timeout),
-        limits: Limits::default(),
+        limits: ConnectionLimits::default(),
     };
     connect_leader(
         &NodeConnector::new(node, options.attempt_timeout),
@@ -141,14 +141,15 @@ async fn discover(
     .await
 }
 
-pub type LeaderSession = LeaderConnection<Stream>;
+pub type LeaderSession = LeaderConnection<SqlStream>;
 
 /// The members in one node's own configuration, committed or not.
 pub async fn members_at(node: &Node, deadline: Deadline) -> Result<Vec<RaftMember>, ClientError> {
     let deadline = deadline.within(ATTEMPT_TIMEOUT);
     let connector = NodeConnector::new(node, ATTEMPT_TIMEOUT);
     let address = paths::db_address(node);
-    let mut connection = connect(&connector, &address, Limits::default(), deadline).await?;
+    let mut connection =
+        connect(&connector, &address, ConnectionLimits::default(), deadline).await?;
     let servers = connection.cluster(deadline).await?;
     Ok(servers.into_iter().map(RaftMember::from).collect())
 }
@@ -198,7 +199,7 @@ async fn discover_via(via: &Node, deadline: Deadline) -> Result<LeaderSession, C
     seeds.retain(|address| seen.insert(address.clone()));
     let options = DiscoverOptions {
         attempt_timeout: ATTEMPT_TIMEOUT,
-        limits: Limits::default(),
+        limits: ConnectionLimits::default(),
     };
     connect_leader(
         &NodeConnector::new(via, ATTEMPT_TIMEOUT),
@@ -214,10 +215,10 @@ async fn discover_via(via: &Node, deadline: Deadline) -> Result<LeaderSession, C
 async fn leader_according_to(node: &Node) -> Option<String> {
     let connector = NodeConnector::new(node, QUERY_TIMEOUT);
     let deadline = Deadline::after(QUERY_TIMEOUT);
-    let mut connection: Connection<Stream> = connect(
+    let mut connection: Connection<SqlStream> = connect(
         &connector,
         &paths::db_address(node),
-        Limits::default(),
+        ConnectionLimits::default(),
         deadline,
     )
     .await

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use dqlite_wire::{
-    client::{ClientError, Deadline, Limits, LostCause, NotSentCause, connect},
+    client::{ClientError, ConnectionLimits, Deadline, LostCause, NotSentCause, connect},
     raft::{Metadata, metadata::METADATA_BYTES},
 };
 use harness_capabilities::{ReadCost, SourceStore, Sources, Start, StoreReading};
@@ -96,7 +96,8 @@ impl Dqlite {
     ) -> Result<(Vec<Member>, RaftPosition), ClientError> {
         let connector = NodeConnector::new(node, deadline.instant() - tokio::time::Instant::now());
         let address = paths::db_address(node);
-        let mut connection = connect(&connector, &address, Limits::default(), deadline).await?;
+        let mut connection =
+            connect(&connector, &address, ConnectionLimits::default(), deadline).await?;
         let before = term(node).await;
         let leader = connection.leader(deadline).await?;
         let servers = connection.cluster(deadline).await?;

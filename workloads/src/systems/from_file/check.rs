@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     Definition, FileSystem, Loaded, SCRIPT_TIMEOUT,
     catalog::Settings,
-    format::Reader,
+    format::ReaderDefinition,
     membership::{FORM_TIMEOUT, cause},
 };
 use crate::{
@@ -54,11 +54,14 @@ pub struct Part {
 
 type Tried = Result<String, String>;
 
-pub struct Checker<'a> {
+pub struct SystemFileChecker<'a> {
     system: FileSystem,
     members: usize,
     on_part: &'a mut dyn FnMut(Part),
 }
+
+/// The released name of [`SystemFileChecker`].
+pub use self::SystemFileChecker as Checker;
 
 fn has_fixed_roles(definition: &Definition) -> bool {
     definition.file.join.is_none() && !definition.file.processes.is_empty()
@@ -73,7 +76,7 @@ pub fn nodes_needed(definition: &Definition) -> usize {
     }
 }
 
-impl<'a> Checker<'a> {
+impl<'a> SystemFileChecker<'a> {
     /// Needs at least [`nodes_needed`] nodes.
     pub fn new(
         loaded: &Loaded,
@@ -234,10 +237,10 @@ fn describe(member: &Member) -> String {
 }
 
 /// `ok` with a value, or `fail` with the kind of error that a checker depends on.
-type Answer = Result<Value, Option<&'static str>>;
+type ClientOutcome = Result<Value, Option<&'static str>>;
 
 /// Operations of a workload, and how a correct client answers them on a new cluster.
-fn examples(workload: &str) -> Vec<(&'static str, Value, Answer)> {
+fn examples(workload: &str) -> Vec<(&'static str, Value, ClientOutcome)> {
     let echoed = |f, value: Value| (f, value.clone(), Ok(value));
     let returns = |f, value: Value| (f, Value::Null, Ok(value));
     let empty = || ("dequeue", Value::Null, Err(Some(EMPTY)));
@@ -315,7 +318,7 @@ impl FileSystem {
     }
 
     /// Waits, for the settle time, until the reader shows exactly these members on each of them.
-    async fn try_reader(&self, field: &str, reader: &Reader, members: &[Node]) -> Tried {
+    async fn try_reader(&self, field: &str, reader: &ReaderDefinition, members: &[Node]) -> Tried {
         let members = &self.hosts(reader.process.as_ref(), members);
         let until = Instant::now() + self.settings.settle;
         let mut wanted = Vec::from_iter(members.iter().map(|node| Some(&node.name)));
@@ -439,7 +442,7 @@ impl FileSystem {
 
     async fn try_readers(
         &self,
-        readers: &[(String, &Reader)],
+        readers: &[(String, &ReaderDefinition)],
         members: &[Node],
     ) -> Result<(), String> {
         // They have been shown already.
@@ -454,7 +457,7 @@ impl FileSystem {
         result
     }
 
-    async fn try_join(&self, readers: &[(String, &Reader)]) -> Tried {
+    async fn try_join(&self, readers: &[(String, &ReaderDefinition)]) -> Tried {
         let (via, node) = (&self.nodes[0], &self.nodes[self.nodes.len() - 1]);
         self.stand_by(node).await.map_err(text)?;
         let joined = self
@@ -465,7 +468,7 @@ impl FileSystem {
         Ok(format!("{} has joined, and is in every source", node.name))
     }
 
-    async fn try_remove(&self, readers: &[(String, &Reader)], force: bool) -> Tried {
+    async fn try_remove(&self, readers: &[(String, &ReaderDefinition)], force: bool) -> Tried {
         let (via, node) = (&self.nodes[0], &self.nodes[self.nodes.len() - 1]);
         if force {
             self.kill(node).await.map_err(text)?;

@@ -24,7 +24,7 @@ const EXCERPT_CHARS: usize = 400;
 const KEPT_BYTES: usize = 256 * 1024;
 
 /// What a command that ended by itself printed.
-pub struct Answer {
+pub struct CommandAnswer {
     pub code: i32,
     pub stdout: String,
     /// Standard output, then standard error.
@@ -42,7 +42,7 @@ pub(super) fn excerpt(text: &str) -> String {
     }
 }
 
-impl Answer {
+impl CommandAnswer {
     pub fn error(&self, field: &str, node: &Node) -> OpError {
         let message = format!(
             "{field} on {}: exit code {}: {}",
@@ -55,7 +55,7 @@ impl Answer {
 }
 
 /// Runs a command that the user wrote. `field` names it in messages.
-pub async fn answer(field: &str, node: &Node, exec: Exec) -> Result<Answer, OpError> {
+pub async fn answer(field: &str, node: &Node, exec: Exec) -> Result<CommandAnswer, OpError> {
     let failure = |kind: NoAnswer, text: String| {
         op_error(kind.as_str(), format!("{field} on {}: {text}", node.name))
     };
@@ -70,7 +70,7 @@ pub async fn answer(field: &str, node: &Node, exec: Exec) -> Result<Answer, OpEr
                     NoAnswer::Nonsense,
                     "its output is too long".to_owned(),
                 )),
-                ExitStatus::Code(code) => Ok(Answer { code, stdout, all }),
+                ExitStatus::Code(code) => Ok(CommandAnswer { code, stdout, all }),
                 ExitStatus::Signal(signal) => Err(failure(
                     NoAnswer::Killed,
                     format!("ended by signal {signal}: {}", excerpt(&all)),
@@ -149,11 +149,13 @@ impl FileSystem {
         node: &Node,
         script: String,
         timeout: Duration,
-    ) -> Result<Answer, OpError> {
+    ) -> Result<CommandAnswer, OpError> {
         let answer = answer(field, node, Exec::shell(&script).timeout(timeout)).await;
         self.record(field, node, &script, || match &answer {
-            Ok(Answer { code: 0, all, .. }) => all.clone(),
-            Ok(Answer { code, all, .. }) => format!("{}\n(exit code {code})", all.trim_end()),
+            Ok(CommandAnswer { code: 0, all, .. }) => all.clone(),
+            Ok(CommandAnswer { code, all, .. }) => {
+                format!("{}\n(exit code {code})", all.trim_end())
+            }
             Err(error) => error.message.clone(),
         });
         answer
@@ -166,7 +168,7 @@ impl FileSystem {
         node: &Node,
         command: &str,
         timeout: Duration,
-    ) -> Result<Answer, OpError> {
+    ) -> Result<CommandAnswer, OpError> {
         let mut values = self.values(node);
         self.complete(node, command, &mut values).await?;
         match self

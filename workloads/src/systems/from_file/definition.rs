@@ -13,7 +13,7 @@ use regex_lite::{Regex, RegexBuilder};
 
 use self::files::{Binary, Files};
 use super::{
-    format::{Process, Step, SystemFile},
+    format::{ProcessDefinition, StepDefinition, SystemFile},
     template,
     validation::Validation,
 };
@@ -37,7 +37,7 @@ pub struct Definition {
     /// The text files that `file.files` names.
     pub files: BTreeMap<String, String>,
     pub(super) binaries: BTreeMap<String, Binary>,
-    pub(super) processes: Vec<Process>,
+    pub(super) processes: Vec<ProcessDefinition>,
     pub suites: Vec<Suite>,
     /// The first is the default.
     pub workloads: Vec<&'static WorkloadDescriptor>,
@@ -244,7 +244,7 @@ impl SystemFile {
             )
     }
 
-    pub(super) fn operations(&self) -> impl Iterator<Item = (&'static str, &[Step])> {
+    pub(super) fn operations(&self) -> impl Iterator<Item = (&'static str, &[StepDefinition])> {
         [
             ("form", &self.form),
             ("bootstrap", &self.bootstrap),

@@ -58,7 +58,7 @@ pub struct SystemFile {
     pub user: Option<String>,
     /// In place of program and start: several processes, in the order in which they start. The first is the server.
     #[serde(default)]
-    pub processes: Vec<Process>,
+    pub processes: Vec<ProcessDefinition>,
     /// A command that asks the process {pid} to end. The default sends SIGTERM.
     pub stop: Option<String>,
     /// A command that removes state outside the data folders.
@@ -67,19 +67,19 @@ pub struct SystemFile {
     pub write: String,
 
     /// Steps that form a cluster. Each is done for all initial members before the next.
-    pub form: Option<Vec<Step>>,
+    pub form: Option<Vec<StepDefinition>>,
     /// In place of form: steps that make the first node a cluster, which the others then join.
-    pub bootstrap: Option<Vec<Step>>,
+    pub bootstrap: Option<Vec<StepDefinition>>,
     /// Steps that add the node to the cluster of {via}.
-    pub join: Option<Vec<Step>>,
+    pub join: Option<Vec<StepDefinition>>,
     /// Steps that remove the node.
-    pub remove: Option<Vec<Step>>,
+    pub remove: Option<Vec<StepDefinition>>,
     /// Steps that remove a node that may be down. The default is remove.
-    pub force_remove: Option<Vec<Step>>,
+    pub force_remove: Option<Vec<StepDefinition>>,
     /// Without join: steps that bring back a member whose data is lost. {via} accepts writes. The default only starts it.
-    pub rejoin: Option<Vec<Step>>,
+    pub rejoin: Option<Vec<StepDefinition>>,
     /// Steps that make the node the leader, which is {via}.
-    pub transfer: Option<Vec<Step>>,
+    pub transfer: Option<Vec<StepDefinition>>,
 
     /// An upgraded member may serve nothing until all are upgraded.
     #[serde(default)]
@@ -88,23 +88,23 @@ pub struct SystemFile {
     #[serde(default)]
     pub rebuild: bool,
     /// Steps that restart the node as the only voter, after a majority was lost.
-    pub recover: Option<Vec<Step>>,
+    pub recover: Option<Vec<StepDefinition>>,
     /// A command that prints the elements of the workload set which this node has, without a quorum.
     pub local_data: Option<String>,
     /// Steps that move the node to {new-address}. A start among them has that as {address}.
-    pub readdress: Option<Vec<Step>>,
+    pub readdress: Option<Vec<StepDefinition>>,
     /// Steps that give the node the name {new-name}. A start among them has that as {node}.
-    pub rename: Option<Vec<Step>>,
+    pub rename: Option<Vec<StepDefinition>>,
     /// Steps that make {new-certificate} with {new-key} the cluster's certificate.
-    pub rotate_certificate: Option<Vec<Step>>,
+    pub rotate_certificate: Option<Vec<StepDefinition>>,
     /// A command that prints the cluster's certificate on this node, in PEM.
     pub certificate: Option<String>,
 
     /// Where membership is stored. The first must show a change soon after it was made.
     #[serde(default)]
-    pub sources: Vec<Reader>,
+    pub sources: Vec<ReaderDefinition>,
     /// The product's list of members, if it is never stale.
-    pub list: Option<Reader>,
+    pub list: Option<ReaderDefinition>,
     /// A command that prints the leader's name, address or id.
     pub leader: Option<String>,
     /// How long sources may differ after a change or a fault. The default is 30s.
@@ -133,7 +133,8 @@ pub struct SystemFile {
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
-pub struct Process {
+#[serde(rename = "Process")]
+pub struct ProcessDefinition {
     /// As in kill/process=NAME.
     pub name: String,
     /// The nodes that run it, by their position in the lab: 1-3, 4- or 1,5. The default is all.
@@ -149,6 +150,9 @@ pub struct Process {
     #[serde(default)]
     pub config_once: BTreeMap<String, String>,
 }
+
+/// The released name of [`ProcessDefinition`].
+pub use self::ProcessDefinition as Process;
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -174,7 +178,8 @@ pub enum ListOf {
 /// One of run, set, start and stop. Patterns are regular expressions over all that the command prints.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Step {
+#[serde(rename = "Step")]
+pub struct StepDefinition {
     /// A shell command.
     pub run: Option<String>,
     /// Values for later steps and for start.
@@ -203,6 +208,9 @@ pub struct Step {
     pub timeout: Option<String>,
 }
 
+/// The released name of [`StepDefinition`].
+pub use self::StepDefinition as Step;
+
 /// Where a command runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -219,7 +227,8 @@ pub enum At {
 /// A command that prints members. Without json or pattern: a JSON array of objects with name, address, id and role.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Reader {
+#[serde(rename = "Reader")]
+pub struct ReaderDefinition {
     /// The kind of store. The default is raft.
     pub source: Option<SourceKind>,
     /// Distinguishes several stores of one kind.
@@ -245,6 +254,9 @@ pub struct Reader {
     #[serde(default)]
     pub costly: bool,
 }
+
+/// The released name of [`ReaderDefinition`].
+pub use self::ReaderDefinition as Reader;
 
 /// Paths such as a.b.0: to the array of members, and within a member.
 #[derive(Debug, Default, Deserialize, JsonSchema)]

@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{
     FileSystem, SCRIPT_TIMEOUT,
     definition::ID,
-    format::{At, Step},
-    reader::Entry,
-    steps::{Operation, left, own_limit},
+    format::{At, StepDefinition},
+    reader::ListedMember,
+    steps::{NodeOperation, left, own_limit},
 };
 use crate::{client::op_error, systems::SystemError};
 
@@ -34,10 +34,10 @@ pub(super) fn cause(error: ChangeError) -> OpError {
     cause
 }
 
-fn only_start() -> [Step; 1] {
-    [Step {
+fn only_start() -> [StepDefinition; 1] {
+    [StepDefinition {
         start: true,
-        ..Step::default()
+        ..StepDefinition::default()
     }]
 }
 
@@ -73,7 +73,7 @@ impl FileSystem {
         None
     }
 
-    fn entry_of<'a>(&self, entries: &'a [Entry], node: &Node) -> Option<&'a Entry> {
+    fn entry_of<'a>(&self, entries: &'a [ListedMember], node: &Node) -> Option<&'a ListedMember> {
         entries.iter().find(|entry| {
             self.node_of(&entry.member)
                 .is_some_and(|it| it.name == node.name)
@@ -135,7 +135,7 @@ impl FileSystem {
         let mut operations = Vec::from_iter(
             founders
                 .iter()
-                .map(|node| Operation::new(self, field, (node, &nodes[0]), founders, until)),
+                .map(|node| NodeOperation::new(self, field, (node, &nodes[0]), founders, until)),
         );
         for (index, step) in steps.iter().enumerate() {
             for operation in &mut operations {
@@ -205,7 +205,7 @@ impl FileSystem {
         field: &'static str,
         (node, via): (&'a Node, &'a Node),
         until: Instant,
-    ) -> Result<(Operation<'a>, bool), ChangeError> {
+    ) -> Result<(NodeOperation<'a>, bool), ChangeError> {
         let listed = self
             .listed(via, left(until).min(scaled(POLL_TIMEOUT)))
             .await
@@ -216,7 +216,7 @@ impl FileSystem {
         let is_member =
             |other: &&Node| other.name == node.name || self.entry_of(&entries, other).is_some();
         let members = Vec::from_iter(self.nodes.iter().filter(is_member).cloned());
-        let mut operation = Operation::new(self, field, (node, via), &members, until);
+        let mut operation = NodeOperation::new(self, field, (node, via), &members, until);
         let entry = self.entry_of(&entries, node);
         operation
             .values
@@ -226,9 +226,9 @@ impl FileSystem {
 }
 
 pub(super) fn offered<'a>(
-    steps: Option<&'a Vec<Step>>,
+    steps: Option<&'a Vec<StepDefinition>>,
     field: &str,
-) -> Result<&'a [Step], ChangeError> {
+) -> Result<&'a [StepDefinition], ChangeError> {
     let lacking = || {
         ChangeError::Refused(op_error(
             NOT_OFFERED,
@@ -254,7 +254,7 @@ impl FixedMembers for FileSystem {
             Some(_) => self.other_that_writes(node, until).await,
         };
         let via = via.ok_or_else(|| not_begun("no other member accepts a write".to_owned()))?;
-        let mut operation = Operation::new(self, "rejoin", (node, &via), &self.nodes, until);
+        let mut operation = NodeOperation::new(self, "rejoin", (node, &via), &self.nodes, until);
         operation.recall_start().await?;
         operation
             .steps(self.file.rejoin.as_deref().unwrap_or(&only_start))
@@ -370,7 +370,7 @@ impl Membership for FileSystem {
             .map_err(ChangeError::Refused)?
             .into_iter()
             .filter(|entry| entry.member.state.is_none());
-        let name = |Entry { member, id }: Entry| match self.node_of(&member) {
+        let name = |ListedMember { member, id }: ListedMember| match self.node_of(&member) {
             Some(node) => Some(node.name.to_string()),
             None => member.name.or(member.address).or(id),
         };

@@ -65,9 +65,9 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A system from a file on the nodes of a lab. Cheap to clone.
 #[derive(Clone)]
-struct FileSystem(Arc<Shared>);
+struct FileSystem(Arc<FileSystemInner>);
 
-struct Shared {
+struct FileSystemInner {
     definition: &'static Definition,
     file: &'static SystemFile,
     /// The first of `supervised`.
@@ -86,9 +86,9 @@ struct Shared {
 }
 
 impl Deref for FileSystem {
-    type Target = Shared;
+    type Target = FileSystemInner;
 
-    fn deref(&self) -> &Shared {
+    fn deref(&self) -> &FileSystemInner {
         &self.0
     }
 }
@@ -96,14 +96,18 @@ impl Deref for FileSystem {
 impl FileSystem {
     fn new(loaded: &Loaded, settings: Settings, nodes: &[Node]) -> Self {
         let file = &loaded.definition.file;
-        Self(Arc::new(Shared {
+        Self(Arc::new(FileSystemInner {
             definition: loaded.definition,
             file,
             process: loaded.process,
             supervised: loaded.processes.clone(),
             settings,
             nodes: nodes.to_vec(),
-            stores: file.sources.iter().map(format::Reader::store).collect(),
+            stores: file
+                .sources
+                .iter()
+                .map(format::ReaderDefinition::store)
+                .collect(),
             ids: Mutex::default(),
             patterns: Mutex::default(),
             captured: Mutex::default(),

@@ -11,7 +11,7 @@ use harness_lab::{BoxFuture, Node};
 use super::{
     FileSystem,
     definition::limits,
-    format::Step,
+    format::StepDefinition,
     process::FileProcess,
     template::{self, Variables},
 };
@@ -71,7 +71,7 @@ impl FileSystem {
             .collect()
     }
 
-    pub(super) fn processes_of(&self, step: &Step, node: &Node) -> Vec<FileProcess> {
+    pub(super) fn processes_of(&self, step: &StepDefinition, node: &Node) -> Vec<FileProcess> {
         let mut all = self.processes_on(node);
         all.retain(|process| step.is_about(process.written));
         all
@@ -99,7 +99,7 @@ impl FileSystem {
     pub(super) async fn start_step(
         &self,
         node: &Node,
-        step: &Step,
+        step: &StepDefinition,
         values: &Variables,
     ) -> Result<(), CapabilityError> {
         for (_, text) in self.file.start_texts(step) {
@@ -124,7 +124,7 @@ impl FileSystem {
     pub(super) async fn stop_step(
         &self,
         node: &Node,
-        step: &Step,
+        step: &StepDefinition,
         is_for_good: bool,
     ) -> Result<(), CapabilityError> {
         for process in self.processes_of(step, node).iter().rev() {

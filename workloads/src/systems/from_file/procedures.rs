@@ -9,14 +9,14 @@ use harness_lab::Node;
 use openssl::x509::X509;
 use tokio::time::Instant;
 
-use super::{FileSystem, format::Step, membership::offered, steps::Operation};
+use super::{FileSystem, format::StepDefinition, membership::offered, steps::NodeOperation};
 use crate::systems::{
     certificate::{KeyPair, fingerprint},
     procedures::{Procedures, unreadable},
 };
 
 impl FileSystem {
-    fn steps_of(&self, procedure: Procedure) -> Option<&'static Vec<Step>> {
+    fn steps_of(&self, procedure: Procedure) -> Option<&'static Vec<StepDefinition>> {
         match procedure {
             Procedure::Recover => self.file.recover.as_ref(),
             Procedure::Readdress => self.file.readdress.as_ref(),
@@ -38,7 +38,7 @@ impl FileSystem {
         let mut operation = match procedure {
             // Without a quorum there may be no list.
             Procedure::Recover => {
-                Operation::new(self, field, (node, via), std::slice::from_ref(node), until)
+                NodeOperation::new(self, field, (node, via), std::slice::from_ref(node), until)
             }
             _ => self.begin(field, (node, via), until).await?.0,
         };

@@ -17,7 +17,7 @@ use harness_lab::{Node, shell::quote};
 
 use super::{
     FileSystem, SCRIPT_TIMEOUT,
-    format::Process,
+    format::ProcessDefinition,
     template::{self, Variables},
 };
 use crate::systems::{
@@ -65,7 +65,7 @@ pub(super) struct FileProcess {
     pub system: FileSystem,
     /// Among the file's processes.
     pub index: usize,
-    pub written: &'static Process,
+    pub written: &'static ProcessDefinition,
     pub supervised: Supervised,
 }
 

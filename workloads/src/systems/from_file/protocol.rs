@@ -41,7 +41,7 @@ const KIND_CHARS: usize = 40;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Outcome {
+enum ReplyType {
     Ok,
     Fail,
     Info,
@@ -50,7 +50,7 @@ enum Outcome {
 #[derive(Deserialize)]
 struct Reply {
     id: u64,
-    r#type: Outcome,
+    r#type: ReplyType,
     #[serde(default)]
     value: Value,
     error: Option<String>,
@@ -62,9 +62,9 @@ struct Reply {
 }
 
 /// Kills the process with its group when it is dropped.
-struct Group(Child);
+struct ProcessGroup(Child);
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         if let Some(pid) = self
             .0
@@ -91,7 +91,7 @@ pub struct ProgramClient {
     output: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
     /// The end of its standard error, or where to find that.
     stderr: Arc<Mutex<Vec<u8>>>,
-    _process: Option<(Group, Cleanup)>,
+    _process: Option<(ProcessGroup, Cleanup)>,
     line: Vec<u8>,
     last_id: u64,
 }
@@ -124,7 +124,7 @@ impl ProgramClient {
             return Err(io::Error::other("it has no pipes"));
         };
         let pid = child.id().ok_or_else(|| io::Error::other("it has no id"))?;
-        let group = Group(child);
+        let group = ProcessGroup(child);
         let cleanup = Cleanup::new(&format!(
             "{}kill -KILL -{pid}; kill_marked {mark}",
             kill_marked()
@@ -268,15 +268,17 @@ impl ProgramClient {
             .as_deref()
             .map_or_else(|| kind.clone(), excerpt);
         match reply.r#type {
-            Outcome::Fail => Completion::fail(&kind, message),
-            Outcome::Info => Completion::info(&kind, message),
-            Outcome::Ok if !reply.value.is_null() => Completion::Ok(reply.value),
+            ReplyType::Fail => Completion::fail(&kind, message),
+            ReplyType::Info => Completion::info(&kind, message),
+            ReplyType::Ok if !reply.value.is_null() => Completion::Ok(reply.value),
             // Taking the request's value would record a read of nothing.
-            Outcome::Ok if matches!(invocation.f, "read" | "txn" | "dequeue") => Completion::info(
-                "garbage",
-                self.garbage(r#"expected a value: put what was read into "value""#),
-            ),
-            Outcome::Ok => Completion::Ok(invocation.value.clone()),
+            ReplyType::Ok if matches!(invocation.f, "read" | "txn" | "dequeue") => {
+                Completion::info(
+                    "garbage",
+                    self.garbage(r#"expected a value: put what was read into "value""#),
+                )
+            }
+            ReplyType::Ok => Completion::Ok(invocation.value.clone()),
         }
     }
 }

@@ -5,7 +5,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::format::{JsonPaths, Reader, RoleWord};
+use super::format::{JsonPaths, ReaderDefinition, RoleWord};
 
 /// What a reader can say about a member.
 pub const FIELDS: [&str; 5] = ["name", "address", "id", "role", "fingerprint"];
@@ -15,12 +15,12 @@ const MAX_MEMBERS: usize = 1_000;
 
 /// A member, with its id as the product prints it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct ListedMember {
     pub member: Member,
     pub id: Option<String>,
 }
 
-type Row = [Option<String>; FIELDS.len()];
+type MemberFields = [Option<String>; FIELDS.len()];
 
 fn at<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
     let mut steps = path.split('.').filter(|step| !step.is_empty());
@@ -30,7 +30,7 @@ fn at<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
     })
 }
 
-fn json_rows(paths: Option<&JsonPaths>, output: &str) -> Result<Vec<Row>, String> {
+fn json_rows(paths: Option<&JsonPaths>, output: &str) -> Result<Vec<MemberFields>, String> {
     let whole: Value =
         serde_json::from_str(output).map_err(|error| format!("it is not JSON: {error}"))?;
     let place = paths.map_or("", |paths| &paths.members);
@@ -72,13 +72,13 @@ fn number(id: &str, is_hex: bool) -> u64 {
     })
 }
 
-impl Reader {
+impl ReaderDefinition {
     /// The error says why the output shows no members. Only JSON can show an empty list.
     pub(super) fn entries(
         &self,
         pattern: Option<&Regex>,
         output: &str,
-    ) -> Result<Vec<Entry>, String> {
+    ) -> Result<Vec<ListedMember>, String> {
         let rows = match pattern {
             None => json_rows(self.json.as_ref(), output)?,
             Some(pattern) => pattern
@@ -98,7 +98,7 @@ impl Reader {
         rows.into_iter().map(|row| self.entry(row)).collect()
     }
 
-    fn entry(&self, row: Row) -> Result<Entry, String> {
+    fn entry(&self, row: MemberFields) -> Result<ListedMember, String> {
         let [name, address, id, role, fingerprint] =
             row.map(|text| text.filter(|text| !text.is_empty()));
         if [&name, &address, &id, &fingerprint]
@@ -129,7 +129,7 @@ impl Reader {
             state: matches!(word, Some(RoleWord::Pending)).then_some(MemberState::Pending),
             online: None,
         };
-        Ok(Entry { member, id })
+        Ok(ListedMember { member, id })
     }
 }
 
@@ -138,7 +138,8 @@ mod tests {
     use super::*;
 
     fn read(fields: &str, output: &str) -> Result<String, String> {
-        let reader: Reader = serde_yaml::from_str(&format!("{{run: x, {fields}}}")).unwrap();
+        let reader: ReaderDefinition =
+            serde_yaml::from_str(&format!("{{run: x, {fields}}}")).unwrap();
         let pattern = reader.pattern.as_deref().map(|it| Regex::new(it).unwrap());
         let entries = reader.entries(pattern.as_ref(), output)?;
         Ok(

@@ -7,10 +7,10 @@ use harness_lab::provider::MAX_NODES;
 
 use super::{
     Definition,
-    format::{Process, Step, SystemFile},
+    format::{ProcessDefinition, StepDefinition, SystemFile},
 };
 
-impl Process {
+impl ProcessDefinition {
     /// From 1. `None` if `nodes` is malformed.
     pub(super) fn positions(&self) -> Option<Vec<RangeInclusive<usize>>> {
         let range = |text: &str| {
@@ -45,23 +45,23 @@ impl Process {
     }
 }
 
-impl Step {
-    pub(super) fn is_about(&self, process: &Process) -> bool {
+impl StepDefinition {
+    pub(super) fn is_about(&self, process: &ProcessDefinition) -> bool {
         self.process.iter().all(|name| *name == process.name)
     }
 }
 
 impl SystemFile {
     /// A file without `processes` has one, whose name is empty. The file's own `ports` and `logs` are in none.
-    pub(super) fn all_processes(&self) -> Vec<Process> {
+    pub(super) fn all_processes(&self) -> Vec<ProcessDefinition> {
         let mut all = self.processes.clone();
         if all.is_empty() {
-            all.push(Process {
+            all.push(ProcessDefinition {
                 program: self.program.clone(),
                 start: self.start.clone(),
                 stop: self.stop.clone(),
                 config_once: self.config_once.clone(),
-                ..Process::default()
+                ..ProcessDefinition::default()
             });
         }
         for process in &mut all {
@@ -79,7 +79,7 @@ impl SystemFile {
     }
 
     /// The texts that get values when this step starts processes, each with its field.
-    pub(super) fn start_texts(&self, step: &Step) -> Vec<(Vec<YamlStep<'_>>, &String)> {
+    pub(super) fn start_texts(&self, step: &StepDefinition) -> Vec<(Vec<YamlStep<'_>>, &String)> {
         let config = self.config.iter();
         let mut texts = Vec::from_iter(
             config.map(|(name, text)| (vec!["config".into(), name.as_str().into()], text)),
@@ -130,7 +130,7 @@ impl Definition {
         let ranges = self
             .processes
             .iter()
-            .filter_map(Process::positions)
+            .filter_map(ProcessDefinition::positions)
             .flatten();
         ranges
             .flat_map(|range| [*range.start(), *range.end()])

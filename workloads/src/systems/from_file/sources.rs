@@ -16,8 +16,8 @@ use tokio::{task::JoinSet, time::Instant};
 use super::{
     FileSystem,
     command::excerpt,
-    format::{At, Reader, SourceKind},
-    reader::{Entry, without_scheme},
+    format::{At, ReaderDefinition, SourceKind},
+    reader::{ListedMember, without_scheme},
     steps::left,
     template::Variables,
 };
@@ -25,7 +25,7 @@ use crate::client::op_error;
 
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Reader {
+impl ReaderDefinition {
     pub(super) fn kind(&self) -> Source {
         match self.source.unwrap_or(SourceKind::Raft) {
             SourceKind::Raft => Source::Raft,
@@ -70,9 +70,9 @@ impl FileSystem {
     }
 
     /// Learns the nodes of ids, and names the entries that have only an id.
-    fn identify(&self, entries: &mut [Entry]) {
+    fn identify(&self, entries: &mut [ListedMember]) {
         let mut ids = self.ids.locked();
-        for Entry { member, id } in entries {
+        for ListedMember { member, id } in entries {
             let Some(id) = id else { continue };
             if let Some(node) = self.node_of(member) {
                 ids.insert(id.clone(), node.clone());
@@ -85,10 +85,10 @@ impl FileSystem {
     pub(super) async fn entries(
         &self,
         field: &str,
-        reader: &Reader,
+        reader: &ReaderDefinition,
         node: &Node,
         timeout: Duration,
-    ) -> Result<Vec<Entry>, OpError> {
+    ) -> Result<Vec<ListedMember>, OpError> {
         let until = Instant::now() + timeout;
         let place = match reader.at {
             At::Leader => self.leader_named_by(node).await?,
@@ -100,10 +100,10 @@ impl FileSystem {
     async fn entries_on(
         &self,
         field: &str,
-        reader: &Reader,
+        reader: &ReaderDefinition,
         node: &Node,
         timeout: Duration,
-    ) -> Result<Vec<Entry>, OpError> {
+    ) -> Result<Vec<ListedMember>, OpError> {
         let (answer, none) = (
             self.ask(field, node, &reader.run, timeout).await?,
             Variables::new(),
@@ -132,7 +132,7 @@ impl FileSystem {
         &self,
         node: &Node,
         timeout: Duration,
-    ) -> Option<Result<Vec<Entry>, OpError>> {
+    ) -> Option<Result<Vec<ListedMember>, OpError>> {
         let list = self.file.list.as_ref().map(|reader| ("list", reader));
         let (field, reader) = list.or(self
             .file

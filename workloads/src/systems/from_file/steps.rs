@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     FileSystem,
-    command::{Answer, excerpt},
-    format::{At, ListOf, Step},
+    command::{CommandAnswer, excerpt},
+    format::{At, ListOf, StepDefinition},
     process::FileProcess,
     template::{self, Variables},
 };
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Nothing is repeated with less time left, so that an operation ends with an answer rather than a timeout.
 const ATTEMPT_MIN: Duration = Duration::from_secs(2);
 
-pub(super) fn own_limit(step: &Step) -> Option<Duration> {
+pub(super) fn own_limit(step: &StepDefinition) -> Option<Duration> {
     positive_time("", step.timeout.as_deref()?).ok()
 }
 
@@ -33,7 +33,7 @@ pub(super) fn left(until: Instant) -> Duration {
 }
 
 /// An operation on one node.
-pub(super) struct Operation<'a> {
+pub(super) struct NodeOperation<'a> {
     system: &'a FileSystem,
     /// Its field in the file.
     field: &'static str,
@@ -45,7 +45,7 @@ pub(super) struct Operation<'a> {
     started: Vec<FileProcess>,
 }
 
-impl<'a> Operation<'a> {
+impl<'a> NodeOperation<'a> {
     pub fn new(
         system: &'a FileSystem,
         field: &'static str,
@@ -91,7 +91,7 @@ impl<'a> Operation<'a> {
         Ok(())
     }
 
-    pub async fn steps(&mut self, steps: &[Step]) -> Result<(), ChangeError> {
+    pub async fn steps(&mut self, steps: &[StepDefinition]) -> Result<(), ChangeError> {
         for (index, step) in steps.iter().enumerate() {
             self.step(index, step).await?;
         }
@@ -101,9 +101,9 @@ impl<'a> Operation<'a> {
     /// Adds the values with which the node was started, for steps that start it again.
     pub async fn recall_start(&mut self) -> Result<(), ChangeError> {
         for process in self.system.processes_on(self.node) {
-            let step = Step {
+            let step = StepDefinition {
                 process: Some(process.written.name.clone()),
-                ..Step::default()
+                ..StepDefinition::default()
             };
             for (_, text) in self.system.file.start_texts(&step) {
                 let completed = self
@@ -116,7 +116,7 @@ impl<'a> Operation<'a> {
         Ok(())
     }
 
-    pub async fn step(&mut self, index: usize, step: &Step) -> Result<(), ChangeError> {
+    pub async fn step(&mut self, index: usize, step: &StepDefinition) -> Result<(), ChangeError> {
         let processes = self.system.processes_of(step, self.node);
         if processes.is_empty() {
             return Ok(());
@@ -206,9 +206,9 @@ impl<'a> Operation<'a> {
     async fn repeat(
         &mut self,
         field: &str,
-        step: &Step,
+        step: &StepDefinition,
         command: &str,
-    ) -> Result<Answer, ChangeError> {
+    ) -> Result<CommandAnswer, ChangeError> {
         let until =
             own_limit(step).map_or(self.until, |limit| self.until.min(Instant::now() + limit));
         loop {

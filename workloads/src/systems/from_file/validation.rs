@@ -17,7 +17,7 @@ use regex_lite::Regex;
 
 use super::{
     definition::{ID, check_name, files::Files, regex},
-    format::{At, ListOf, Reader, Step, SystemFile},
+    format::{At, ListOf, ReaderDefinition, StepDefinition, SystemFile},
     reader::FIELDS,
     template::{self, Variables},
 };
@@ -294,7 +294,7 @@ impl<'a> Validation<'a> {
             self.in_steps(own)
         };
         if file.form.is_none() && file.bootstrap.is_none() {
-            self.start("form", &Step::default(), &before_steps("form"))?;
+            self.start("form", &StepDefinition::default(), &before_steps("form"))?;
         }
         for (operation, steps) in file.operations() {
             let mut known = before_steps(operation);
@@ -324,7 +324,12 @@ impl<'a> Validation<'a> {
     }
 
     /// Checks that an operation has the values which `start` and `config` use.
-    fn start(&self, operation: &str, step: &Step, known: &Names<'_>) -> Result<(), YamlError> {
+    fn start(
+        &self,
+        operation: &str,
+        step: &StepDefinition,
+        known: &Names<'_>,
+    ) -> Result<(), YamlError> {
         for (field, text) in self.file.start_texts(step) {
             let place = format!("in {operation}, unless a step sets it");
             self.template_in(&place, &field, text, known)?;
@@ -345,7 +350,7 @@ impl<'a> Validation<'a> {
         &self,
         operation: &'a str,
         index: usize,
-        step: &'a Step,
+        step: &'a StepDefinition,
         known: &mut Names<'a>,
     ) -> Result<(), YamlError> {
         let field = [operation.into(), index.into()];
@@ -447,7 +452,7 @@ impl<'a> Validation<'a> {
             .try_for_each(|reader| self.reader(&["list".into()], reader))
     }
 
-    fn reader(&self, field: &Field<'_>, reader: &Reader) -> Result<(), YamlError> {
+    fn reader(&self, field: &Field<'_>, reader: &ReaderDefinition) -> Result<(), YamlError> {
         self.template(&below(field, "run"), &reader.run, &self.kept())?;
         self.require(
             reader.at != At::Via,

@@ -9,7 +9,7 @@ use super::{
     ByHand, SystemDescriptor,
     lxd_family::{
         self, Flavor, flags,
-        flavor::{Generation, Program},
+        flavor::{FlavorProgram, Generation},
     },
     supervised::Supervised,
 };
@@ -83,8 +83,8 @@ impl Flavor for IncusFlavor {
     const CLIENT: &'static str = "incus";
     const STATE_VARIABLE: &'static str = "INCUS_DIR";
 
-    const INIT: (Program, &'static [&'static str]) =
-        (Program::Client, &["admin", "init", "--preseed"]);
+    const INIT: (FlavorProgram, &'static [&'static str]) =
+        (FlavorProgram::Client, &["admin", "init", "--preseed"]);
     /// A preseed that does both gets `EOF` from 7.0, with the address set and clustering not enabled.
     const LISTENS_BEFORE_BOOTSTRAP: bool = true;
     const SHUTDOWN: &'static str = "incusd shutdown";

@@ -21,7 +21,7 @@ use super::{
     ByHand, SystemDescriptor,
     lxd_family::{
         self, Flavor, flags,
-        flavor::{Generation, Program},
+        flavor::{FlavorProgram, Generation},
     },
     supervised::Supervised,
 };
@@ -111,7 +111,8 @@ impl Flavor for LxdFlavor {
     const CLIENT: &'static str = "lxc";
     const STATE_VARIABLE: &'static str = "LXD_DIR";
 
-    const INIT: (Program, &'static [&'static str]) = (Program::Daemon, &["init", "--preseed"]);
+    const INIT: (FlavorProgram, &'static [&'static str]) =
+        (FlavorProgram::Daemon, &["init", "--preseed"]);
     const LISTENS_BEFORE_BOOTSTRAP: bool = false;
     const SHUTDOWN: &'static str = "lxd shutdown";
     const RECOVERY: &'static [&'static str] = &["cluster"];

@@ -7,7 +7,7 @@ use std::time::Duration;
 use harness_capabilities::CapabilityError;
 use harness_lab::{Exec, ExitStatus, Node, Output, TransportError, patience::scaled};
 
-use super::{Cluster, Flavor, flavor::Program};
+use super::{Cluster, Flavor, flavor::FlavorProgram};
 use crate::systems::rest_daemon::Product;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,7 +38,7 @@ impl<F: Flavor> Cluster<F> {
         arguments: &[&str],
         timeout: Duration,
     ) -> Result<Output, TransportError> {
-        let exec = self.invocation(Program::Client, arguments);
+        let exec = self.invocation(FlavorProgram::Client, arguments);
         node.transport.exec(exec.timeout(timeout)).await
     }
 
@@ -58,7 +58,7 @@ impl<F: Flavor> Cluster<F> {
     pub(super) async fn run(
         &self,
         node: &Node,
-        program: Program,
+        program: FlavorProgram,
         arguments: &[&str],
         timeout: Duration,
     ) -> Result<Output, CapabilityError> {
@@ -67,13 +67,13 @@ impl<F: Flavor> Cluster<F> {
         succeeded(node, &self.describe(program, arguments), output)
     }
 
-    fn invocation(&self, program: Program, arguments: &[&str]) -> Exec {
+    fn invocation(&self, program: FlavorProgram, arguments: &[&str]) -> Exec {
         let program = self.options.program(program);
         self.command(std::iter::once(program).chain(arguments.iter().copied()))
     }
 
     /// A command for messages, without the program's folder.
-    pub(super) fn describe(&self, program: Program, arguments: &[&str]) -> String {
+    pub(super) fn describe(&self, program: FlavorProgram, arguments: &[&str]) -> String {
         let path = self.options.program(program);
         let name = path.rsplit('/').next().unwrap_or(path);
         format!("{name} {}", arguments.join(" "))
@@ -82,8 +82,13 @@ impl<F: Flavor> Cluster<F> {
     /// Runs one of the daemon's `cluster` commands.
     async fn recovery(&self, node: &Node, arguments: &[&str]) -> Result<Output, CapabilityError> {
         let arguments = [F::RECOVERY, arguments].concat();
-        self.run(node, Program::Daemon, &arguments, scaled(COMMAND_TIMEOUT))
-            .await
+        self.run(
+            node,
+            FlavorProgram::Daemon,
+            &arguments,
+            scaled(COMMAND_TIMEOUT),
+        )
+        .await
     }
 
     /// Addresses of the voters as the node has them in its own database: `lxd cluster list-database`. Works

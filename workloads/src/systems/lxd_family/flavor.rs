@@ -8,10 +8,13 @@ use harness_lab::image::Software;
 use crate::systems::supervised::Supervised;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Program {
+pub enum FlavorProgram {
     Daemon,
     Client,
 }
+
+/// The released name of [`FlavorProgram`].
+pub use self::FlavorProgram as Program;
 
 /// The releases that store membership in the same way.
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +56,7 @@ pub trait Flavor: Clone + Debug + PartialEq + Eq + Send + Sync + 'static {
     const STATE_VARIABLE: &'static str;
 
     /// The command that applies a preseed from its standard input.
-    const INIT: (Program, &'static [&'static str]);
+    const INIT: (FlavorProgram, &'static [&'static str]);
     /// Whether the first member needs its address before the preseed that enables clustering.
     const LISTENS_BEFORE_BOOTSTRAP: bool;
     /// The graceful stop, as evidence names it.

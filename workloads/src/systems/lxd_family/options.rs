@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 use thiserror::Error;
 
-use super::{Flavor, flavor::Program};
+use super::{Flavor, flavor::FlavorProgram};
 use crate::systems::{
     rest_daemon::{check_state_folder, is_variable},
     storage::Storage,
@@ -174,10 +174,10 @@ impl<F: Flavor> Options<F> {
         Ok(())
     }
 
-    pub(super) fn program(&self, program: Program) -> &str {
+    pub(super) fn program(&self, program: FlavorProgram) -> &str {
         match program {
-            Program::Daemon => &self.daemon,
-            Program::Client => &self.client,
+            FlavorProgram::Daemon => &self.daemon,
+            FlavorProgram::Client => &self.client,
         }
     }
 

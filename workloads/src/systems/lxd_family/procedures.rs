@@ -8,7 +8,7 @@ use harness_checkers::membership::procedures::settings::RoleSettings;
 use harness_core::membership::procedure::{Procedure, other_address, other_name};
 use harness_lab::{Exec, Node, shell::quote};
 
-use super::{Cluster, Flavor, flavor::Program};
+use super::{Cluster, Flavor, flavor::FlavorProgram};
 use crate::systems::{
     SystemTiming, alterations,
     certificate::KeyPair,
@@ -123,7 +123,7 @@ impl<F: Flavor> Procedures for Cluster<F> {
             .all(|entry| entry["server_name"] != new.as_str())
         {
             let arguments = ["cluster", "rename", old, &new];
-            self.run(via, Program::Client, &arguments, limit)
+            self.run(via, FlavorProgram::Client, &arguments, limit)
                 .await
                 .map_err(interrupted)?;
         }
@@ -146,7 +146,7 @@ impl<F: Flavor> Procedures for Cluster<F> {
             written.map_err(|error| interrupted(error.into()))?;
         }
         let arguments = ["cluster", "update-certificate", &certificate, &key];
-        self.run(via, Program::Client, &arguments, limit)
+        self.run(via, FlavorProgram::Client, &arguments, limit)
             .await
             .map(drop)
             .map_err(interrupted)

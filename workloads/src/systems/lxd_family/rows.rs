@@ -21,13 +21,13 @@ use super::membership::NO_ADDRESS;
 use crate::systems::rest_daemon::reading::{SourceReadError, malformed_value, unread};
 
 /// Columns and table of a query; rows come in this order of columns.
-pub(super) type Query = (&'static str, &'static str);
+pub(super) type TableQuery = (&'static str, &'static str);
 
-pub(super) const MEMBERS: Query = ("name, address, state", "nodes");
-pub(super) const SERVERS: Query = ("id, address, role, name", "raft_nodes");
+pub(super) const MEMBERS: TableQuery = ("name, address, state", "nodes");
+pub(super) const SERVERS: TableQuery = ("id, address, role, name", "raft_nodes");
 /// For a local database, or a global one without an `identities` table.
-pub(super) const CERTIFICATES: Query = ("name, fingerprint", "certificates WHERE type = 2");
-pub(super) const IDENTITIES: Query = ("name, identifier", "identities WHERE type = 3");
+pub(super) const CERTIFICATES: TableQuery = ("name, fingerprint", "certificates WHERE type = 2");
+pub(super) const IDENTITIES: TableQuery = ("name, identifier", "identities WHERE type = 3");
 
 pub(super) type Rows = Result<Vec<Vec<Value>>, SourceReadError>;
 
@@ -249,7 +249,7 @@ mod tests {
 
     impl VersionFixture {
         /// The answer of its global database, or sqlite's refusal.
-        fn answer(&self, (columns, table): Query) -> Rows {
+        fn answer(&self, (columns, table): TableQuery) -> Rows {
             let refused = |message: String| Err(unread(UnreadKind::Refused, message));
             let (table, condition) = table.split_once(" WHERE ").unwrap();
             let Some((_, has)) = self.schema.iter().find(|(name, _)| *name == table) else {

@@ -27,7 +27,7 @@ use super::{
     membership::not_clustered,
     rest::Database,
     rows::{
-        CERTIFICATES, IDENTITIES, MEMBERS, Query, Rows, SERVERS, all, is_other_schema, listed,
+        CERTIFICATES, IDENTITIES, MEMBERS, Rows, SERVERS, TableQuery, all, is_other_schema, listed,
         member, server, trusted,
     },
 };
@@ -73,7 +73,7 @@ impl<F: Flavor> Cluster<F> {
         &self,
         node: &Node,
         database: Database,
-        (columns, table): Query,
+        (columns, table): TableQuery,
         deadline: Duration,
     ) -> Rows {
         // `/internal/sql` ignores the lock with which a join keeps other queries out. If it dials the daemon itself

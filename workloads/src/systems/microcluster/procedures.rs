@@ -26,7 +26,7 @@ use crate::systems::{
 
 /// An item of `cluster show`.
 #[derive(Serialize, Deserialize)]
-struct RaftMember {
+struct ShownMember {
     id: u64,
     address: String,
     role: String,
@@ -38,7 +38,7 @@ impl Microcluster {
     async fn edit(
         &self,
         node: &Node,
-        change: impl Fn(&mut RaftMember),
+        change: impl Fn(&mut ShownMember),
         limit: Duration,
     ) -> Result<String, ChangeError> {
         let state = format!("--state-dir={}", self.options.state_folder().display());
@@ -47,7 +47,7 @@ impl Microcluster {
         let socket = self.options.control_socket().display().to_string();
         run("rm", node, Exec::new(["rm", "-f", &socket]).timeout(limit)).await?;
         let shown = run("cluster show", node, command("show")).await?;
-        let mut members: Vec<RaftMember> = serde_yaml::from_str(&shown).map_err(unreadable)?;
+        let mut members: Vec<ShownMember> = serde_yaml::from_str(&shown).map_err(unreadable)?;
         members.iter_mut().for_each(change);
         let edited = serde_yaml::to_string(&members).map_err(unreadable)?;
         let printed = run("cluster edit", node, command("edit").stdin(edited)).await?;
@@ -82,7 +82,7 @@ impl Procedures for Microcluster {
 
     async fn recover(&self, survivor: &Node, limit: Duration) -> Result<(), ChangeError> {
         self.kill(survivor).await.map_err(interrupted)?;
-        let only_it_votes = |member: &mut RaftMember| {
+        let only_it_votes = |member: &mut ShownMember| {
             let is_survivor = member.name == survivor.name.as_str();
             member.role = if is_survivor { "voter" } else { "spare" }.to_owned();
         };
@@ -101,7 +101,7 @@ impl Procedures for Microcluster {
             self.kill(node).await.map_err(interrupted)?;
         }
         let new = SocketAddr::new(other_address(member.address), self.options.port());
-        let moved = |entry: &mut RaftMember| {
+        let moved = |entry: &mut ShownMember| {
             if entry.name == member.name.as_str() {
                 entry.address = new.to_string();
             }

@@ -88,7 +88,7 @@ impl CachedSegment {
     }
 }
 
-type Listing = BTreeMap<String, ListedFile>;
+type FilesByName = BTreeMap<String, ListedFile>;
 
 enum FetchError {
     /// The folder changed: try again.
@@ -129,7 +129,7 @@ async fn list(node: &Node, folder: &Path, heads: &[&str]) -> Result<FolderListin
 
 /// Compares names, and the stamps of closed segments. Open segments and metadata are rewritten in place, so
 /// they are validated by content instead.
-fn is_same(before: &Listing, after: &Listing) -> bool {
+fn is_same(before: &FilesByName, after: &FilesByName) -> bool {
     before.keys().eq(after.keys())
         && before.iter().all(|(name, stamp)| {
             !matches!(FileName::parse(name), FileName::Closed { .. })

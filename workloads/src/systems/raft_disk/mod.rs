@@ -31,7 +31,7 @@ use std::{
     time::Duration,
 };
 
-use dqlite_wire::raft::{Folder, Severity};
+use dqlite_wire::raft::{Folder, ProblemSeverity};
 use harness_capabilities::StoreReading;
 use harness_core::view::{Reading, UnreadKind};
 use harness_lab::Node;
@@ -55,12 +55,12 @@ pub async fn read(node: &Node, folder: &Path, deadline: Duration) -> Vec<StoreRe
 }
 
 /// A node's name and a folder on it.
-type Key = (String, PathBuf);
+type FolderOnNode = (String, PathBuf);
 
 /// Reads folders repeatedly, caching closed segments.
 #[derive(Default)]
 pub struct FolderReader {
-    caches: Mutex<HashMap<Key, Arc<Mutex<SegmentCache>>>>,
+    caches: Mutex<HashMap<FolderOnNode, Arc<Mutex<SegmentCache>>>>,
 }
 
 impl FolderReader {
@@ -94,7 +94,7 @@ impl FolderReader {
         let unfit = |read: &Folder| {
             let mut problems = read.problems.iter();
             problems
-                .find(|problem| problem.severity >= Severity::AutoRecovery)
+                .find(|problem| problem.severity >= ProblemSeverity::AutoRecovery)
                 .map(ToString::to_string)
         };
         fetch::retried(node, folder, &mut cache, unfit).await

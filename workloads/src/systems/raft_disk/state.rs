@@ -2,7 +2,7 @@
 
 use std::{collections::HashSet, path::Path};
 
-use dqlite_wire::raft::{Folder, Problem, ProblemKind, SegmentRange, SegmentUse, Severity};
+use dqlite_wire::raft::{Folder, Problem, ProblemKind, ProblemSeverity, SegmentRange, SegmentUse};
 use harness_checkers::raft::{Flaw, FolderState};
 use harness_lab::Node;
 
@@ -200,11 +200,11 @@ fn of_problem(folder: &Folder, problem: &Problem) -> Option<Flaw> {
             ("snapshot has another configuration", None)
         }
         ProblemKind::SnapshotMeta { .. } | ProblemKind::SnapshotData { .. }
-            if problem.severity == Severity::Refusal =>
+            if problem.severity == ProblemSeverity::Refusal =>
         {
             ("a bad snapshot", None)
         }
-        _ if problem.severity >= Severity::AutoRecovery => ("bad metadata", None),
+        _ if problem.severity >= ProblemSeverity::AutoRecovery => ("bad metadata", None),
         // What a crash may leave. The other rules see whether anything is lost by it.
         _ => return None,
     };
@@ -212,6 +212,6 @@ fn of_problem(folder: &Folder, problem: &Problem) -> Option<Flaw> {
         kind,
         problem.to_string(),
         index,
-        problem.severity >= Severity::AutoRecovery,
+        problem.severity >= ProblemSeverity::AutoRecovery,
     ))
 }

@@ -115,7 +115,7 @@ pub struct RestDaemon<P> {
     pub(super) nodes: Arc<[Node]>,
     pub(super) disk: Arc<raft_disk::FolderReader>,
     pub(super) joins: Arc<joins::JoinsUnderWay>,
-    tls: Arc<tls::Clients>,
+    tls: Arc<tls::TlsClients>,
 }
 
 pub(super) fn not_formed(detail: impl Into<String>) -> SystemError {

@@ -18,7 +18,7 @@ use openssl::{
 };
 use tokio_openssl::SslStream;
 
-use crate::sql::Stream;
+use crate::sql::SqlStream;
 
 /// A node's files, in PEM.
 #[derive(PartialEq, Eq)]
@@ -29,13 +29,13 @@ pub(super) struct Credentials {
     pub peer: Vec<u8>,
 }
 
-pub(super) struct Client {
+pub(super) struct TlsClient {
     credentials: Credentials,
     context: SslContext,
     peer_der: Vec<u8>,
 }
 
-impl Client {
+impl TlsClient {
     fn new(credentials: Credentials) -> io::Result<Self> {
         let mut context = SslContext::builder(SslMethod::tls_client())?;
         context.set_min_proto_version(Some(SslVersion::TLS1_3))?;
@@ -52,7 +52,7 @@ impl Client {
         })
     }
 
-    pub(super) async fn connect(&self, stream: Stream) -> io::Result<SslStream<Stream>> {
+    pub(super) async fn connect(&self, stream: SqlStream) -> io::Result<SslStream<SqlStream>> {
         let mut stream = SslStream::new(Ssl::new(&self.context)?, stream)?;
         let connected = Pin::new(&mut stream).connect().await;
         connected.map_err(io::Error::other)?;
@@ -68,15 +68,15 @@ impl Client {
 
 /// The latest client of each node, by its ordinal.
 #[derive(Default)]
-pub(super) struct Clients(Mutex<HashMap<usize, Arc<Client>>>);
+pub(super) struct TlsClients(Mutex<HashMap<usize, Arc<TlsClient>>>);
 
-impl Clients {
-    pub(super) fn of(&self, node: usize, credentials: Credentials) -> io::Result<Arc<Client>> {
+impl TlsClients {
+    pub(super) fn of(&self, node: usize, credentials: Credentials) -> io::Result<Arc<TlsClient>> {
         let mut known = self.0.locked();
         if let Some(client) = known.get(&node).filter(|it| it.credentials == credentials) {
             return Ok(Arc::clone(client));
         }
-        let client = Arc::new(Client::new(credentials)?);
+        let client = Arc::new(TlsClient::new(credentials)?);
         known.insert(node, Arc::clone(&client));
         Ok(client)
     }

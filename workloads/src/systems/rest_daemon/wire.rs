@@ -13,8 +13,8 @@ use std::{io, net::SocketAddr, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use dqlite_wire::client::{
-    ClientError, Connection, Connector, Deadline, DiscoverError, DiscoverOptions, LeaderConnection,
-    Limits, NotSentCause, connect, connect_leader,
+    ClientError, Connection, ConnectionLimits, Connector, Deadline, DiscoverError, DiscoverOptions,
+    LeaderConnection, NotSentCause, connect, connect_leader,
 };
 use harness_capabilities::{CapabilityError, Leader, ProcessEvidence, Transfer};
 use harness_core::length;
@@ -28,7 +28,7 @@ use tokio_openssl::SslStream;
 
 use super::{Product, RestDaemon, tls::Credentials};
 use crate::{
-    sql::{LeaderConnector, Stream},
+    sql::{LeaderConnector, SqlStream},
     systems::node_queries::{most_common_answer, socket_address},
 };
 
@@ -83,7 +83,11 @@ impl<P: Product> RestDaemon<P> {
     }
 
     /// Starts TLS with the node's certificate. The peer must present the cluster certificate.
-    async fn tls(&self, node: &Node, stream: Box<dyn NodeStream>) -> io::Result<SslStream<Stream>> {
+    async fn tls(
+        &self,
+        node: &Node,
+        stream: Box<dyn NodeStream>,
+    ) -> io::Result<SslStream<SqlStream>> {
         let certificate = self.pem(node, "server.crt").await?;
         let key = self.pem(node, "server.key").await?;
         // An unclustered daemon presents its server certificate.
@@ -106,7 +110,7 @@ impl<P: Product> RestDaemon<P> {
         node: &Node,
         address: SocketAddr,
         timeout: Duration,
-    ) -> io::Result<Stream> {
+    ) -> io::Result<SqlStream> {
         let member = Address::Tcp(address);
         let plain = node.transport.connect(&member, timeout).await;
         let mut stream = self.tls(node, plain.map_err(as_io)?).await?;
@@ -162,14 +166,20 @@ impl<P: Product> RestDaemon<P> {
         &self,
         node: &Node,
         deadline: Duration,
-    ) -> Result<Connection<Stream>, ClientError> {
+    ) -> Result<Connection<SqlStream>, ClientError> {
         let from = DaemonConnector {
             daemon: self,
             node,
             timeout: deadline,
         };
         let until = Deadline::after(deadline);
-        connect(&from, &self.address(node), Limits::default(), until).await
+        connect(
+            &from,
+            &self.address(node),
+            ConnectionLimits::default(),
+            until,
+        )
+        .await
     }
 
     /// A connection to the leader, for a client on `node`.
@@ -178,7 +188,7 @@ impl<P: Product> RestDaemon<P> {
         node: &Node,
         nodes: &[Node],
         timeout: Duration,
-    ) -> Result<LeaderConnection<Stream>, DiscoverError> {
+    ) -> Result<LeaderConnection<SqlStream>, DiscoverError> {
         let own = std::iter::once(node);
         // Start at the next node, so that clients do not all query the same one first.
         let others = nodes.iter().cycle().skip(node.ordinal + 1);
@@ -188,7 +198,7 @@ impl<P: Product> RestDaemon<P> {
         let seeds: Vec<String> = own.chain(others).map(|seed| self.address(seed)).collect();
         let options = DiscoverOptions {
             attempt_timeout: ATTEMPT_TIMEOUT.min(timeout),
-            limits: Limits::default(),
+            limits: ConnectionLimits::default(),
         };
         let from = DaemonConnector {
             daemon: self,
@@ -319,9 +329,9 @@ struct DaemonConnector<'a, P> {
 }
 
 impl<P: Product> Connector for DaemonConnector<'_, P> {
-    type Stream = Stream;
+    type Stream = SqlStream;
 
-    async fn connect(&self, address: &str) -> io::Result<Stream> {
+    async fn connect(&self, address: &str) -> io::Result<SqlStream> {
         let address = socket_address(address)?;
         self.daemon.dqlite(self.node, address, self.timeout).await
     }
@@ -334,7 +344,7 @@ impl<P: Product> LeaderConnector for RestDaemon<P> {
         node: &Node,
         nodes: &[Node],
         timeout: Duration,
-    ) -> Result<LeaderConnection<Stream>, DiscoverError> {
+    ) -> Result<LeaderConnection<SqlStream>, DiscoverError> {
         self.leading_dqlite(node, nodes, timeout).await
     }
 }

@@ -60,10 +60,10 @@ impl Supervised {
 #[derive(Clone)]
 pub struct SupervisedProgram {
     process: Supervised,
-    command: Arc<Command>,
+    command: Arc<CommandOfNode>,
 }
 
-type Command = dyn Fn(&Node) -> Vec<String> + Send + Sync;
+type CommandOfNode = dyn Fn(&Node) -> Vec<String> + Send + Sync;
 
 impl SupervisedProgram {
     /// `command` gives the program and its arguments for a node. Its data belong below [`Supervised::base`].

@@ -27,7 +27,7 @@ use super::{
     changes::{ChangeGenerator, PAUSE},
 };
 use crate::{
-    procedures::{ProcedureDescriptor, Turn},
+    procedures::{PlanningInput, ProcedureDescriptor},
     workload::Load,
 };
 
@@ -157,7 +157,7 @@ impl WithProcedures {
         };
         let fit = Vec::from_iter(members.iter().filter(is_fit));
         let member = fit.choose(&mut self.stream.draw(self.count))?;
-        let turn = Turn {
+        let turn = PlanningInput {
             member,
             members,
             nodes: &self.nodes,

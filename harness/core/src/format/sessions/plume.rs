@@ -9,7 +9,7 @@
 
 use std::{collections::HashSet, hash::BuildHasherDefault, ops::Range};
 
-use super::{Access, FormatError, SessionParser, Transaction};
+use super::{FormatError, KeyAccess, SessionParser, SessionTransaction};
 use crate::{
     digits,
     fast::FastHasher,
@@ -36,7 +36,7 @@ struct TransactionLines {
 
 struct PlumePiece {
     runs: Vec<TransactionLines>,
-    accesses: Vec<Access>,
+    accesses: Vec<KeyAccess>,
     /// The error in the line at which parsing stopped.
     error: Option<FormatError>,
     /// Parsing stopped at a truncated last line.
@@ -47,7 +47,7 @@ struct PlumePiece {
 pub(super) fn each_transaction(
     bytes: &[u8],
     threads: usize,
-    each: &mut dyn FnMut(Transaction<'_>),
+    each: &mut dyn FnMut(SessionTransaction<'_>),
     consumed: &mut dyn FnMut(usize),
 ) -> Result<bool, FormatError> {
     let all = 0..bytes.len();
@@ -116,7 +116,7 @@ fn piece(bytes: &[u8], range: Range<usize>) -> PlumePiece {
 
 /// Fast path for a complete, committed line without spaces. Returns session, transaction, access and end.
 #[inline]
-fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, Access, usize)> {
+fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, KeyAccess, usize)> {
     let (first, open) = (*bytes.get(start)?, *bytes.get(start + 1)?);
     let write = first == b'w';
     ((write || first == b'r') && open == b'(').then_some(())?;
@@ -132,7 +132,7 @@ fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, Access, usize)> {
     (*bytes.get(at)? == b'\n').then_some(())?;
     let [key, value, session, number] = numbers;
     (!write || value != 0).then_some(())?;
-    let access = Access {
+    let access = KeyAccess {
         write,
         key,
         value: (value != 0).then_some(value),
@@ -144,7 +144,7 @@ fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, Access, usize)> {
 fn line(
     lines: &mut SessionParser<'_>,
     first: u8,
-) -> Result<(u64, Option<u64>, Access), FormatError> {
+) -> Result<(u64, Option<u64>, KeyAccess), FormatError> {
     let write = match first {
         b'w' => true,
         b'r' => false,
@@ -169,7 +169,7 @@ fn line(
     if write && value == 0 {
         return Err(lines.wrong("0 is the initial value and cannot be written"));
     }
-    let access = Access {
+    let access = KeyAccess {
         write,
         key,
         value: (value != 0).then_some(value),
@@ -178,7 +178,7 @@ fn line(
 }
 
 impl PlumePiece {
-    fn push(&mut self, session: u64, number: Option<u64>, access: Access, end: usize) {
+    fn push(&mut self, session: u64, number: Option<u64>, access: KeyAccess, end: usize) {
         self.accesses.push(access);
         match self.runs.last_mut() {
             Some(last) if number.is_some() && (last.session, last.number) == (session, number) => {
@@ -197,10 +197,10 @@ impl PlumePiece {
 /// Merges parsed pieces into transactions.
 struct PieceMerger<'a, 'e> {
     bytes: &'a [u8],
-    each: &'e mut dyn FnMut(Transaction<'_>),
+    each: &'e mut dyn FnMut(SessionTransaction<'_>),
     /// Session and number of the unfinished transaction.
     current: Option<(u64, u64)>,
-    accesses: Vec<Access>,
+    accesses: Vec<KeyAccess>,
     known: NumberSet,
     torn: bool,
 }
@@ -253,7 +253,7 @@ impl PieceMerger<'_, '_> {
             if self.current.is_some() {
                 self.accesses.extend_from_slice(own);
             } else {
-                (self.each)(Transaction {
+                (self.each)(SessionTransaction {
                     session: run.session,
                     committed: this.is_some(),
                     accesses: own,
@@ -267,7 +267,7 @@ impl PieceMerger<'_, '_> {
     /// Delivers the unfinished transaction, if any.
     fn finish(&mut self) {
         if let Some((session, _)) = self.current.take() {
-            (self.each)(Transaction {
+            (self.each)(SessionTransaction {
                 session,
                 committed: true,
                 accesses: &self.accesses,

@@ -7,7 +7,8 @@
 
 use dqlite_wire::Role;
 use dqlite_wire::raft::{
-    Configuration, ConfigurationOrigin, File, Folder, SegmentUse, Server, Severity,
+    ConfigurationOrigin, ConfiguredServer, File, Folder, ProblemSeverity, RaftConfiguration,
+    SegmentUse,
 };
 
 use super::files::{
@@ -23,7 +24,7 @@ const META: &str = "snapshot-3-11264-6983152.meta";
 type Damage = fn(&mut Files);
 
 #[track_caller]
-fn found(files: &Files, expected: &[(Severity, &str)]) -> Folder {
+fn found(files: &Files, expected: &[(ProblemSeverity, &str)]) -> Folder {
     let folder = files.read();
     let problems: Vec<_> = folder
         .problems
@@ -128,7 +129,7 @@ fn real_nodes_refuse() {
 
 #[test]
 fn real_nodes_recover() {
-    let table: [(Damage, Severity, &str); 11] = [
+    let table: [(Damage, ProblemSeverity, &str); 11] = [
         (
             |f| {
                 f.edit(CLOSED, |bytes| bytes[863] ^= 1);
@@ -219,13 +220,13 @@ fn real_nodes_recover() {
     found(&files, &[]);
 }
 
-fn members(ids: &[u64]) -> Configuration {
-    let server = |id: &u64| Server {
+fn members(ids: &[u64]) -> RaftConfiguration {
+    let server = |id: &u64| ConfiguredServer {
         id: *id,
         address: format!("n{id}"),
         role: Role::Voter,
     };
-    Configuration {
+    RaftConfiguration {
         servers: ids.iter().map(server).collect(),
     }
 }

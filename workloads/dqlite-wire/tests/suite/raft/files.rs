@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use dqlite_wire::raft::{Configuration, File, Folder, Server};
+use dqlite_wire::raft::{ConfiguredServer, File, Folder, RaftConfiguration};
 
 pub const OPEN_SEGMENT_BYTES: u64 = 8 * 1024 * 1024;
 
@@ -87,10 +87,10 @@ pub fn metadata(version: u64, term: u64, voted_for: u64) -> Vec<u8> {
     words(&[1, version, term, voted_for])
 }
 
-pub fn configuration(configuration: &Configuration) -> Vec<u8> {
+pub fn configuration(configuration: &RaftConfiguration) -> Vec<u8> {
     let mut bytes = vec![1];
     bytes.extend(words(&[configuration.servers.len() as u64]));
-    for Server { id, address, role } in &configuration.servers {
+    for ConfiguredServer { id, address, role } in &configuration.servers {
         bytes.extend(id.to_le_bytes());
         bytes.extend(address.as_bytes());
         bytes.extend([0, role.disk_code()]);
@@ -110,7 +110,7 @@ pub fn barrier(term: u64) -> RawEntry {
     (term, 2, vec![0; 8])
 }
 
-pub fn change(term: u64, new: &Configuration) -> RawEntry {
+pub fn change(term: u64, new: &RaftConfiguration) -> RawEntry {
     (term, 3, configuration(new))
 }
 
@@ -143,7 +143,7 @@ pub fn closed_name(first: u64, end: u64) -> String {
     format!("{first:016}-{end:016}")
 }
 
-pub fn snapshot_meta(index: u64, members: &Configuration) -> Vec<u8> {
+pub fn snapshot_meta(index: u64, members: &RaftConfiguration) -> Vec<u8> {
     let encoded = configuration(members);
     let covered = words(&[index, encoded.len() as u64]);
     let checksum = crc(&[&covered, &encoded]);

@@ -2,7 +2,9 @@
 //! a torn write loses only the last batch.
 
 use dqlite_wire::Role;
-use dqlite_wire::raft::{Configuration, EntryKind, File, Folder, Metadata, Server, SnapshotMeta};
+use dqlite_wire::raft::{
+    ConfiguredServer, EntryKind, File, Folder, Metadata, RaftConfiguration, SnapshotMeta,
+};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -12,17 +14,17 @@ use super::files::{
     fixture, metadata, segment, snapshot_data, snapshot_meta,
 };
 
-fn members() -> impl Strategy<Value = Configuration> {
+fn members() -> impl Strategy<Value = RaftConfiguration> {
     let role = prop_oneof![Just(Role::Voter), Just(Role::StandBy), Just(Role::Spare)];
     vec((1_u64.., role), 0..6).prop_map(|mut servers| {
         servers.sort_by_key(|(id, _)| *id);
         servers.dedup_by_key(|(id, _)| *id);
-        let server = |(id, role)| Server {
+        let server = |(id, role)| ConfiguredServer {
             id,
             address: format!("10.0.0.1:{id}"),
             role,
         };
-        Configuration {
+        RaftConfiguration {
             servers: servers.into_iter().map(server).collect(),
         }
     })
@@ -57,20 +59,20 @@ fn folder(closed: &[Vec<RawEntry>], open: &[Vec<RawEntry>]) -> Files {
     files
 }
 
-fn one() -> Configuration {
-    let server = Server {
+fn one() -> RaftConfiguration {
+    let server = ConfiguredServer {
         id: 1,
         address: "n1".to_owned(),
         role: Role::Voter,
     };
-    Configuration {
+    RaftConfiguration {
         servers: vec![server],
     }
 }
 
 /// The number of items allocated for a folder.
 fn items(folder: &Folder) -> usize {
-    let servers = |configuration: &Configuration| configuration.servers.len();
+    let servers = |configuration: &RaftConfiguration| configuration.servers.len();
     let entries = folder.segments.iter().flat_map(|segment| &segment.entries);
     let changed = entries.map(|entry| match &entry.kind {
         EntryKind::Change(configuration) => 1 + servers(configuration),
@@ -115,7 +117,7 @@ proptest! {
 
     #[test]
     fn configurations_read_back(members in members(), index: u64) {
-        prop_assert_eq!(Configuration::decode(&configuration(&members)), Ok(members.clone()));
+        prop_assert_eq!(RaftConfiguration::decode(&configuration(&members)), Ok(members.clone()));
         let meta = SnapshotMeta { configuration_index: index, configuration: members };
         let bytes = snapshot_meta(index, &meta.configuration);
         prop_assert_eq!(SnapshotMeta::decode(&bytes), Ok(meta));
@@ -134,7 +136,7 @@ proptest! {
             let expected = match code {
                 1 => EntryKind::Command { bytes: payload.len() as u32 },
                 2 => EntryKind::Barrier,
-                _ => EntryKind::Change(Configuration::decode(payload).unwrap()),
+                _ => EntryKind::Change(RaftConfiguration::decode(payload).unwrap()),
             };
             prop_assert_eq!(&read.kind, &expected);
         }

@@ -32,7 +32,7 @@ for at in /proc/[0-9]*; do
 done 2>/dev/null; true"#;
 
 /// Node, pid and start time.
-type Identity = [String; 3];
+type ProcessIdentity = [String; 3];
 
 impl FileProcess {
     fn last_host(&self, members: &[Node]) -> Option<Node> {
@@ -86,7 +86,7 @@ impl FileProcess {
 }
 
 impl FileSystem {
-    async fn candidates(&self, node: &Node) -> Result<Vec<(Identity, String)>, String> {
+    async fn candidates(&self, node: &Node) -> Result<Vec<(ProcessIdentity, String)>, String> {
         let names = Vec::from_iter(self.supervised.iter().map(|process| process.program)).join(" ");
         let script = format!(
             "base={} names={}\n{CANDIDATES}",
@@ -109,7 +109,7 @@ impl FileSystem {
     pub(super) async fn processes_before(
         &self,
         nodes: &[Node],
-    ) -> Result<BTreeSet<Identity>, String> {
+    ) -> Result<BTreeSet<ProcessIdentity>, String> {
         let mut all = BTreeSet::new();
         for node in nodes {
             all.extend(
@@ -126,7 +126,7 @@ impl FileSystem {
     async fn require_nothing_left(
         &self,
         node: &Node,
-        before: &BTreeSet<Identity>,
+        before: &BTreeSet<ProcessIdentity>,
     ) -> Result<(), String> {
         let (until, mut left) = (Instant::now() + scaled(GRACE), self.candidates(node).await?);
         left.retain(|(identity, _)| !before.contains(identity));
@@ -150,7 +150,7 @@ impl FileSystem {
         &self,
         members: &[Node],
         is_graceful: bool,
-        before: &Result<BTreeSet<Identity>, String>,
+        before: &Result<BTreeSet<ProcessIdentity>, String>,
     ) -> Tried {
         let (mut said, mut done) = (Vec::new(), BTreeSet::new());
         let hosts = self

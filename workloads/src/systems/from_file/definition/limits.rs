@@ -8,7 +8,7 @@ use harness_config::yaml::{Document, YamlError, YamlStep};
 use harness_lab::provider::MAX_NODES;
 
 use crate::systems::from_file::{
-    format::{Step, SystemFile},
+    format::{StepDefinition, SystemFile},
     template::{self, Variables},
 };
 
@@ -39,7 +39,7 @@ pub fn check_filled(text: &str, values: &Variables) -> Result<(), String> {
         .ok_or_else(too_much_text)
 }
 
-fn patterns(step: &Step) -> impl Iterator<Item = &String> {
+fn patterns(step: &StepDefinition) -> impl Iterator<Item = &String> {
     let of_outcome = [&step.done, &step.retry, &step.until, &step.refused];
     let of_outcome = of_outcome.into_iter().flatten();
     of_outcome.chain(step.capture.values())
@@ -114,7 +114,7 @@ impl TextSizes<'_> {
     }
 
     fn add_start(&mut self, file: &SystemFile) -> Result<(), YamlError> {
-        let texts = file.start_texts(&Step::default());
+        let texts = file.start_texts(&StepDefinition::default());
         texts
             .iter()
             .try_for_each(|(field, text)| self.add(field, text).map(drop))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use harness_config::yaml::YamlError;
 use harness_core::membership::procedure::Procedure;
 
-use super::{Field, Names, Step, Validation, below, is_below, template};
+use super::{Field, Names, StepDefinition, Validation, below, is_below, template};
 
 const NAME_CHARS: usize = 32;
 
@@ -137,7 +137,11 @@ impl Validation<'_> {
     }
 
     /// Steps that start anything start every process; those of a procedure, every one that they stop.
-    pub(super) fn starts_all(&self, operation: &str, steps: &[Step]) -> Result<(), YamlError> {
+    pub(super) fn starts_all(
+        &self,
+        operation: &str,
+        steps: &[StepDefinition],
+    ) -> Result<(), YamlError> {
         for process in &self.file.processes {
             let own = || steps.iter().filter(|step| step.is_about(process));
             let must_start = match Procedure::from_word(operation) {
