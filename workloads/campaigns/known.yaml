@@ -1,4 +1,4 @@
-# Failures that do not fail a campaign under --fail-on new. results/findings describes them, results/runs.md the fields.
+# Failures that do not fail a campaign under --fail-on new. results/findings describes them, known-format.md the fields.
 # An entry names the cause that its defect needs, so the same symptom without that cause is new.
 # A link leads to an upstream description of the same state; its cause there may be another.
 

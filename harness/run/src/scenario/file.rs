@@ -1,4 +1,4 @@
-//! A scenario file as it is written. `workloads/scenarios/README.md` describes every field.
+//! A scenario file as it is written. `workloads/scenarios/reference.md` describes every field.
 
 use std::collections::BTreeMap;
 
