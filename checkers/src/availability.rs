@@ -4,8 +4,8 @@
 //! live node until it is `ok` (`f = "availability"`, with `node` set). A node has recovered with its first
 //! `ok` that was invoked in that phase, which must complete within the timeout.
 //!
-//! `meta.workload_options`: `recovery_timeout_ms` (default 60,000), `live_nodes` (names; default: the nodes
-//! that were tried).
+//! The timeout and the live nodes come from the options, else from the run's [`RunSettings`]. Without either, the
+//! timeout is [`RECOVERY_TIMEOUT_MS`], and the live nodes are those that were tried.
 //!
 //! The verdict is `unknown` if attempts on a node stopped before the timeout (it might have recovered a
 //! moment later), if the harness could not reach the node, if it was rebooted from outside the harness, if
@@ -15,11 +15,12 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::{Operation, Outcome},
-    membership,
+    meta::record::{RunSettings, keys},
+    operation::OperationKinds,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
@@ -42,13 +43,12 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 /// The `f` of the write attempts.
 pub const F: &str = "availability";
-/// The field of `workload_options` with start and end of each step that may interrupt the service without a fault,
-/// such as a transfer of leadership.
-pub const INTERVENTIONS: &str = "interventions_ns";
+/// The key under which a run's record stores the steps that may interrupt the service without a fault.
+pub const INTERVENTIONS: &str = keys::INTERVENTIONS;
 /// Default of the option `recovery_timeout_ms`.
 pub const RECOVERY_TIMEOUT_MS: u64 = 60_000;
 
-/// Missing options are taken from `meta.workload_options`.
+/// Missing options are taken from the run's [`RunSettings`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -97,19 +97,15 @@ impl Checker for Availability {
                 "the run never reached the phase recover",
             );
         };
-        let stored = &input.meta.workload_options;
+        let recorded = RunSettings::of(input.meta);
         let timeout_ms = self
             .options
             .recovery_timeout_ms
-            .or_else(|| stored["recovery_timeout_ms"].as_u64())
+            .or(recorded.recovery_timeout_ms)
             .unwrap_or(RECOVERY_TIMEOUT_MS);
         let start_ns = u64::try_from(phase.start_ns).unwrap_or(0);
         let mut attempts: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
-        let stored_nodes = stored["live_nodes"].as_array().map(|nodes| {
-            let names = nodes.iter().filter_map(Value::as_str);
-            names.map(str::to_owned).collect()
-        });
-        let live: Option<Vec<String>> = self.options.live_nodes.clone().or(stored_nodes);
+        let live = self.options.live_nodes.clone().or(recorded.live_nodes);
         for node in live.iter().flatten() {
             attempts.entry(node).or_default();
         }
@@ -208,13 +204,13 @@ fn starvation(
 
 /// The first of the longest series of operations of one kind that ended the load on a node without a success.
 fn first_refused<'a>(input: &CheckInput<'a>, node: &str, end_ns: u64) -> Option<&'a Operation> {
+    let kinds = OperationKinds::of(input.meta);
     let mut series: BTreeMap<&str, (usize, &Operation)> = BTreeMap::new();
     let operations = input.history.operations.iter();
     for operation in operations.filter(|operation| operation.node.as_deref() == Some(node)) {
         if operation.outcome == Outcome::Ok {
             series.remove(&*operation.f);
-        } else if operation.invoked_ns < end_ns && !membership::is_change_or_procedure(&operation.f)
-        {
+        } else if operation.invoked_ns < end_ns && !kinds.changes_cluster(&operation.f) {
             series.entry(&operation.f).or_insert((0, operation)).0 += 1;
         }
     }

@@ -10,13 +10,14 @@
 //!
 //! A read that does not give integer balances makes the verdict unknown.
 //!
-//! Options come from `meta.workload_options`: `{"total":100,"accounts":[0,1],"allow_negative":false}`, or are
-//! given. Without a total, that of the first read is used and a note reports it. Based on Jepsen's bank test.
+//! Total, accounts and whether balances may be negative come from the options, else from the run's [`DataSettings`].
+//! Without a total, that of the first read is used and a note reports it. Based on Jepsen's bank test.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
 use harness_core::{
     history::{Operation, Outcome},
+    meta::record::DataSettings,
     order::{InsertAll, OrderBy},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
@@ -52,7 +53,7 @@ const TOTALS_LIMIT: usize = 200;
 /// Accounts that a story lists.
 const ACCOUNTS_SHOWN: usize = 8;
 
-/// Missing options are taken from `meta.workload_options`.
+/// Missing options are taken from the run's [`DataSettings`].
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
@@ -107,7 +108,7 @@ impl Checker for Bank {
 
 impl Bank {
     fn judge(&self, input: &CheckInput<'_>) -> CheckResult {
-        let mut rules = self.rules(&input.meta.workload_options);
+        let mut rules = self.rules(DataSettings::of(input.meta));
         let operations = &input.history.operations;
         let reads: Vec<&Operation> = operations
             .iter()
@@ -206,21 +207,18 @@ impl Bank {
 }
 
 impl Bank {
-    fn rules(&self, meta: &Value) -> BankRules {
-        let stored = || meta["accounts"].as_array().cloned();
-        let accounts = self.options.accounts.clone().or_else(stored);
+    fn rules(&self, recorded: DataSettings) -> BankRules {
+        let given = &self.options;
+        let accounts = match (&given.accounts, &recorded.accounts) {
+            (Some(accounts), _) => Some(accounts.iter().map(account_name).collect()),
+            (None, Some(accounts)) => Some(accounts.iter().map(ToString::to_string).collect()),
+            (None, None) => None,
+        };
+        let allow_negative = given.allow_negative.or(recorded.allow_negative);
         BankRules {
-            total: self
-                .options
-                .total
-                .or_else(|| meta["total"].as_i64())
-                .map(i128::from),
-            accounts: accounts.map(|accounts| accounts.iter().map(account_name).collect()),
-            allow_negative: self
-                .options
-                .allow_negative
-                .or_else(|| meta["allow_negative"].as_bool())
-                .unwrap_or(false),
+            total: given.total.or(recorded.total).map(i128::from),
+            accounts,
+            allow_negative: allow_negative.unwrap_or(false),
         }
     }
 }
@@ -252,9 +250,13 @@ fn judge_read<'a>(
                 .is_ok_and(|number: usize| number < accounts.len())
         })
     };
-    (output.is_object() || rules.accounts.as_ref().is_none_or(is_numbered)).then_some(())?;
+    if !output.is_object() && !rules.accounts.as_ref().is_none_or(is_numbered) {
+        return None;
+    }
     let readable = |balance: &Value| balance.is_null() || words::whole(balance).is_some();
-    map.values().all(readable).then_some(())?;
+    if !map.values().all(readable) {
+        return None;
+    }
     let mut total = 0_i128;
     let mut add = |kind, text, size| {
         violations.push(BadBalances {

@@ -10,13 +10,12 @@
 mod copies;
 
 use harness_core::{
-    meta::{Meta, NodeData, Outage, Phase},
+    meta::{Meta, NodeData, Outage, Phase, record::Measurements},
     order::OrderBy,
     verdict::{
         Budget, COMPLETENESS as NAME, CheckInput, CheckResult, Checker, Note, Severity, Verdict,
     },
 };
-use serde::Deserialize;
 use serde_json::json;
 
 pub use self::copies::Copies;
@@ -231,7 +230,10 @@ fn unread(input: &CheckInput<'_>) -> Vec<Note> {
 
 /// Whether such a member should have run is for `crashes` and `availability` to judge.
 fn not_running(meta: &Meta) -> Option<Note> {
-    let names = Vec::<&str>::deserialize(&meta.workload_options[final_reads::NOT_RUNNING]).ok()?;
+    let names = Measurements::of(meta).not_running_at_end;
+    if names.is_empty() {
+        return None;
+    }
     let text = format!(
         "no final read went through {}, which did not run",
         names.join(", ")

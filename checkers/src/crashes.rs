@@ -332,7 +332,7 @@ impl Checker for Crashes {
             result.add_witness(witness, found.facts);
         }
         result.set_cause(UnknownCause::NodeUnread);
-        for (at_ns, node) in Observed::of(&meta.workload_options).restarts {
+        for (at_ns, node) in Observed::of_run(meta).restarts {
             let text = format!(
                 "{node} had exited, and was started again at {}",
                 words::seconds(at_ns)

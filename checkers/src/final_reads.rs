@@ -14,28 +14,30 @@ use harness_core::{
     event::Process,
     facts::UnknownCause,
     history::{History, Operation, Outcome},
-    meta::{Meta, Phase},
+    meta::{
+        Meta, Phase,
+        record::{Measurements, keys},
+    },
+    operation::{DataChange, OperationKinds},
     verdict::{
         Budget, CheckInput, CheckResult, Checker, Severity, Verdict, WITNESS_LIMIT, Witness,
     },
 };
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
     descriptor::CheckerInfo,
-    lost_writes::is_write,
     selftest::family::{Bug, Family, Judge, SimulatedRun},
-    verify::{Finding, Verifier},
+    verify::{Verification, Verifier},
     words,
 };
 
 pub const NAME: &str = "final-reads";
 pub const PHASE: &str = "final-reads";
-/// The field of `workload_options` with the members through which the run read.
-pub const READERS: &str = "final_readers";
-/// The field of `workload_options` with the members that it left out, because their process had ended.
-pub const NOT_RUNNING: &str = "not_running_at_end";
+/// The key under which a run's record stores [`Measurements::final_readers`].
+pub const READERS: &str = keys::FINAL_READERS;
+/// The key under which a run's record stores [`Measurements::not_running_at_end`].
+pub const NOT_RUNNING: &str = keys::NOT_RUNNING_AT_END;
 const DIFFER: &str = "members-differ";
 const NOT_READ: &str = "not-read";
 
@@ -53,12 +55,14 @@ struct MembersAgree;
 
 /// Whether the final reads are those with Jepsen's `:final?`. A run has a phase for them instead.
 pub(crate) fn are_marked(input: &CheckInput<'_>) -> bool {
-    input.meta.phase(PHASE).is_none() && input.history.operations.iter().any(is_marked_read)
+    let kinds = OperationKinds::of(input.meta);
+    let mut operations = input.history.operations.iter();
+    input.meta.phase(PHASE).is_none() && operations.any(|read| is_marked_read(read, &kinds))
 }
 
 /// Jepsen also marks final operations that change the data, such as a drain.
-fn is_marked_read(operation: &Operation) -> bool {
-    operation.is_final() && matches!(&*operation.f, "read" | "txn") && !is_write(operation)
+fn is_marked_read(operation: &Operation, kinds: &OperationKinds) -> bool {
+    operation.is_final() && kinds.only_reads(operation)
 }
 
 /// The node through which a final read of a run went, or the process of a marked one.
@@ -73,10 +77,10 @@ fn reader(read: &Operation) -> String {
 pub(crate) fn last_tries<'a>(
     input: &CheckInput<'a>,
 ) -> BTreeMap<String, BTreeMap<String, &'a Operation>> {
-    let phase = input.meta.phase(PHASE);
+    let (phase, kinds) = (input.meta.phase(PHASE), OperationKinds::of(input.meta));
     let is_final = |read: &&Operation| match phase {
         Some(phase) => read.invoked_ns >= phase.start_ns.unsigned_abs(),
-        None => is_marked_read(read),
+        None => is_marked_read(read, &kinds),
     };
     let mut tries: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
     for read in input.history.operations.iter().filter(is_final) {
@@ -93,19 +97,21 @@ impl Checker for MembersAgree {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let (requests, are_marked) = (last_tries(input), are_marked(input));
-        let members = match Vec::<String>::deserialize(&input.meta.workload_options[READERS]) {
-            Ok(members) => members,
-            Err(_) if are_marked => {
+        let members = match Measurements::of(input.meta).final_readers {
+            Some(members) => members,
+            None if are_marked => {
                 let readers = requests.values().flat_map(BTreeMap::keys).cloned();
                 Vec::from_iter(BTreeSet::from_iter(readers))
             }
-            Err(_) => {
+            None => {
                 let summary = "no run has read through each member";
                 return CheckResult::new(NAME, Verdict::NotApplicable, summary);
             }
         };
-        let mut operations = input.history.operations.iter();
-        let is_set = are_marked && operations.any(|operation| &*operation.f == "add");
+        let kinds = OperationKinds::of(input.meta);
+        let is_add =
+            |operation: &Operation| kinds.data_change(&operation.f) == Some(DataChange::Add);
+        let is_set = are_marked && input.history.operations.iter().any(is_add);
         let mut result = CheckResult::unknown(NAME, "");
         let (mut unread, mut differing) = (BTreeSet::new(), 0);
         for tries in requests.values() {
@@ -224,7 +230,7 @@ fn difference(reads: &[&Operation], is_set: bool) -> Option<Witness> {
     ))
 }
 
-fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let all = input.history.operations.iter();
     let is_last_answer = |read: &&Operation| {
         let is_same_reader = |other: &Operation| match read.is_final() {
@@ -244,7 +250,7 @@ fn verify(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Findin
         Vec::from_iter(named.filter(is_last_answer))[..],
         [one, other] if one.input == other.input && one.output != other.output
     );
-    Finding::of(
+    Verification::of(
         proved,
         "these are not two different last answers to one read",
     )
@@ -277,15 +283,17 @@ fn planted_bugs() -> Family {
             operations: (0..6).map(read).collect(),
             ..History::default()
         };
-        let meta = Meta {
+        let mut meta = Meta {
             phases: vec![Phase {
                 name: PHASE.to_owned(),
                 start_ns: 0,
                 end_ns: None,
             }],
-            workload_options: json!({ READERS: MEMBERS }),
             ..Meta::default()
         };
+        Measurements::update(&mut meta, |measured| {
+            measured.final_readers = Some(MEMBERS.map(str::to_owned).into());
+        });
         Some(SimulatedRun::of_history(history, meta))
     };
     Family {

@@ -8,13 +8,13 @@ use harness_core::{
     history::Outcome,
     membership,
     meta::observed::{self, Observed, Usage},
+    operation::OperationKinds,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde_json::json;
 
 use crate::{
     descriptor::CheckerInfo,
-    lost_writes::is_write,
     selftest::family::{Bug, Family, Judge, SimulatedRun},
     words,
 };
@@ -80,16 +80,19 @@ impl Checker for Growth {
             .meta
             .phase("heal")
             .map_or(u64::MAX, |heal| heal.start_ns.unsigned_abs());
-        let operations = input.history.operations.iter();
+        let (operations, kinds) = (
+            input.history.operations.iter(),
+            OperationKinds::of(input.meta),
+        );
         let writes = operations
             .clone()
-            .filter(|one| one.outcome == Outcome::Ok && is_write(one))
+            .filter(|one| one.outcome == Outcome::Ok && kinds.writes(one))
             .count();
         let changes = operations
             .filter(|one| membership::change(&one.f).is_some())
             .count();
         let mut result = CheckResult::new(NAME, Verdict::Valid, "");
-        let (usage, mut most) = (Observed::of(&input.meta.workload_options).usage, Vec::new());
+        let (usage, mut most) = (Observed::of_run(input.meta).usage, Vec::new());
         for Resource {
             unit,
             value,

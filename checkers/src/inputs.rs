@@ -54,3 +54,9 @@ impl RunPart {
         }
     }
 }
+
+/// Whether the checker of this name can reach another verdict if a key of the run's record is malformed.
+pub fn rests_on_record(checker: &str) -> bool {
+    let name = registry::info(checker).map_or(checker, |info| info.name);
+    ![faults::CHECKER.name, logs::CHECKER.name, replicas::NAME].contains(&name)
+}

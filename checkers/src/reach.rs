@@ -7,7 +7,10 @@ use std::collections::BTreeSet;
 
 use harness_core::{
     membership::{self, ChangeKind},
-    meta::{Meta, NodeData, NodeMeta, Outage},
+    meta::{
+        Meta, NodeData, NodeMeta, Outage,
+        record::{MembershipSettings, RunSettings},
+    },
     order::InsertAll,
     verdict::CheckInput,
 };
@@ -83,11 +86,10 @@ fn was_ended(meta: &Meta) -> bool {
 }
 
 /// Nodes that certainly ran the system when the load ended: initial members that no remove targeted.
-fn lived_to_the_end<'a>(input: &CheckInput<'a>) -> BTreeSet<&'a str> {
-    let options = &input.meta.workload_options;
-    let named = ["live_nodes", "initial_members"].map(|name| options[name].as_array());
-    let named = named.into_iter().flatten().flatten();
-    let mut nodes: BTreeSet<&str> = named.filter_map(|name| name.as_str()).insert_all();
+fn lived_to_the_end(input: &CheckInput<'_>) -> BTreeSet<String> {
+    let live = RunSettings::of(input.meta).live_nodes;
+    let initial = MembershipSettings::of(input.meta).initial_members;
+    let mut nodes: BTreeSet<String> = [live, initial].into_iter().flatten().flatten().insert_all();
     for operation in &input.history.operations {
         for (kind, _, member) in membership::changes_in(operation) {
             if kind == ChangeKind::Remove {

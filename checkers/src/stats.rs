@@ -2,15 +2,16 @@
 //!
 //! A run in which no transfer ever succeeded proves nothing about transfers, however valid the rest is. So a
 //! kind without a single `ok` makes this checker `unknown`, and with it the run; figures hold counts, error
-//! kinds and latency quantiles for the report. `retry-unwiped` and `rebuild` are exempt: a system may
-//! refuse them, and the checkers of membership judge what follows. So are the kinds under [`MAY_FAIL`].
+//! kinds and latency quantiles for the report. A kind is exempt if its description says that a system may
+//! refuse it, as for `rebuild`: other checkers judge what follows. So are the kinds in [`RunSettings::may_fail`].
 
 use std::collections::BTreeMap;
 
 use harness_core::{
     facts::UnknownCause,
     history::{Operation, Outcome},
-    membership::{RETRY_UNWIPED, procedure::Procedure},
+    meta::record::{RunSettings, keys},
+    operation::OperationKinds,
     order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -24,20 +25,23 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     aliases: Vec::new,
     options: Vec::new,
     models: Vec::new,
-    make: |_, _| Ok(Box::new(Stats)),
+    make: |_, _| Ok(Box::new(StatsChecker)),
     verifier: Verifier::None,
     // It judges every family of client operations.
     planted: Vec::new,
 };
 
-/// The field of `workload_options` with the kinds of operations that no step of a scenario expects to succeed.
-pub const MAY_FAIL: &str = "may_fail";
+/// The key under which a run's record stores [`RunSettings::may_fail`].
+pub const MAY_FAIL: &str = keys::MAY_FAIL;
 
 /// Error kinds that figures keep; the rest are summed up as `other`.
 const ERROR_KINDS_LIMIT: usize = 40;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Stats;
+pub struct StatsChecker;
+
+/// The released name of [`StatsChecker`].
+pub use self::StatsChecker as Stats;
 
 #[derive(Default)]
 struct CountsByOutcome {
@@ -103,7 +107,7 @@ fn last_error(operations: &[Operation], f: &str) -> String {
         })
 }
 
-impl Checker for Stats {
+impl Checker for StatsChecker {
     fn name(&self) -> &'static str {
         CHECKER.name
     }
@@ -126,12 +130,13 @@ impl Checker for Stats {
                     .or_default() += 1;
             }
         }
-        let may_fail = input.meta.workload_options[MAY_FAIL].as_array();
-        let mut exempt = vec![RETRY_UNWIPED, Procedure::Rebuild.as_str()];
-        exempt.extend(may_fail.into_iter().flatten().filter_map(Value::as_str));
+        let may_fail = RunSettings::of(input.meta).may_fail;
+        let described = OperationKinds::of(input.meta);
+        let is_exempt =
+            |f: &str| described.may_be_refused(f) || may_fail.iter().any(|own| own == f);
         let never: Vec<&str> = by_f
             .iter()
-            .filter(|(f, counts)| counts.ok == 0 && !exempt.contains(f))
+            .filter(|(f, counts)| counts.ok == 0 && !is_exempt(f))
             .map(|(f, _)| *f)
             .collect();
         let verdict = if never.is_empty() && !operations.is_empty() {

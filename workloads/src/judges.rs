@@ -7,7 +7,10 @@ use harness_checkers::{
 };
 use harness_core::{
     membership::procedure,
-    meta::{Meta, RecordedChecker},
+    meta::{
+        Meta, RecordedChecker,
+        record::{Measurements, RunSettings},
+    },
     verdict::{COMPLETENESS, Checker},
 };
 use serde_json::{Value, json};
@@ -19,7 +22,10 @@ use crate::{
 };
 
 /// The faults that cut the power, or simulate that.
-pub const CUTS: [&str; 2] = ["lose-writes", "power-cut"];
+pub const POWER_CUTS: [&str; 2] = ["lose-writes", "power-cut"];
+
+/// The released name of [`POWER_CUTS`].
+pub use self::POWER_CUTS as CUTS;
 /// These judge the final probes, which a run with a single change does not have.
 const OF_PROBES: [&str; 2] = ["membership-progress", "removed-is-out"];
 
@@ -64,7 +70,8 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     if procedure::planned_names(meta).next().is_some() {
         all.push((membership::procedures::NAME, Value::Null));
     }
-    let raft = (meta.workload_options[raft::OBSERVED] == true).then_some((raft::NAME, Value::Null));
+    let is_raft_observed = Measurements::of(meta).is_raft_observed;
+    let raft = is_raft_observed.then_some((raft::NAME, Value::Null));
     if SingleChange::is_of(meta) {
         let invariants = membership::INVARIANTS.iter().map(|it| it.name);
         let names = invariants.filter(|name| !OF_PROBES.contains(name));
@@ -73,7 +80,11 @@ pub fn checker_options(meta: &Meta) -> Checkers {
             all.push(("availability", Value::Null));
         }
         // A system that cannot start on what a power cut left exits by itself.
-        if meta.nemesis.iter().any(|kind| CUTS.contains(&&**kind)) {
+        if meta
+            .nemesis
+            .iter()
+            .any(|kind| POWER_CUTS.contains(&&**kind))
+        {
             all.push(("crashes", Value::Null));
         }
         all.extend(raft);
@@ -100,8 +111,8 @@ pub fn checker_options(meta: &Meta) -> Checkers {
             ("logs", log_options(system)),
         ]);
     }
-    if let Some(bounds) = meta.workload_options.get(service::NAME) {
-        all.extend([(service::NAME, bounds.clone()), (growth::NAME, Value::Null)]);
+    if let Some(bounds) = RunSettings::of(meta).service_bounds {
+        all.extend([(service::NAME, json!(bounds)), (growth::NAME, Value::Null)]);
     }
     all.extend(raft);
     if !meta.replicas.is_empty() {
@@ -154,6 +165,22 @@ mod tests {
             };
             assert_eq!(names.len(), own + 6, "{name}: {names:?}");
         }
+    }
+
+    #[test]
+    fn a_queue_is_drained_alone_and_beside_changes_of_membership() {
+        let needs_drain = |name: &str, data: Option<&str>| {
+            let (descriptor, mut values) = (workload::named(name).unwrap(), Values::default());
+            values.set_defaults(descriptor.options);
+            if let Some(data) = data {
+                values.set(workload::membership::data::OPTION, data);
+            }
+            (descriptor.configure)(&mut values).unwrap().needs_drain()
+        };
+        assert!(needs_drain("queue", None));
+        assert!(needs_drain("membership", Some("queue")));
+        assert!(!needs_drain("set", None));
+        assert!(!needs_drain("membership", Some("bank")));
     }
 
     #[test]

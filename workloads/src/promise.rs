@@ -5,7 +5,13 @@ use std::collections::BTreeMap;
 
 use harness_checkers::{registry, txn};
 use harness_config::options::{OptionError, Values};
-use harness_core::{meta::Meta, suggest::nearest};
+use harness_core::{
+    meta::{
+        Meta,
+        record::{RecordedPromise, RunSettings},
+    },
+    suggest::nearest,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -17,8 +23,6 @@ use crate::{
 /// Names of options, and of fields in a system's file.
 pub const MODEL: &str = "model";
 pub const CHECKER_OPTIONS: &str = "checker-options";
-/// The field of `workload_options`.
-const STORED: &str = "promise";
 /// The model of products without transactions, and the option with which a checker demands fresh reads.
 const LINEARIZABLE: &str = "linearizable";
 /// The weakest models that forbid stale reads, and wrong totals of a bank.
@@ -50,7 +54,25 @@ fn canonical(name: &str) -> &str {
 
 impl Promise {
     pub(crate) fn of(meta: &Meta) -> Self {
-        Self::deserialize(&meta.workload_options[STORED]).unwrap_or_default()
+        let recorded = RunSettings::of(meta).promise.unwrap_or_default();
+        Self {
+            model: recorded.model,
+            checker_options: recorded.checker_options,
+            fresh_reads: recorded.fresh_reads,
+        }
+    }
+
+    fn store_in(self, meta: &mut Meta) {
+        let Self {
+            model,
+            checker_options,
+            fresh_reads,
+        } = self;
+        let mut recorded = RecordedPromise::default();
+        recorded.model = model;
+        recorded.checker_options = checker_options;
+        recorded.fresh_reads = fresh_reads;
+        RunSettings::update(meta, |settings| settings.promise = Some(recorded));
     }
 
     /// Replaces the options that `given` has, and keeps the others.
@@ -89,7 +111,7 @@ impl Promise {
             self.model = None;
         }
         if self.model.is_some() || !self.checker_options.is_empty() {
-            meta.workload_options[STORED] = serde_json::json!(self);
+            self.store_in(meta);
         }
         Ok(())
     }

@@ -17,10 +17,14 @@ use std::sync::Arc;
 
 use harness_core::{
     event::{Event, EventType, OpError, Process},
+    meta::{
+        Meta,
+        record::{Account, DataSettings},
+    },
     seed::Seed,
 };
 use rand::Rng;
-use serde_json::{Value, json};
+use serde_json::Value;
 use thiserror::Error;
 
 use store::{ApplyContext, GeneratorStore, WriteEffect};
@@ -446,13 +450,18 @@ pub fn collect(parameters: &Parameters) -> Result<Vec<Event>, GenerateError> {
     Ok(events)
 }
 
-/// The `meta.workload_options` that checkers need for this history.
-pub fn workload_options(parameters: &Parameters) -> Value {
-    match parameters.workload {
-        GeneratedWorkload::Bank => {
-            let accounts: Vec<u64> = (0..parameters.keys).collect();
-            json!({"total": parameters.keys * store::OPENING_BALANCE, "accounts": accounts, "allow_negative": false})
+/// A `Meta` with the settings that checkers need for this history.
+pub fn meta(parameters: &Parameters) -> Meta {
+    Meta::with_options(DataSettings::options_with(|settings| {
+        if matches!(parameters.workload, GeneratedWorkload::Bank) {
+            settings.total = i64::try_from(parameters.keys * store::OPENING_BALANCE).ok();
+            settings.accounts = Some(Account::numbered(parameters.keys));
+            settings.allow_negative = Some(false);
         }
-        _ => json!({}),
-    }
+    }))
+}
+
+/// The record of [`meta`], as it is stored.
+pub fn workload_options(parameters: &Parameters) -> Value {
+    meta(parameters).into_options()
 }

@@ -4,20 +4,29 @@ use std::collections::HashSet;
 
 use harness_core::{
     history::{Operation, Outcome},
+    meta::record::DataSettings,
+    operation::{DataChange, OperationKinds},
     verdict::{Budget, CheckInput, CheckResult, Severity, Verdict},
 };
 
-use super::{FinalData, LOST, TITLE, items};
+use super::{LOST, TITLE, final_data::FinalData};
 use crate::words;
 
 /// With more sets of balances than this, the indeterminate transfers explain nearly any.
 const STATES_MAX: usize = 200_000;
 
 /// From which account, to which, and how much.
-type Transfer = (usize, usize, i128);
+type BankTransfer = (usize, usize, i128);
 
-fn transfer(operation: &Operation, accounts: usize) -> Option<Transfer> {
-    let value = (&*operation.f == "transfer").then(|| operation.input.read())?;
+fn transfer(
+    operation: &Operation,
+    kinds: &OperationKinds,
+    accounts: usize,
+) -> Option<BankTransfer> {
+    if kinds.data_change(&operation.f) != Some(DataChange::Transfer) {
+        return None;
+    }
+    let value = operation.input.read();
     let account = |side| {
         usize::try_from(value[side].as_u64()?)
             .ok()
@@ -30,13 +39,13 @@ fn transfer(operation: &Operation, accounts: usize) -> Option<Transfer> {
     ))
 }
 
-fn undo(surplus: &mut [i128], (from, to, amount): Transfer) {
+fn undo(surplus: &mut [i128], (from, to, amount): BankTransfer) {
     surplus[from] += amount;
     surplus[to] -= amount;
 }
 
 /// Whether some of the transfers add up to the surplus of each account. `None` if there are too many to decide.
-fn add_up_to(surplus: Vec<i128>, transfers: &[Transfer], budget: &dyn Budget) -> Option<bool> {
+fn add_up_to(surplus: Vec<i128>, transfers: &[BankTransfer], budget: &dyn Budget) -> Option<bool> {
     // What the remaining transfers can take from each account, and add to it.
     let mut reach = vec![(0, 0); surplus.len()];
     for (from, to, amount) in transfers {
@@ -49,10 +58,9 @@ fn add_up_to(surplus: Vec<i128>, transfers: &[Transfer], budget: &dyn Budget) ->
         if states.contains(&none) {
             break;
         }
-        budget
-            .spend(0)
-            .ok()
-            .filter(|()| states.len() <= STATES_MAX)?;
+        if budget.spend(0).is_err() || states.len() > STATES_MAX {
+            return None;
+        }
         reach[from].0 -= amount;
         reach[to].1 -= amount;
         for mut state in states.clone() {
@@ -75,15 +83,13 @@ pub(super) fn judge(
     result: &mut CheckResult,
     budget: &dyn Budget,
 ) {
-    let options = &input.meta.workload_options;
-    let (accounts, total) = (
-        items(&options["accounts"]).len(),
-        options["total"].as_i64().unwrap_or_default(),
-    );
+    let bank = DataSettings::of(input.meta);
+    let accounts = bank.accounts.map_or(0, |accounts| accounts.len());
+    let total = bank.total.unwrap_or_default();
     let mut offsets = vec![-i128::from(total) / accounts.max(1) as i128; accounts];
-    let mut indeterminate = Vec::new();
+    let (kinds, mut indeterminate) = (OperationKinds::of(input.meta), Vec::new());
     for operation in &input.history.operations {
-        match (operation.outcome, transfer(operation, accounts)) {
+        match (operation.outcome, transfer(operation, &kinds, accounts)) {
             (Outcome::Ok, Some(transfer)) => undo(&mut offsets, transfer),
             (Outcome::Info, Some(transfer)) => indeterminate.push(transfer),
             _ => {}
@@ -91,7 +97,7 @@ pub(super) fn judge(
     }
     // Finishing one account after the other keeps the states few.
     indeterminate.sort_unstable_by_key(|&(from, to, _)| (from.min(to), from.max(to)));
-    let open = words::plural(
+    let in_doubt = words::plural(
         indeterminate.len(),
         "indeterminate transfer",
         "indeterminate transfers",
@@ -118,8 +124,9 @@ pub(super) fn judge(
             Some(false) => {}
             None if data.receipts.is_none() => {
                 result.verdict = Verdict::NotApplicable;
-                result.summary =
-                    format!("{open} could hide a lost one; use shorter runs, or the workload set");
+                result.summary = format!(
+                    "{in_doubt} could hide a lost one; use shorter runs, or the workload set"
+                );
                 return result.notes.push(words::note(
                     "not-covered",
                     Severity::Warning,
@@ -132,7 +139,7 @@ pub(super) fn judge(
     let read = data.balances[0];
     let expected = words::list(offsets.iter().map(|offset| (-offset).to_string()));
     let story = format!(
-        "The acknowledged transfers lead to the balances {expected}, but the final ones are {}. No choice among {open} explains that: a transfer was lost, or took effect without its acknowledgement.",
+        "The acknowledged transfers lead to the balances {expected}, but the final ones are {}. No choice among {in_doubt} explains that: a transfer was lost, or took effect without its acknowledgement.",
         words::show(&read.output)
     );
     result.verdict = Verdict::Invalid;

@@ -4,10 +4,11 @@ use harness_core::{
     fault::FaultRecord,
     membership::{
         Purpose, change,
-        procedure::{Agenda, was_begun},
+        procedure::{Agenda, ProcedureAttempt},
         standing::Change,
     },
     meta::observed::Observed,
+    operation::OperationKinds,
     order::OrderBy,
     verdict::CheckInput,
 };
@@ -74,15 +75,15 @@ pub(super) fn fault_interval(fault: &FaultRecord) -> Option<(u64, u64)> {
 
 /// Each procedure lasts until the last operation that was done to finish it.
 fn of_procedures(input: &CheckInput<'_>) -> Vec<Disturbance> {
-    let mut agenda = Agenda::new(input.meta.nodes.iter().map(|node| &node.name));
+    let (kinds, mut agenda) = (OperationKinds::of(input.meta), Agenda::of_run(input.meta));
     let mut all: Vec<Disturbance> = Vec::new();
     for operation in &input.history.operations {
-        let is_procedure = was_begun(operation);
+        let is_procedure = ProcedureAttempt::of(operation, &kinds).is_some();
         if !is_procedure && !matches!(change(&operation.f), Some((_, Purpose::Load))) {
             continue;
         }
         let end_ns = operation.completed_ns.unwrap_or(u64::MAX);
-        match all.last_mut().filter(|_| agenda.next().is_some()) {
+        match all.last_mut().filter(|_| agenda.next_step().is_some()) {
             Some(open) => open.end_ns = open.end_ns.max(end_ns),
             None => all.extend(is_procedure.then_some(Disturbance {
                 cause: DisturbanceCause::Procedure(operation.index),
@@ -115,7 +116,7 @@ pub(super) fn disturbances(
         probe: change.purpose != Purpose::Load,
     }));
     all.extend(of_procedures(input));
-    let restarts = Observed::of(&input.meta.workload_options).restarts;
+    let restarts = Observed::of_run(input.meta).restarts;
     all.extend(restarts.iter().map(|(at_ns, _)| Disturbance {
         cause: DisturbanceCause::Restart,
         start_ns: *at_ns,

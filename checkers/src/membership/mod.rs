@@ -58,7 +58,7 @@ use serde_json::json;
 
 use crate::words;
 use analysis::MembershipAnalysis;
-use judgement::Judgement;
+use judgement::InvariantJudgement;
 
 pub use harness_core::membership::invariants::{INVARIANTS, Invariant};
 pub use rest::{Rest, RestRule, rest};
@@ -78,7 +78,11 @@ const UNREAD_GAPS: [&str; 7] = [
     "not-measured",
 ];
 
-fn judge(id: InvariantId, analysis: &MembershipAnalysis<'_>, budget: &dyn Budget) -> Judgement {
+fn judge(
+    id: InvariantId,
+    analysis: &MembershipAnalysis<'_>,
+    budget: &dyn Budget,
+) -> InvariantJudgement {
     match id {
         InvariantId::ThreeSourceAgreement => agreement::three_source_agreement(analysis),
         InvariantId::NoGhost => presence::no_ghost(analysis),
@@ -128,11 +132,11 @@ fn result(
             *why += &format!("; {cause}");
         }
     }
-    if let Some(problem) = &analysis.rules.problem {
+    for key in &analysis.rules.malformed {
         judgement.notes.push(words::note(
             "options",
             Severity::Warning,
-            format!("workload_options are invalid, using the defaults: {problem}"),
+            format!("meta.json has a bad {key}, so the default is used"),
         ));
     }
     let cause = match judgement.gaps.first().map_or("", |(kind, _)| kind) {

@@ -14,13 +14,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use harness_core::meta::record::RestRule;
 use harness_core::{
     membership::{ChangeKind, roles},
     order::InsertAll,
     verdict::CheckInput,
     view::{MemberState, Role, Source},
 };
-use serde::{Deserialize, Serialize};
 
 use super::{
     analysis::{MembershipAnalysis, SettledState},
@@ -32,17 +32,6 @@ use super::{
     rules::MS_NS,
     standing::MemberStatus,
 };
-
-/// The timers of a system that can change a state that looks right.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RestRule {
-    /// How long after a disturbance the system may still show a silent member as online.
-    pub detection_ms: u64,
-    /// How long the expected state must last, so that no older list is still on its way to a member.
-    pub hold_ms: u64,
-    /// The number of stand-bys that the system aims at.
-    pub max_standby: usize,
-}
 
 /// How far a cluster is from rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

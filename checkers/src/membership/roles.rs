@@ -18,7 +18,7 @@ use harness_core::{
 
 use super::{
     analysis::{MembershipAnalysis, SettledState},
-    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
+    judgement::{InvariantFinding, InvariantJudgement, join_names, nodes_of},
     presence::describe_interval,
     procedures::settings::{self, RoleSettings},
     roster::Id,
@@ -26,16 +26,16 @@ use super::{
 };
 use crate::words::TimeFormatter;
 
-pub(super) fn role_agreement(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn role_agreement(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let roles_given = analysis
         .readings
         .iter()
         .flat_map(|reading| reading.members.iter().flatten())
         .any(|(_, member)| member.role.is_some());
     if !roles_given && analysis.unsettled.is_none() {
-        return Judgement::not_applicable("no source gives roles");
+        return InvariantJudgement::not_applicable("no source gives roles");
     }
-    Judgement::at_quiescence(
+    InvariantJudgement::at_quiescence(
         analysis,
         "every source gives every member the same role",
         |settled| {
@@ -148,18 +148,18 @@ fn role_changed_ns(
     new.filter(|end_ns| *end_ns > last_old_ns).min()
 }
 
-pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     if analysis.rules.max_voters.is_none() {
-        return Judgement::not_applicable(
-            "the target number of voters is not configured (workload_options.max_voters)",
+        return InvariantJudgement::not_applicable(
+            "the target number of voters is not configured (max_voters in meta.json)",
         );
     }
     if !analysis.rules.has(Source::Raft) {
-        return Judgement::not_applicable("this system has no raft");
+        return InvariantJudgement::not_applicable("this system has no raft");
     }
     let mut down: Vec<String> = Vec::new();
     let (mut judged, mut is_unread) = (0, false);
-    let mut judgement = Judgement::at_quiescence(
+    let mut judgement = InvariantJudgement::at_quiescence(
         analysis,
         "the number of voters matches the target",
         |settled| {
@@ -190,7 +190,7 @@ pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> Judgement {
     if judged == 0 && judgement.gaps.is_empty() {
         down.sort_unstable();
         down.dedup();
-        return Judgement::not_applicable(format!(
+        return InvariantJudgement::not_applicable(format!(
             "{} did not run, and a stopped node cannot be promoted",
             join_names(&down)
         ));

@@ -1,6 +1,6 @@
-//! Options of the membership checker, read from `meta.workload_options`.
+//! The rules of the membership checker, from the run's [`MembershipSettings`] and [`RunSettings`].
 //!
-//! `workload_options`, each optional:
+//! Each setting is optional:
 //!
 //! | field | meaning | default |
 //! | --- | --- | --- |
@@ -13,29 +13,18 @@
 //! | `rest` | the system's timers, as a [`RestRule`]; with it a quiet window can start before the settle time | none |
 
 use harness_core::{
-    meta::Meta,
+    meta::{
+        Meta,
+        record::{MalformedKey, MembershipSettings, RestRule, RunSettings},
+    },
     view::{Source, View},
 };
-use serde::Deserialize;
 
-use super::rest::RestRule;
 use crate::availability::RECOVERY_TIMEOUT_MS;
 
 /// Default for how long sources may differ after a disturbance.
 pub const SETTLE_MS: u64 = 30_000;
 pub(super) const MS_NS: u64 = 1_000_000;
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct StoredMembershipOptions {
-    settle_ms: Option<u64>,
-    initial_members: Option<Vec<String>>,
-    sources: Option<Vec<Source>>,
-    live_nodes: Option<Vec<String>>,
-    max_voters: Option<usize>,
-    recovery_timeout_ms: Option<u64>,
-    rest: Option<RestRule>,
-}
 
 /// The options with their defaults.
 #[derive(Debug)]
@@ -48,32 +37,28 @@ pub(super) struct MembershipRules {
     pub max_voters: Option<usize>,
     pub recovery_timeout_ns: u64,
     pub rest: Option<RestRule>,
-    /// The parse error, if the options were invalid.
-    pub problem: Option<String>,
+    /// The settings that could not be read, and so have their defaults.
+    pub malformed: Vec<MalformedKey>,
 }
 
 impl MembershipRules {
     pub fn new(meta: &Meta, views: &[View]) -> Self {
-        let (options, problem) = if meta.workload_options.is_null() {
-            (StoredMembershipOptions::default(), None)
-        } else {
-            match serde_json::from_value::<StoredMembershipOptions>(meta.workload_options.clone()) {
-                Ok(options) => (options, None),
-                Err(error) => (StoredMembershipOptions::default(), Some(error.to_string())),
-            }
-        };
+        let (run, membership) = (RunSettings::of(meta), MembershipSettings::of(meta));
+        let settle_ms = membership.settle_ms.unwrap_or(SETTLE_MS);
+        let recovery_timeout_ms = run.recovery_timeout_ms.unwrap_or(RECOVERY_TIMEOUT_MS);
         Self {
-            settle_ns: options.settle_ms.unwrap_or(SETTLE_MS).saturating_mul(MS_NS),
-            initial_members: options.initial_members,
-            sources: sources(options.sources, views),
-            live_nodes: options.live_nodes,
-            max_voters: options.max_voters,
-            recovery_timeout_ns: options
-                .recovery_timeout_ms
-                .unwrap_or(RECOVERY_TIMEOUT_MS)
-                .saturating_mul(MS_NS),
-            rest: options.rest,
-            problem,
+            settle_ns: settle_ms.saturating_mul(MS_NS),
+            initial_members: membership.initial_members,
+            sources: sources(membership.sources, views),
+            live_nodes: run.live_nodes,
+            max_voters: membership.max_voters,
+            recovery_timeout_ns: recovery_timeout_ms.saturating_mul(MS_NS),
+            rest: membership.rest,
+            malformed: [
+                RunSettings::malformed(meta),
+                MembershipSettings::malformed(meta),
+            ]
+            .concat(),
         }
     }
 

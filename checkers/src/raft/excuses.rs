@@ -3,11 +3,9 @@
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
-    membership::{
-        CANARY_JOIN, CANARY_REMOVE, JOIN, REMOVE, RETRY_JOIN, RETRY_REMOVE, RETRY_UNWIPED,
-        procedure::{Attempt, Procedure},
-        shell,
-    },
+    membership::{self, ChangeKind, procedure::ProcedureAttempt, shell},
+    meta::record::MembershipSettings,
+    operation::{ClusterChange, OperationKinds},
     verdict::CheckInput,
 };
 
@@ -16,11 +14,9 @@ use crate::words;
 
 /// A write can be read this long before its sync has returned.
 const SYNC_NS: u64 = 1_000_000_000;
-const JOINS: [&str; 4] = [JOIN, CANARY_JOIN, RETRY_JOIN, RETRY_UNWIPED];
-const REMOVALS: [&str; 3] = [REMOVE, CANARY_REMOVE, RETRY_REMOVE];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Change {
+pub(super) enum FolderChange {
     /// The node is no member for certain, so its folder may be emptied.
     Outside,
     /// A member's folder was emptied.
@@ -35,7 +31,7 @@ pub(super) enum Change {
 }
 
 pub(super) struct Excuse {
-    pub change: Change,
+    pub change: FolderChange,
     /// `None` for all nodes.
     pub node: Option<String>,
     pub from_ns: u64,
@@ -55,24 +51,28 @@ impl Excuse {
     }
 
     pub fn hides(&self, state: &FolderState) -> bool {
-        !matches!(self.change, Change::Outside | Change::Wiped)
+        !matches!(self.change, FolderChange::Outside | FolderChange::Wiped)
             && self.covers(&state.node, state.start_ns, state.end_ns)
     }
 
     pub fn describe(&self) -> Option<String> {
         let (node, cause) = (self.node.as_deref().unwrap_or("each node"), &self.cause);
         let what = match self.change {
-            Change::Outside => return None,
-            Change::Wiped => "may start again with an empty folder",
-            Change::Unsynced => "may lose its last second of writes, unless they were acknowledged",
-            Change::Damaged | Change::Recovered => "is judged by what it writes afterwards",
-            Change::Dropped => "is not judged until it joins again",
+            FolderChange::Outside => return None,
+            FolderChange::Wiped => "may start again with an empty folder",
+            FolderChange::Unsynced => {
+                "may lose its last second of writes, unless they were acknowledged"
+            }
+            FolderChange::Damaged | FolderChange::Recovered => {
+                "is judged by what it writes afterwards"
+            }
+            FolderChange::Dropped => "is not judged until it joins again",
         };
         Some(format!("{node} {what}, because of {cause}"))
     }
 }
 
-fn excuse(change: Change, node: Option<&str>, span_ns: (u64, u64), cause: &str) -> Excuse {
+fn excuse(change: FolderChange, node: Option<&str>, span_ns: (u64, u64), cause: &str) -> Excuse {
     Excuse {
         change,
         node: node.map(str::to_owned),
@@ -108,7 +108,7 @@ pub(super) fn all(input: &CheckInput<'_>, states: &[FolderState]) -> Vec<Excuse>
         };
         if nodes().any(is_rewritten) {
             all.push(excuse(
-                Change::Recovered,
+                FolderChange::Recovered,
                 None,
                 (start_ns, end_ns),
                 "a shell step",
@@ -116,7 +116,10 @@ pub(super) fn all(input: &CheckInput<'_>, states: &[FolderState]) -> Vec<Excuse>
         }
     }
     for excuse in &mut all {
-        if matches!(excuse.change, Change::Damaged | Change::Recovered) {
+        if matches!(
+            excuse.change,
+            FolderChange::Damaged | FolderChange::Recovered
+        ) {
             let own = nodes().filter(|node| excuse.is_of(node));
             let left = own.filter_map(|node| after(node, excuse.until_ns));
             excuse.last_index = left.map(FolderState::last_index).max().unwrap_or(0);
@@ -128,12 +131,12 @@ pub(super) fn all(input: &CheckInput<'_>, states: &[FolderState]) -> Vec<Excuse>
 fn of_fault(input: &CheckInput<'_>, fault: &FaultRecord, node: &str) -> Option<Excuse> {
     let (from_ns, healed_ns) = (fault.intended_ns, fault.healed_ns.unwrap_or(u64::MAX));
     let (change, span_ns) = match fault.kind.as_str() {
-        "wipe" => (Change::Wiped, (from_ns, healed_ns)),
+        "wipe" => (FolderChange::Wiped, (from_ns, healed_ns)),
         "lose-writes" | "power-cut" | "reboot" => {
             let fired_ns = fault.triggered.as_ref().map(|trigger| trigger.fired_ns);
             let from_ns = fired_ns.or(fault.asked_ns)?.saturating_sub(SYNC_NS);
             (
-                Change::Unsynced,
+                FolderChange::Unsynced,
                 (from_ns, fault.observed_ns.unwrap_or(healed_ns)),
             )
         }
@@ -149,7 +152,7 @@ fn of_fault(input: &CheckInput<'_>, fault: &FaultRecord, node: &str) -> Option<E
                 .map(|exit| exit.wall_ns.saturating_sub(zero_ns));
             let exit_ns = exits_ns.filter(|ns| *ns >= from_ns).min();
             (
-                Change::Damaged,
+                FolderChange::Damaged,
                 (from_ns, healed_ns.max(exit_ns.unwrap_or(u64::MAX))),
             )
         }
@@ -161,8 +164,11 @@ fn of_fault(input: &CheckInput<'_>, fault: &FaultRecord, node: &str) -> Option<E
 
 fn of_operations(input: &CheckInput<'_>) -> Vec<Excuse> {
     let operations = &input.history.operations;
-    let is_join =
-        |one: &Operation| JOINS.contains(&&*one.f) || &*one.f == Procedure::Rebuild.as_str();
+    let kinds = OperationKinds::of(input.meta);
+    let kind_of = |one: &Operation| membership::change(&one.f).map(|(kind, _)| kind);
+    let is_join = |one: &Operation| {
+        kind_of(one) == Some(ChangeKind::Join) || kinds.changes(&one.f, ClusterChange::Rejoin)
+    };
     let joins = Vec::from_iter(
         operations
             .iter()
@@ -175,11 +181,11 @@ fn of_operations(input: &CheckInput<'_>) -> Vec<Excuse> {
         (from_ns, next.map_or(u64::MAX, |join| words::end_ns(join)))
     };
     let mut all = Vec::new();
-    let initial = input.meta.workload_options["initial_members"].as_array();
+    let initial = MembershipSettings::initial_members_in(input.meta);
     for node in input.meta.nodes.iter().map(|node| node.name.as_str()) {
-        if initial.is_some_and(|names| names.iter().all(|name| name != node)) {
+        if initial.as_ref().is_some_and(|names| !names.contains(&node)) {
             all.push(excuse(
-                Change::Outside,
+                FolderChange::Outside,
                 Some(node),
                 until_joined(node, 0),
                 "",
@@ -188,40 +194,40 @@ fn of_operations(input: &CheckInput<'_>) -> Vec<Excuse> {
     }
     for change in operations
         .iter()
-        .filter(|one| is_join(one) || REMOVALS.contains(&&*one.f))
+        .filter(|one| is_join(one) || kind_of(one) == Some(ChangeKind::Remove))
     {
         let node = change.input["member"].as_str().unwrap_or_default();
         let span_ns = match change.outcome {
             Outcome::Fail => (change.invoked_ns, words::end_ns(change)),
             _ => until_joined(node, change.invoked_ns),
         };
-        all.push(excuse(Change::Outside, Some(node), span_ns, ""));
+        all.push(excuse(FolderChange::Outside, Some(node), span_ns, ""));
     }
-    let attempts = Vec::from_iter(operations.iter().filter_map(Attempt::of));
+    let attempts = ProcedureAttempt::all(operations, input.meta);
     for (at, attempt) in attempts.iter().enumerate() {
-        let (procedure, from_ns) = (attempt.procedure, attempt.operation.invoked_ns);
-        let cause = format!(
-            "operation {} ({})",
-            attempt.operation.index, attempt.operation.f
-        );
+        let (f, from_ns) = (&attempt.operation.f, attempt.operation.invoked_ns);
+        let cause = format!("operation {} ({f})", attempt.operation.index);
         let of_node =
             |change, node: &str| excuse(change, Some(node), until_joined(node, from_ns), &cause);
-        if procedure.reconfigures() {
-            let done = attempts[at..].iter().find(|later| later.is_ok(procedure));
-            let span_ns = (from_ns, done.map_or(u64::MAX, Attempt::end_ns));
-            all.push(excuse(Change::Recovered, None, span_ns, &cause));
+        if attempt.may_change(ClusterChange::RaftConfiguration) {
+            let done = attempts[at..]
+                .iter()
+                .find(|later| later.operation.f == *f && later.operation.outcome == Outcome::Ok);
+            let span_ns = (from_ns, done.map_or(u64::MAX, ProcedureAttempt::end_ns));
+            all.push(excuse(FolderChange::Recovered, None, span_ns, &cause));
             all.extend(
                 attempt
                     .removed()
                     .iter()
-                    .map(|node| of_node(Change::Dropped, node)),
+                    .map(|node| of_node(FolderChange::Dropped, node)),
             );
-        } else if matches!(procedure, Procedure::Lose | Procedure::Rebuild) {
+        }
+        if attempt.may_change(ClusterChange::Wipe) {
             all.extend(
                 attempt
                     .value
                     .nodes()
-                    .map(|node| of_node(Change::Wiped, node)),
+                    .map(|node| of_node(FolderChange::Wiped, node)),
             );
         }
     }

@@ -24,6 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     facts::{UnknownCause, WitnessFacts},
     history::Operation,
+    meta::record::{Measurements, keys},
+    operation::OperationKinds,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, WITNESS_LIMIT},
     view::{Member, Source, View},
 };
@@ -32,8 +34,8 @@ use serde_json::Value;
 
 use self::{
     epoch::Epoch,
-    excuses::Change,
-    violation::{Rule, Violation},
+    excuses::FolderChange,
+    violation::{RaftRule, Violation},
 };
 pub use self::{
     record::{Flaw, FolderState, RaftLine},
@@ -47,8 +49,8 @@ use crate::{
 
 pub const NAME: &str = "raft-rules";
 pub const FILE: &str = "raft.jsonl";
-/// Set in `workload_options` if the run writes [`FILE`].
-pub const OBSERVED: &str = "raft_observed";
+/// The key under which a run's record stores [`Measurements::is_raft_observed`].
+pub const OBSERVED: &str = keys::RAFT_OBSERVED;
 /// The label of the views in which a node answers with its own configuration and leader.
 pub const ANSWER: &str = "socket";
 
@@ -84,7 +86,11 @@ pub(crate) fn decode(input: &CheckInput<'_>) -> Result<(Vec<FolderState>, Vec<Vi
 
 /// Whether, at this time, `nodes` could elect a leader only with the vote of a node whose log lacks its own promotion.
 /// Such a node refuses to vote.
-pub(crate) fn has_unaware_voter(input: &CheckInput<'_>, nodes: &[&str], at_ns: u64) -> bool {
+pub(crate) fn needs_vote_of_unaware_node(
+    input: &CheckInput<'_>,
+    nodes: &[&str],
+    at_ns: u64,
+) -> bool {
     let all = decode(input).unwrap_or_default().0;
     let latest = |node: &&str| {
         all.iter()
@@ -117,7 +123,7 @@ impl Checker for RaftRules {
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
-        if input.meta.workload_options[OBSERVED] != true {
+        if !Measurements::of(input.meta).is_raft_observed {
             return CheckResult::new(
                 NAME,
                 Verdict::NotApplicable,
@@ -139,16 +145,17 @@ fn judge(input: &CheckInput<'_>, budget: &dyn Budget) -> Result<CheckResult, Str
     };
     let judged = Vec::from_iter(states.iter().filter(is_judged));
     let is_one_epoch = |old: &&FolderState, new: &&FolderState| {
-        let mut recoveries = excuses.iter().filter(|one| one.change == Change::Recovered);
+        let mut recoveries = excuses
+            .iter()
+            .filter(|one| one.change == FolderChange::Recovered);
         !recoveries.any(|one| one.covers(&old.node, old.end_ns, new.end_ns))
     };
-    let writes = Vec::from_iter(
-        input
-            .history
-            .operations
-            .iter()
-            .filter(|one| commits::is_write(one)),
+    // Only a write that changes a page of the database needs an entry in the log.
+    let (operations, kinds) = (
+        input.history.operations.iter(),
+        OperationKinds::of(input.meta),
     );
+    let writes = Vec::from_iter(operations.filter(|write| kinds.certainly_changes_data(write)));
     let summary = format!(
         "{} of the nodes' folders obey raft's rules",
         words::plural(judged.len(), "read", "reads")
@@ -247,7 +254,7 @@ fn report<'a>(
     let (mut blamed, mut reported) = (Vec::new(), BTreeSet::new());
     for violation in in_order.values() {
         let (rule, detail) = (violation.rule, violation.details.join(" "));
-        let follows = rule >= Rule::Commit
+        let follows = rule >= RaftRule::Commit
             && [violation.state, violation.other]
                 .iter()
                 .any(|state| blamed.contains(&&*state.node));

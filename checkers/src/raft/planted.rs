@@ -5,13 +5,12 @@ use harness_core::{
     event::{Event, EventType, Process},
     fault::{FaultRecord, NodeConnection},
     history::pair,
-    membership::shell,
-    meta::{Meta, NodeMeta, ProcessExit},
+    meta::{Meta, NodeMeta, ProcessExit, record::Measurements},
     view::{Member, Reading, Role, Source, View},
 };
 use serde_json::{Value, json};
 
-use super::{ANSWER, FILE, Flaw, FolderState, NAME, OBSERVED, RaftLine};
+use super::{ANSWER, FILE, Flaw, FolderState, NAME, RaftLine};
 use crate::selftest::family::{Bug, ExpectedKinds, Family, Judge, SimulatedRun};
 
 const TICK_NS: u64 = 50_000_000;
@@ -38,7 +37,7 @@ const BUGS: [(&str, ExpectedKinds); 18] = [
 ];
 
 #[derive(Default)]
-struct Cluster {
+struct PlantedCluster {
     bug: &'static str,
     now_ns: u64,
     states: [FolderState; 3],
@@ -62,7 +61,7 @@ fn members() -> Vec<Member> {
     }))
 }
 
-impl Cluster {
+impl PlantedCluster {
     fn tick(&mut self) -> u64 {
         self.now_ns += TICK_NS;
         self.now_ns
@@ -301,9 +300,9 @@ fn flaw(state: &mut FolderState, _: &mut Vec<(u64, u32)>) {
 }
 
 fn simulate(seed: u64, bug: &'static str) -> Option<SimulatedRun> {
-    let mut cluster = Cluster {
+    let mut cluster = PlantedCluster {
         bug,
-        ..Cluster::default()
+        ..PlantedCluster::default()
     };
     let nodes = [0, 1, 2].map(|node| (node + (seed % 3) as usize) % 3);
     cluster.elect(1, &nodes);
@@ -338,11 +337,14 @@ fn simulate(seed: u64, bug: &'static str) -> Option<SimulatedRun> {
         exits: cluster.faults.iter().map(exit).collect(),
         ..NodeMeta::default()
     };
-    let meta = Meta {
+    let mut meta = Meta {
         nodes: (0..3).map(node).collect(),
-        workload_options: json!({ OBSERVED: true, shell::OPTION: [[harmless_step_ns, harmless_step_ns]] }),
         ..Meta::default()
     };
+    Measurements::update(&mut meta, |measured| {
+        measured.is_raft_observed = true;
+        measured.shell_steps_ns = vec![(harmless_step_ns, harmless_step_ns)];
+    });
     Some(SimulatedRun {
         faults: cluster.faults,
         logs: vec![(FILE.to_owned(), cluster.lines)],

@@ -39,10 +39,7 @@ pub(crate) fn histories(workload: GeneratedWorkload, plants: &'static [Plant]) -
         let (events, parameters) = events(workload, plants, seed, bug)?;
         Some(SimulatedRun::of_history(
             pair(events).ok()?,
-            Meta {
-                workload_options: generate::workload_options(&parameters),
-                ..Meta::default()
-            },
+            generate::meta(&parameters),
         ))
     })
 }

@@ -4,7 +4,7 @@ use harness_core::{
     event::{Event, EventType, OpError, Process},
     history::pair,
     membership::procedure::{self, Procedure, other_name},
-    meta::{Meta, NodeMeta, Phase},
+    meta::{Meta, NodeMeta, Phase, record::MembershipSettings},
     seed::Seed,
     view::{Member, Reading, Source, View},
 };
@@ -49,7 +49,7 @@ pub(crate) fn family() -> Family {
 }
 
 #[derive(Default)]
-struct Cluster {
+struct SimulatedCluster {
     now_ns: u64,
     events: Vec<Event>,
     views: Vec<View>,
@@ -72,7 +72,7 @@ fn entry(node: &'static str) -> (&'static str, Member) {
     (node, member)
 }
 
-impl Cluster {
+impl SimulatedCluster {
     fn emit(&mut self, f: &str, input: Value, end: EventType, output: Value) {
         let process = Process::Client(self.events.len() as u64);
         for (event_type, value) in [(EventType::Invoke, input), (end, output)] {
@@ -193,9 +193,9 @@ impl Cluster {
 
 fn simulate(seed: u64, bug: &str) -> Option<SimulatedRun> {
     let mut rng = Seed(seed).stream("selftest procedures").draw(0);
-    let mut cluster = Cluster {
+    let mut cluster = SimulatedCluster {
         members: NODES.map(entry).into(),
-        ..Cluster::default()
+        ..SimulatedCluster::default()
     };
     let mut order = Procedure::ALL.to_vec();
     order.shuffle(&mut rng);
@@ -243,15 +243,18 @@ fn simulate(seed: u64, bug: &str) -> Option<SimulatedRun> {
         address: address(name, 0),
         ..NodeMeta::default()
     };
-    let meta = Meta {
+    let mut meta = Meta {
         nodes: NODES.map(node).into(),
         simulated: true,
         phases,
-        workload_options: json!({
-            "initial_members": NODES, "settle_ms": SETTLE_MS, procedure::OPTION: Procedure::ALL,
-        }),
         ..Meta::default()
     };
+    MembershipSettings::update(&mut meta, |settings| {
+        settings.initial_members = Some(NODES.map(str::to_owned).into());
+        settings.settle_ms = Some(SETTLE_MS);
+        let names = Procedure::ALL.iter().map(|known| known.as_str().to_owned());
+        settings.procedures = names.collect();
+    });
     Some(SimulatedRun {
         views: cluster.views,
         ..SimulatedRun::of_history(pair(cluster.events).ok()?, meta)
@@ -263,7 +266,7 @@ mod tests {
     use harness_core::verdict::{Checker, Unlimited, Verdict};
 
     use super::*;
-    use crate::membership::procedures::Procedures;
+    use crate::membership::procedures::ProceduresChecker;
 
     fn edit_entries(run: &mut SimulatedRun, edit: fn(&mut Member)) {
         for view in &mut run.views {
@@ -296,7 +299,7 @@ mod tests {
         ] {
             let mut run = simulate(1, bug).unwrap();
             edit(&mut run);
-            let result = run.with_input(|input| Procedures.check(input, &Unlimited));
+            let result = run.with_input(|input| ProceduresChecker.check(input, &Unlimited));
             assert_eq!(result.verdict, verdict, "{bug}: {}", result.summary);
             assert!(result.summary.contains(words), "{bug}: {}", result.summary);
         }

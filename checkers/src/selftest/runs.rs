@@ -3,13 +3,13 @@
 use harness_core::{
     event::{Event, EventType, OpError, Process},
     history::{History, pair},
-    meta::{Meta, NodeData, NodeMeta, Outage, Phase, ProcessExit, Unread},
+    meta::{Meta, NodeData, NodeMeta, Outage, Phase, ProcessExit, Unread, record::RunSettings},
     order::OrderBy,
     seed::Seed,
 };
 use rand::{Rng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::family::{Bug, Family, Judge, SimulatedRun};
 
@@ -76,16 +76,18 @@ fn attempts(
             value: Value::Null,
             error: (event_type == EventType::Fail).then(|| OpError::new("refused", "simulated")),
         });
-    let live: Vec<String> = (0..NODES).map(name).collect();
-    let meta = Meta {
+    let mut meta = Meta {
         phases: vec![Phase {
             name: "recover".to_owned(),
             start_ns: (HEALED_MS * MS) as i64,
             end_ns: None,
         }],
-        workload_options: json!({"recovery_timeout_ms": TIMEOUT_MS, "live_nodes": live}),
         ..Meta::default()
     };
+    RunSettings::update(&mut meta, |settings| {
+        settings.recovery_timeout_ms = Some(TIMEOUT_MS);
+        settings.live_nodes = Some((0..NODES).map(name).collect());
+    });
     Some((pair(events.collect::<Vec<_>>()).ok()?, meta))
 }
 

@@ -8,8 +8,12 @@ use std::collections::BTreeMap;
 use harness_core::{
     fault::FaultRecord,
     history::Outcome,
-    membership::{self, procedure, shell},
-    meta::observed::{Observed, with_process},
+    membership,
+    meta::{
+        observed::{Observed, with_process},
+        record::{Measurements, MembershipSettings},
+    },
+    operation::OperationKinds,
     verdict::CheckInput,
 };
 
@@ -77,10 +81,12 @@ fn has_group(touched: &[Touched<'_>], node: &str, nodes: &[&str], count: usize) 
 
 impl<'a> Timeline<'a> {
     pub fn of(input: &CheckInput<'a>) -> Self {
-        let (meta, observed) = (input.meta, Observed::of(&input.meta.workload_options));
-        let asked = meta.workload_options[crate::availability::INTERVENTIONS].clone();
-        let asked: Vec<(u64, u64)> = serde_json::from_value(asked).unwrap_or_default();
-        let steps = shell::steps_ns(meta).into_iter().chain(asked);
+        let (meta, observed) = (input.meta, Observed::of_run(input.meta));
+        let measured = Measurements::of(meta);
+        let steps = measured
+            .shell_steps_ns
+            .into_iter()
+            .chain(measured.interventions_ns);
         let mut touches =
             Vec::from_iter(steps.map(|(start_ns, end_ns)| (start_ns, end_ns, Touched::All)));
         for fault in input.faults {
@@ -127,13 +133,12 @@ impl<'a> Timeline<'a> {
                 ));
             }
         }
-        let operations = input.history.operations.iter();
-        let changes = Vec::from_iter(operations.filter(|one| {
-            one.outcome != Outcome::Fail && membership::is_change_or_procedure(&one.f)
-        }));
+        let (operations, kinds) = (input.history.operations.iter(), OperationKinds::of(meta));
+        let changes = Vec::from_iter(
+            operations.filter(|one| one.outcome != Outcome::Fail && kinds.changes_cluster(&one.f)),
+        );
         for (at, change) in changes.iter().enumerate() {
-            let member =
-                membership::member_of(change).filter(|_| procedure::named(&change.f).is_none());
+            let member = membership::member_of(change).filter(|_| !kinds.is_procedure(&change.f));
             // It lasts until a change of that member has succeeded, and the voters have been read again.
             let done = changes[at..]
                 .iter()
@@ -165,12 +170,10 @@ impl<'a> Timeline<'a> {
     fn voters(&self, at_ns: u64) -> Vec<Vec<&str>> {
         let all = &self.observed.voters;
         if all.is_empty() {
-            let initial = self.input.meta.workload_options["initial_members"].as_array();
+            let initial = MembershipSettings::initial_members_in(self.input.meta);
             return vec![
                 self.nodes()
-                    .filter(|node| {
-                        initial.is_none_or(|names| names.iter().any(|name| name == node))
-                    })
+                    .filter(|node| initial.as_ref().is_none_or(|names| names.contains(node)))
                     .collect(),
             ];
         }

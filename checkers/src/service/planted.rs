@@ -1,107 +1,133 @@
-//! Simulated runs with poor service, each beside a twin that has an excuse, and the verifier of their witnesses.
+//! Simulated runs with poor service, each beside a twin that has an excuse.
+
+use std::ops::Range;
 
 use harness_core::{
     fault::{FaultRecord, NodeConnection},
     history::Outcome,
-    meta::observed::{self, Observed},
-    verdict::{CheckInput, Witness},
+    meta::{observed::Observed, record::Measurements},
 };
 use serde_json::{Value, json};
 
-use super::{
-    CUT_OFF_LEADER, LEADER_CHANGES, MS, NAME, NO_WRITE, ServiceBounds, length_ns, needs_commit,
-};
-use crate::{
-    descriptor::parse_options,
-    selftest::family::{Bug, Family, Judge, SimulatedRun},
-    verify::Finding,
-    words::end_ns,
-};
+use super::{CUT_OFF_LEADER, LEADER_CHANGES, MS, NAME, NO_WRITE};
+use crate::selftest::family::{Bug, Family, Judge, SimulatedRun};
 
-/// Measures the figure again. Which nodes were a majority is not verified.
-pub(super) fn verify(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
-    let bounds: ServiceBounds = parse_options(options).unwrap_or_default();
-    let (start_ns, until_ns, length_ms) =
-        (witness.start_ns, witness.end_ns, length_ns(witness) / MS);
-    let mut answered = input
-        .history
-        .operations
-        .iter()
-        .filter(|one| one.outcome == Outcome::Ok);
-    let is_proved = match &*witness.kind {
-        NO_WRITE => {
-            length_ms > bounds.no_write_ms
-                && !answered
-                    .any(|one| (start_ns + 1..until_ns).contains(&end_ns(one)) && needs_commit(one))
-        }
-        CUT_OFF_LEADER => {
-            length_ms > bounds.cut_off_leader_ms
-                && answered.any(|one| one.invoked_ns == until_ns)
-                && input.faults.iter().any(|cut| {
-                    cut.observed_ns == Some(start_ns) && cut.heal_asked_ns > Some(until_ns)
-                })
-        }
-        _ => {
-            let leaders = Observed::of(&input.meta.workload_options).leaders;
-            leaders
-                .iter()
-                .filter(|(at_ns, _)| (start_ns..=until_ns).contains(at_ns))
-                .count()
-                > bounds.leader_changes
-        }
-    };
-    Finding::of(is_proved, "the run does not pass the bound in this time")
+const SECOND: u64 = 1_000 * MS;
+/// The seconds of the load. Each has a write through n2 and a read through n1, which leads at first.
+const LOAD_S: Range<u64> = 0..40;
+/// The seconds in which n1 is cut off.
+const CUT_S: Range<u64> = 5..35;
+/// The seconds without a request, if the load pauses.
+const PAUSE_S: Range<u64> = 10..30;
+/// In a storm of elections, the lead changes this often.
+const ELECTION_EVERY_S: u64 = 6;
+
+/// What goes wrong during the cut, in the order of the family's bugs.
+#[derive(Clone, Copy, PartialEq)]
+enum PoorService {
+    NoWrite,
+    LeaderChanges,
+    CutOffLeaderAnswers,
 }
 
-/// n1 is cut off from 5 s to 35 s.
+/// Why the poor service is no defect. For a cut-off leader, each of them means that its cut is only partial.
+#[derive(Clone, Copy, PartialEq)]
+enum ServiceExcuse {
+    /// The run itself paused the load, or asked for the changes of leader.
+    OwnDoing,
+    /// The two other nodes do not reach each other.
+    SecondCut,
+    /// One of the two other nodes has a fault too.
+    SecondNode,
+}
+
+/// Without a bug, the seed chooses a symptom and its excuse.
 fn simulate(seed: u64, bug: Option<usize>) -> SimulatedRun {
-    const SECOND: u64 = 1_000 * MS;
-    let (symptom, excuse) = bug.map_or((seed % 3, Some(seed / 3 % 3)), |bug| (bug as u64, None));
+    use PoorService::{CutOffLeaderAnswers, LeaderChanges, NoWrite};
+    use ServiceExcuse::{OwnDoing, SecondCut, SecondNode};
+    let symptom = [NoWrite, LeaderChanges, CutOffLeaderAnswers][bug.unwrap_or((seed % 3) as usize)];
+    let excuse = [OwnDoing, SecondCut, SecondNode][(seed / 3 % 3) as usize];
+    let excuse = bug.is_none().then_some(excuse);
+
     let mut run = SimulatedRun::with_phase("load", 0);
-    let fault = |node: &str, peers: &[&str]| {
-        let link = |peer: &&str| NodeConnection {
-            from: node.to_owned(),
-            to: (*peer).to_owned(),
-            port: None,
-        };
-        FaultRecord {
-            nodes: vec![node.to_owned()],
-            connections: Some(peers.iter().map(link).collect()),
-            asked_ns: Some(5 * SECOND),
-            observed_ns: Some(5 * SECOND),
-            heal_asked_ns: Some(35 * SECOND),
-            healed_ns: Some(35 * SECOND),
-            ..FaultRecord::default()
-        }
-    };
+    let mut observed = Observed::default();
     let cut = fault("n1", &["n2", "n3"]);
-    let is_idle = (symptom, excuse) == (0, Some(0));
+    let is_even = seed.is_multiple_of(2);
     run.faults = match (symptom, excuse) {
-        (_, None) | (0 | 1, Some(0)) => vec![cut],
-        (2, _) => vec![fault("n1", &["n2"])],
-        (_, Some(1)) => vec![cut, fault("n3", &["n2"])],
-        _ => vec![cut, fault("n3", &[])],
+        (NoWrite, None | Some(SecondCut)) if is_even => vec![earlier_cut(excuse.is_some()), cut],
+        (NoWrite, None | Some(SecondNode)) if !is_even => {
+            // A process runs on two nodes only. It loses its majority, and so excuses, if n1 is one of them.
+            let nodes = [if excuse.is_some() { "n1" } else { "n3" }, "n2"];
+            observed.roles = vec![nodes.map(str::to_owned).into()];
+            vec![cut]
+        }
+        (CutOffLeaderAnswers, Some(_)) => vec![fault("n1", &["n2"])],
+        (_, None | Some(OwnDoing)) => vec![cut],
+        (_, Some(SecondCut)) => vec![cut, fault("n3", &["n2"])],
+        (_, Some(SecondNode)) => vec![cut, fault("n3", &[])],
     };
-    if symptom == 0 && matches!(excuse, None | Some(1)) && seed.is_multiple_of(2) {
-        // Only the longer cut explains, by TCP's back-off, the time without a write after its heal.
-        let healed_ns = Some(if excuse.is_some() { 14 } else { 7 } * SECOND);
-        run.faults.truncate(1);
-        run.faults.insert(
-            0,
-            FaultRecord {
-                asked_ns: Some(0),
-                observed_ns: Some(0),
-                heal_asked_ns: healed_ns,
-                healed_ns,
-                ..fault("n3", &["n2"])
-            },
-        );
+    add_requests(
+        &mut run,
+        symptom,
+        (symptom, excuse) == (NoWrite, Some(OwnDoing)),
+    );
+
+    let elections_s =
+        CUT_S.filter(|second| symptom == LeaderChanges && second.is_multiple_of(ELECTION_EVERY_S));
+    let elections_ns = Vec::from_iter(elections_s.map(|second| second * SECOND));
+    observed.leaders = vec![(0, Some("n1".to_owned()))];
+    for (at_ns, leader) in elections_ns.iter().zip(["n3", "n2"].iter().cycle()) {
+        observed.leaders.push((*at_ns, Some((*leader).to_owned())));
     }
-    let mut leaders = vec![(0, "n1")];
-    for second in (0..40).filter(|second| !(is_idle && (10..30).contains(second))) {
-        let is_cut = (5..35).contains(&second);
-        for (node, f, fails) in [("n2", "add", symptom == 0), ("n1", "read", symptom != 2)] {
-            let outcome = if is_cut && fails {
+    observed.store_in(&mut run.meta);
+    if excuse == Some(OwnDoing) {
+        let transfers = elections_ns.iter().map(|at_ns| (at_ns - SECOND, *at_ns));
+        Measurements::update(&mut run.meta, |measured| {
+            measured.interventions_ns = transfers.collect();
+        });
+    }
+    run
+}
+
+/// Cuts the node off from these peers during [`CUT_S`]. Without peers, it is a fault of the node itself.
+fn fault(node: &str, peers: &[&str]) -> FaultRecord {
+    let link = |peer: &&str| NodeConnection {
+        from: node.to_owned(),
+        to: (*peer).to_owned(),
+        port: None,
+    };
+    FaultRecord {
+        nodes: vec![node.to_owned()],
+        connections: Some(peers.iter().map(link).collect()),
+        asked_ns: Some(CUT_S.start * SECOND),
+        observed_ns: Some(CUT_S.start * SECOND),
+        heal_asked_ns: Some(CUT_S.end * SECOND),
+        healed_ns: Some(CUT_S.end * SECOND),
+        ..FaultRecord::default()
+    }
+}
+
+/// A cut between n2 and n3 from the start. Only a long one explains, by TCP's back-off, an outage after its heal.
+fn earlier_cut(is_long: bool) -> FaultRecord {
+    let healed_ns = Some(if is_long { 14 } else { 7 } * SECOND);
+    FaultRecord {
+        asked_ns: Some(0),
+        observed_ns: Some(0),
+        heal_asked_ns: healed_ns,
+        healed_ns,
+        ..fault("n3", &["n2"])
+    }
+}
+
+fn add_requests(run: &mut SimulatedRun, symptom: PoorService, pauses: bool) {
+    // Each request, with whether it fails during the cut.
+    let requests = [
+        ("n2", "add", symptom == PoorService::NoWrite),
+        ("n1", "read", symptom != PoorService::CutOffLeaderAnswers),
+    ];
+    for second in LOAD_S.filter(|second| !(pauses && PAUSE_S.contains(second))) {
+        for (node, f, fails) in requests {
+            let outcome = if fails && CUT_S.contains(&second) {
                 Outcome::Fail
             } else {
                 Outcome::Ok
@@ -114,25 +140,7 @@ fn simulate(seed: u64, bug: Option<usize>) -> SimulatedRun {
                 [Value::Null, Value::Null],
             );
         }
-        if symptom == 1 && is_cut && second % 6 == 0 {
-            leaders.push((second * SECOND, ["n2", "n3"][leaders.len() % 2]));
-        }
     }
-    run.meta.workload_options = json!({ observed::OPTION: {"leaders": leaders} });
-    // Only the loss of a role's majority excuses.
-    if symptom == 0 && matches!(excuse, None | Some(2)) && !seed.is_multiple_of(2) {
-        run.faults.truncate(1);
-        let role = [if excuse.is_some() { "n1" } else { "n3" }, "n2"];
-        run.meta.workload_options[observed::OPTION]["roles"] = json!([role]);
-    }
-    if (symptom, excuse) == (1, Some(0)) {
-        let transfers = leaders[1..]
-            .iter()
-            .map(|(at_ns, _)| [at_ns - SECOND, *at_ns]);
-        run.meta.workload_options[crate::availability::INTERVENTIONS] =
-            json!(Vec::from_iter(transfers));
-    }
-    run
 }
 
 pub(super) fn family() -> Family {

@@ -11,7 +11,7 @@
 //! indeterminate drain any number, if their times fit (see `excuses`); otherwise the verdict is `unknown`.
 //! An `ok` drain without a list proves no loss and gives `unknown`, unless it
 //! returns null and nothing is missing. Histories of `[key, value]` pairs are checked per key (see `keyed`).
-//! A run must also have finished its drain ([`DRAINED`]). Based on Jepsen's total-queue, which allows duplicates.
+//! A run must also have finished its drain ([`DrainState`]). Based on Jepsen's total-queue, which allows duplicates.
 
 mod excuses;
 mod planted;
@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     facts::UnknownCause,
     history::{Operation, Outcome},
+    meta::record::{DrainState, Measurements, keys},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde::Deserialize;
@@ -53,8 +54,8 @@ pub const NAME: &str = "total-queue";
 pub const EMPTY: &str = "empty";
 /// Jepsen's clients write one of these as the error or as the value of such a dequeue.
 const EMPTY_WORDS: [&str; 2] = [EMPTY, "exhausted"];
-/// The field of `workload_options` that says whether a run has finished its drain.
-pub const DRAINED: &str = "queue_drained";
+/// The key under which a run's record stores [`Measurements::drain`].
+pub const DRAINED: &str = keys::QUEUE_DRAINED;
 const WITNESSES_PER_KIND: usize = 3;
 /// Estimated memory per value.
 const ENTRY_BYTES: usize = 160;
@@ -253,7 +254,7 @@ impl TotalQueue {
             let short = fate.acknowledged.len().saturating_sub(fate.taken.len());
             missing.extend(&fate.acknowledged[..short]);
         }
-        let is_cut_short = input.meta.workload_options[DRAINED] == false;
+        let is_cut_short = Measurements::of(input.meta).drain == Some(DrainState::Unfinished);
         let last_empty = analysis.last_empty.map(|operation| operation.index);
         let drained = !is_cut_short && last_empty > analysis.last_acknowledged;
         let unexcused = excuses::unexcused(&missing, &analysis.indeterminate, analysis.last_empty);

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, HashSet};
 
 use harness_core::{
     history::{Operation, Outcome},
+    meta::record::{Account, DataSettings},
     verdict::{CheckInput, Witness},
 };
+use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::Finding;
+use super::Verification;
 
 fn culprit<'a>(input: &CheckInput<'a>, witness: &Witness) -> Option<&'a Operation> {
     let index = witness.culprits.first()?;
@@ -53,7 +55,7 @@ fn is_last_read(input: &CheckInput<'_>, bad: &Operation, add: &str, read: &str) 
 }
 
 /// A set: `lost`, `stale`, `duplicated`, `failed-present`, `unexpected`.
-pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let word = |name: &str, default: &'static str| {
         options
             .get(name)
@@ -63,7 +65,7 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
     };
     let (add, read) = (word("add", "add"), word("read", "read"));
     let Some(bad) = culprit(input, witness) else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
     let all = &input.history.operations;
     let reads = || {
@@ -79,10 +81,10 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
     let fits =
         |value: &Value| value.is_null() || added.is_empty() || added.contains(&type_of(value));
     if !bad.output.is_array() || !(elements(bad).is_empty() || elements(bad).iter().any(fits)) {
-        return Finding::Refuted("that read is no list of the type that was added".to_owned());
+        return Verification::Refuted("that read is no list of the type that was added".to_owned());
     }
     match witness.kind.as_str() {
-        "duplicated" => Finding::of(
+        "duplicated" => Verification::of(
             elements(bad)
                 .iter()
                 .enumerate()
@@ -99,7 +101,7 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
                         && other.index < end
                 })
             };
-            Finding::of(
+            Verification::of(
                 !elements(bad).iter().all(explained),
                 "every element of that read has an add that was invoked in time",
             )
@@ -136,27 +138,21 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
                     && !elements(bad).contains(value)
                     && ((back && !is_last) == (witness.kind == "stale"))
             };
-            Finding::of(
+            Verification::of(
                 candidates.into_iter().any(gone),
                 "no element that it names was known before that read, missing in it, and gone",
             )
         }
-        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
+        other => Verification::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 
 /// Accounts: `wrong-total`, `negative`, `null-balance`, `missing-account`, `unexpected-account`.
-pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let Some(bad) = culprit(input, witness) else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
-    let option = |name: &str| {
-        options
-            .get(name)
-            .filter(|value| !value.is_null())
-            .or_else(|| input.meta.workload_options.get(name))
-            .filter(|value| !value.is_null())
-    };
+    let recorded = DataSettings::of(input.meta);
     let balances = |operation: &Operation| -> BTreeMap<String, Value> {
         match &*operation.output {
             Value::Object(map) => map.clone().into_iter().collect(),
@@ -181,44 +177,39 @@ pub(crate) fn bank(options: &Value, input: &CheckInput<'_>, witness: &Witness) -
                     && (other.output.is_object() || !elements(other).is_empty())
                     && &*other.f == "read"
             });
-            let total = option("total")
-                .and_then(Value::as_i64)
+            let total = options["total"]
+                .as_i64()
+                .or(recorded.total)
                 .map(i128::from)
                 .or_else(|| reads.find_map(sum));
-            Finding::of(
+            Verification::of(
                 total.is_some() && sum(bad).is_some() && sum(bad) != total,
                 "the balances of that read add up",
             )
         }
-        "negative" => Finding::of(
+        "negative" => Verification::of(
             held.values()
                 .any(|value| number(value).is_some_and(|value| value < 0)),
             "no balance of that read is negative",
         ),
-        "null-balance" => Finding::of(
+        "null-balance" => Verification::of(
             held.values().any(Value::is_null),
             "each account of that read has a balance",
         ),
         kind @ ("missing-account" | "unexpected-account") => {
-            let Some(accounts) = option("accounts").and_then(Value::as_array) else {
-                return Finding::NotTried("the accounts are not given".to_owned());
+            let given = Vec::<Account>::deserialize(&options["accounts"]).ok();
+            let Some(accounts) = given.or(recorded.accounts) else {
+                return Verification::NotTried("the accounts are not given".to_owned());
             };
-            let names: Vec<String> = accounts
-                .iter()
-                .map(|account| {
-                    account
-                        .as_str()
-                        .map_or_else(|| account.to_string(), str::to_owned)
-                })
-                .collect();
+            let names: Vec<String> = accounts.iter().map(ToString::to_string).collect();
             let proved = if kind == "missing-account" {
                 names.iter().any(|name| !held.contains_key(name))
             } else {
                 held.keys().any(|name| !names.contains(name))
             };
-            Finding::of(proved, "that read has the expected accounts")
+            Verification::of(proved, "that read has the expected accounts")
         }
-        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
+        other => Verification::NotTried(format!("{other} is unknown to the verifier")),
     }
 }
 
@@ -253,9 +244,9 @@ fn taken_unseen(all: &[Operation]) -> bool {
 }
 
 /// A queue: `unexpected`, `duplicated`, `lost`.
-pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let Some(bad) = culprit(input, witness) else {
-        return Finding::Refuted(NO_OPERATIONS.to_owned());
+        return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
     let all = &input.history.operations;
     let taken = |operation: &Operation| -> Vec<Value> {
@@ -286,12 +277,12 @@ pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
     match witness.kind.as_str() {
         "unexpected" => {
             let end = bad.completed_index.unwrap_or(u64::MAX);
-            Finding::of(
+            Verification::of(
                 taken(bad).iter().any(|value| tries(value, end) == 0),
                 "every value it returned has an enqueue that was invoked in time",
             )
         }
-        "duplicated" => Finding::of(
+        "duplicated" => Verification::of(
             taken(bad)
                 .iter()
                 .any(|value| times(value) > tries(value, u64::MAX)),
@@ -323,7 +314,7 @@ pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
                 };
                 nothing && ended.is_none_or(|ended| ended < other.index)
             });
-            Finding::of(
+            Verification::of(
                 emptied
                     && bad.outcome == Outcome::Ok
                     && times(&bad.input) < acknowledged
@@ -331,6 +322,6 @@ pub(crate) fn queue(_options: &Value, input: &CheckInput<'_>, witness: &Witness)
                 "it was dequeued as often as acknowledged, an indeterminate dequeue may have taken it, or the queue was not emptied",
             )
         }
-        other => Finding::NotTried(format!("{other} is unknown to the verifier")),
+        other => Verification::NotTried(format!("{other} is unknown to the verifier")),
     }
 }

@@ -3,13 +3,14 @@
 use harness_core::{
     facts::WitnessFacts,
     history::Outcome,
-    meta::{NodeMeta, ProcessExit},
+    meta::{NodeMeta, ProcessExit, record::RunSettings},
     verdict::{CheckInput, Witness},
 };
 use regex::bytes::Regex;
+use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::Finding;
+use super::Verification;
 use crate::logs::patterns::PATTERNS;
 
 /// The default recovery timeout.
@@ -20,21 +21,25 @@ const CRASH_SIGNALS: [i32; 7] = [4, 5, 6, 7, 8, 11, 31];
 const SIGKILL: i32 = 9;
 
 /// A node was probed until the recovery timeout, and no probe succeeded in time.
-pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn availability(
+    options: &Value,
+    input: &CheckInput<'_>,
+    witness: &Witness,
+) -> Verification {
     let meta = input.meta;
     let ([node], Some(phase)) = (witness.nodes.as_slice(), meta.phase("recover")) else {
-        return Finding::Refuted("it names no node, or nothing was healed".to_owned());
+        return Verification::Refuted("it names no node, or nothing was healed".to_owned());
     };
-    let option = |name: &str| {
-        let both = [&options[name], &meta.workload_options[name]];
-        both.into_iter().find(|value| !value.is_null())
-    };
-    let limit_ms = option("recovery_timeout_ms").and_then(Value::as_u64);
+    let recorded = RunSettings::of(meta);
+    let limit_ms = options["recovery_timeout_ms"]
+        .as_u64()
+        .or(recorded.recovery_timeout_ms);
     let healed_ns = u64::try_from(phase.start_ns).unwrap_or(0);
     let until_ns = healed_ns + limit_ms.unwrap_or(RECOVERY_MS) * NS_PER_MS;
-    let must = option("live_nodes").and_then(Value::as_array);
-    if must.is_some_and(|names| !names.iter().any(|name| name == node.as_str())) {
-        return Finding::Refuted(format!("{node} was not expected to serve"));
+    let given = Vec::<String>::deserialize(&options["live_nodes"]).ok();
+    let must_serve = given.or(recorded.live_nodes);
+    if must_serve.is_some_and(|names| !names.contains(node)) {
+        return Verification::Refuted(format!("{node} was not expected to serve"));
     }
     let attempts = input.history.operations.iter().filter(|operation| {
         &*operation.f == "availability"
@@ -50,9 +55,9 @@ pub(crate) fn availability(options: &Value, input: &CheckInput<'_>, witness: &Wi
         tried |= ended_ns >= until_ns;
     }
     if served {
-        return Finding::Refuted(format!("{node} served in time"));
+        return Verification::Refuted(format!("{node} served in time"));
     }
-    Finding::of(tried, "attempts stopped before the timeout")
+    Verification::of(tried, "attempts stopped before the timeout")
 }
 
 /// The node's record contains the claimed process exit or core dump.
@@ -61,14 +66,14 @@ pub(crate) fn crash(
     input: &CheckInput<'_>,
     witness: &Witness,
     facts: &WitnessFacts,
-) -> Finding {
+) -> Verification {
     let named = |node: &&NodeMeta| [node.name.as_str()] == witness.nodes.as_slice();
     let Some(node) = input.meta.nodes.iter().find(named) else {
-        return Finding::Refuted("it names no node of the run".to_owned());
+        return Verification::Refuted("it names no node of the run".to_owned());
     };
     if witness.kind == "core-dump" {
         let there = facts.file.iter().any(|path| node.core_dumps.contains(path));
-        return Finding::of(there, "no such core dump was found there");
+        return Verification::of(there, "no such core dump was found there");
     }
     let is_meant = |exit: &&ProcessExit| {
         let at_ns = exit.wall_ns.saturating_sub(input.meta.started_wall_ns);
@@ -88,7 +93,7 @@ pub(crate) fn crash(
             _ => false,
         }
     };
-    Finding::of(
+    Verification::of(
         node.exits.iter().filter(is_meant).any(proves),
         "no process that was recorded there ended that way",
     )
@@ -100,11 +105,11 @@ pub(crate) fn log(
     input: &CheckInput<'_>,
     witness: &Witness,
     facts: &WitnessFacts,
-) -> Finding {
+) -> Verification {
     let built_in = || Some(PATTERNS.iter().find(|one| one.kind == witness.kind)?.regex);
     let pattern = options["errors"][&witness.kind].as_str().or_else(built_in);
     let Some(pattern) = pattern.and_then(|pattern| Regex::new(pattern).ok()) else {
-        return Finding::NotTried(format!("{} is unknown to the verifier", witness.kind));
+        return Verification::NotTried(format!("{} is unknown to the verifier", witness.kind));
     };
     let logs = input.logs.iter();
     let mut logs = logs.filter(|log| [log.node] == witness.nodes.as_slice());
@@ -116,5 +121,5 @@ pub(crate) fn log(
         facts.file.as_deref() == Some(log.path)
             && line.is_some_and(|(_, line)| pattern.is_match(line))
     });
-    Finding::of(proved, "the log has no such line")
+    Verification::of(proved, "the log has no such line")
 }

@@ -1,6 +1,7 @@
 //! `meta.json`: what was run, on what, and when; and `plan.json`: the faults as planned.
 
 pub mod observed;
+pub mod record;
 
 use std::collections::BTreeMap;
 
@@ -180,13 +181,13 @@ pub struct Meta {
     /// Nanoseconds since 1970 when the run started: time 0 of the history.
     pub started_wall_ns: u64,
     pub phases: Vec<Phase>,
-    /// The configuration as merged.
+    /// The configuration as merged. Read it through [`record::RecordedConfig`].
     #[serde(default)]
     pub config: Value,
     /// The configuration by option name; empty in older runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, Setting>,
-    /// Parameters for the workload's checkers, such as `{"total":100}`.
+    /// The run's settings and measurements for its checkers. Read and write them through [`record`].
     #[serde(default)]
     pub workload_options: Value,
     /// The command line as typed.

@@ -10,7 +10,10 @@ use std::{
 };
 
 use harness_config::options::{Values, unquoted};
-use harness_core::fault::{self, LedgerHeader};
+use harness_core::{
+    fault::{self, LedgerHeader},
+    meta::record::RecordedConfig,
+};
 use harness_lab::{image::Suite, inventory};
 use harness_run::scenario::{Scenario, file::WrittenStep};
 use harness_workloads::systems::{self, catalog, from_file};
@@ -259,7 +262,7 @@ impl StoredEffects {
         // Healing can wipe a node and start the system on it.
         if !open.is_empty()
             && let Some(system) =
-                systems::stored(config["system"].as_str().unwrap_or_default(), &config)
+                systems::stored(&RecordedConfig::from_json(&config).system, &config)
             && let Some(restored) = (system.restore)(&config)
         {
             let usual = system.with_options(&mut Values::default());

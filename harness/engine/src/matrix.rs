@@ -5,7 +5,14 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use harness_core::{meta::Meta, order::OrderBy, seed::Seed};
+use harness_core::{
+    meta::{
+        Meta,
+        record::{RecordedConfig, SettingOrigin},
+    },
+    order::OrderBy,
+    seed::Seed,
+};
 use harness_lab::image::Suite;
 use harness_run::scenario::Scenario;
 use serde_json::Value;
@@ -32,14 +39,17 @@ const NEUTRAL_OPTIONS: [&str; 8] = [
     "seed",
 ];
 
-pub struct MatrixRow {
+pub struct ScenarioRow {
     pub named: NamedScenario,
     /// The suites that have its system.
     suites: Vec<Suite>,
     pub tries: Vec<EndedTry>,
 }
 
-impl MatrixRow {
+/// The released name of [`ScenarioRow`].
+pub use self::ScenarioRow as MatrixRow;
+
+impl ScenarioRow {
     /// `None` if the column's suite lacks the system.
     pub fn cell(&self, column: &str) -> Option<Vec<&EndedTry>> {
         let applies = suite_of(column).is_none_or(|suite| self.suites.contains(&suite));
@@ -57,14 +67,14 @@ fn suite_of(column: &str) -> Option<Suite> {
 }
 
 /// A row for each scenario, with its stored tries.
-pub fn rows(scenarios: Vec<NamedScenario>, results: &Path) -> Result<Vec<MatrixRow>, Failure> {
+pub fn rows(scenarios: Vec<NamedScenario>, results: &Path) -> Result<Vec<ScenarioRow>, Failure> {
     let mut rows = Vec::new();
     for named in scenarios {
         let mut suites = Vec::new();
         for suite in Suite::ALL {
             suites.extend(suite_has_system(&named.name(), suite)?.then_some(suite));
         }
-        rows.push(MatrixRow {
+        rows.push(ScenarioRow {
             named,
             suites,
             tries: Vec::new(),
@@ -82,24 +92,27 @@ fn is_overridden(meta: &Meta, scenario: &Scenario) -> bool {
         .iter()
         .filter(|(name, _)| !NEUTRAL_OPTIONS.contains(&name.as_str()));
     settings.any(|(name, setting)| {
-        if own.contains_key(name) {
-            setting.from.starts_with("--") || setting.from.starts_with("HARNESS_")
-        } else {
-            setting.from != "default"
-                && !own
-                    .values()
-                    .filter_map(Value::as_str)
-                    .any(|file| setting.from.contains(&format!("{file}:")))
+        let is_named_by_scenario = |path: &str| {
+            let mut files = own.values().filter_map(Value::as_str);
+            files.any(|file| path.ends_with(file))
+        };
+        match setting.origin() {
+            SettingOrigin::Flag | SettingOrigin::Variable => true,
+            SettingOrigin::Default => false,
+            // The scenario's own options take precedence over any other file.
+            _ if own.contains_key(name) => false,
+            SettingOrigin::File(path) => !is_named_by_scenario(path),
+            _ => true,
         }
     })
 }
 
-pub fn read_tries(rows: &mut [MatrixRow], results: &Path) -> Result<(), Failure> {
+pub fn read_tries(rows: &mut [ScenarioRow], results: &Path) -> Result<(), Failure> {
     rows.iter_mut().for_each(|row| row.tries.clear());
     let entries = results::store(results).list().map_err(Failure::usage_of)?;
     for entry in entries.iter().rev().filter(|entry| !entry.running) {
         let Some(meta) = &entry.meta else { continue };
-        let Some(column) = meta.config["scenario"]["column"].as_str() else {
+        let Some(column) = RecordedConfig::of(meta).scenario.map(|tried| tried.column) else {
             continue;
         };
         // The run was interrupted or killed, and did not fail by itself.
@@ -131,7 +144,7 @@ pub fn read_tries(rows: &mut [MatrixRow], results: &Path) -> Result<(), Failure>
 
 /// The cells that `--repeat` fills, each with the index of its row.
 pub fn requested_cells(
-    rows: &[MatrixRow],
+    rows: &[ScenarioRow],
     options: &TryOptions,
 ) -> Result<Vec<(usize, ScenarioTries)>, Failure> {
     requested_cells_of(rows, options, None)
@@ -139,7 +152,7 @@ pub fn requested_cells(
 
 /// As [`requested_cells`], for a checkout.
 pub fn requested_cells_of(
-    rows: &[MatrixRow],
+    rows: &[ScenarioRow],
     options: &TryOptions,
     source: Option<&str>,
 ) -> Result<Vec<(usize, ScenarioTries)>, Failure> {
@@ -173,14 +186,14 @@ pub fn requested_cells_of(
 
 /// Every cell's first try comes before any cell's second. Within a round, tries of one column share their labs.
 pub fn missing_tries<'a>(
-    rows: &[MatrixRow],
+    rows: &[ScenarioRow],
     cells: &'a [(usize, ScenarioTries)],
     wanted: usize,
 ) -> Vec<(&'a ScenarioTries, u64)> {
     let mut missing = Vec::new();
     for (row, scenario) in cells {
         let stored = rows[*row].cell(&scenario.column).unwrap_or_default();
-        let rounds = TryCounts::of(&stored).rate.tries..wanted;
+        let rounds = TryCounts::decided(&stored)..wanted;
         missing.extend(
             rounds
                 .zip(stored.len() as u64..)
@@ -196,7 +209,7 @@ pub fn missing_tries<'a>(
 
 /// The chosen suites, then own builds and labs.
 pub fn columns(
-    rows: &[MatrixRow],
+    rows: &[ScenarioRow],
     cells: &[(usize, ScenarioTries)],
     chosen: &[Option<Suite>],
 ) -> Vec<String> {

@@ -4,26 +4,31 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use harness_checkers::{
-    lost_writes,
-    service::{self, ServiceBounds},
-};
+use harness_checkers::service::ServiceBounds;
 use harness_config::options::{self, OptionError, OptionOrigin, Values, positive_time};
-use harness_core::{meta::Meta, seed::Seed};
+use harness_core::{
+    meta::{
+        Meta,
+        record::{MembershipSettings, RunSettings},
+    },
+    seed::Seed,
+};
 use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_run::conduct::SingleStart;
 use harness_workloads::{
     systems::{Configured, SystemDescriptor, from_file},
     workload::{
-        self, Workload,
-        membership::{self, data},
+        self, Workload, WorkloadDescriptor,
+        membership::{self, ChangeName, NamedChange, data},
     },
 };
 use serde_json::Value;
 
+use self::{change::Participants, declared::OwnedOption};
 use crate::failure::Failure;
 
+pub(crate) mod change;
 pub mod conditions;
 pub mod declared;
 pub mod faults;
@@ -61,7 +66,7 @@ pub struct RunConfig {
     pub fault_off: Duration,
     pub agent_heals_after: Duration,
     sample_interval: Option<Duration>,
-    workload_options: Value,
+    initial_meta: Meta,
     pub lab: Option<PathBuf>,
     pub results: PathBuf,
     pub check_timeout: Duration,
@@ -93,7 +98,7 @@ impl RunConfig {
         let (fault_on, fault_off) = parse_interval(text("interval"))?;
         let check_memory_mib = values.positive_count("check-memory")?.unwrap_or_default() as u64;
         Ok(Self {
-            workload_options: workload_options(system, &configured, &*workload, &values)?,
+            initial_meta: initial_meta(system, &configured, &*workload, &values)?,
             system,
             configured,
             skipped_operations: skipped_operations(text("skip-operations"), &*workload)?,
@@ -124,9 +129,9 @@ impl RunConfig {
             .unwrap_or_else(|| self.system.sample_interval(nodes))
     }
 
-    /// The `workload_options` that a run begins with.
-    pub(crate) fn checker_options(&self) -> Value {
-        self.workload_options.clone()
+    /// As much of a run's `meta.json` as selects its checkers, with the record that the run begins with.
+    pub(crate) fn initial_meta(&self) -> Meta {
+        self.initial_meta.clone()
     }
 
     /// Whether the load is one change or start: `--only`.
@@ -159,6 +164,37 @@ impl RunConfig {
             .map_err(|why| OptionError::new("only", why))
     }
 
+    /// The nodes that take part in the change of `--only`, in a lab of these nodes. `None` without that option.
+    pub(crate) fn participants(&self, nodes: &[String]) -> Result<Option<Participants>, Failure> {
+        if let Some(start) = self.single_start(nodes)? {
+            let (change, position) = match start {
+                SingleStart::Restart(position) => (ChangeName::Restart, position),
+                _ => (ChangeName::Form, 0),
+            };
+            return Ok(Some(Participants {
+                change,
+                subject: nodes[position].clone(),
+                issuer: None,
+            }));
+        }
+        let (Some(parameters), Some(only)) = (self.workload.membership(), self.values.text("only"))
+        else {
+            return Ok(None);
+        };
+        let change = NamedChange::parse_for_membership(only).map_err(Failure::usage)?;
+        let names: Vec<Arc<str>> = nodes.iter().map(|name| name.as_str().into()).collect();
+        let assignment = parameters.assignment_of(&names)?;
+        let subject = match change.name.is_join() {
+            true => assignment.standing_by.first(),
+            false => assignment.initial.last(),
+        };
+        Ok(subject.map(|subject| Participants {
+            change: change.name,
+            subject: subject.to_string(),
+            issuer: change.node,
+        }))
+    }
+
     /// Whether a series of runs is faster from a saved cluster.
     pub fn gains_by_restoring(&self) -> bool {
         self.configured
@@ -175,9 +211,9 @@ impl RunConfig {
     }
 
     /// Appends how to add nodes to an error about too few of them.
-    fn with_remedy(&self, problem: String, lab: Option<&LabSpec>) -> String {
-        if !matches!(Failure::usage(&problem).option(), Some(("nodes", _))) {
-            return problem;
+    fn with_remedy(&self, mut error: OptionError, lab: Option<&LabSpec>) -> OptionError {
+        if error.option != "nodes" {
+            return error;
         }
         let more = match (&self.lab, lab) {
             (Some(file), _) => format!("list more nodes in {}", file.display()),
@@ -187,7 +223,8 @@ impl RunConfig {
             }
             _ => "add more with --nodes".to_owned(),
         };
-        format!("{problem}; {more}, or choose another --workload")
+        error.message += &format!("; {more}, or choose another --workload");
+        error
     }
 
     /// Rejects a membership workload with too few nodes or clients.
@@ -201,8 +238,8 @@ impl RunConfig {
         };
         let names: Vec<Arc<str>> = names.iter().map(|name| name.as_str().into()).collect();
         parameters
-            .assign_nodes(&names)
-            .map_err(|problem| Failure::usage(self.with_remedy(problem, lab)))?;
+            .assignment_of(&names)
+            .map_err(|error| self.with_remedy(error, lab))?;
         let clients = self.concurrency.clients(names.len());
         let needed = parameters.clients_needed();
         if clients < needed {
@@ -219,45 +256,36 @@ fn configure_workload(
     system: &SystemDescriptor,
     values: &mut Values,
 ) -> Result<Arc<dyn Workload>, OptionError> {
+    change::set_implied_options(system, values)?;
     let offered = system.offered_workloads();
     values.set_default("workload", offered.first().map(|first| first.name));
-    let find = |values: &Values, option| {
-        let chosen = system::find_workload(values.text(option).unwrap_or_default())
-            .map_err(|error| OptionError::new(option, error.message))?;
-        if offered.iter().all(|offered| offered.name != chosen.name) {
-            let message = format!(
-                "{} does not offer {}; it has {}",
-                system.name,
-                chosen.name,
-                workload::names(&offered)
-            );
-            return Err(OptionError::new(option, message));
-        }
-        Ok(chosen)
-    };
-    let chosen = find(values, "workload")?;
-    // Without `set`, the joins and removes would run beside no data.
+    let chosen = offered_workload(system, values, "workload")?;
+    let has_only = values.get("only").is_some();
+    let offers_set = offered
+        .iter()
+        .any(|own| own.name == workload::set::DESCRIPTOR.name);
+    // Joins and removes run beside `set` by default. A system without it gets another workload, so that it has data.
     if chosen.name == membership::DESCRIPTOR.name
-        && values.get("only").is_none()
-        && offered
-            .iter()
-            .all(|own| own.name != workload::set::DESCRIPTOR.name)
+        && !has_only
+        && !offers_set
         && let Some(other) = offered.iter().find(|own| own.is_of_files())
     {
         values.set_default(data::OPTION, other.name);
     }
-    let beside = values
-        .get(data::OPTION)
-        .map(|_| find(values, data::OPTION))
-        .transpose()?;
-    let others = declared::of_workloads().filter(|(owner, option)| {
-        option.name == data::OPTION || beside.is_none_or(|data| data.name != *owner)
-    });
-    // A single start takes these with any workload.
-    let has_only = values.get("only").is_some() && !system.simulated;
-    let others = others
-        .filter(|(_, option)| !(has_only && ["only", "change-timeout"].contains(&option.name)));
-    system::refuse_foreign(values, "workload", chosen.name, chosen.options, others)?;
+    let data_workload = match values.get(data::OPTION) {
+        Some(_) => Some(offered_workload(system, values, data::OPTION)?),
+        None => None,
+    };
+    let is_of_data_workload = |(owner, option): &OwnedOption| {
+        option.name != data::OPTION && data_workload.is_some_and(|data| data.name == *owner)
+    };
+    // `--only form` and `--only restart` take these two options of `membership` with any workload.
+    let is_of_single_start = |(_, option): &OwnedOption| {
+        has_only && !system.simulated && ["only", "change-timeout"].contains(&option.name)
+    };
+    let foreign = declared::of_workloads()
+        .filter(|option| !is_of_data_workload(option) && !is_of_single_start(option));
+    system::refuse_foreign(values, "workload", chosen.name, chosen.options, foreign)?;
     if let Some(given) = values.text("fail-by") {
         system.join_failure(Some(given))?;
     }
@@ -266,29 +294,51 @@ fn configure_workload(
     (chosen.configure)(values)
 }
 
-/// Refuses a promise that contradicts itself or the workload.
-fn workload_options(
+/// The workload that `option` names, if the system offers it.
+fn offered_workload(
+    system: &SystemDescriptor,
+    values: &Values,
+    option: &str,
+) -> Result<&'static WorkloadDescriptor, OptionError> {
+    let offered = system.offered_workloads();
+    let chosen = system::find_workload(values.text(option).unwrap_or_default())
+        .map_err(|error| OptionError::new(option, error.message))?;
+    if offered.iter().all(|offered| offered.name != chosen.name) {
+        let message = format!(
+            "{} does not offer {}; it has {}",
+            system.name,
+            chosen.name,
+            workload::names(&offered)
+        );
+        return Err(OptionError::new(option, message));
+    }
+    Ok(chosen)
+}
+
+/// Makes [`RunConfig::initial_meta`]. Refuses a promise that contradicts itself or the workload.
+fn initial_meta(
     system: &SystemDescriptor,
     configured: &Configured,
     workload: &dyn Workload,
     values: &Values,
-) -> Result<Value, OptionError> {
+) -> Result<Meta, OptionError> {
     let mut meta = Meta {
         system: system.name.to_owned(),
         simulated: system.simulated,
         config: configured.stored.clone(),
         workload: workload.name().to_owned(),
-        workload_options: workload.options(),
-        ..Meta::default()
+        ..Meta::with_options(workload.options())
     };
-    let (options, made) = (&mut meta.workload_options, configured.on(&[]));
-    options[lost_writes::OPTION] = true.into();
+    let made = configured.on(&[]);
     let bounds = service_bounds(configured, values)?;
-    if !system.simulated {
-        options[service::NAME] = serde_json::json!(bounds);
-    }
+    RunSettings::update(&mut meta, |settings| {
+        settings.checks_lost_writes = true;
+        if !system.simulated {
+            settings.service_bounds = Some(bounds.into());
+        }
+    });
     if workload.membership().is_some() && !made.has_clients() && data::chosen(workload).is_none() {
-        options[membership::WITHOUT_DATA] = true.into();
+        MembershipSettings::update(&mut meta, |settings| settings.is_without_data = true);
     }
     let of_file = from_file::of(system).map(|loaded| loaded.definition.promise());
     let mut promise = of_file.unwrap_or_default();
@@ -296,7 +346,7 @@ fn workload_options(
         .fresh_reads
         .or(made.has_fresh_reads().then_some(true));
     promise.record(values, &system.offered_workloads(), &mut meta)?;
-    Ok(meta.workload_options)
+    Ok(meta)
 }
 
 fn service_bounds(configured: &Configured, values: &Values) -> Result<ServiceBounds, OptionError> {

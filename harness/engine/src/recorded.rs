@@ -8,7 +8,7 @@ use std::{
 use harness_config::yaml::{Document, YamlError};
 use harness_core::{
     length,
-    meta::{Meta, PlannedFault},
+    meta::{Meta, PlannedFault, record::SettingOrigin},
     seed::Seed,
     verdict::{Verdict, VerdictFile},
 };
@@ -27,6 +27,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::{
+    builds::BuildPaths,
     effects::StoredEffects,
     failure::{Failure, chain},
     observer,
@@ -269,7 +270,8 @@ fn choose_lab(options: &mut OptionMap, args: &RecordedRunChoice, meta: &Meta) {
     if args.lab.is_some() {
         options.retain(|name, _| !["nodes", "suite", "provider"].contains(&name.as_str()));
     }
-    let with_file = (!args.with_file.is_empty()).then(|| args.with_file.join(","));
+    let with_file =
+        (!args.with_file.is_empty()).then(|| BuildPaths::parse_all(&args.with_file).to_string());
     for (name, given) in [
         ("lab", &args.lab),
         ("suite", &args.suite),
@@ -304,7 +306,7 @@ fn keep_recorded_defaults(options: &mut OptionMap, meta: &Meta) {
         return;
     };
     for (name, setting) in &meta.settings {
-        if setting.from == "default"
+        if setting.origin() == SettingOrigin::Default
             && name != "results"
             && today
                 .values

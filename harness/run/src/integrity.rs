@@ -10,7 +10,10 @@ use std::{collections::BTreeMap, fs, io, path::Path};
 
 use harness_checkers::{inputs::RunPart, raft};
 use harness_core::{
-    meta::Meta,
+    meta::{
+        Meta,
+        record::{self, MembershipSettings, WorkloadOrigin},
+    },
     verdict::{CheckResult, Verdict},
 };
 use harness_workloads::{systems, workload};
@@ -98,6 +101,7 @@ pub fn damage(run: &LoadedRun) -> Vec<Damage> {
         let text = format!("{META} records no phases");
         found.push(Damage::of(RunPart::Phases, text));
     }
+    found.extend(malformed_record(meta));
     // A run that recorded its checkers needs nothing else of its system and workload.
     if !meta.checkers.is_empty() {
         return found;
@@ -116,6 +120,24 @@ pub fn damage(run: &LoadedRun) -> Vec<Damage> {
         }));
     }
     found
+}
+
+/// The keys of the run's record that cannot be read. A checker would take their defaults for the run's values.
+pub(crate) fn malformed_record(meta: &Meta) -> Vec<Damage> {
+    let is_built_in = |name: &str| workload::BUILT_IN.iter().any(|own| own.name == name);
+    let data_workload = MembershipSettings::of(meta).data_workload;
+    let origin = if is_built_in(&meta.workload) && data_workload.as_deref().is_none_or(is_built_in)
+    {
+        WorkloadOrigin::BuiltIn
+    } else {
+        WorkloadOrigin::Added
+    };
+    let keys = record::malformed_keys(meta, origin).into_iter();
+    keys.map(|key| Damage {
+        part: None,
+        text: format!("{META} has a bad {key}"),
+    })
+    .collect()
 }
 
 /// The stored result of a checker.

@@ -14,11 +14,11 @@ use std::{
 
 use harness_checkers::{
     completeness,
-    inputs::RunPart,
+    inputs::{RunPart, rests_on_record},
     membership::procedures,
     processor, raft,
     registry::{self, RegistryError},
-    verify::Finding,
+    verify::Verification,
 };
 use harness_core::{
     facts::UnknownCause,
@@ -78,7 +78,7 @@ pub struct JudgedRun {
     pub run: LoadedRun,
     pub verdict: VerdictFile,
     /// The verifier's finding for each witness, if requested.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Verification>,
     pub damage: Vec<Damage>,
 }
 
@@ -107,7 +107,7 @@ pub struct JudgedFile {
     pub remarks: Vec<String>,
     pub verdict: VerdictFile,
     /// The verifier's finding for each witness, if requested.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Verification>,
 }
 
 /// One checker of a run, with its result if it has read the bytes itself.
@@ -148,6 +148,7 @@ impl Judging<'_> {
         };
         let mut damage = integrity::damage(&run);
         damage.extend(unusable);
+        let malformed = integrity::malformed_record(&meta);
         if self.checker.is_none() && meta.checkers.is_empty() {
             damage.extend(dropped_checkers(&run, &selected));
         }
@@ -167,7 +168,7 @@ impl Judging<'_> {
                 None => judge_one(&*one.checker, &input, self.limits),
                 Some(limit) => too_large(one.checker.name(), limit, &loading),
             };
-            let result = despite(&damage, one.checker.name(), || {
+            let result = despite(&damage, &malformed, one.checker.name(), || {
                 completeness::despite_cut_reads(&meta, one.result.unwrap_or_else(judge))
             });
             if exhausted.is_none() {
@@ -319,7 +320,7 @@ impl Judging<'_> {
         options: &Value,
         input: &CheckInput<'_>,
         result: &CheckResult,
-    ) -> Vec<Finding> {
+    ) -> Vec<Verification> {
         match self.verify {
             true => registry::verify(options, input, result),
             false => Vec::new(),
@@ -366,9 +367,17 @@ fn dropped_checkers(run: &LoadedRun, selected: &[Selected]) -> Option<Damage> {
 }
 
 /// A checker's result, or unknown if it rests on a damaged file. `completeness` reports all damage.
-fn despite(damage: &[Damage], checker: &str, judge: impl FnOnce() -> CheckResult) -> CheckResult {
-    let matters = |one: &&Damage| {
-        checker == COMPLETENESS || one.part.is_some_and(|part| part.decides(checker))
+/// `malformed` is the part of `damage` that is in the run's record.
+fn despite(
+    damage: &[Damage],
+    malformed: &[Damage],
+    checker: &str,
+    judge: impl FnOnce() -> CheckResult,
+) -> CheckResult {
+    let matters = |one: &&Damage| match one.part {
+        _ if checker == COMPLETENESS => true,
+        Some(part) => part.decides(checker),
+        None => malformed.contains(one) && rests_on_record(checker),
     };
     let relevant: Vec<&Damage> = damage.iter().filter(matters).collect();
     let Some((first, others)) = relevant.split_first() else {

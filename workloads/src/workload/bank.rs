@@ -15,7 +15,11 @@ use std::sync::{
 
 use async_trait::async_trait;
 use harness_config::options::{OptionSpec, Type};
-use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
+use harness_core::{
+    generator::{BoxGenerator, Combine, OpSpec, from_fn},
+    meta::record::{Account, DataSettings},
+    operation::{DataChange, NO_COVER, OperationKind},
+};
 use rand::Rng;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -95,7 +99,7 @@ impl BankParameters {
         let of_to = read_balance(transaction, to).await?;
         if of_from < amount && !self.allow_negative {
             let message = format!("account {from} has {of_from}");
-            return Err(SqlError::Declined("no-cover", message));
+            return Err(SqlError::Declined(NO_COVER, message));
         }
         for (account, balance) in [(from, of_from - amount), (to, of_to + amount)] {
             let update = format!("UPDATE accounts SET balance = {balance} WHERE id = {account}");
@@ -127,11 +131,18 @@ impl Workload for BankParameters {
     }
 
     fn options(&self) -> Value {
-        json!({
-            "total": self.accounts * self.balance,
-            "accounts": (0..self.accounts).collect::<Vec<_>>(),
-            "allow_negative": self.allow_negative,
+        DataSettings::options_with(|settings| {
+            settings.total = Some(self.accounts * self.balance);
+            settings.accounts = Some(Account::numbered(self.accounts.try_into().unwrap_or(0)));
+            settings.allow_negative = Some(self.allow_negative);
         })
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        vec![
+            OperationKind::write("transfer", DataChange::Transfer),
+            OperationKind::read("read"),
+        ]
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

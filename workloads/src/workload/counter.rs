@@ -8,11 +8,15 @@
 use std::sync::Arc;
 
 use harness_checkers::final_reads;
-use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
+use harness_core::{
+    generator::{BoxGenerator, Combine, OpSpec, from_fn},
+    meta::record::RunSettings,
+    operation::{DataChange, OperationKind},
+};
 use rand::Rng;
 use serde_json::{Value, json};
 
-use super::{DATA_RATE, Load, Workload, WorkloadDescriptor, set::FRESH_READS};
+use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "counter",
@@ -21,9 +25,10 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     operations: &["add", "read"],
     also_on: &[],
     rate: DATA_RATE,
-    configure: |_| Ok(Arc::new(Counter)),
+    configure: |_| Ok(Arc::new(CounterWorkload)),
     checkers: |meta, _| {
-        let options = json!({ "linearizable": meta.workload_options[FRESH_READS] == true });
+        let has_fresh_reads = RunSettings::of(meta).has_fresh_reads.unwrap_or(false);
+        let options = json!({ "linearizable": has_fresh_reads });
         vec![("counter", options), (final_reads::NAME, Value::Null)]
     },
 };
@@ -32,11 +37,18 @@ const READ_ONE_IN: u32 = 4;
 const AMOUNT_MAX: u32 = 5;
 
 #[derive(Debug)]
-struct Counter;
+struct CounterWorkload;
 
-impl Workload for Counter {
+impl Workload for CounterWorkload {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        vec![
+            OperationKind::write("add", DataChange::Add),
+            OperationKind::read("read"),
+        ]
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

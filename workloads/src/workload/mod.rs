@@ -1,5 +1,5 @@
 //! Workloads. Each is one file with a [`WorkloadDescriptor`] (name, options, checkers) and a [`Workload`] (generator),
-//! and one name in the list below. What an operation does is the business of the system's client.
+//! and one name in the list below. The system's client does its operations, unless the workload brings an [`OwnClient`].
 
 use std::{any::Any, collections::BTreeSet, fmt::Debug, sync::Arc, time::Duration};
 
@@ -7,7 +7,8 @@ use harness_checkers::{final_reads, lost_writes};
 use harness_config::options::{OptionError, OptionSpec, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, each_thread, repeat},
-    meta::Meta,
+    meta::{Meta, record::Measurements},
+    operation::OperationKind,
     registered::Registered,
     seed::Seed,
 };
@@ -19,9 +20,12 @@ pub mod append;
 pub mod bank;
 pub mod counter;
 pub mod membership;
+mod own_client;
 pub mod queue;
 pub mod register;
 pub mod set;
+
+pub use own_client::{OwnClient, clients, prepare};
 
 /// The built-in workloads, and those that the program added.
 pub static WORKLOADS: Registered<WorkloadDescriptor> =
@@ -109,9 +113,15 @@ pub trait Workload: Any + Debug + Send + Sync {
         json!({})
     }
 
-    /// Options for its checkers, stored as `workload_options` in `meta.json`.
+    /// What its checkers need, as a JSON object with which the run's [record](harness_core::meta::record) begins.
     fn options(&self) -> Value {
         json!({})
+    }
+
+    /// What its operations are. A run stores this for the checkers that judge any workload, such as `service`. An
+    /// operation that is left out has the built-in description of its name, or counts as neither a read nor a write.
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        Vec::new()
     }
 
     /// The operations while faults are injected.
@@ -137,8 +147,21 @@ pub trait Workload: Any + Debug + Send + Sync {
         Some(read_on_every_thread(read, load))
     }
 
+    /// Whether its data is a queue, which the run empties by dequeues in place of final reads.
+    ///
+    /// The default serves workloads that were written before this method, and state a drain in their options.
+    fn needs_drain(&self) -> bool {
+        let recorded = Measurements::of(&Meta::with_options(self.options()));
+        recorded.drain.is_some()
+    }
+
     /// Its parameters, if it changes the membership.
     fn membership(&self) -> Option<&membership::MembershipParameters> {
+        None
+    }
+
+    /// Its own way to do its operations, which then replaces the system's client.
+    fn own_client(&self) -> Option<&dyn OwnClient> {
         None
     }
 
@@ -151,7 +174,7 @@ pub trait Workload: Any + Debug + Send + Sync {
 /// A workload's own checker, and those of the final reads that the run calls for.
 fn with_final_reads(meta: &Meta, checker: &'static str, options: Value) -> Checkers {
     let mut all = vec![(checker, options)];
-    let readers = meta.workload_options.get(final_reads::READERS);
+    let readers = Measurements::of(meta).final_readers;
     all.extend(readers.map(|_| (final_reads::NAME, Value::Null)));
     all.extend(lost_writes::is_called_for(meta).then_some((lost_writes::NAME, Value::Null)));
     all
@@ -199,4 +222,31 @@ pub fn read_on_every_thread(read: OpSpec, load: &Load) -> BoxGenerator {
     })
     .time_limit(FINAL_READS_TIMEOUT)
     .boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::operation::OperationKinds;
+
+    use super::*;
+    use crate::procedures::PROCEDURES;
+
+    /// A run must get the same verdict whether it has stored its descriptions or falls back on the built-in ones.
+    #[test]
+    fn built_in_workloads_and_procedures_describe_their_operations_as_older_runs_are_judged() {
+        let fallback = OperationKinds::default();
+        let mut described = Vec::from_iter(PROCEDURES.all().iter().map(|known| known.kind()));
+        for descriptor in [BUILT_IN, OF_FILES].concat() {
+            let workload = (descriptor.configure)(&mut Values::default()).unwrap();
+            let own = workload.operation_kinds();
+            let mut on_data = descriptor.operations.to_vec();
+            on_data.retain(|f| fallback.effect(f).is_none_or(|effect| effect.is_on_data()));
+            let names = Vec::from_iter(own.iter().map(|kind| kind.f.as_str()));
+            assert_eq!(names, on_data, "{}", descriptor.name);
+            described.extend(own);
+        }
+        for kind in &described {
+            assert_eq!(Some(kind), fallback.get(&kind.f));
+        }
+    }
 }

@@ -13,10 +13,13 @@ use std::{
     sync::Arc,
 };
 
-use harness_checkers::total_queue::DRAINED;
-use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
+use harness_core::{
+    generator::{BoxGenerator, Combine, OpSpec, from_fn},
+    meta::record::{DrainState, Measurements},
+    operation::{DataChange, Effect, OperationKind},
+};
 use rand::Rng;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{DATA_RATE, Load, Workload, WorkloadDescriptor};
 
@@ -51,11 +54,22 @@ impl Workload for Queue {
     }
 
     fn options(&self) -> Value {
-        json!({ DRAINED: false })
+        Measurements::options_with(|measured| measured.drain = Some(DrainState::Unfinished))
+    }
+
+    fn needs_drain(&self) -> bool {
+        true
     }
 
     fn add_keys(&self, value: &Value, keys: &mut BTreeSet<i64>) {
         keys.insert(key_of(value));
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        vec![
+            OperationKind::write("enqueue", DataChange::Enqueue),
+            OperationKind::new(DEQUEUE, Effect::Take),
+        ]
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

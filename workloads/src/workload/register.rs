@@ -10,14 +10,16 @@
 //! | write | `[k, v]` | the same |
 //! | cas | `[k, [old, new]]` | the same; a mismatch is a `fail` |
 
-use std::{collections::BTreeSet, str::FromStr, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
 use async_trait::async_trait;
 use harness_config::options::{OptionSpec, Type};
+pub use harness_core::meta::record::ReadMode as Reads;
 use harness_core::{
     format::MISMATCH,
     generator::{BoxGenerator, Combine, OpSpec, from_fn, per_key},
-    meta::Meta,
+    meta::{Meta, record::DataSettings},
+    operation::{DataChange, OperationKind},
     seed::Stream,
 };
 use rand::Rng;
@@ -65,7 +67,7 @@ const STALE_READS_REMEDY: &str = "Writes are not affected. Reading through the l
 fn checkers(meta: &Meta, stale_reads: Option<&str>) -> Checkers {
     let mut options = json!({ "model": "cas-register", "keyed": "yes" });
     if let Some(why) = stale_reads
-        && meta.workload_options["reads"] != "log"
+        && DataSettings::of(meta).reads != Some(Reads::Log)
     {
         options["stale_read_explanation"] = json!(format!("{why} {STALE_READS_REMEDY}"));
     }
@@ -76,29 +78,6 @@ fn checkers(meta: &Meta, stale_reads: Option<&str>) -> Checkers {
 pub struct RegisterParameters {
     pub reads: Reads,
     pub operations_per_key: u64,
-}
-
-/// How a read gets its answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Reads {
-    /// From the leader's own state, without a quorum. This is how users normally read.
-    #[default]
-    Leader,
-    /// Through the log: with a write in the same transaction, so that a deposed leader cannot answer.
-    Log,
-}
-
-impl FromStr for Reads {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "leader" => Ok(Self::Leader),
-            "log" => Ok(Self::Log),
-            other => Err(format!("{other:?} is not a read mode; use leader or log")),
-        }
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -135,7 +114,15 @@ impl Workload for RegisterParameters {
     }
 
     fn options(&self) -> Value {
-        json!({ "reads": self.reads })
+        DataSettings::options_with(|settings| settings.reads = Some(self.reads))
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        vec![
+            OperationKind::read("read"),
+            OperationKind::write("write", DataChange::Assign),
+            OperationKind::write("cas", DataChange::CompareAndSet),
+        ]
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

@@ -11,7 +11,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use harness_core::generator::{BoxGenerator, Combine, OpSpec, from_fn};
+use harness_core::{
+    generator::{BoxGenerator, Combine, OpSpec, from_fn},
+    meta::record::{RunSettings, keys},
+    operation::{DataChange, OperationKind},
+};
 use rand::Rng;
 use serde_json::{Value, json};
 
@@ -33,14 +37,14 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     rate: DATA_RATE,
     configure: |_| Ok(workload()),
     checkers: |meta, _| {
-        let promise = meta.workload_options.get(FRESH_READS);
+        let promise = RunSettings::of(meta).has_fresh_reads;
         let options = promise.map(|is_fresh| json!({ "linearizable": is_fresh }));
         vec![("set-full", options.unwrap_or_default())]
     },
 };
 
-/// Set in `workload_options` if the system promises fresh reads.
-pub const FRESH_READS: &str = "fresh_reads";
+/// The key under which a run's record stores [`RunSettings::has_fresh_reads`].
+pub const FRESH_READS: &str = keys::FRESH_READS;
 
 /// One in this many operations is a read. Reads are rare because each returns all elements.
 const READ_ONE_IN: u32 = 40;
@@ -55,6 +59,13 @@ pub fn workload() -> Arc<dyn Workload> {
 impl Workload for Set {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        vec![
+            OperationKind::write("add", DataChange::Add),
+            OperationKind::read("read"),
+        ]
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

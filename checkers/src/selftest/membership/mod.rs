@@ -22,13 +22,16 @@ use harness_core::{
     event::{Event, EventType},
     fault::FaultRecord,
     history::{History, pair},
-    meta::{Meta, NodeMeta, Phase},
+    meta::{
+        Meta, NodeMeta, Phase,
+        record::{MembershipSettings, RunSettings},
+    },
     order::InsertAll,
     verdict::{CheckInput, CheckResult, Unlimited},
     view::{MemberState, Source, View},
 };
 use rand::Rng;
-use serde_json::{Value, json};
+use serde_json::json;
 
 pub use family::consistent;
 pub(crate) use family::family;
@@ -114,7 +117,7 @@ impl ModelCluster {
     }
 
     /// Simulates the recovery phase and takes the final samples.
-    fn finish(mut self, canary: Option<usize>, mut options: Value) -> ModelRun {
+    fn finish(mut self, canary: Option<usize>, initial: usize) -> ModelRun {
         self.quiet();
         let recover_ns = self.now;
         for _ in 0..2 {
@@ -197,8 +200,7 @@ impl ModelCluster {
         self.quiet();
         self.take_sample(false);
         let sources: BTreeSet<Source> = self.layout.iter().map(|(source, _)| *source).insert_all();
-        options["sources"] = json!(sources);
-        let meta = Meta {
+        let mut meta = Meta {
             system: "model".to_owned(),
             nodes: (1..=12)
                 .map(|node| NodeMeta {
@@ -212,9 +214,17 @@ impl ModelCluster {
                 start_ns: recover_ns as i64,
                 end_ns: None,
             }],
-            workload_options: options,
             ..Meta::default()
         };
+        RunSettings::update(&mut meta, |settings| {
+            settings.recovery_timeout_ms = Some(RECOVERY_MS);
+        });
+        MembershipSettings::update(&mut meta, |settings| {
+            settings.settle_ms = Some(SETTLE / MS);
+            settings.initial_members = Some((1..=initial).map(name).collect());
+            settings.sources = Some(sources.into_iter().collect());
+            settings.max_voters = Some(3);
+        });
         ModelRun {
             final_ns: self.last_end + SETTLE,
             events: self.events,
@@ -224,15 +234,6 @@ impl ModelCluster {
             began,
         }
     }
-}
-
-fn options(initial: usize) -> Value {
-    json!({
-        "settle_ms": SETTLE / MS,
-        "initial_members": (1..=initial).map(name).collect::<Vec<_>>(),
-        "recovery_timeout_ms": RECOVERY_MS,
-        "max_voters": 3,
-    })
 }
 
 /// A consistent run. In the rich profile: n1 to n4 stay members; n5 has an indeterminate remove without
@@ -259,14 +260,14 @@ pub fn run(seed: u64, layout: Layout, profile: Profile) -> ModelRun {
                     _ => world.list(),
                 }
             }
-            world.finish(Some(11), options(7))
+            world.finish(Some(11), 7)
         }
         Profile::Double => {
             let mut world = ModelCluster::new(seed, layout, 4);
             world.quiet();
             world.kill_two();
             world.join("join", 5, ModelOutcome::Ok);
-            world.finish(Some(11), options(4))
+            world.finish(Some(11), 4)
         }
         Profile::Random => random(seed, layout),
     }
@@ -318,7 +319,7 @@ fn random(seed: u64, layout: Layout) -> ModelRun {
             _ => world.list(),
         }
     }
-    world.finish(Some(11), options(initial))
+    world.finish(Some(11), initial)
 }
 
 /// LXD: n4's daemon is killed between the leader's Accept and its own raft add. Its row stays pending, its
@@ -333,7 +334,7 @@ pub fn killed_joiner(seed: u64) -> ModelRun {
     world.faults[fault].kind = "kill@function".to_owned();
     world.faults[fault].label = "kill n4 at cluster.Join".to_owned();
     world.heal(fault, 4);
-    let mut run = world.finish(Some(11), options(3));
+    let mut run = world.finish(Some(11), 3);
     mutations::erase(&mut run, 4);
     mutations::change_outcome(&mut run, EventType::Fail, "refused", |event| {
         event.f.starts_with("retry-") && event.value["member"] == "n4"

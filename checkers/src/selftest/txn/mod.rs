@@ -9,7 +9,6 @@ mod table;
 use harness_core::{
     event::{Event, EventType, OpError, Process},
     history::pair,
-    meta::Meta,
     seed::Seed,
 };
 use rand::Rng;
@@ -123,10 +122,7 @@ fn simulate(
     }
     Some(SimulatedRun::of_history(
         pair(all).ok()?,
-        Meta {
-            workload_options: generate::workload_options(&parameters),
-            ..Meta::default()
-        },
+        generate::meta(&parameters),
     ))
 }
 
@@ -143,7 +139,7 @@ const MODELS: [&str; 6] = [
 const LEVELS: [&str; 3] = ["causal", "read-atomic", "read-committed"];
 
 /// The checker for the models, and optionally one for the levels.
-type Checkers = (&'static str, Option<&'static str>);
+type CheckerNames = (&'static str, Option<&'static str>);
 
 fn judge(checker: &'static str, model: &str) -> Judge {
     Judge {
@@ -152,7 +148,7 @@ fn judge(checker: &'static str, model: &str) -> Judge {
     }
 }
 
-fn judges((models, levels): Checkers) -> Vec<Judge> {
+fn judges((models, levels): CheckerNames) -> Vec<Judge> {
     let of_model = MODELS.iter().map(|model| judge(models, model));
     let of_level = levels
         .into_iter()
@@ -160,7 +156,7 @@ fn judges((models, levels): Checkers) -> Vec<Judge> {
     of_model.chain(of_level).collect()
 }
 
-fn bug(plant: &PlantedAnomaly, judges: &[Judge], (_, levels): Checkers) -> Bug {
+fn bug(plant: &PlantedAnomaly, judges: &[Judge], (_, levels): CheckerNames) -> Bug {
     let (forbidding, kinds) = plant.models;
     let finders = judges[..forbidding].iter().map(|judge| (judge, kinds));
     let (forbidding, kinds) = plant.levels;
@@ -176,7 +172,7 @@ fn bug(plant: &PlantedAnomaly, judges: &[Judge], (_, levels): Checkers) -> Bug {
 
 fn family(
     name: &'static str,
-    checkers: Checkers,
+    checkers: CheckerNames,
     (workload, write): (GeneratedWorkload, &'static str),
     plants: &'static [PlantedAnomaly],
 ) -> Family {

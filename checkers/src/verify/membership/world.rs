@@ -6,6 +6,7 @@ use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
     membership::{ChangeKind, Purpose, changes_in, member_of, procedure, shell},
+    meta::record::{MembershipSettings, RunSettings},
     order::{InsertAll, OrderBy},
     verdict::CheckInput,
     view::{Member, Reading, Role, Source, UnreadKind, View},
@@ -101,12 +102,7 @@ impl<'a> RunFacts<'a> {
             })
         };
         let changes: Vec<VerifiedChange<'a>> = operations.iter().flat_map(of_operation).collect();
-        let given = input.meta.workload_options["initial_members"].as_array();
-        let configured: Vec<&str> = given
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .collect();
+        let initial = MembershipSettings::initial_members_in(input.meta);
         let nodes = input.meta.nodes.iter().map(|node| node.name.as_str());
         let known = nodes.chain(changes.iter().map(|op| op.member));
         let with_address = input
@@ -119,7 +115,7 @@ impl<'a> RunFacts<'a> {
         let ended = operations.iter().filter_map(|one| one.completed_ns);
         let mut world = Self {
             input: *input,
-            known: known.chain(configured.iter().copied()).collect(),
+            known: known.chain(initial.iter().flatten().copied()).collect(),
             changes,
             sources: Vec::new(),
             shell_steps: shell::steps_ns(input.meta),
@@ -147,11 +143,9 @@ impl<'a> RunFacts<'a> {
         }
         world.find_aliases();
         world.sources = world.find_sources();
-        let configured = configured.into_iter().map(str::to_owned).collect();
-        world.first = if given.is_some() {
-            Some(configured)
-        } else {
-            world.seen_first()
+        world.first = match initial {
+            Some(names) => Some(names.into_iter().map(str::to_owned).collect()),
+            None => world.seen_first(),
         };
         world
     }
@@ -161,7 +155,7 @@ impl<'a> RunFacts<'a> {
         for node in meta
             .nodes
             .iter()
-            .filter(|_| !procedure::planned(meta).is_empty())
+            .filter(|_| !procedure::planned_changes(meta).is_empty())
         {
             let address = node.address.parse().map(procedure::other_address);
             let new = [
@@ -239,28 +233,26 @@ impl<'a> RunFacts<'a> {
         (all_contradict(0, at_ns) && !all_contradict(changed_ns, start_ns)).then_some(start_ns)
     }
 
-    fn option(&self, name: &str) -> Option<u64> {
-        self.input.meta.workload_options[name].as_u64()
-    }
-
     pub fn settle_ns(&self) -> u64 {
-        self.option("settle_ms").unwrap_or(SETTLE_MS) * NS_PER_MS
+        let settle_ms = MembershipSettings::of(self.input.meta).settle_ms;
+        settle_ms.unwrap_or(SETTLE_MS) * NS_PER_MS
     }
 
     pub fn recovery_ns(&self) -> u64 {
-        self.option("recovery_timeout_ms").unwrap_or(RECOVERY_MS) * NS_PER_MS
+        let timeout_ms = RunSettings::of(self.input.meta).recovery_timeout_ms;
+        timeout_ms.unwrap_or(RECOVERY_MS) * NS_PER_MS
     }
 
     /// Whether a node is meant to run at the end.
     pub fn should_run(&self, node: &str) -> bool {
-        let live = self.input.meta.workload_options["live_nodes"].as_array();
+        let live = RunSettings::of(self.input.meta).live_nodes;
         live.is_none_or(|live| live.iter().any(|name| name == node))
     }
 
     fn find_sources(&self) -> Vec<Source> {
-        let given = self.input.meta.workload_options["sources"].as_array();
-        let has = |source: &Source| match given {
-            Some(given) => given.iter().any(|one| one == source.as_str()),
+        let given = MembershipSettings::of(self.input.meta).sources;
+        let has = |source: &Source| match &given {
+            Some(given) => given.contains(source),
             None => self.input.views.iter().any(|view| view.source == *source),
         };
         Source::ALL.into_iter().filter(has).collect()

@@ -115,8 +115,7 @@ fn report(
             })
             .collect(),
         time_limit_s: std::time::Duration::from_nanos(end_ns).as_secs_f64(),
-        workload_options: generate::workload_options(&parameters),
-        ..Meta::default()
+        ..generate::meta(&parameters)
     };
     let checkers = judges::checkers(&meta).map_err(Failure::harness_of)?;
     let input = CheckInput::of_history(&history, &meta);

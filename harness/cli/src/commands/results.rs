@@ -32,8 +32,7 @@ pub fn write_page(
         id: name.to_owned(),
         system: HISTORY_FILE.to_owned(),
         workload: judging.checker.unwrap_or_default().to_owned(),
-        workload_options: judging.options.clone(),
-        ..Meta::default()
+        ..Meta::with_options(judging.options.clone())
     };
     let model = Model::new(&ReportInput {
         meta: &meta,

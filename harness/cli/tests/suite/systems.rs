@@ -151,7 +151,7 @@ fn no_code_outside_its_folder_names_a_system() {
 }
 
 /// Rust files below a path, without tests and examples.
-fn sources(path: &Path) -> Vec<PathBuf> {
+pub fn sources(path: &Path) -> Vec<PathBuf> {
     let stem = path.file_stem().unwrap().to_string_lossy();
     if stem.ends_with("tests") || stem == "examples" || stem == "target" {
         return Vec::new();

@@ -11,6 +11,9 @@
 //! | `rotate-certificate` | is asked to replace the cluster's certificate | | when ok, its fingerprint |
 //!
 //! Each states a goal, so one that did not succeed can be repeated. The [`Agenda`] says what is left to do.
+//!
+//! A program can add further procedures. So checkers look at what a procedure changes, which [`ProcedureAttempt`] says,
+//! and not at its name.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,13 +30,17 @@ use super::{
 use crate::{
     event::OpError,
     history::{Operation, Outcome},
-    meta::Meta,
+    meta::{
+        Meta,
+        record::{MembershipSettings, keys},
+    },
     named::words,
+    operation::{ClusterChange, OperationKinds},
     registered::Registered,
 };
 
-/// The field of `workload_options` that lists the procedures which the run was to do.
-pub const OPTION: &str = "procedures";
+/// The key under which a run's record stores [`MembershipSettings::procedures`].
+pub const OPTION: &str = keys::PROCEDURES;
 /// The phase after the heal in which the [`Agenda`] is worked off.
 pub const FINISH: &str = "finish";
 /// After the recovery, reads a member's [`Inspection`].
@@ -44,7 +51,8 @@ pub const EVIDENCE: &str = "evidence";
 const ADDRESS_OFFSET: u32 = 100;
 
 words! {
-    /// The procedures that checkers have rules for. It is released, so a further one has only a name: see [`named`].
+    /// The procedures that have fields of their own in the files of systems and scenarios. The enum is released and
+    /// cannot grow, so a further procedure has only a name: see [`named`].
     Procedure {
         Upgrade = "upgrade",
         Lose = "lose",
@@ -57,9 +65,22 @@ words! {
 }
 
 impl Procedure {
+    /// What it changes.
+    pub const fn changes(self) -> &'static [ClusterChange] {
+        match self {
+            Self::Upgrade => &[ClusterChange::Release],
+            Self::Lose => &[ClusterChange::Wipe],
+            Self::Rebuild => &[ClusterChange::Wipe, ClusterChange::Rejoin],
+            Self::Recover => &[ClusterChange::RaftConfiguration, ClusterChange::DropsOthers],
+            Self::Readdress => &[ClusterChange::RaftConfiguration, ClusterChange::Address],
+            Self::Rename => &[ClusterChange::Name],
+            Self::RotateCertificate => &[ClusterChange::Certificate],
+        }
+    }
+
     /// Whether it may stop members and rewrite raft's configuration from outside, by the product's commands.
     pub fn reconfigures(self) -> bool {
-        matches!(self, Self::Recover | Self::Readdress)
+        self.changes().contains(&ClusterChange::RaftConfiguration)
     }
 }
 
@@ -87,13 +108,19 @@ pub fn was_begun(operation: &Operation) -> bool {
 
 /// The procedures that a run was to do.
 pub fn planned_names(meta: &Meta) -> impl Iterator<Item = &str> {
-    let names = meta.workload_options[OPTION].as_array();
-    names.into_iter().flatten().filter_map(Value::as_str)
+    MembershipSettings::procedures_in(meta).into_iter()
 }
 
 /// Those of them that [`Procedure`] names.
 pub fn planned(meta: &Meta) -> Vec<Procedure> {
     Vec::from_iter(planned_names(meta).filter_map(Procedure::from_word))
+}
+
+/// All that the procedures which a run was to do can change.
+pub fn planned_changes(meta: &Meta) -> Vec<ClusterChange> {
+    let kinds = OperationKinds::of(meta);
+    let of_each = planned_names(meta).filter_map(|name| kinds.cluster_changes(name));
+    of_each.flatten().copied().collect()
 }
 
 /// The name that `rename` gives a node's member.
@@ -164,6 +191,81 @@ pub struct Inspection {
 
 /// A procedure in a history that may have had an effect.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ProcedureAttempt<'a> {
+    pub operation: &'a Operation,
+    /// What the procedure changes if it succeeds.
+    pub changes: Vec<ClusterChange>,
+    /// As it was completed, if it is ok.
+    pub value: ProcedureValue,
+}
+
+impl<'a> ProcedureAttempt<'a> {
+    /// `None` if the operation is no procedure, or was refused before it began.
+    pub fn of(operation: &'a Operation, kinds: &OperationKinds) -> Option<Self> {
+        let changes = kinds.cluster_changes(&operation.f)?;
+        Some(Self {
+            operation,
+            value: value_if_begun(operation)?,
+            changes: changes.to_vec(),
+        })
+    }
+
+    /// The attempts among the operations of a run, in their order.
+    pub fn all(operations: &'a [Operation], meta: &Meta) -> Vec<Self> {
+        let kinds = OperationKinds::of(meta);
+        let attempt = |operation| Self::of(operation, &kinds);
+        operations.iter().filter_map(attempt).collect()
+    }
+
+    /// Whether it was to make this change, however it ended.
+    pub fn may_change(&self, change: ClusterChange) -> bool {
+        self.changes.contains(&change)
+    }
+
+    /// Whether it has succeeded in making this change.
+    pub fn has_changed(&self, change: ClusterChange) -> bool {
+        self.may_change(change) && self.operation.outcome == Outcome::Ok
+    }
+
+    pub fn end_ns(&self) -> u64 {
+        self.operation.completed_ns.unwrap_or(u64::MAX)
+    }
+
+    /// The members that it removes, or may have removed.
+    pub fn removed(&self) -> &[String] {
+        removed_by(&self.changes, &self.value, self.operation.outcome)
+    }
+}
+
+/// The procedure's result if it has one, or else its arguments.
+fn value_if_begun(operation: &Operation) -> Option<ProcedureValue> {
+    if is_not_begun(operation.outcome, operation.error.as_deref()) {
+        return None;
+    }
+    ProcedureValue::deserialize(&*operation.output)
+        .ok()
+        .filter(|value| !value.member.is_empty())
+        .or_else(|| ProcedureValue::deserialize(&*operation.input).ok())
+}
+
+fn removed_by<'a>(
+    changes: &[ClusterChange],
+    value: &'a ProcedureValue,
+    outcome: Outcome,
+) -> &'a [String] {
+    if changes.contains(&ClusterChange::DropsOthers) {
+        &value.others
+    } else if changes.contains(&ClusterChange::Rejoin) && outcome == Outcome::Info {
+        // The product may revert the failed join by name, and so remove the member that it still listed.
+        std::slice::from_ref(&value.member)
+    } else {
+        &[]
+    }
+}
+
+/// A [`ProcedureAttempt`] of one of the procedures that [`Procedure`] names.
+#[derive(Clone, Debug)]
 pub struct Attempt<'a> {
     pub operation: &'a Operation,
     pub procedure: Procedure,
@@ -173,18 +275,10 @@ pub struct Attempt<'a> {
 
 impl<'a> Attempt<'a> {
     pub fn of(operation: &'a Operation) -> Option<Self> {
-        let procedure = Procedure::from_word(&operation.f)?;
-        if is_not_begun(operation.outcome, operation.error.as_deref()) {
-            return None;
-        }
-        let value = ProcedureValue::deserialize(&*operation.output)
-            .ok()
-            .filter(|value| !value.member.is_empty())
-            .or_else(|| ProcedureValue::deserialize(&*operation.input).ok())?;
         Some(Self {
             operation,
-            procedure,
-            value,
+            procedure: Procedure::from_word(&operation.f)?,
+            value: value_if_begun(operation)?,
         })
     }
 
@@ -196,13 +290,13 @@ impl<'a> Attempt<'a> {
         self.operation.completed_ns.unwrap_or(u64::MAX)
     }
 
-    /// The members that it removes, or may have removed. A failed join of a listed name may be reverted by that name.
+    /// The members that it removes, or may have removed.
     pub fn removed(&self) -> &[String] {
-        match (self.procedure, self.operation.outcome) {
-            (Procedure::Recover, _) => &self.value.others,
-            (Procedure::Rebuild, Outcome::Info) => std::slice::from_ref(&self.value.member),
-            _ => &[],
-        }
+        removed_by(
+            self.procedure.changes(),
+            &self.value,
+            self.operation.outcome,
+        )
     }
 }
 
@@ -215,8 +309,9 @@ fn is_not_begun(outcome: Outcome, error: Option<&OpError>) -> bool {
 pub struct Agenda {
     /// All nodes of the lab, since those that stand by are upgraded too.
     nodes: Vec<String>,
+    kinds: OperationKinds,
     /// The procedure that has not succeeded yet.
-    repeated: Option<(&'static str, ProcedureValue)>,
+    repeated: Option<(String, ProcedureValue)>,
     /// Lost members, and whether each has been removed.
     lost: BTreeMap<String, bool>,
     /// The newest release, and the nodes that have it.
@@ -231,6 +326,14 @@ impl Agenda {
         }
     }
 
+    /// The empty agenda of a stored run, whose procedures this program need not have.
+    pub fn of_run(meta: &Meta) -> Self {
+        Self {
+            kinds: OperationKinds::of(meta),
+            ..Self::new(meta.nodes.iter().map(|node| &node.name))
+        }
+    }
+
     /// The agenda after these operations.
     pub fn after<'a>(mut self, operations: impl IntoIterator<Item = &'a Operation>) -> Self {
         operations.into_iter().for_each(|it| self.add(it));
@@ -239,7 +342,7 @@ impl Agenda {
 
     pub fn add(&mut self, operation: &Operation) {
         let f = &*operation.f;
-        if [JOIN, REMOVE].contains(&f) || named(f).is_some() {
+        if [JOIN, REMOVE].contains(&f) || self.kinds.is_procedure(f) {
             let error = operation.error.as_deref();
             self.record(f, &operation.input, operation.outcome, error);
         }
@@ -250,43 +353,65 @@ impl Agenda {
         if is_not_begun(outcome, error) {
             return;
         }
-        let is_ok = outcome == Outcome::Ok;
-        let Some(name) = named(f) else {
-            let member = input["member"].as_str().unwrap_or_default();
-            match (f, self.lost.get_mut(member)) {
-                (JOIN, Some(_)) if is_ok => drop(self.lost.remove(member)),
-                (JOIN, Some(is_removed)) => *is_removed &= outcome == Outcome::Fail,
-                (REMOVE, Some(is_removed)) => {
-                    *is_removed |= is_ok || Refusal::is_unlisted(error);
-                }
-                _ => {}
+        match self.kinds.cluster_changes(f).map(<[_]>::to_vec) {
+            Some(changes) => {
+                let value = ProcedureValue::deserialize(input).unwrap_or_default();
+                self.record_procedure(f, &changes, value, outcome == Outcome::Ok);
             }
+            None => {
+                let member = input["member"].as_str().unwrap_or_default();
+                self.record_replacement(f, member, outcome, error);
+            }
+        }
+    }
+
+    /// A lost member is replaced by a removal and a join.
+    fn record_replacement(
+        &mut self,
+        f: &str,
+        member: &str,
+        outcome: Outcome,
+        error: Option<&OpError>,
+    ) {
+        let Some(is_removed) = self.lost.get_mut(member) else {
             return;
         };
-        let value = ProcedureValue::deserialize(input).unwrap_or_default();
-        match Procedure::from_word(f) {
-            Some(Procedure::Upgrade) => {
-                self.upgraded.take_if(|(to, _)| *to != value.to);
-                let (_, done) = self
-                    .upgraded
-                    .get_or_insert_with(|| (value.to.clone(), BTreeSet::new()));
-                done.extend(value.nodes().filter(|_| is_ok).cloned());
+        match (f, outcome) {
+            (JOIN, Outcome::Ok) => drop(self.lost.remove(member)),
+            // The join may have listed the member again.
+            (JOIN, Outcome::Info) => *is_removed = false,
+            (REMOVE, _) => *is_removed |= outcome == Outcome::Ok || Refusal::is_unlisted(error),
+            _ => {}
+        }
+    }
+
+    fn record_procedure(
+        &mut self,
+        f: &str,
+        changes: &[ClusterChange],
+        value: ProcedureValue,
+        is_ok: bool,
+    ) {
+        if changes.contains(&ClusterChange::Release) {
+            self.upgraded.take_if(|(to, _)| *to != value.to);
+            let (_, done) = self
+                .upgraded
+                .get_or_insert_with(|| (value.to.clone(), BTreeSet::new()));
+            done.extend(value.nodes().filter(|_| is_ok).cloned());
+        } else if changes.contains(&ClusterChange::Rejoin) && is_ok {
+            self.lost.remove(&value.member);
+        } else if changes.contains(&ClusterChange::Wipe) {
+            self.lost
+                .extend(value.nodes().map(|name| (name.clone(), false)));
+        } else if is_ok {
+            self.repeated.take_if(|(earlier, _)| *earlier == f);
+            if changes.contains(&ClusterChange::DropsOthers) {
+                self.lost.retain(|name, _| !value.others.contains(name));
             }
-            Some(Procedure::Rebuild) if is_ok => drop(self.lost.remove(&value.member)),
-            Some(Procedure::Lose | Procedure::Rebuild) => {
-                self.lost
-                    .extend(value.nodes().map(|name| (name.clone(), false)));
-            }
-            procedure if is_ok => {
-                self.repeated.take_if(|(earlier, _)| *earlier == name);
-                if procedure == Some(Procedure::Recover) {
-                    self.lost.retain(|name, _| !value.others.contains(name));
-                }
-            }
-            _ => {
-                let guarded = false;
-                self.repeated = Some((name, ProcedureValue { guarded, ..value }));
-            }
+        } else {
+            // The failed attempt may have left the cluster in a state that the guard would refuse.
+            let guarded = false;
+            self.repeated = Some((f.to_owned(), ProcedureValue { guarded, ..value }));
         }
     }
 
@@ -295,10 +420,17 @@ impl Agenda {
         self.lost.keys()
     }
 
-    /// The next operation: its `f` and its value.
+    /// [`Self::next_step`], unless that is a procedure which this program does not have.
     pub fn next(&self) -> Option<(&'static str, Value)> {
+        let (f, value) = self.next_step()?;
+        let known = [JOIN, REMOVE].into_iter().find(|known| *known == f);
+        Some((known.or_else(|| named(f))?, value))
+    }
+
+    /// The next operation: its `f` and its value.
+    pub fn next_step(&self) -> Option<(&str, Value)> {
         if let Some((procedure, value)) = &self.repeated {
-            return Some((procedure, json!(value)));
+            return Some((procedure.as_str(), json!(value)));
         }
         if let Some((member, is_removed)) = self.lost.first_key_value() {
             return Some(match is_removed {
@@ -336,7 +468,7 @@ mod tests {
         }
         let words =
             |(f, value): (&str, Value)| format!("{f} {}", value["member"].as_str().unwrap());
-        agenda.next().map(words).unwrap_or_default()
+        agenda.next_step().map(words).unwrap_or_default()
     }
 
     #[test]

@@ -3,16 +3,15 @@
 use std::{collections::BTreeMap, fmt::Display};
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::{Meta, ProcessExit};
+use super::{ProcessExit, record::keys};
 
-/// The field of `workload_options` that holds [`Observed`]. Older runs lack it.
-pub const OPTION: &str = "observed";
-/// The field of `workload_options` with the name of each exit's process, if the system names them.
-pub const EXITED: &str = "exited_processes";
+/// The key under which a run's record stores [`Observed`].
+pub const OPTION: &str = keys::OBSERVED;
+/// The key under which a run's record stores the name of each exit's process.
+pub const EXITED: &str = keys::EXITED_PROCESSES;
 
-/// An exit's key in [`EXITED`].
+/// An exit's key in [`Measurements::exited_processes`](super::record::Measurements::exited_processes).
 pub fn exit_key(exit: &ProcessExit) -> String {
     format!("{}@{}", exit.pid, exit.wall_ns)
 }
@@ -20,12 +19,6 @@ pub fn exit_key(exit: &ProcessExit) -> String {
 /// `n1 (sentinel)` or `812 (sentinel)`: a node or a pid, with the name of the process if it has one.
 pub fn with_process(what: &dyn Display, process: Option<&str>) -> String {
     process.map_or_else(|| what.to_string(), |name| format!("{what} ({name})"))
-}
-
-impl Meta {
-    pub fn process_of(&self, exit: &ProcessExit) -> Option<&str> {
-        self.workload_options.get(EXITED)?[exit_key(exit)].as_str()
-    }
 }
 
 /// Times are nanoseconds of the history, and each list is in their order.
@@ -55,10 +48,4 @@ pub struct Usage {
     pub memory_kib: Option<u64>,
     pub descriptors: Option<u64>,
     pub data_kib: Option<u64>,
-}
-
-impl Observed {
-    pub fn of(workload_options: &Value) -> Self {
-        Self::deserialize(&workload_options[OPTION]).unwrap_or_default()
-    }
 }

@@ -12,6 +12,7 @@ use std::{
 use harness_core::{
     exit::Exit,
     fault::{self, LedgerHeader, NodeConnection},
+    meta::record::RecordedConfig,
 };
 use harness_lab::{
     Node,
@@ -240,10 +241,11 @@ async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<NodeConnectio
 /// Restores the run's system, which is needed to rejoin wiped nodes. `None` if the ledger does not name it,
 /// or for the membership workload, where only the run knew the members.
 fn system_of(config: &Value, nodes: &[Node]) -> Option<Arc<dyn System>> {
-    if config["workload"]["name"] == "membership" {
+    let recorded = RecordedConfig::from_json(config);
+    if recorded.workload.name == "membership" {
         return None;
     }
-    let system = systems::stored(config["system"].as_str()?, config)?;
+    let system = systems::stored(&recorded.system, config)?;
     Some((system.restore)(config)?.on(nodes))
 }
 

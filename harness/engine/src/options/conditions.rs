@@ -5,7 +5,7 @@
 use harness_checkers::{logs::patterns::PATTERNS, registry, txn};
 use harness_config::yaml::YamlError;
 use harness_core::{
-    meta::Meta,
+    meta::record::Measurements,
     verdict::{COMPLETENESS, Severity},
 };
 use harness_report::{
@@ -83,18 +83,11 @@ pub fn check_names(scenario: &Scenario) -> Result<(), YamlError> {
 /// Checks that the checkers of a run with this configuration can reproduce the scenario.
 pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(), YamlError> {
     let (workload, simulated) = (config.workload.name(), config.system.simulated);
-    let mut workload_options = config.checker_options();
-    if let Some(options) = workload_options.as_object_mut() {
-        // The run will record them.
-        options.insert(harness_checkers::final_reads::READERS.to_owned(), ().into());
-    }
-    let meta = Meta {
-        system: config.system.name.to_owned(),
-        simulated,
-        workload: workload.to_owned(),
-        workload_options,
-        ..Meta::default()
-    };
+    let mut meta = config.initial_meta();
+    // The run will read through its members, which calls for the checker of final reads.
+    Measurements::update(&mut meta, |measured| {
+        measured.final_readers = Some(Vec::new())
+    });
     let checkers = judges::checker_options(&meta).into_iter();
     let mut judging: Vec<&str> = checkers.map(|(name, _)| name).collect();
     // Only the end of a run shows whether there are replicas to compare.

@@ -1,7 +1,10 @@
 //! What a report shows of scenarios: the one that a run tried, and smaller ones from `harness shrink`.
 
 use harness_config::options::unquoted;
-use harness_core::verdict::{Verdict, VerdictFile};
+use harness_core::{
+    meta::record::SettingOrigin,
+    verdict::{Verdict, VerdictFile},
+};
 use harness_report::{
     Model,
     model::{
@@ -21,7 +24,7 @@ use harness_run::{
 };
 use serde_json::json;
 
-use crate::{failure::chain, options::scenario::BUILT_IN, shrink::scenario_command};
+use crate::{failure::chain, options::scenario::BUILT_IN, results::repeat::scenario_command};
 
 /// How much of a failed step and its answer is shown.
 const STOPPED_CHARS: usize = 400;
@@ -35,6 +38,12 @@ fn row(record: StepRecord) -> ScenarioStepRow {
         outcome: record.outcome,
         answer: record.answer,
     }
+}
+
+/// Empty if the run has no log of steps. If the log cannot be read, the try's outcome says so.
+fn step_log(run: &LoadedRun) -> StepLog {
+    let log = StepLog::read(&run.folder).ok().flatten();
+    log.unwrap_or_default()
 }
 
 /// `None` if the run had no steps.
@@ -57,12 +66,7 @@ pub(super) fn interventions(run: &LoadedRun) -> Option<Vec<ScenarioStepRow>> {
 
 /// `None` unless the run is a try of a scenario. An unreadable scenario does not prevent the report.
 pub(super) fn view(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Option<ScenarioView> {
-    // `judge_with` reports an unreadable log.
-    let log = StepLog::read(&run.folder)
-        .ok()
-        .flatten()
-        .unwrap_or_default();
-    let steps = log.steps.into_iter().map(row);
+    let steps = step_log(run).steps.into_iter().map(row);
     let scenario = match Scenario::of_run(&run.folder, &run.meta) {
         Ok(scenario) => scenario?,
         Err(error) => {
@@ -102,11 +106,7 @@ pub(super) fn view(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Opt
 
 /// Names the step that ended a try early, which explains most of what could not be judged.
 pub(super) fn name_failed_step(run: &LoadedRun, model: &mut Model) {
-    let log = StepLog::read(&run.folder)
-        .ok()
-        .flatten()
-        .unwrap_or_default();
-    if let (Some(step), Verdict::Unknown) = (log.stopped, model.verdict) {
+    if let (Some(step), Verdict::Unknown) = (step_log(run).stopped, model.verdict) {
         model.alarms.push(Alarm {
             kind: "incomplete",
             word: "STOPPED",
@@ -123,7 +123,7 @@ pub(super) fn name_skipped_phases(run: &LoadedRun, model: &mut Model) {
     let phases: Vec<String> = scenario
         .skip()
         .iter()
-        .map(|it| unquoted(&json!(it)))
+        .map(|phase| unquoted(&json!(phase)))
         .collect();
     if phases.is_empty() {
         return;
@@ -143,10 +143,12 @@ pub(super) fn name_skipped_phases(run: &LoadedRun, model: &mut Model) {
     // Beside a finding, advice on how to get the invariants judged would only distract.
     let unjudged = model
         .with_verdict(Verdict::Unknown)
-        .filter(|it| it.invariant.is_some());
+        .filter(|check| check.invariant.is_some());
     let anchors: Vec<String> = unjudged.map(|check| check.anchor.clone()).collect();
     if let Some(first) = anchors.first() {
-        model.sentences.retain(|it| !anchors.contains(&it.anchor));
+        model
+            .sentences
+            .retain(|sentence| !anchors.contains(&sentence.anchor));
         let lead = format!(
             "{} could not be judged",
             counted(anchors.len() as u64, "invariant")
@@ -159,7 +161,10 @@ pub(super) fn name_skipped_phases(run: &LoadedRun, model: &mut Model) {
 /// The arguments of `run` with the name of a built-in scenario in place of its copy and of the options that it sets.
 pub fn without_files(run: &LoadedRun, arguments: Vec<String>) -> Vec<String> {
     let copy = std::fs::read_to_string(run.folder.path(COPY)).ok();
-    let Some((name, _)) = BUILT_IN.iter().find(|it| Some(it.1) == copy.as_deref()) else {
+    let Some((name, _)) = BUILT_IN
+        .iter()
+        .find(|(_, text)| Some(*text) == copy.as_deref())
+    else {
         return arguments;
     };
     let is_implied = |flag: &str| {
@@ -167,7 +172,11 @@ pub fn without_files(run: &LoadedRun, arguments: Vec<String>) -> Vec<String> {
             .strip_prefix("--")
             .filter(|it| !["suite", "seed"].contains(it));
         let from = option.and_then(|it| run.meta.settings.get(it));
-        from.is_some_and(|it| it.from == "default" || it.from.starts_with(&format!("{name}.yaml:")))
+        from.is_some_and(|setting| match setting.origin() {
+            SettingOrigin::Default => true,
+            SettingOrigin::File(path) => path.strip_suffix(".yaml") == Some(*name),
+            _ => false,
+        })
     };
     let (mut kept, mut rest) = (Vec::new(), arguments.into_iter());
     while let Some(argument) = rest.next() {

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use harness_config::options::OptionOrigin;
 use harness_core::{
     length,
-    meta::{self, Meta, Setting},
+    meta::{
+        self, Meta, Setting,
+        record::{RecordedConfig, RecordedWorkload, RunSettings},
+    },
     seed::Seed,
 };
 use harness_lab::{
@@ -53,37 +56,58 @@ impl PreparedRun {
     /// The configuration under its released JSON keys.
     pub fn config_json(&self, seed: Seed) -> Value {
         let config = &self.config;
-        let mut workload = config.workload.parameters();
-        workload["name"] = json!(config.workload.name());
-        let mut all = json!({
-            "system": config.system.name,
-            "workload": workload,
-            "nemesis": config.nemesis,
-            "lab": self.lab_summary(),
-            "time_limit_s": config.time_limit.as_secs_f64(),
-            "seed": seed.to_string(),
-            "rate": config.rate,
-            "concurrency": config.concurrency.clients(self.node_names().len()),
-            "op_timeout_ms": config.op_timeout.as_millis(),
-            "recovery_timeout_ms": config.recovery_timeout.as_millis(),
-            "fault_on_ms": config.fault_on.as_millis(),
-            "fault_off_ms": config.fault_off.as_millis(),
-            "agent_heals_after_ms": config.agent_heals_after.as_millis(),
-            "sample_interval_ms": config.sample_interval(self.node_names().len()).as_millis(),
-            "trace": config.values.switch("trace"),
-            "check_timeout_ms": config.check_timeout.as_millis(),
-            "check_memory_bytes": config.check_memory_bytes,
-            // Released keys that every run has, whatever its system is.
-            "lxd": null, "data_size_bytes": null, "plant": null,
-            "data_layer": config.values.switch("data-layer"),
-        });
-        if let Some(scenario) = self.scenario_json() {
-            all["scenario"] = scenario;
-        }
-        for (key, value) in config.configured.stored.as_object().into_iter().flatten() {
-            all[key] = value.clone();
+        let mut all = self.recorded_config(seed).to_json();
+        // Released keys that every run has, whatever its system is.
+        let of_systems = json!({"lxd": null, "data_size_bytes": null, "plant": null});
+        for part in [&of_systems, &config.configured.stored] {
+            for (key, value) in part.as_object().into_iter().flatten() {
+                all[key] = value.clone();
+            }
         }
         all
+    }
+
+    fn recorded_config(&self, seed: Seed) -> RecordedConfig {
+        let (config, nodes) = (&self.config, self.node_names().len());
+        let workload = &config.workload;
+        let mut recorded = RecordedConfig::default();
+        recorded.system = config.system.name.to_owned();
+        recorded.workload = RecordedWorkload::new(workload.name(), workload.parameters());
+        recorded.nemesis = Some(config.nemesis.clone());
+        recorded.scenario = self.recorded_scenario();
+        recorded.lab = self.lab_summary();
+        recorded.time_limit_s = config.time_limit.as_secs_f64();
+        recorded.seed = seed.to_string();
+        recorded.rate = config.rate;
+        recorded.concurrency = config.concurrency.clients(nodes);
+        recorded.op_timeout_ms = length::ms(config.op_timeout);
+        recorded.recovery_timeout_ms = length::ms(config.recovery_timeout);
+        recorded.fault_on_ms = length::ms(config.fault_on);
+        recorded.fault_off_ms = length::ms(config.fault_off);
+        recorded.agent_heals_after_ms = length::ms(config.agent_heals_after);
+        recorded.sample_interval_ms = length::ms(config.sample_interval(nodes));
+        recorded.check_timeout_ms = length::ms(config.check_timeout);
+        recorded.check_memory_bytes = config.check_memory_bytes;
+        recorded.trace = config.values.switch("trace");
+        recorded.data_layer = config.values.switch("data-layer");
+        recorded
+    }
+
+    /// The configuration's initial `Meta`, with the settings that only a run on these nodes has.
+    fn meta_with_record(&self, nodes: &[Node]) -> Meta {
+        let mut meta = self.config.initial_meta();
+        RunSettings::update(&mut meta, |settings| {
+            settings.recovery_timeout_ms = Some(length::ms(self.config.recovery_timeout));
+            // If membership changes, the checkers derive the final members from the history.
+            if self.config.workload.membership().is_none() {
+                let names = nodes.iter().map(|node| node.name.to_string());
+                settings.live_nodes = Some(names.collect());
+            }
+        });
+        if let Ok(Some(start)) = self.config.single_start(&self.node_names()) {
+            start.store_in(&mut meta);
+        }
+        meta
     }
 
     /// The arguments of a pool's child say nothing about its run.
@@ -104,24 +128,6 @@ impl PreparedRun {
         record: Option<&LabRecord>,
         nodes: &[Node],
     ) -> Meta {
-        let mut options = self.config.checker_options();
-        options["recovery_timeout_ms"] = json!(self.config.recovery_timeout.as_millis() as u64);
-        let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-        // If membership changes, the checkers derive the final members from the history.
-        if self.config.workload.membership().is_none() {
-            options["live_nodes"] = json!(names);
-        }
-        if let (Ok(Some(start)), Some(options)) = (
-            self.config.single_start(&self.node_names()),
-            options.as_object_mut(),
-        ) {
-            options.insert(
-                harness_run::conduct::SingleStart::STORED_AS.to_owned(),
-                json!(start),
-            );
-            // No client writes during the fault.
-            options.remove(harness_checkers::service::NAME);
-        }
         let image = record
             .and_then(|record| record.image.clone())
             .unwrap_or_default();
@@ -130,10 +136,7 @@ impl PreparedRun {
             id: folder.id().to_owned(),
             harness_version: env!("CARGO_PKG_VERSION").to_owned(),
             git_commit: crate::GIT_COMMIT.map(ToOwned::to_owned),
-            system: self.config.system.name.to_owned(),
             known_behaviour: Some((self.config.system.known_behaviour)()),
-            simulated: self.config.system.simulated,
-            workload: self.config.workload.name().to_owned(),
             nemesis,
             provider: record
                 .map_or_else(String::new, |record| record.spec.kind().name().to_owned()),
@@ -146,11 +149,10 @@ impl PreparedRun {
             started_wall_ns: clock::wall_ns(),
             config: self.config_json(seed),
             settings: self.settings(seed),
-            workload_options: options,
             command_line: self.command_line(),
             repeat: self.repeat_arguments(folder, seed),
             environment: environment(record),
-            ..Meta::default()
+            ..self.meta_with_record(nodes)
         }
     }
 }

@@ -1,10 +1,10 @@
 //! What `--scenario` adds to a run, and what `harness scenario` needs to know about a run before it starts.
 
 use harness_config::options::OptionOrigin;
+use harness_core::meta::record::RecordedScenario;
 use harness_lab::{image::Suite, provider::LabSpec};
 use harness_nemesis::plan::Lane;
 use harness_run::scenario::script::{self, Script, ScriptTarget};
-use serde_json::{Value, json};
 
 use super::PreparedRun;
 use crate::{
@@ -94,11 +94,10 @@ impl PreparedRun {
         })
     }
 
-    /// `config.scenario` in `meta.json`.
-    pub(super) fn scenario_json(&self) -> Option<Value> {
+    /// The scenario of this run, as its configuration stores it.
+    pub(super) fn recorded_scenario(&self) -> Option<RecordedScenario> {
         let named = self.scenario.as_ref()?;
-        Some(
-            json!({"name": named.name(), "title": named.scenario.file.title, "column": self.column()}),
-        )
+        let title = named.scenario.file.title.clone();
+        Some(RecordedScenario::new(named.name(), title, self.column()))
     }
 }

@@ -1,10 +1,12 @@
 //! The top of a report: the run's parameters, warnings, and the commands that repeat it.
 
 use harness_core::{
-    meta::Meta,
+    meta::{
+        Meta,
+        record::{self, MembershipSettings, RecordedConfig},
+    },
     verdict::{COMPLETENESS, Verdict},
 };
-use serde_json::Value;
 
 use super::{Model, ReportInput, fault::FaultTable};
 use crate::{number, text, wall};
@@ -121,7 +123,9 @@ fn duration(meta: &Meta) -> String {
     let asked = number::configured_seconds(meta.time_limit_s);
     let load = meta.phases.iter().find(|phase| phase.name == "load");
     let lasted_ns = load.and_then(|load| u64::try_from(load.end_ns? - load.start_ns).ok());
-    if let (Some(lasted_ns), true) = (lasted_ns, meta.workload_options["only"].is_string()) {
+    if let Some(lasted_ns) = lasted_ns
+        && MembershipSettings::of(meta).only.is_some()
+    {
         return number::duration(lasted_ns);
     }
     match lasted_ns.filter(|_| meta.interrupted) {
@@ -152,10 +156,8 @@ pub(crate) fn own_version<'a>(
 pub(crate) fn system_line(meta: &Meta) -> String {
     let name = text::clip(&meta.system, 60);
     // A checkout replaces files of the package, whose version would mislead.
-    let own = meta
-        .system_versions
-        .get("source")
-        .or(own_version(&meta.system, &meta.system_versions));
+    let of_package = own_version(&meta.system, &meta.system_versions).map(String::as_str);
+    let own = meta.checkout_revision().or(of_package);
     match own {
         Some(version) => format!("{name} {}", text::clip(version, 80)),
         None => name,
@@ -168,10 +170,12 @@ fn nemesis_line(meta: &Meta) -> String {
     } else {
         // Prefer the option as given, with targets. Older runs store only the kinds, a scenario has faults
         // that the option does not name, and the path of a file of lanes says nothing.
-        let asked = meta.config["nemesis"]
-            .as_str()
-            .filter(|asked| meta.config["scenario"].is_null() && !asked.starts_with('@'));
-        let asked = asked.map_or_else(|| meta.nemesis.join(","), str::to_owned);
+        let config = RecordedConfig::of(meta);
+        let is_scenario = config.scenario.is_some();
+        let asked = config
+            .nemesis
+            .filter(|asked| !is_scenario && !asked.starts_with('@'));
+        let asked = asked.unwrap_or_else(|| meta.nemesis.join(","));
         match asked.chars().count() > NEMESIS_CHARS {
             true => text::clip(&without_module_paths(&asked), NEMESIS_CHARS),
             false => text::one_line(asked.trim()),
@@ -275,9 +279,9 @@ pub(super) fn commands(input: &ReportInput<'_>) -> Vec<SuggestedCommand> {
     let line = if is_run(input.meta) {
         format!("harness check {folder}")
     } else {
-        let options = match &input.meta.workload_options {
-            Value::Null => String::new(),
-            options => format!(" --options {}", text::shell_word(&options.to_string())),
+        let options = match record::to_text(input.meta).as_str() {
+            "" => String::new(),
+            options => format!(" --options {}", text::shell_word(options)),
         };
         let checker = text::shell_word(&input.meta.workload);
         format!("harness check --checker {checker}{options} {folder}")

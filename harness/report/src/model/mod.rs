@@ -31,7 +31,7 @@ pub mod witness;
 use harness_core::{
     fault::FaultRecord,
     history::History,
-    meta::{Meta, Plan},
+    meta::{Meta, Plan, record::RunSettings},
     verdict::{LogText, Verdict, VerdictFile},
     view::View,
 };
@@ -100,7 +100,7 @@ pub struct Model {
     /// The time axis.
     pub axis: axis::Axis,
     /// Rates, quantiles and points over time.
-    pub series: series::Series,
+    pub series: series::TimeSeries,
     /// Faults as planned and done.
     pub faults: fault::FaultTable,
     pub checks: Vec<check::CheckView>,
@@ -136,7 +136,7 @@ impl Model {
         let axis = axis::Axis::new(input);
         let checks = check::checks(input, &faults, &mut anchors);
         let near = near::Near::new(input.history, input.verdict, &checks);
-        let series = series::Series::new(input.history, &axis, &tally, &near);
+        let series = series::TimeSeries::new(input.history, &axis, &tally, &near);
         let membership =
             membership::MembershipView::new(input, &axis, &faults, &checks, &mut anchors);
         let changes = membership
@@ -207,8 +207,8 @@ impl Model {
         let mut figures = checks.flat_map(|check| &check.figures);
         let checked = figures.find(|(name, _)| name == "model");
         checked.map(|(_, model)| model.clone()).or_else(|| {
-            let options = self.rest.parsed_options();
-            Some(crate::text::clip(options["promise"]["model"].as_str()?, 60))
+            let promise = RunSettings::of(&self.rest.record()).promise?;
+            Some(crate::text::clip(&promise.model?, 60))
         })
     }
 

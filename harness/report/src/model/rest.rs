@@ -1,12 +1,14 @@
 //! The run's details: merged configuration, environment, provenance and files.
 
-use harness_core::meta::{Meta, Setting};
+use harness_core::meta::{Meta, Setting, record};
 
 use super::ReportInput;
 use crate::{number, text};
 
 /// Longest configuration that is shown, in bytes.
 const CONFIG_BYTES: usize = 64 * 1024;
+/// Longest record that is shown, in characters.
+const RECORD_CHARS: usize = 2_000;
 /// Files that are shown.
 const FILE_LIMIT: usize = 200;
 
@@ -14,7 +16,7 @@ const FILE_LIMIT: usize = 200;
 pub struct RunDetails {
     /// One line per option, with its origin. Older runs have indented JSON instead.
     pub config: String,
-    /// The options passed to the workload's checkers, as JSON.
+    /// The run's [`record`], as JSON.
     pub workload_options: String,
     /// Provenance, as pairs of name and value.
     pub facts: Vec<(String, String)>,
@@ -29,17 +31,15 @@ pub struct RunDetails {
 }
 
 impl RunDetails {
-    pub(crate) fn parsed_options(&self) -> serde_json::Value {
-        serde_json::from_str(&self.workload_options).unwrap_or_default()
+    /// A `Meta` with only the run's record. The model is a released type, so it can keep that only as text.
+    pub(crate) fn record(&self) -> Meta {
+        record::from_text(&self.workload_options)
     }
 
-    /// Without the samples, which are plotted.
-    pub(crate) fn shown_options(&self) -> String {
-        let mut options = self.parsed_options();
-        if let Some(fields) = options.as_object_mut() {
-            fields.remove(harness_core::meta::observed::OPTION);
-        }
-        text::value(&options, 2_000)
+    /// The record without its samples, which are plotted. `None` if the run has no record.
+    pub(crate) fn shown_options(&self) -> Option<String> {
+        let shown = record::without_samples(self.record());
+        (!shown.is_null()).then(|| text::value(&shown, RECORD_CHARS))
     }
 
     pub(super) fn new(input: &ReportInput<'_>) -> Self {
@@ -57,10 +57,7 @@ impl RunDetails {
         facts.retain(|(_, value)| !value.is_empty());
         Self {
             config: configuration(meta),
-            workload_options: Some(&meta.workload_options)
-                .filter(|options| !options.is_null())
-                .map(ToString::to_string)
-                .unwrap_or_default(),
+            workload_options: record::to_text(meta),
             facts: facts
                 .into_iter()
                 .map(|(name, value)| (name.to_owned(), text::clip(&value, 600)))

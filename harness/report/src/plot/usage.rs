@@ -15,9 +15,9 @@ const HEIGHT_PX: u32 = 96;
 /// The style sheet has this many colours, each with its own dashes.
 const STYLES: usize = 8;
 
-type Measure = fn(&Usage) -> Option<f64>;
+type UsageMeasure = fn(&Usage) -> Option<f64>;
 
-const PANELS: [(&str, &str, &str, Measure); 3] = [
+const PANELS: [(&str, &str, &str, UsageMeasure); 3] = [
     (
         "panel-memory",
         "Memory",
@@ -36,8 +36,8 @@ const PANELS: [(&str, &str, &str, Measure); 3] = [
 ];
 
 pub(super) fn rows(model: &Model, behind: &str) -> Vec<ChartRow> {
-    let usage = Observed::of(&model.rest.parsed_options()).usage;
-    let row = |(id, title, unit, measure): (_, _, &str, Measure)| {
+    let usage = Observed::of_run(&model.rest.record()).usage;
+    let row = |(id, title, unit, measure): (_, _, &str, UsageMeasure)| {
         let top = usage
             .values()
             .flatten()

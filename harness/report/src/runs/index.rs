@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use harness_core::{
     fault::FaultRecord,
-    meta::Meta,
+    meta::{Meta, record::RecordedConfig},
     verdict::{Verdict, VerdictFile},
 };
 use serde::{Deserialize, Serialize};
@@ -84,8 +84,10 @@ impl IndexedRun {
             .map(|phase| phase.name.clone());
         self.system = Some(meta.system.clone());
         self.release = Some(system_line(meta));
-        let scenario = meta.config["scenario"]["name"].as_str();
-        let file = scenario.and_then(|name| name.rsplit('/').next());
+        let scenario = RecordedConfig::of(meta).scenario;
+        let file = scenario
+            .as_ref()
+            .and_then(|tried| tried.name.rsplit('/').next());
         self.scenario = file.map(|name| text::clip(name, FINDING_CHARS));
         self.workload = Some(meta.workload.clone());
         self.nemesis = Some(meta.nemesis.join(", "));

@@ -1,7 +1,8 @@
-//! Watches each node's daemon: measures what it uses and how long it waits for a processor, and starts it again if it exits by itself.
+//! Watches each node's daemon. The watcher measures what the daemon uses and how long it waits for a processor, and
+//! starts the daemon again if it exits by itself.
 //!
-//! Like a service manager, it restarts after an error code or a crash, and gives up after a few tries in a row. It
-//! leaves a node alone that is no member, or that a fault, a change or a procedure is working on.
+//! Like a service manager, the watcher restarts a daemon after an error code or a crash, and gives up after a few
+//! restarts in a row. It leaves alone a node that is not a member, or that a fault, a change or a procedure is working on.
 
 use std::{
     fs,
@@ -14,7 +15,10 @@ use harness_checkers::processor::{self, ProcessorWait};
 use harness_core::{
     event::EventType,
     length,
-    meta::observed::{self, Usage},
+    meta::{
+        ProcessExit,
+        observed::{self, Usage},
+    },
     sync::Lock,
 };
 use harness_lab::{Exec, Node, patience::scaled, shell::quote};
@@ -30,14 +34,17 @@ use crate::{
     recorder::Recorder,
 };
 
+/// The length of one round, which is also how soon a daemon that has exited is noticed.
 const INTERVAL: Duration = Duration::from_secs(2);
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Restarts that are further apart are not in a row.
-const STABLE: Duration = Duration::from_secs(60);
-/// Beyond this many samples of a node, every other one is dropped.
+/// A daemon that has run for this long since its last restart gets all its restarts again.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// A measurement is expensive, so at first it is made only in every second round.
+const FIRST_ROUNDS_PER_SAMPLE: u64 = 2;
+/// When a daemon has this many samples, every second one is dropped, and further samples come half as often.
 const SAMPLES_MAX: usize = 128;
 
-/// Prints KiB of memory and descriptors of `$pid` with its descendants, without starting a process.
+/// Prints the memory in KiB and the number of descriptors of `$pid` and its descendants, without starting a process.
 const MEASURE: &str = r#"memory=0 descriptors=0
 add() {
   while read -r key kib _; do [ "$key" = RssAnon: ] && memory=$((memory + kib)) && break; done <"/proc/$1/status"
@@ -61,15 +68,26 @@ pub(super) struct DaemonWatchers {
 struct DaemonWatcher {
     node: Node,
     system: Arc<dyn System>,
+    /// `None` if the system has only one process on each node.
     process: Option<Arc<dyn NamedProcess>>,
-    /// For that process.
+    /// The capabilities that act on the watched process only.
     capabilities: Capabilities,
     executor: Option<Arc<Executor>>,
     members: Option<Arc<dyn Members>>,
     recorder: Recorder,
     observed: SharedObserved,
     waits: SharedWaits,
+    /// How many restarts in a row the daemon gets.
     restart_limit: u64,
+}
+
+/// The restarts of one daemon.
+#[derive(Default)]
+struct Restarts {
+    in_a_row: u64,
+    last_ns: Option<u64>,
+    /// The ended process that the watcher has given up on. A later process of the daemon is watched again.
+    given_up_pid: Option<u32>,
 }
 
 impl ActiveRun<'_> {
@@ -78,15 +96,7 @@ impl ActiveRun<'_> {
         if self.meta.simulated || self.setup.point.is_some() {
             return;
         }
-        for process in self.setup.system.capabilities().processes() {
-            let nodes = &self.setup.nodes;
-            let hosts = (0..nodes.len()).filter(|at| process.runs_on(*at));
-            let names = Vec::from_iter(hosts.map(|at| nodes[at].name.to_string()));
-            self.observed
-                .locked()
-                .roles
-                .extend((names.len() < nodes.len()).then_some(names));
-        }
+        self.record_hosts_of_processes();
         let (stop, mut tasks) = (Cancel::new(), JoinSet::new());
         let waits = SharedWaits::default();
         let restarts = self.meta.settings.get("restarts");
@@ -110,6 +120,18 @@ impl ActiveRun<'_> {
         self.daemons = Some(DaemonWatchers { waits, stop, tasks });
     }
 
+    /// Records the nodes of each process that only some nodes run. The service may need a majority of those nodes.
+    fn record_hosts_of_processes(&self) {
+        let nodes = &self.setup.nodes;
+        for process in self.setup.system.capabilities().processes() {
+            let hosts = (0..nodes.len()).filter(|at| process.runs_on(*at));
+            let names = Vec::from_iter(hosts.map(|at| nodes[at].name.to_string()));
+            if names.len() < nodes.len() {
+                self.observed.locked().roles.push(names);
+            }
+        }
+    }
+
     /// Waits for a last sample and for restarts that are under way, and stores all that was observed.
     pub(super) async fn end_watching(&mut self) {
         if let Some(DaemonWatchers { waits, stop, tasks }) = self.daemons.take() {
@@ -119,8 +141,7 @@ impl ActiveRun<'_> {
         } else if self.meta.simulated || self.observed.locked().leaders.is_empty() {
             return;
         }
-        let all = json!(*self.observed.locked());
-        self.record_fact(observed::OPTION, all);
+        self.observed.locked().store_in(&mut self.meta);
     }
 
     fn store_waits(&mut self, waits: &[ProcessorWait]) {
@@ -140,49 +161,32 @@ impl DaemonWatcher {
         let Some(program) = &self.capabilities.program else {
             return;
         };
-        let process = self.process.as_ref().map(|process| process.name());
-        let (mut kept_one_in, mut tries, mut last_try_ns, mut left_down) = (2, 0, 0, None);
-        let mut meter = WaitMeter::new(&self.node, process, self.recorder.clock());
+        let mut meter = WaitMeter::new(&self.node, self.process_name(), self.recorder.clock());
         let first_pid = program.newest_process(&self.node).await.ok().flatten();
         meter.measure(first_pid).await;
+        let mut rounds_per_sample = FIRST_ROUNDS_PER_SAMPLE;
+        let mut restarts = Restarts::default();
         for round in 0_u64.. {
-            let is_last = timeout(INTERVAL, stop.reached(CancelLevel::Stop))
-                .await
-                .is_ok();
+            let stopped = timeout(INTERVAL, stop.reached(CancelLevel::Stop)).await;
+            let is_last = stopped.is_ok();
+            let is_sample_due = is_last || round % rounds_per_sample == 0;
             let pid = program.newest_process(&self.node).await.ok().flatten();
-            let is_due = is_last || round % kept_one_in == 0;
-            let is_skipped = pid == left_down || !is_due && self.exists(pid).await;
-            let measured = self.measure(pid.filter(|_| !is_skipped));
-            let (usage, wait) = tokio::join!(measured, meter.measure(pid));
+            let watched_pid = pid.filter(|_| pid != restarts.given_up_pid);
+            let (usage, wait) = tokio::join!(
+                self.measure_if_needed(watched_pid, is_sample_due),
+                meter.measure(pid)
+            );
             self.waits.locked().extend(wait);
             match usage {
-                Some(usage) if usage.memory_kib == Some(0) => {
-                    if usage.at_ns - last_try_ns > length::ns(STABLE) {
-                        tries = 0;
-                    }
-                    if tries >= self.restart_limit {
-                        left_down = pid;
-                    } else if !is_last && self.restart(usage.pid).await {
-                        (tries, last_try_ns) = (tries + 1, usage.at_ns);
-                    }
+                Some(usage) if has_ended(&usage) => {
+                    self.handle_exit(&usage, &mut restarts, is_last).await;
                 }
-                Some(usage) if is_due => {
-                    let mut observed = self.observed.locked();
-                    let samples = observed
-                        .usage
-                        .entry(observed::with_process(&self.node.name, process))
-                        .or_default();
-                    if samples.len() >= SAMPLES_MAX {
-                        *samples = samples.iter().copied().step_by(2).collect();
-                        kept_one_in *= 2;
-                    }
-                    samples.push(usage);
-                }
+                Some(usage) if is_sample_due => self.add_sample(usage, &mut rounds_per_sample),
                 _ => {}
             }
-            // Each start by a fault gets its own tries.
+            // The heal of a fault starts the daemon anew, and that start gets all restarts again.
             if self.has_fault() {
-                tries = 0;
+                restarts.in_a_row = 0;
             }
             if is_last {
                 return;
@@ -190,90 +194,119 @@ impl DaemonWatcher {
         }
     }
 
+    fn process_name(&self) -> Option<&str> {
+        self.process.as_ref().map(|process| process.name())
+    }
+
+    /// Doubles `rounds_per_sample` whenever the samples reach their limit.
+    fn add_sample(&self, usage: Usage, rounds_per_sample: &mut u64) {
+        let daemon = observed::with_process(&self.node.name, self.process_name());
+        let mut observed = self.observed.locked();
+        let samples = observed.usage.entry(daemon).or_default();
+        if samples.len() >= SAMPLES_MAX {
+            *samples = samples.iter().copied().step_by(2).collect();
+            *rounds_per_sample *= 2;
+        }
+        samples.push(usage);
+    }
+
+    /// Restarts the daemon whose process has ended, or gives up on that process.
+    async fn handle_exit(&self, ended: &Usage, restarts: &mut Restarts, is_run_ending: bool) {
+        let was_stable = restarts
+            .last_ns
+            .is_some_and(|last_ns| ended.at_ns - last_ns > length::ns(STABLE_AFTER));
+        if was_stable {
+            restarts.in_a_row = 0;
+        }
+        if restarts.in_a_row >= self.restart_limit {
+            restarts.given_up_pid = Some(ended.pid);
+        } else if !is_run_ending && self.restart_if_failed(ended.pid).await {
+            restarts.in_a_row += 1;
+            restarts.last_ns = Some(ended.at_ns);
+        }
+    }
+
     /// Whether a fault is active on the node itself, and not merely on its network.
     fn has_fault(&self) -> bool {
-        let mut active = self
-            .executor
-            .iter()
-            .flat_map(|executor| executor.live().snapshot());
-        active.any(|fault| {
-            !fault.kind.needs.traffic && fault.nodes.contains(&self.node.name.to_string())
-        })
+        let Some(executor) = &self.executor else {
+            return false;
+        };
+        let name = self.node.name.to_string();
+        let mut active = executor.live().snapshot().into_iter();
+        active.any(|fault| !fault.kind.needs.traffic && fault.nodes.contains(&name))
     }
 
-    /// Far cheaper than a measurement.
-    async fn exists(&self, pid: Option<u32>) -> bool {
-        let path = format!("/proc/{}/stat", pid.unwrap_or(0));
-        self.node
-            .transport
-            .read_file(path.as_ref(), 0, 1)
-            .await
-            .is_ok()
+    /// Between samples, a process is measured only if it seems to have ended. That test costs far less.
+    async fn measure_if_needed(&self, pid: Option<u32>, is_sample_due: bool) -> Option<Usage> {
+        let pid = pid?;
+        if !is_sample_due && self.exists(pid).await {
+            return None;
+        }
+        self.measure(pid).await
     }
 
-    /// A process that has ended has no memory.
-    async fn measure(&self, pid: Option<u32>) -> Option<Usage> {
+    async fn exists(&self, pid: u32) -> bool {
+        let path = format!("/proc/{pid}/stat");
+        let first_byte = self.node.transport.read_file(path.as_ref(), 0, 1).await;
+        first_byte.is_ok()
+    }
+
+    /// `None` if the node gave no usable answer.
+    async fn measure(&self, pid: u32) -> Option<Usage> {
         let mut usage = Usage::default();
-        (usage.pid, usage.at_ns) = (pid?, self.recorder.clock().now_ns());
-        let mut script = format!("pid={}\n{MEASURE}", usage.pid);
-        // A fault may stall, fill or unmount the folder.
-        if let Some(data) = self
-            .capabilities
-            .data
-            .as_ref()
-            .filter(|_| !self.has_fault())
+        usage.pid = pid;
+        usage.at_ns = self.recorder.clock().now_ns();
+        let mut script = format!("pid={pid}\n{MEASURE}");
+        // The data folder is left alone during a fault, which may stall, fill or unmount it.
+        if let Some(data) = &self.capabilities.data
+            && !self.has_fault()
         {
-            script += &format!(
-                "exec du -skx {}/",
-                quote(&data.data_folder(&self.node).to_string_lossy())
-            );
+            let folder = quote(&data.data_folder(&self.node).to_string_lossy());
+            script += &format!("exec du -skx {folder}/");
         }
         let command = Exec::shell(script).timeout(scaled(MEASURE_TIMEOUT));
         let text = self.node.transport.exec(command).await.ok()?.stdout_text();
         let mut numbers = text.split_whitespace().map_while(|word| word.parse().ok());
-        (usage.memory_kib, usage.descriptors, usage.data_kib) =
-            (numbers.next(), numbers.next(), numbers.next());
-        usage.memory_kib.and(Some(usage))
+        usage.memory_kib = Some(numbers.next()?);
+        usage.descriptors = numbers.next();
+        usage.data_kib = numbers.next();
+        Some(usage)
     }
 
     fn should_run(&self) -> bool {
         let name = self.node.name.to_string();
-        let changes = self.recorder.changes();
-        let spans = collect::change_spans(&changes);
-        // After an indeterminate change, the operator decides what becomes of the node.
-        let is_settled = spans
-            .iter()
-            .rfind(|span| span.node == name)
-            .is_none_or(|span| {
-                changes
-                    .iter()
-                    .any(|end| end.time_ns == span.end_ns && end.event_type != EventType::Info)
-            });
-        !self.has_fault()
-            && self.members.iter().all(|all| all.members().contains(&name))
-            && is_settled
+        let members = self.members.as_ref();
+        let is_member = members.is_none_or(|members| members.members().contains(&name));
+        is_member && !self.has_fault() && self.is_last_change_settled(&name)
     }
 
-    /// Returns whether it tried.
-    async fn restart(&self, pid: u32) -> bool {
-        let Some(start) = self
-            .capabilities
-            .start
-            .as_ref()
-            .filter(|_| self.should_run())
-        else {
+    /// False while a change of the node is under way, and after an indeterminate change. The operator then decides
+    /// what becomes of the node.
+    fn is_last_change_settled(&self, node: &str) -> bool {
+        let events = self.recorder.changes();
+        let spans = collect::change_spans(&events);
+        let Some(last) = spans.iter().rfind(|span| span.node == node) else {
+            return true;
+        };
+        let mut events = events.iter();
+        events.any(|event| event.time_ns == last.end_ns && event.event_type != EventType::Info)
+    }
+
+    /// Starts the daemon if this process of it has failed by itself. Returns whether a start was attempted.
+    async fn restart_if_failed(&self, pid: u32) -> bool {
+        let Some(start) = &self.capabilities.start else {
             return false;
         };
+        if !self.should_run() {
+            return false;
+        }
         let exits = match &self.process {
             Some(process) => process.exits(&self.node).await.ok(),
             None => self.system.exits(&self.node).await.ok(),
         };
-        let has_failed = exits.unwrap_or_default().pop().is_some_and(|exit| {
-            exit.pid == pid
-                && !exit.expected
-                && exit.code != Some(0)
-                && !matches!(exit.signal, Some(SIGKILL | SIGTERM))
-        });
+        let last_exit = exits.unwrap_or_default().pop();
+        let has_failed = last_exit.is_some_and(|exit| exit.pid == pid && is_own_failure(&exit));
+        // A fault or a change may have begun while the exits were read.
         if !has_failed || !self.should_run() {
             return false;
         }
@@ -284,4 +317,15 @@ impl DaemonWatcher {
         }
         true
     }
+}
+
+/// A process that has ended has no memory, whether it is a zombie or gone.
+fn has_ended(usage: &Usage) -> bool {
+    usage.memory_kib == Some(0)
+}
+
+/// Whether the process ended with an error or a crash, and not because it was told to.
+fn is_own_failure(exit: &ProcessExit) -> bool {
+    let was_told_to_end = exit.expected || matches!(exit.signal, Some(SIGKILL | SIGTERM));
+    !was_told_to_end && exit.code != Some(0)
 }

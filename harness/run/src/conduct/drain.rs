@@ -12,19 +12,17 @@ use std::{
 
 use harness_checkers::{
     final_reads::PHASE,
-    total_queue::{self, DRAINED, EMPTY},
+    total_queue::{self, EMPTY},
 };
 use harness_core::{
     event::{Event, EventType},
     generator::{Combine, Context, Generator, Next, Op},
     length,
+    meta::record::DrainState,
 };
 use harness_workloads::{
     judges,
-    workload::{
-        membership::data,
-        queue::{DEQUEUE, key_of},
-    },
+    workload::queue::{DEQUEUE, key_of},
 };
 use serde::Deserialize as _;
 
@@ -44,7 +42,7 @@ impl ActiveRun<'_> {
             return Ok(());
         }
         let system = &self.setup.system;
-        let clients = system.clients(&members, &data::of(&self.setup.workload));
+        let clients = self.setup.data_clients(&members);
         let settle = system.timing().map_or(SETTLE, |timing| timing.settle);
         let allowed = AllowedElements {
             keys: recorder.keys().into_iter().collect(),
@@ -63,7 +61,9 @@ impl ActiveRun<'_> {
             cancel: Cancel::new(),
         })
         .await?;
-        self.record_fact(DRAINED, finished.get().is_some().into());
+        if finished.get().is_some() {
+            self.record_measurement(|measured| measured.drain = Some(DrainState::Finished));
+        }
         Ok(())
     }
 

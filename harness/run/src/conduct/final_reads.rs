@@ -9,12 +9,7 @@ use std::{
     time::Duration,
 };
 
-use harness_checkers::{
-    completeness::Copies,
-    final_reads::{NOT_RUNNING, PHASE, READERS},
-    lost_writes::RECEIPTS,
-    total_queue::DRAINED,
-};
+use harness_checkers::{completeness::Copies, final_reads::PHASE, lost_writes::RECEIPTS};
 use harness_core::{
     event::{Event, EventType},
     generator::{BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec},
@@ -22,7 +17,7 @@ use harness_core::{
 };
 use harness_lab::Node;
 use harness_workloads::{client::Clients, workload::membership::data};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     ActiveRun, ConductError, InterpreterCall,
@@ -44,7 +39,7 @@ impl ActiveRun<'_> {
         {
             return Ok(());
         }
-        if workload.options().get(DRAINED).is_some() {
+        if workload.needs_drain() {
             // A dequeue is a write, so no single copy can answer it.
             self.record_copies(&self.certain_members(recorder)?, |_| false);
             return self.drain(recorder).await;
@@ -68,12 +63,13 @@ impl ActiveRun<'_> {
     ) -> Result<(), ConductError> {
         let members = self.running_members(recorder).await?;
         let system = self.setup.system.clone();
-        let clients = system.clients(&members, &data::of(&self.setup.workload));
+        let clients = self.setup.data_clients(&members);
         reads.extend(clients.keeps_receipts().then(|| OpSpec::new(RECEIPTS, ())));
         let readers = (0..members.len()).map(|thread| clients.node_of_thread(thread));
         // The answers of clients that are bound to no node say nothing about one member.
         if let Some(readers) = readers.collect::<Option<Vec<_>>>() {
-            self.record_fact(READERS, json!(readers));
+            let readers = readers.iter().map(ToString::to_string).collect();
+            self.record_measurement(|measured| measured.final_readers = Some(readers));
         }
         if members.is_empty() {
             return Ok(());
@@ -138,7 +134,7 @@ impl ActiveRun<'_> {
         }
         if !ended.is_empty() {
             members.retain(|node| !ended.contains(&node.name.to_string()));
-            self.record_fact(NOT_RUNNING, json!(ended));
+            self.record_measurement(|measured| measured.not_running_at_end = ended);
         }
         Ok(members)
     }
@@ -148,7 +144,7 @@ impl ActiveRun<'_> {
 struct UntilAgreed {
     reads: Vec<OpSpec>,
     /// By thread.
-    readers: Vec<Reader>,
+    readers: Vec<FinalReader>,
     settle_ns: u64,
     /// Set by the first `advance`.
     began_ns: Option<u64>,
@@ -156,7 +152,7 @@ struct UntilAgreed {
 }
 
 #[derive(Clone, Default)]
-struct Reader {
+struct FinalReader {
     /// Digests of this round's answers, in the order of the reads.
     answers: Vec<u64>,
     not_before_ns: u64,
@@ -168,7 +164,7 @@ impl UntilAgreed {
     fn new(reads: Vec<OpSpec>, threads: usize, settle: Duration) -> Self {
         Self {
             reads,
-            readers: vec![Reader::default(); threads],
+            readers: vec![FinalReader::default(); threads],
             settle_ns: length::ns(settle),
             began_ns: None,
             is_last_round: false,
@@ -176,7 +172,7 @@ impl UntilAgreed {
     }
 
     /// The threads that have reads left in this round.
-    fn unfinished(&self) -> impl Iterator<Item = (usize, &Reader)> {
+    fn unfinished(&self) -> impl Iterator<Item = (usize, &FinalReader)> {
         let readers = self.readers.iter().enumerate();
         readers.filter(|(_, reader)| !reader.is_left_out && reader.answers.len() < self.reads.len())
     }
@@ -263,6 +259,7 @@ impl Generator for UntilAgreed {
 #[cfg(test)]
 mod tests {
     use harness_core::generator::simulate::{SimulatedResponse, simulate};
+    use serde_json::json;
 
     use super::*;
 

@@ -8,7 +8,7 @@ use harness_core::{
     generator::{
         BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec, ThreadSet, each_thread, repeat,
     },
-    meta::{NodeData, Unread, observed::EXITED},
+    meta::{NodeData, Unread},
 };
 use harness_workloads::{client::Clients, replicas, systems::leftovers};
 use tokio::task::JoinSet;
@@ -207,7 +207,10 @@ impl ActiveRun<'_> {
             .gather_named(&mut self.meta.nodes, &causes, &mut names)
             .await;
         if !names.is_empty() {
-            self.record_fact(EXITED, serde_json::json!(names));
+            let names = names
+                .into_iter()
+                .map(|(exit, name)| (exit, name.to_owned()));
+            self.record_measurement(|measured| measured.exited_processes = names.collect());
         }
         if let Err(why) = faults {
             // Without the faults, an exit that one of them caused would count as a crash.

@@ -2,19 +2,28 @@
 
 use std::sync::Arc;
 
-use harness_checkers::stats;
+use harness_lab::Node;
 use harness_nemesis::{
     exec::{Executor, GuardSetting, Setup},
     points::Programs,
 };
 use harness_workloads::{
     client::Clients,
-    workload::{Load, membership::data},
+    workload::{self, Load, membership::data},
 };
 use tokio::{sync::watch, task::JoinSet};
 
-use super::{ActiveRun, ConductError, InterpreterCall, SingleStart, membership::MembershipRun};
+use super::{
+    ActiveRun, ConductError, InterpreterCall, RunSetup, SingleStart, membership::MembershipRun,
+};
 use crate::{cancel::CancelLevel, clock::RunClock, deadlines::Deadlines, recorder::Recorder};
+
+impl RunSetup {
+    /// The clients of the data operations through these nodes: the workload's own, or else the system's.
+    pub(super) fn data_clients(&self, nodes: &[Node]) -> Arc<dyn Clients> {
+        workload::clients(&self.system, nodes, &data::of(&self.workload))
+    }
+}
 
 impl ActiveRun<'_> {
     pub(super) async fn prepare_nemesis(
@@ -75,10 +84,7 @@ impl ActiveRun<'_> {
         match &self.membership {
             Some(_) if self.load_forms() => self.form_clients(),
             Some(membership_run) => membership_run.clients(),
-            None => self
-                .setup
-                .system
-                .clients(&self.setup.nodes, &self.setup.workload),
+            None => self.setup.data_clients(&self.setup.nodes),
         }
     }
 
@@ -92,10 +98,7 @@ impl ActiveRun<'_> {
     pub(super) fn load_call(&self, parameters: &Load, recorder: &Recorder) -> InterpreterCall {
         let (clients, deadlines) = (self.clients(), self.deadlines());
         let mut load = self.setup.workload.load(parameters);
-        let writers = self
-            .setup
-            .system
-            .clients(&self.setup.nodes, &data::of(&self.setup.workload));
+        let writers = self.setup.data_clients(&self.setup.nodes);
         if !(writers.keeps_receipts() || self.meta.simulated) {
             load = self.setup.workload.without_receipts(load);
         }
@@ -140,7 +143,7 @@ impl ActiveRun<'_> {
         };
         let may_fail = self.setup.script.changes_that_may_fail();
         if !may_fail.is_empty() {
-            self.record_fact(stats::MAY_FAIL, may_fail.into());
+            self.record_may_fail(&may_fail);
         }
         let loaded = match is_timed {
             true => self.interpret(call).await,

@@ -4,7 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use harness_capabilities::Membership;
 use harness_checkers::membership::RestRule;
-use harness_core::{generator::Combine, length, membership::procedure, view::Source};
+use harness_core::{
+    generator::Combine,
+    length,
+    meta::{Meta, record::MembershipSettings},
+    view::Source,
+};
 use harness_lab::Node;
 use harness_nemesis::exec::Members;
 use harness_workloads::{
@@ -12,11 +17,9 @@ use harness_workloads::{
     membership::{MemberTracker, MembershipClients, Operator, client::ClientCapabilities},
     systems::SystemTiming,
     workload::membership::{
-        MembershipParameters, NodeAssignment, WITHOUT_DATA, data, probes::FinalProbes,
-        roster::MembersAfterLoad,
+        MembershipParameters, NodeAssignment, data, probes::FinalProbes, roster::MembersAfterLoad,
     },
 };
-use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::{ActiveRun, ConductError, RunSetup};
@@ -74,13 +77,12 @@ impl MembershipRun {
         sources.sort_unstable();
         sources.dedup();
         let group = Arc::new(MemberTracker::new(&setup.nodes, cast.initial.len()));
-        let data = data::of(&setup.workload);
         let needs = ClientCapabilities {
             membership: Arc::clone(&membership),
             leader: capabilities.leader,
             start: capabilities.start,
             operator: Operator::new(&setup.system, &setup.releases),
-            data: setup.system.clients(&setup.nodes, &data),
+            data: setup.data_clients(&setup.nodes),
         };
         Ok(Some(Self {
             clients: MembershipClients::new(&setup.nodes, Arc::clone(&group), parameters, needs),
@@ -98,44 +100,42 @@ impl MembershipRun {
         }))
     }
 
-    /// Adds what the checkers need to `workload_options`.
-    pub(super) fn record_facts(&self, setup: &RunSetup, options: &mut Value) {
-        let settle_ms = self.timing.settle.as_nanos().div_ceil(1_000_000);
-        options["initial_members"] = json!(self.cast.initial);
-        options["settle_ms"] = json!(u64::try_from(settle_ms).unwrap_or(u64::MAX));
-        if let Some(point) = &setup.point {
-            options["settle_ms"] = json!(length::ms(point.unchanged));
-        } else if let Some(rest) = self.timing.rest {
-            options["rest"] = json!(rest);
-        }
+    /// Adds the settings that the checkers need to the run's record.
+    pub(super) fn record_settings(&self, setup: &RunSetup, meta: &mut Meta) {
+        let system = &setup.system;
         let procedures = setup.script.planned_with(&self.parameters);
-        match (procedures.is_empty(), options.as_object_mut()) {
-            (true, Some(options)) => drop(options.remove(procedure::OPTION)),
-            _ => options[procedure::OPTION] = json!(procedures),
-        }
-        let obstacles = setup.system.standing_obstacles();
-        if !obstacles.is_empty() {
-            options["standing_obstacles"] = json!(obstacles);
-        }
-        options["canary"] = json!(self.cast.canary);
-        options["floor"] = json!(self.cast.floor);
-        if setup.system.capabilities().sources.is_some() {
-            options["sources"] = json!(self.sources);
-        }
-        if !setup.system.has_clients() && data::chosen(&*setup.workload).is_none() {
-            options[WITHOUT_DATA] = json!(true);
-        }
-        if let Some(max_voters) = self.timing.max_voters {
-            options["max_voters"] = json!(max_voters);
-        }
+        MembershipSettings::update(meta, |settings| {
+            let initial = self.cast.initial.iter().map(ToString::to_string);
+            settings.initial_members = Some(initial.collect());
+            settings.canary = Some(self.cast.canary.to_string());
+            settings.floor = Some(self.cast.floor);
+            settings.procedures = procedures.into_iter().map(str::to_owned).collect();
+            settings.standing_obstacles = system.standing_obstacles();
+            settings.max_voters = self.timing.max_voters.or(settings.max_voters);
+            if system.capabilities().sources.is_some() {
+                settings.sources = Some(self.sources.clone());
+            }
+            if !system.has_clients() && data::chosen(&*setup.workload).is_none() {
+                settings.is_without_data = true;
+            }
+            if let Some(point) = &setup.point {
+                settings.settle_ms = Some(length::ms(point.unchanged));
+            } else {
+                let settle_ms = self.timing.settle.as_nanos().div_ceil(1_000_000);
+                settings.settle_ms = Some(u64::try_from(settle_ms).unwrap_or(u64::MAX));
+                settings.rest = self.timing.rest;
+            }
+        });
     }
 
     /// Takes over timers that an operator made longer. The longest hold for the whole run.
-    pub(super) fn slow_down(&mut self, timing: SystemTiming, options: &mut Value) {
+    pub(super) fn slow_down(&mut self, timing: SystemTiming, meta: &mut Meta) {
         if timing.settle > self.timing.settle {
             self.timing = timing;
-            options["settle_ms"] = json!(length::ms(timing.settle));
-            options["rest"] = json!(timing.rest);
+            MembershipSettings::update(meta, |settings| {
+                settings.settle_ms = Some(length::ms(timing.settle));
+                settings.rest = timing.rest;
+            });
         }
     }
 

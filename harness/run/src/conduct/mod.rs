@@ -24,7 +24,11 @@ use harness_core::{
     event::Event,
     generator::BoxGenerator,
     length,
-    meta::{Meta, Phase, observed::Observed},
+    meta::{
+        Meta, Phase,
+        observed::Observed,
+        record::{DrainState, Measurements, RunSettings},
+    },
     seed::Seed,
 };
 use harness_lab::{BoxFuture, Node, patience::scaled};
@@ -37,7 +41,7 @@ use harness_workloads::{
     client::Clients,
     judges,
     systems::{System, SystemError, alterations::Release},
-    workload::{Workload, set},
+    workload::Workload,
 };
 use thiserror::Error;
 
@@ -338,11 +342,16 @@ impl<'a> ActiveRun<'a> {
         self.setup.folder.write_meta(&self.meta)
     }
 
-    /// Stores a fact for the checkers in `workload_options`.
-    fn record_fact(&mut self, name: &str, value: serde_json::Value) {
-        if let Some(options) = self.meta.workload_options.as_object_mut() {
-            options.insert(name.to_owned(), value);
-        }
+    /// Adds to the measurements in the run's record.
+    fn record_measurement(&mut self, change: impl FnOnce(&mut Measurements)) {
+        Measurements::update(&mut self.meta, change);
+    }
+
+    /// Records the kinds of operations that need not succeed even once.
+    fn record_may_fail(&mut self, kinds: &[&str]) {
+        RunSettings::update(&mut self.meta, |settings| {
+            settings.may_fail = kinds.iter().map(|kind| (*kind).to_owned()).collect();
+        });
     }
 
     fn start_heartbeat(&mut self, clock: RunClock) {
@@ -397,10 +406,17 @@ impl<'a> ActiveRun<'a> {
         self.begin_phase("form", None)?;
         self.membership = MembershipRun::new(&self.setup)?;
         if let Some(membership_run) = &self.membership {
-            membership_run.record_facts(&self.setup, &mut self.meta.workload_options);
+            membership_run.record_settings(&self.setup, &mut self.meta);
         }
+        self.record_operation_kinds();
         if self.setup.system.has_fresh_reads() {
-            self.record_fact(set::FRESH_READS, true.into());
+            RunSettings::update(&mut self.meta, |settings| {
+                settings.has_fresh_reads = Some(true)
+            });
+        }
+        if self.setup.workload.needs_drain() {
+            // If the run ends early, the elements that are still in the queue must not count as lost.
+            self.record_measurement(|measured| measured.drain = Some(DrainState::Unfinished));
         }
         match self.setup.point.clone() {
             Some(point) => self.point(point).await,

@@ -29,29 +29,43 @@ use tokio::{
 use super::ActiveRun;
 use crate::{clock::RunClock, collect::unless_lost, heartbeat::Heartbeat, sampler::READ_TIMEOUT};
 
-/// Not scaled on a slow lab, because raft's timers are not.
+/// The time between two reads of a folder. It is not scaled on a slow lab, because raft's timers are not.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Elections and truncations follow a step of a fault, so this many pauses after one are half as long.
-const SHORT_PAUSES: u32 = 6;
+/// Elections and truncations follow the injection or the heal of a fault, so the next few reads come sooner.
+const SHORT_INTERVAL: Duration = Duration::from_millis(500);
+const SHORT_INTERVALS_AFTER_FAULT: u32 = 6;
+/// How often a waiting reader looks whether the faults have changed or the run is ending.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Reads at the end, while the folder is unread or has a flaw that may pass.
-const FINAL_READS: usize = 5;
+/// The last read is repeated while the folder cannot be read, or has a flaw that a write in progress may explain.
+const MAX_FINAL_READS: usize = 5;
 const FINAL_PAUSE: Duration = Duration::from_millis(300);
 
 pub(super) struct RaftObserver {
-    shared: Arc<Shared>,
-    reading: JoinSet<()>,
-    /// Not waited for: a node that hangs must not delay the end.
-    asking: JoinSet<()>,
+    recorder: Arc<RaftRecorder>,
+    /// The tasks that read the nodes' folders.
+    folder_readers: JoinSet<()>,
+    /// The tasks that ask the daemons for their configuration. The end of the run does not wait for these tasks,
+    /// because a node that hangs must not delay it.
+    askers: JoinSet<()>,
 }
 
-struct Shared {
+/// What the tasks of all nodes share.
+struct RaftRecorder {
     system: Arc<dyn System>,
+    /// The open file, or the first error in writing it.
     file: Mutex<io::Result<File>>,
     clock: RunClock,
     executor: Option<Arc<Executor>>,
     heartbeat: Option<Arc<Heartbeat>>,
     is_ending: AtomicBool,
+}
+
+/// What one task needs in order to time its reads.
+#[derive(Default)]
+struct Pace {
+    /// The faults that were active when the task last looked.
+    faults: Vec<ActiveFault>,
+    short_intervals_left: u32,
 }
 
 impl ActiveRun<'_> {
@@ -62,8 +76,8 @@ impl ActiveRun<'_> {
         if nodes.is_empty() {
             return;
         }
-        self.record_fact(raft::OBSERVED, true.into());
-        let shared = Arc::new(Shared {
+        self.record_measurement(|measured| measured.is_raft_observed = true);
+        let recorder = Arc::new(RaftRecorder {
             system: Arc::clone(&system),
             file: Mutex::new(File::create_new(self.setup.folder.path(raft::FILE))),
             clock,
@@ -71,60 +85,70 @@ impl ActiveRun<'_> {
             heartbeat: self.heartbeat.clone(),
             is_ending: AtomicBool::new(false),
         });
-        let (mut reading, mut asking) = (JoinSet::new(), JoinSet::new());
-        let (unread, mut all_read) = mpsc::channel(1);
+        let (mut folder_readers, mut askers) = (JoinSet::new(), JoinSet::new());
+        // Nothing is sent on this channel. It closes when every reader has made its first read.
+        let (first_read_pending, mut first_reads) = mpsc::channel(1);
         for node in nodes {
-            // The sampler of a membership run asks already.
-            if let (Some(sources), None) = (system.capabilities().sources, &self.membership) {
-                asking.spawn(Arc::clone(&shared).record_answers(node.clone(), sources));
+            // In a membership run, the sampler asks the daemons already.
+            if self.membership.is_none()
+                && let Some(sources) = system.capabilities().sources
+            {
+                askers.spawn(Arc::clone(&recorder).record_answers(node.clone(), sources));
             }
-            reading.spawn(Arc::clone(&shared).record_states(node, unread.clone()));
+            let pending = first_read_pending.clone();
+            folder_readers.spawn(Arc::clone(&recorder).record_states(node, pending));
         }
-        drop(unread);
-        let _ = timeout(INTERVAL, all_read.recv()).await;
+        drop(first_read_pending);
+        // The load should start after the first reads, but a slow node must not hold it up.
+        let _ = timeout(INTERVAL, first_reads.recv()).await;
         self.raft = Some(RaftObserver {
-            shared,
-            reading,
-            asking,
+            recorder,
+            folder_readers,
+            askers,
         });
     }
 
     pub(super) async fn end_raft_observer(&mut self) {
-        if let (None, Some(clock)) = (&self.raft, self.clock) {
-            // The load formed the cluster.
+        // If the load itself formed the cluster, there was no folder to read at the start.
+        if self.raft.is_none()
+            && let Some(clock) = self.clock
+        {
             self.start_raft_observer(clock).await;
         }
         let Some(mut observer) = self.raft.take() else {
             return;
         };
-        observer.shared.is_ending.store(true, Ordering::Relaxed);
-        // Some daemons die if a client hangs up in the middle of a request.
-        observer.asking.detach_all();
+        observer.recorder.is_ending.store(true, Ordering::Relaxed);
+        // The askers are not aborted, because some daemons die if a client hangs up in the middle of a request.
+        observer.askers.detach_all();
         let failures = &mut self.meta.harness_failures;
-        while let Some(ended) = observer.reading.join_next().await {
-            failures.extend(
-                ended
-                    .err()
-                    .map(|error| format!("read raft's files: {error}")),
-            );
+        while let Some(ended) = observer.folder_readers.join_next().await {
+            if let Err(error) = ended {
+                failures.push(format!("read raft's files: {error}"));
+            }
         }
-        let closed = Err(io::ErrorKind::BrokenPipe.into());
-        let file = std::mem::replace(&mut *observer.shared.file.locked(), closed);
-        failures.extend(
-            file.err()
-                .map(|error| format!("write {}: {error}", raft::FILE)),
-        );
+        if let Err(error) = observer.recorder.close() {
+            failures.push(format!("write {}: {error}", raft::FILE));
+        }
     }
 }
 
-impl Shared {
+impl RaftRecorder {
     fn write(&self, line: &RaftLine) {
         let mut bytes = serde_json::to_vec(line).unwrap_or_default();
         bytes.push(b'\n');
         let mut file = self.file.locked();
-        if let Ok(Err(error)) = file.as_mut().map(|file| file.write_all(&bytes)) {
+        if let Ok(open) = file.as_mut()
+            && let Err(error) = open.write_all(&bytes)
+        {
             *file = Err(error);
         }
+    }
+
+    /// Returns the first error in writing the file. An asker that answers after this writes nothing.
+    fn close(&self) -> io::Result<()> {
+        let closed = Err(io::ErrorKind::BrokenPipe.into());
+        std::mem::replace(&mut *self.file.locked(), closed).map(drop)
     }
 
     fn faults(&self) -> Vec<ActiveFault> {
@@ -133,8 +157,9 @@ impl Shared {
             .map_or_else(Vec::new, |executor| executor.live().snapshot())
     }
 
-    /// A read that this fault fails would count as one of the system's.
-    fn fails_reads(&self, node: &Node) -> bool {
+    /// Whether the node has the fault `io-error`. Its daemon is not asked then: if the fault failed a read that our
+    /// request had caused, that read would be counted as one of the system's own.
+    fn has_io_errors(&self, node: &Node) -> bool {
         let is_on_node =
             |fault: &ActiveFault| fault.nodes.iter().any(|name| name == node.name.as_str());
         self.faults()
@@ -142,30 +167,40 @@ impl Shared {
             .any(|fault| fault.kind.name == "io-error" && is_on_node(fault))
     }
 
-    /// Waits until the next read is due. Returns false at the end of the run.
-    async fn pause(&self, faults: &mut Vec<ActiveFault>, short_pauses: &mut u32) -> bool {
-        let until = Instant::now() + INTERVAL / if *short_pauses > 0 { 2 } else { 1 };
-        *short_pauses = short_pauses.saturating_sub(1);
+    /// Waits until the next read is due, or until a fault is injected or healed. Returns false at the end of the run.
+    async fn wait_for_next_read(&self, pace: &mut Pace) -> bool {
+        let interval = if pace.short_intervals_left > 0 {
+            pace.short_intervals_left -= 1;
+            SHORT_INTERVAL
+        } else {
+            INTERVAL
+        };
+        let until = Instant::now() + interval;
         while Instant::now() < until && !self.is_ending.load(Ordering::Relaxed) {
             sleep(POLL_INTERVAL).await;
-            if std::mem::replace(faults, self.faults()) != *faults {
-                *short_pauses = SHORT_PAUSES;
+            let faults = self.faults();
+            let have_changed = faults != pace.faults;
+            pace.faults = faults;
+            if have_changed {
+                pace.short_intervals_left = SHORT_INTERVALS_AFTER_FAULT;
                 break;
             }
         }
         !self.is_ending.load(Ordering::Relaxed)
     }
 
-    async fn record_states(self: Arc<Self>, node: Node, unread: mpsc::Sender<()>) {
-        let (mut faults, mut short_pauses) = (Vec::new(), 0);
+    /// Reads the node's folder until the run ends.
+    async fn record_states(self: Arc<Self>, node: Node, first_read_pending: mpsc::Sender<()>) {
         let mut watch = FolderWatch::default();
         self.record_state(&node, &mut watch).await;
-        drop(unread);
-        while self.pause(&mut faults, &mut short_pauses).await {
+        drop(first_read_pending);
+        let mut pace = Pace::default();
+        while self.wait_for_next_read(&mut pace).await {
             self.record_state(&node, &mut watch).await;
         }
-        for _ in 0..FINAL_READS {
-            if self.record_state(&node, &mut watch).await {
+        for _ in 0..MAX_FINAL_READS {
+            let is_sound = self.record_state(&node, &mut watch).await;
+            if is_sound {
                 break;
             }
             sleep(FINAL_PAUSE).await;
@@ -174,23 +209,34 @@ impl Shared {
 
     /// Returns whether the folder was read and has no flaw.
     async fn record_state(&self, node: &Node, watch: &mut FolderWatch) -> bool {
-        let (start_ns, limit) = (self.clock.now_ns(), scaled(READ_TIMEOUT));
-        // A change of address can move the folder.
-        let folder = self.system.raft_folder(node).unwrap_or_default();
-        let reading = timeout(limit, watch.read(node, &folder));
+        let start_ns = self.clock.now_ns();
         let mut state = FolderState::default();
-        match unless_lost(self.heartbeat.as_deref(), node.name.as_str(), reading).await {
-            Ok(Ok(Ok(read))) => state = read,
-            Ok(Ok(Err(why))) | Err(why) => state.unread = Some(why),
-            Ok(Err(_)) => state.unread = Some(format!("no answer within {limit:?}")),
+        match self.read_folder(node, watch).await {
+            Ok(read) => state = read,
+            Err(why) => state.unread = Some(why),
         }
-        (state.node, state.start_ns, state.end_ns) =
-            (node.name.to_string(), start_ns, self.clock.now_ns());
+        state.node = node.name.to_string();
+        state.start_ns = start_ns;
+        state.end_ns = self.clock.now_ns();
         let is_sound = state.unread.is_none() && state.flaws.is_empty();
         self.write(&RaftLine::Folder(state));
         is_sound
     }
 
+    async fn read_folder(
+        &self,
+        node: &Node,
+        watch: &mut FolderWatch,
+    ) -> Result<FolderState, String> {
+        // The folder is looked up for each read, because a change of address can move it.
+        let folder = self.system.raft_folder(node).unwrap_or_default();
+        let limit = scaled(READ_TIMEOUT);
+        let reading = timeout(limit, watch.read(node, &folder));
+        let in_time = unless_lost(self.heartbeat.as_deref(), node.name.as_str(), reading).await?;
+        in_time.map_err(|_| format!("no answer within {limit:?}"))?
+    }
+
+    /// Asks the node's daemon for raft's configuration until the run ends.
     async fn record_answers(self: Arc<Self>, node: Node, sources: Arc<dyn Sources>) {
         let mut stores = sources.stores().iter();
         let Some(store) =
@@ -198,9 +244,9 @@ impl Shared {
         else {
             return;
         };
-        let (mut faults, mut short_pauses) = (Vec::new(), 0);
-        while self.pause(&mut faults, &mut short_pauses).await {
-            if self.fails_reads(&node) {
+        let mut pace = Pace::default();
+        while self.wait_for_next_read(&mut pace).await {
+            if self.has_io_errors(&node) {
                 continue;
             }
             let start_ns = self.clock.now_ns();

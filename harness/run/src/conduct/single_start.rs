@@ -13,22 +13,24 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_checkers::stats;
 use harness_core::{
     generator::{Combine as _, OpSpec},
-    meta::Meta,
+    meta::{
+        Meta,
+        record::{RecordedStart, RunSettings, keys},
+    },
 };
 use harness_lab::{Node, patience::scaled, remedy::chain};
 use harness_workloads::{
     client::{Client, Completion, Invocation, PerNode},
     systems::{System, SystemError},
     workload::{
-        Load,
-        membership::{CHANGE_TIMEOUT, FORM, RETRY_FORM},
+        self, Load,
+        membership::{CHANGE_TIMEOUT, ChangeName, FORM, NamedChange, RETRY_FORM},
     },
 };
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::timeout;
 
 use super::{ActiveRun, ConductError, InterpreterCall};
@@ -38,8 +40,9 @@ use crate::{
     recorder::Recorder,
 };
 
+/// How long the workload runs in order to write the data that the start must not lose.
 const DATA_TIME: Duration = Duration::from_secs(2);
-/// How long a cluster that is formed may take to show that.
+/// A cluster that is not ready within this time is taken to be unformed, and is formed again.
 const FORMED_LIMIT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,26 +50,24 @@ const FORMED_LIMIT: Duration = Duration::from_secs(10);
 #[non_exhaustive]
 pub enum SingleStart {
     Form,
-    /// Of the node at this position.
+    /// A restart of the node at this position in the lab.
     Restart(usize),
 }
 
 impl SingleStart {
-    /// The key in a run's `workload_options`.
-    pub const STORED_AS: &str = "single_start";
+    /// The key under which a run's record stores [`RunSettings::single_start`].
+    pub const STORED_AS: &str = keys::SINGLE_START;
     /// The operation of a restart in the history. A program's own procedure may be called `restart`.
     pub const RESTART: &str = "restart-node";
 
     pub fn parse(text: &str, nodes: &[String]) -> Result<Self, String> {
-        match (text, text.strip_prefix("restart:")) {
-            (FORM, _) => Ok(Self::Form),
-            ("restart", _) => Ok(Self::Restart(nodes.len().saturating_sub(1))),
-            (_, Some(name)) => {
-                let found = nodes
-                    .iter()
-                    .position(|node| node == name)
-                    .map(Self::Restart);
-                found.ok_or_else(|| {
+        let change: NamedChange = text.parse()?;
+        match (change.name, &change.node) {
+            (ChangeName::Form, _) => Ok(Self::Form),
+            (ChangeName::Restart, None) => Ok(Self::Restart(nodes.len().saturating_sub(1))),
+            (ChangeName::Restart, Some(name)) => {
+                let position = nodes.iter().position(|node| node == name);
+                position.map(Self::Restart).ok_or_else(|| {
                     format!("there is no node {name:?}; there are {}", nodes.join(", "))
                 })
             }
@@ -77,9 +78,26 @@ impl SingleStart {
     }
 
     pub fn of(meta: &Meta) -> Option<Self> {
-        Self::deserialize(&meta.workload_options[Self::STORED_AS]).ok()
+        Some(match RunSettings::of(meta).single_start? {
+            RecordedStart::Form => Self::Form,
+            RecordedStart::Restart(position) => Self::Restart(position),
+        })
     }
 
+    /// Stores the start in the record of a run. The start then takes the place of that run's load.
+    pub fn store_in(self, meta: &mut Meta) {
+        let recorded = match self {
+            Self::Form => RecordedStart::Form,
+            Self::Restart(position) => RecordedStart::Restart(position),
+        };
+        RunSettings::update(meta, |settings| {
+            settings.single_start = Some(recorded);
+            // No client writes during the fault, so there is no service to judge.
+            settings.service_bounds = None;
+        });
+    }
+
+    /// The name of the start's operation in the history.
     pub fn f(self) -> &'static str {
         match self {
             Self::Form => FORM,
@@ -88,12 +106,15 @@ impl SingleStart {
     }
 }
 
+/// Performs the operations that form the cluster or restart a node.
 #[derive(Clone)]
 struct StartClient {
     system: Arc<dyn System>,
     nodes: Vec<Node>,
+    /// The node that a restart stops and starts.
     node: Node,
     clock: RunClock,
+    /// Gets the time of the restart's stop, so that the exit of the daemon is not taken for a crash.
     stop: Arc<OnceLock<ChangeSpan>>,
 }
 
@@ -106,20 +127,28 @@ impl StartClient {
     }
 
     async fn is_formed(&self) -> bool {
-        for (process, own) in self.system.capabilities().of_each_process() {
-            for (at, node) in self.nodes.iter().enumerate() {
-                if let Some(start) = &own.start
-                    && process.iter().all(|process| process.runs_on(at))
-                    && !start.is_running(node).await.unwrap_or(false)
-                {
+        if !self.do_all_processes_run().await {
+            return false;
+        }
+        let ready = timeout(scaled(FORMED_LIMIT), self.wait_until_ready()).await;
+        matches!(ready, Ok(Ok(())))
+    }
+
+    async fn do_all_processes_run(&self) -> bool {
+        for (process, capabilities) in self.system.capabilities().of_each_process() {
+            let Some(start) = &capabilities.start else {
+                continue;
+            };
+            for (position, node) in self.nodes.iter().enumerate() {
+                let should_run = process
+                    .as_ref()
+                    .is_none_or(|process| process.runs_on(position));
+                if should_run && !start.is_running(node).await.unwrap_or(false) {
                     return false;
                 }
             }
         }
-        matches!(
-            timeout(scaled(FORMED_LIMIT), self.wait_until_ready()).await,
-            Ok(Ok(()))
-        )
+        true
     }
 
     async fn restart(&self) -> Result<Completion, SystemError> {
@@ -130,7 +159,8 @@ impl StartClient {
                 "the system cannot be stopped and started",
             ));
         };
-        let (earlier, start_ns) = (self.system.exits(node).await?.len(), self.clock.now_ns());
+        let earlier_exits = self.system.exits(node).await?.len();
+        let start_ns = self.clock.now_ns();
         let stopped = stop.stop(node, None).await;
         let _ = self.stop.set(ChangeSpan {
             node: node.name.to_string(),
@@ -140,11 +170,9 @@ impl StartClient {
         });
         stopped?;
         let exits = self.system.exits(node).await?;
-        if exits
-            .iter()
-            .skip(earlier)
-            .any(|exit| exit.signal == Some(SIGKILL))
-        {
+        let mut new_exits = exits.iter().skip(earlier_exits);
+        let was_killed = new_exits.any(|exit| exit.signal == Some(SIGKILL));
+        if was_killed {
             return Ok(Completion::info(
                 "killed",
                 "a fault ended it while it stopped, and holds it down",
@@ -181,7 +209,7 @@ impl ActiveRun<'_> {
     pub(super) fn start_call(&mut self, f: &'static str, recorder: &Recorder) -> InterpreterCall {
         let may_fail = [FORM, RETRY_FORM, SingleStart::RESTART];
         if !self.setup.plan.faults.is_empty() {
-            self.record_fact(stats::MAY_FAIL, json!(may_fail));
+            self.record_may_fail(&may_fail);
         }
         let at = match self.single_start() {
             Some(SingleStart::Restart(at)) => at,
@@ -216,10 +244,7 @@ impl ActiveRun<'_> {
     }
 
     pub(super) async fn write_data(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        self.setup
-            .system
-            .prepare(&self.setup.nodes, &self.setup.workload)
-            .await?;
+        workload::prepare(&self.setup.system, &self.setup.nodes, &self.setup.workload).await?;
         let load = Load {
             time_limit: scaled(DATA_TIME),
             ..self.load_parameters()
@@ -227,7 +252,7 @@ impl ActiveRun<'_> {
         self.interpret(self.load_call(&load, recorder)).await
     }
 
-    /// What follows the heal.
+    /// The phases that follow the heal, as the diagram at the head of this file shows them.
     pub(super) async fn finish_start(
         &mut self,
         start: SingleStart,
@@ -239,7 +264,8 @@ impl ActiveRun<'_> {
         } else if let (SingleStart::Restart(at), Some(system)) =
             (start, self.setup.system.capabilities().start)
         {
-            // The heal has started only the process that the fault hit. `crashes` judges one that does not start.
+            // The heal has started only the process that the fault hit. An error is ignored here, because the checker
+            // `crashes` judges a process that does not start.
             let _ = system.start(&self.setup.nodes[at]).await;
         }
         self.recover(recorder).await?;

@@ -60,9 +60,7 @@ impl ActiveRun<'_> {
             let Some(revision) = lines.next() else {
                 return Ok(());
             };
-            self.meta
-                .system_versions
-                .insert("source".to_owned(), revision.to_owned());
+            self.meta.set_checkout_revision(revision);
             for (state, file) in lines.filter_map(|line| line.split_once(' ')) {
                 match state {
                     "used" => {

@@ -4,8 +4,7 @@ mod settings;
 
 use std::sync::Arc;
 
-use harness_checkers::availability::INTERVENTIONS;
-use harness_core::{generator::Combine, length, membership::shell};
+use harness_core::{generator::Combine, length};
 use harness_workloads::workload::membership::data;
 use tokio::time::{Instant, timeout};
 
@@ -76,17 +75,11 @@ impl ActiveRun<'_> {
             // Reports show this as the length of the load. The limit stays in the settings.
             self.meta.time_limit_s = began.elapsed().as_secs_f64().ceil();
         }
-        let shell_steps = script.shell_steps_ns(&log);
-        if !shell_steps.is_empty() {
-            self.record_fact(shell::OPTION, serde_json::json!(shell_steps));
-        }
-        if !log.interventions.is_empty() {
-            let times = log
-                .interventions
-                .iter()
-                .map(|step| vec![step.start_ns, step.end_ns]);
-            self.record_fact(INTERVENTIONS, times.collect());
-        }
+        self.record_measurement(|measured| {
+            measured.shell_steps_ns = script.shell_steps_ns(&log);
+            let steps = log.interventions.iter();
+            measured.interventions_ns = steps.map(|step| (step.start_ns, step.end_ns)).collect();
+        });
         log.write(&self.setup.folder)?;
         loaded
     }

@@ -4,7 +4,10 @@
 //! A killed run may end anywhere, so only a run that collected from its nodes must have whole files.
 
 use harness_checkers::inputs::RunPart;
-use harness_core::meta::{NodeData, NodeMeta};
+use harness_core::{
+    meta::{NodeData, NodeMeta, record::MembershipSettings},
+    view,
+};
 
 use super::{Damage, HISTORY, LEDGER, LOGS, VIEWS, stored};
 use crate::load::{LoadedLog, LoadedRun};
@@ -24,7 +27,7 @@ pub(super) fn damage(run: &LoadedRun) -> Vec<Damage> {
         return Vec::new();
     }
     let mut found = Vec::new();
-    let is_sampled = run.meta.workload_options["sources"].is_array();
+    let is_sampled = MembershipSettings::of(&run.meta).sources.is_some();
     let checks: [(_, _, _, Shortfall); 3] = [
         (RunPart::History, HISTORY, true, short_history),
         (RunPart::Ledger, LEDGER, true, short_ledger),
@@ -34,7 +37,7 @@ pub(super) fn damage(run: &LoadedRun) -> Vec<Damage> {
         let text = match run.folder.path(name).is_file() {
             false => is_expected.then(|| format!("{name} is missing")),
             true if run.history_fits => {
-                let why = shortfall(run).or_else(|| torn(run, name));
+                let why = shortfall(run).or_else(|| torn(run, part));
                 why.map(|why| format!("{name} is cut off: {why}"))
             }
             true => None,
@@ -54,11 +57,22 @@ fn ended_in_order(run: &LoadedRun) -> bool {
     collect.is_some_and(|phase| phase.end_ns.is_some()) && run.meta.harness_failures.is_empty()
 }
 
-/// The loader's remark on a file of lines, which is about a torn last one.
-fn torn(run: &LoadedRun, name: &str) -> Option<String> {
-    let mut remarks = run.remarks.iter();
-    let remark = remarks.find_map(|remark| remark.strip_prefix(name)?.strip_prefix(": "))?;
-    ended_in_order(run).then(|| remark.to_owned())
+/// What the reader of a file of lines remarks on it, which is about a torn last line.
+fn torn(run: &LoadedRun, part: RunPart) -> Option<String> {
+    if !ended_in_order(run) {
+        return None;
+    }
+    match part {
+        RunPart::History => run.history.remarks.first().cloned(),
+        // A loaded run keeps the remarks on its views only among those for people, so the file is read again.
+        RunPart::Views => {
+            let bytes = std::fs::read(run.folder.path(VIEWS)).ok()?;
+            let (_, remarks) = view::decode(&bytes).ok()?;
+            remarks.into_iter().next()
+        }
+        // A torn step of the ledger was never acted upon.
+        _ => None,
+    }
 }
 
 /// Compares a count with what a checker looked at for the stored verdict.

@@ -5,6 +5,8 @@ use std::{any::Any, collections::BTreeSet, sync::Arc};
 use harness_core::{
     generator::{BoxGenerator, OpSpec},
     membership::{DATA_WRITE, JOIN, LIST, REMOVE},
+    meta::{Meta, record::MembershipSettings},
+    operation::OperationKind,
 };
 use serde_json::Value;
 
@@ -12,8 +14,6 @@ use super::{DESCRIPTOR, MembershipParameters};
 use crate::workload::{Load, Workload, WorkloadDescriptor, set};
 
 pub const OPTION: &str = "data-workload";
-/// Its name in `workload_options`.
-pub(super) const STORED_AS: &str = "data_workload";
 
 #[derive(Debug)]
 pub(super) struct WithData {
@@ -44,10 +44,13 @@ pub fn operations(workload: &dyn Workload) -> Vec<&'static str> {
     }
 }
 
-/// Whether its `add` takes an element of a set, as a scenario's `send` needs.
+/// Whether its `add` takes an element of a set, through the system's client, as a scenario's `send` needs.
 pub fn has_elements(workload: &dyn Workload) -> bool {
-    let data = chosen(workload).map_or(workload.descriptor(), |data| data.descriptor());
-    data.operations.contains(&DATA_WRITE) && !data.is_of_files()
+    let data = chosen(workload).map_or(workload, |data| &**data);
+    let descriptor = data.descriptor();
+    descriptor.operations.contains(&DATA_WRITE)
+        && !descriptor.is_of_files()
+        && data.own_client().is_none()
 }
 
 impl WithData {
@@ -56,7 +59,6 @@ impl WithData {
         for (name, value) in part(&*self.data).as_object().into_iter().flatten() {
             all[name] = value.clone();
         }
-        all[STORED_AS] = self.data.name().into();
         all
     }
 }
@@ -67,11 +69,25 @@ impl Workload for WithData {
     }
 
     fn parameters(&self) -> Value {
-        self.merged(|part| part.parameters())
+        let mut all = self.merged(|part| part.parameters());
+        all["data_workload"] = self.data.name().into();
+        all
     }
 
     fn options(&self) -> Value {
-        self.merged(|part| part.options())
+        let mut meta = Meta::with_options(self.merged(|part| part.options()));
+        MembershipSettings::update(&mut meta, |settings| {
+            settings.data_workload = Some(self.data.name().to_owned());
+        });
+        meta.into_options()
+    }
+
+    fn needs_drain(&self) -> bool {
+        self.data.needs_drain()
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        self.data.operation_kinds()
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

@@ -17,10 +17,9 @@ use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, repeat, reserve},
     length,
-    membership::{
-        DATA_WRITE, FailBy, JOIN, LIST, REMOVE,
-        procedure::{self, Procedure},
-    },
+    membership::{DATA_WRITE, FailBy, JOIN, LIST, REMOVE, procedure::Procedure},
+    meta::record::{MembershipSettings, keys},
+    operation::OperationKind,
 };
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
@@ -36,11 +35,13 @@ use crate::{
 
 pub mod changes;
 pub mod data;
+mod named_change;
 pub mod probes;
 pub mod procedures;
 pub mod roster;
 mod single;
 
+pub use named_change::{ChangeName, NamedChange};
 pub use single::{FORM, RETRY_FORM, SingleChange, SingleKind};
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
@@ -53,11 +54,10 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     rate: 10.0,
     configure,
     checkers: |meta, stale_reads| {
-        let name = meta.workload_options[data::STORED_AS].as_str();
+        let settings = MembershipSettings::of(meta);
+        let name = settings.data_workload.as_deref();
         let data = super::named(name.unwrap_or(set::DESCRIPTOR.name)).ok();
-        let data = data.filter(|data| {
-            data.name != DESCRIPTOR.name && meta.workload_options[WITHOUT_DATA] != true
-        });
+        let data = data.filter(|data| data.name != DESCRIPTOR.name && !settings.is_without_data);
         let mut of_data = data.map_or_else(Vec::new, |data| (data.checkers)(meta, stale_reads));
         // Some of its models have a remove or a list, so it does not leave them out by itself.
         for (_, options) in of_data
@@ -70,8 +70,8 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     },
 };
 
-/// Set in `workload_options` if the system has no clients for data.
-pub const WITHOUT_DATA: &str = "without_data";
+/// The key under which a run's record stores [`MembershipSettings::is_without_data`].
+pub const WITHOUT_DATA: &str = keys::WITHOUT_DATA;
 
 const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
@@ -120,7 +120,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         "only",
         Type::Text("CHANGE"),
-        "Make one change in place of the load; it is join, remove, form, a procedure, or join:NODE for a token from that member; with a data workload, form, restart or restart:NODE",
+        "Make one change in place of the load: join, failed-join, remove, form, restart, or a procedure. join:NODE takes the token from that member, and restart:NODE restarts that member",
     ),
     OptionSpec::new(
         "change-timeout",
@@ -312,6 +312,12 @@ impl FromStr for AllowedChange {
         let found = Self::all().find(|(_, name)| *name == text);
         found.map(|(change, _)| change).ok_or_else(|| {
             let names: Vec<&str> = Self::all().map(|(_, name)| name).collect();
+            if text.parse::<NamedChange>().is_ok() {
+                return format!(
+                    "{text} is one change, and this list says what the load may do besides plain joins and removes; write --only {text}, or some of {}",
+                    names.join(", ")
+                );
+            }
             format!(
                 "there is no change {text:?}; there are {}, or none",
                 names.join(", ")
@@ -384,12 +390,17 @@ pub struct NodeAssignment {
 }
 
 impl MembershipParameters {
-    /// Divides the nodes into members, nodes that stand by, and the canary.
-    /// Fails if an option does not fit the number of nodes. The message starts with the option's name.
+    /// As [`Self::assignment_of`], with the error as its message.
     pub fn assign_nodes(&self, nodes: &[Arc<str>]) -> Result<NodeAssignment, String> {
+        self.assignment_of(nodes).map_err(|error| error.to_string())
+    }
+
+    /// Divides the nodes into members, nodes that stand by, and the canary.
+    /// Fails if an option does not fit the number of nodes. If there are too few, the error is about `nodes`.
+    pub fn assignment_of(&self, nodes: &[Arc<str>]) -> Result<NodeAssignment, OptionError> {
         let count = nodes.len();
         let [others @ .., canary] = nodes else {
-            return Err("nodes: there are none".to_owned());
+            return Err(OptionError::new("nodes", "there are none"));
         };
         if let Some(only) = &self.only {
             let forms = only.kind == SingleKind::Form;
@@ -397,23 +408,35 @@ impl MembershipParameters {
                 .initial
                 .unwrap_or(if forms { 1 } else { count - only.joiners() });
             if forms && initial != 1 {
-                return Err("initial: form makes a cluster of one; leave it out".to_owned());
+                return Err(OptionError::new(
+                    "initial",
+                    "form makes a cluster of one; leave it out",
+                ));
             }
             if !forms && initial < SINGLE_CHANGE_MEMBERS_MIN {
-                return Err(format!(
-                    "initial: a single change needs at least {SINGLE_CHANGE_MEMBERS_MIN} members, and there are {initial}"
+                return Err(OptionError::new(
+                    "initial",
+                    format!(
+                        "a single change needs at least {SINGLE_CHANGE_MEMBERS_MIN} members, and there are {initial}"
+                    ),
                 ));
             }
             let needed = initial.saturating_add(only.joiners());
             if needed > count {
-                return Err(format!("nodes: {needed} are needed, and there are {count}"));
+                return Err(OptionError::new(
+                    "nodes",
+                    format!("{needed} are needed, and there are {count}"),
+                ));
             }
             let (initial, standing_by) = nodes.split_at(initial);
             let is_member = |name: &&String| initial.iter().any(|member| **member == ***name);
             if let Some(issuer) = only.issuer.as_ref().filter(|name| !is_member(name)) {
-                return Err(format!(
-                    "only: {issuer:?} is no initial member; there are {}",
-                    initial.join(", ")
+                return Err(OptionError::new(
+                    "only",
+                    format!(
+                        "{issuer:?} is no initial member; there are {}",
+                        initial.join(", ")
+                    ),
                 ));
             }
             return Ok(NodeAssignment {
@@ -424,30 +447,42 @@ impl MembershipParameters {
             });
         }
         if others.len() < 2 {
-            return Err(format!(
-                "nodes: the membership workload needs at least 3 (a member, a joiner, the canary), and there are {count}"
+            return Err(OptionError::new(
+                "nodes",
+                format!(
+                    "the membership workload needs at least 3 (a member, a joiner, the canary), and there are {count}"
+                ),
             ));
         }
         let initial = self.initial.unwrap_or(INITIAL.min(others.len() - 1));
         if !(1..=others.len()).contains(&initial) {
-            return Err(format!(
-                "initial: {initial} of {count} nodes cannot be initial members; it must be 1 to {} (the last node is the canary)",
-                others.len()
+            return Err(OptionError::new(
+                "initial",
+                format!(
+                    "{initial} of {count} nodes cannot be initial members; it must be 1 to {} (the last node is the canary)",
+                    others.len()
+                ),
             ));
         }
         let floor = self.floor.unwrap_or(initial.min(INITIAL));
         if !(1..=others.len()).contains(&floor) {
-            return Err(format!(
-                "floor: {floor} members of {count} nodes cannot be kept; it must be 1 to {}",
-                others.len()
+            return Err(OptionError::new(
+                "floor",
+                format!(
+                    "{floor} members of {count} nodes cannot be kept; it must be 1 to {}",
+                    others.len()
+                ),
             ));
         }
         // A run with nothing to join or remove is valid: it injects faults into a fixed membership.
         let most = (others.len() - floor.min(initial)).max(1);
         if !(1..=most).contains(&self.parallel_join) {
-            return Err(format!(
-                "parallel-join: {} nodes can never be out at once; with {count} nodes and a floor of {floor} it must be 1 to {most}",
-                self.parallel_join
+            return Err(OptionError::new(
+                "parallel-join",
+                format!(
+                    "{} nodes can never be out at once; with {count} nodes and a floor of {floor} it must be 1 to {most}",
+                    self.parallel_join
+                ),
             ));
         }
         let (initial, standing_by) = others.split_at(initial);
@@ -532,18 +567,17 @@ impl Workload for MembershipParameters {
     }
 
     fn options(&self) -> Value {
-        let mut options = json!({
-            "parallel_join": self.parallel_join,
-            "changes": self.changes,
-        });
-        if let Some(only) = &self.only {
-            options[single::STORED_AS] = json!(only.f());
-        }
-        let planned = Vec::from_iter(self.planned().map(|planned| planned.name));
-        if !planned.is_empty() {
-            options[procedure::OPTION] = json!(planned);
-        }
-        options
+        MembershipSettings::options_with(|settings| {
+            settings.parallel_join = Some(self.parallel_join);
+            settings.changes = Some(self.changes.iter().map(ToString::to_string).collect());
+            settings.only = self.only.as_ref().map(|only| only.f().to_owned());
+            let planned = self.planned().map(|planned| planned.name.to_owned());
+            settings.procedures = planned.collect();
+        })
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        Set.operation_kinds()
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

@@ -5,14 +5,11 @@ use std::{str::FromStr, sync::Arc};
 use harness_core::{
     generator::OpSpec,
     membership::{FailBy, JOIN, JoinValue, REMOVE, RemoveValue, procedure::Procedure},
-    meta::Meta,
+    meta::{Meta, record::MembershipSettings},
 };
 
-use super::MembershipParameters;
-use crate::procedures::{self, Turn};
-
-/// The key in a run's `workload_options`.
-pub(super) const STORED_AS: &str = "only";
+use super::{ChangeName, MembershipParameters, NamedChange};
+use crate::procedures::{self, PlanningInput};
 
 /// The operation in which an empty node becomes a cluster of one.
 pub const FORM: &str = "form";
@@ -41,12 +38,12 @@ pub struct SingleChange {
 impl SingleChange {
     /// Whether the run's load was a single change.
     pub fn is_of(meta: &Meta) -> bool {
-        !meta.workload_options[STORED_AS].is_null()
+        MembershipSettings::of(meta).only.is_some()
     }
 
     /// Whether that change formed the cluster.
     pub fn is_form_of(meta: &Meta) -> bool {
-        meta.workload_options[STORED_AS] == FORM
+        MembershipSettings::of(meta).only.as_deref() == Some(FORM)
     }
 
     /// The kind of its operation in the history.
@@ -78,7 +75,7 @@ impl SingleChange {
         let member = nodes[initial + self.joiners() - 1].to_string();
         if let Some(procedure) = procedures::named(self.f()) {
             let members = Vec::from_iter(nodes[..initial].iter().map(ToString::to_string));
-            let turn = Turn {
+            let turn = PlanningInput {
                 member: &member,
                 members: &members,
                 nodes: &[],
@@ -115,22 +112,25 @@ impl FromStr for SingleChange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (kind, issuer) = match (text, text.split_once(':')) {
-            (JOIN, _) => (SingleKind::Join, None),
-            (REMOVE, _) => (SingleKind::Remove, None),
-            (FORM, _) => (SingleKind::Form, None),
-            (_, Some((JOIN, issuer))) => (SingleKind::Join, Some(issuer.to_owned())),
-            _ => {
-                let procedure = procedures::named(text).ok_or_else(|| format!(
-                    "unknown change {text:?}; write join, remove, form, a procedure such as recover, or join:n2 for a token from n2; restart needs a --workload with data"
-                ))?;
-                let released = Procedure::from_word(text).map(SingleKind::Procedure);
-                (released.unwrap_or(SingleKind::Added(procedure.name)), None)
+        let change = NamedChange::parse_for_membership(text)?;
+        let kind = match change.name {
+            // The parameter `fail_by` makes the difference.
+            ChangeName::Join | ChangeName::FailedJoin => SingleKind::Join,
+            ChangeName::Remove => SingleKind::Remove,
+            ChangeName::Form => SingleKind::Form,
+            ChangeName::Procedure(name) => {
+                Procedure::from_word(name).map_or(SingleKind::Added(name), SingleKind::Procedure)
+            }
+            ChangeName::Restart => {
+                return Err(
+                    "a restart is judged by data, and not by the workload membership; leave --workload out, or name one with data"
+                        .to_owned(),
+                );
             }
         };
         Ok(Self {
             kind,
-            issuer,
+            issuer: change.node,
             leader: None,
         })
     }
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn a_change_that_does_not_fit_is_refused() {
         for (text, initial, refusal) in [
-            ("leave", None, "write join, remove"),
+            ("leave", None, "there are join, remove"),
             ("join:d", None, "only: \"d\" is no initial member"),
             ("join", Some(4), "nodes: 5 are needed"),
             ("remove", Some(1), "initial: "),

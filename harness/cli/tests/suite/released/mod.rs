@@ -8,6 +8,7 @@ pub mod frozen;
 pub mod keys;
 mod libraries;
 mod plans;
+mod records;
 mod routes;
 mod stored;
 mod workflows;

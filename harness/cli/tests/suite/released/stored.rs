@@ -67,7 +67,7 @@ fn stored_runs_are_judged_as_released() {
 }
 
 /// All files of that name below a folder.
-fn files(below: &Path, name: &str, found: &mut Vec<PathBuf>) {
+pub(super) fn files(below: &Path, name: &str, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(below).expect("a folder") {
         let entry = entry.expect("an entry");
         if entry.file_type().expect("a type").is_dir() {

@@ -106,6 +106,42 @@ fn damage_is_unknown_and_named_and_keeps_the_stored_verdict() {
     }
 }
 
+/// With the default in place of the malformed value, each of these runs would be valid.
+#[test]
+fn a_malformed_key_of_the_record_is_named_and_nothing_is_judged_by_its_default() {
+    for (key, value, checker) in [
+        ("settle_ms", json!("14s"), "no-ghost"),
+        ("recovery_timeout_ms", json!(-1), "availability"),
+        ("initial_members", json!(["n1", 2]), "no-ghost"),
+    ] {
+        let (folder, run) = whole(true, |run| {
+            edit(&run.join("meta.json"), |meta| {
+                meta["workload_options"][key] = value
+            });
+        });
+        expect_unknown(
+            &folder,
+            &run,
+            &format!("meta.json has a bad workload_options.{key}"),
+        );
+        let output = folder.command("check --json 6cee", 2);
+        let judged: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let verdict_of = |name| &crate::support::checker(&judged, name)["verdict"];
+        assert_eq!(verdict_of(checker), "unknown", "{key}");
+        assert_eq!(verdict_of("logs"), "valid", "{key}");
+    }
+}
+
+#[test]
+fn a_key_of_the_record_that_this_harness_does_not_know_is_no_damage() {
+    let (folder, _) = whole(true, |run| {
+        edit(&run.join("meta.json"), |meta| {
+            meta["workload_options"]["tickets"] = json!({"sold": 3})
+        });
+    });
+    folder.command("check 6cee", 0);
+}
+
 #[test]
 fn a_witness_in_a_log_outlasts_that_log_and_the_loss_of_others() {
     for with_lengths in [false, true] {

@@ -2,10 +2,10 @@
 
 use harness_core::meta::observed::Observed;
 
-use super::{Evidence, steps::Draft};
+use super::{FindingInput, steps::Draft};
 use crate::{number, text};
 
-/// The last changes of a finding that are steps.
+/// A finding shows at most this many changes of the leader, the last ones.
 const SHOWN_LIMIT: usize = 4;
 const NAME_CHARS: usize = 60;
 
@@ -15,7 +15,7 @@ struct LeaderChange {
     new: String,
 }
 
-impl Evidence<'_> {
+impl FindingInput<'_> {
     /// Adds the changes from the first step until `last_ns`. Data can be lost long before a read shows it, so a
     /// finding about data without such a change gets the last one before it.
     pub(super) fn add_leaders(&self, drafts: &mut Vec<Draft>, last_ns: u64, is_about_data: bool) {
@@ -45,8 +45,8 @@ impl Evidence<'_> {
         }
     }
 
-    /// From the views if they name leaders, else as the run asked for them during its load. Times without one
-    /// agreed leader are passed over.
+    /// The changes come from the views if those name leaders, and otherwise from what the run asked during its load.
+    /// Times without a single agreed leader are skipped.
     fn leader_changes(&self) -> Vec<LeaderChange> {
         let mut named = Vec::new();
         for interval in self.membership.iter().flat_map(|views| &views.leaders) {
@@ -55,7 +55,7 @@ impl Evidence<'_> {
             }
         }
         if named.is_empty() {
-            let asked = Observed::of(&self.input.meta.workload_options).leaders;
+            let asked = Observed::of_run(self.input.meta).leaders;
             named.extend(
                 asked
                     .into_iter()

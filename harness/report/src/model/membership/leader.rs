@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::Operation,
-    membership::{observations::Observations, procedure::Procedure},
+    membership::observations::Observations,
     meta::observed::Observed,
+    operation::{ClusterChange, OperationKinds},
 };
 
 use super::{
@@ -57,7 +58,7 @@ pub(crate) fn of_run(model: &Model) -> Vec<ValueInterval<TermLeaders>> {
     let end_ns = load
         .and_then(|load| load.end_ns)
         .map_or(model.axis.end_ns, i64::unsigned_abs);
-    let changes = Observed::of(&model.rest.parsed_options()).leaders;
+    let changes = Observed::of_run(&model.rest.record()).leaders;
     let ends_ns = changes.iter().skip(1).map(|(at_ns, _)| *at_ns);
     let intervals = changes.iter().zip(ends_ns.chain([end_ns])).take(LIMIT);
     Vec::from_iter(intervals.map(|((from_ns, leader), to_ns)| ValueInterval {
@@ -75,13 +76,14 @@ pub(super) fn leaders_over_time(
     observations: &Observations<'_>,
     roster: &MemberNames,
     operations: &[Operation],
+    kinds: &OperationKinds,
     until_ns: u64,
 ) -> Vec<ValueInterval<TermLeaders>> {
     let mut stretches: Vec<ValueInterval<TermLeaders>> = Vec::new();
     let mut reported: BTreeMap<Id, (Option<u64>, Option<u64>)> = BTreeMap::new();
     let mut recoveries_ns: Vec<u64> = operations
         .iter()
-        .filter(|it| *it.f == *Procedure::Recover.as_str())
+        .filter(|it| kinds.changes(&it.f, ClusterChange::DropsOthers))
         .flat_map(|it| [Some(it.invoked_ns), it.completed_ns])
         .flatten()
         .collect();

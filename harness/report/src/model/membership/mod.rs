@@ -26,7 +26,8 @@ use harness_core::{
         standing::Changes,
         stripes::{Stripes, stripes},
     },
-    meta::Meta,
+    meta::{Meta, record::MembershipSettings},
+    operation::OperationKinds,
     order::{InsertAll, OrderBy},
 };
 
@@ -186,7 +187,13 @@ impl MembershipView {
             }
         };
         Some(Self {
-            leaders: leader::leaders_over_time(&observations, &roster, operations, until_ns),
+            leaders: leader::leaders_over_time(
+                &observations,
+                &roster,
+                operations,
+                &OperationKinds::of(input.meta),
+                until_ns,
+            ),
             matrix,
             repairs,
             readings: input.views.len() as u64,
@@ -221,9 +228,7 @@ impl MembershipView {
 
 /// The initial members, if the run recorded them.
 pub(super) fn first_members(meta: &Meta) -> Option<Vec<String>> {
-    let names = meta.workload_options.get("initial_members")?.as_array()?;
-    let names = names.iter().filter_map(serde_json::Value::as_str);
-    Some(names.map(str::to_owned).collect())
+    MembershipSettings::of(meta).initial_members
 }
 
 /// The interval in which a node should be running: not before its first join or after its removal.
@@ -253,9 +258,8 @@ fn expected_running(
 
 /// The settle time that the checker used.
 fn settle_ns(input: &ReportInput<'_>) -> u64 {
-    let configured = input.meta.workload_options.get("settle_ms");
-    let settle_ms = configured.and_then(serde_json::Value::as_u64);
-    settle_ms
+    MembershipSettings::of(input.meta)
+        .settle_ms
         .unwrap_or(SETTLE_MS)
         .saturating_mul(number::NS_PER_MS)
 }

@@ -80,7 +80,7 @@ impl ActiveRun<'_> {
             let (roles, timing) = read.unzip();
             settings::record(&mut self.meta, at_ns, roles);
             if let Some((run, timing)) = self.membership.as_mut().zip(timing) {
-                run.slow_down(timing, &mut self.meta.workload_options);
+                run.slow_down(timing, &mut self.meta);
             }
         }
     }
