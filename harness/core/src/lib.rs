@@ -9,6 +9,8 @@
 //! agent is built that way, so that a change elsewhere in this crate does not rebuild it.
 
 #[cfg(feature = "model")]
+pub mod campaign;
+#[cfg(feature = "model")]
 pub mod compact;
 #[cfg(feature = "model")]
 mod digits;
@@ -42,6 +44,8 @@ pub mod membership;
 pub mod meta;
 mod named;
 #[cfg(feature = "model")]
+pub mod operation;
+#[cfg(feature = "model")]
 pub mod order;
 #[cfg(feature = "model")]
 mod pieces;
@@ -68,3 +72,5 @@ pub mod trigger;
 pub mod verdict;
 #[cfg(feature = "model")]
 pub mod view;
+#[cfg(feature = "model")]
+pub mod warning;

@@ -4,11 +4,13 @@
 //! Call [`deep_brackets`] before parsing YAML: libyaml takes quadratic time in the number of open brackets.
 
 mod stamp;
+mod words;
 
 use std::{borrow::Cow, fmt::Write as _};
 
 use thiserror::Error;
 
+pub use self::words::{count, counted, shell_word};
 use crate::format::{detect_non_utf8, strip_bom};
 pub use stamp::stamp_in;
 

@@ -5,6 +5,8 @@
 //! - a duration has three significant digits, an instant two decimals (three or more to compare operations);
 //! - big counts have thousands separators; bytes are powers of ten (1 MB = 1,000,000 B).
 
+pub use harness_core::text::{count, counted};
+
 pub const NS_PER_S: u64 = 1_000_000_000;
 pub const NS_PER_MS: u64 = 1_000_000;
 const NS_PER_US: u64 = 1_000;
@@ -16,28 +18,6 @@ const FINEST_DECIMALS: usize = 6;
 const MINUTES_FROM_S: u64 = 120;
 /// From here on a duration is written in hours.
 const HOURS_FROM_S: u64 = 7_200;
-
-/// `8412` is `8,412`.
-pub fn count(value: u64) -> String {
-    let digits = value.to_string();
-    let mut text = String::with_capacity(digits.len() + digits.len() / 3);
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-/// `1 node`, `2 nodes`; the word is given in the singular and takes an `s`.
-pub fn counted(value: u64, word: &str) -> String {
-    match word.strip_suffix("ly") {
-        _ if value == 1 => format!("1 {word}"),
-        Some(stem) => format!("{} {stem}lies", count(value)),
-        None => format!("{} {word}s", count(value)),
-    }
-}
 
 /// Three significant digits, without an exponent, trailing zeros kept: `1.20`, `41.2`, `412`, `8,412`.
 pub fn three_digits(value: f64) -> String {

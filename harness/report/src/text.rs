@@ -9,6 +9,7 @@
 
 use std::collections::HashSet;
 
+pub use harness_core::text::shell_word;
 use harness_core::text::{self as plain, without_colours};
 use serde_json::Value;
 
@@ -117,20 +118,6 @@ impl Anchors {
             number += 1;
         }
         anchor
-    }
-}
-
-/// Quotes an argument for a POSIX shell, on one line. Line ends at its end are lost.
-pub fn shell_word(argument: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=,@%+".contains(&byte);
-    let quote = |text: &str| format!("'{}'", plain::one_line(text).replace('\'', "'\\''"));
-    if !argument.is_empty() && argument.bytes().all(plain) {
-        argument.to_owned()
-    } else if argument.contains(['\n', '\t']) {
-        let escaped = argument.replace('\\', r"\\").replace('\n', r"\n");
-        format!("\"$(printf %b {})\"", quote(&escaped.replace('\t', r"\t")))
-    } else {
-        quote(argument)
     }
 }
 

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use askama::Template;
 use harness_core::{order::InsertAll, verdict::Verdict};
 
-use super::{CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup, text::duration};
+use super::{
+    CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup, comparison::Answer,
+    exploration::FindingSummary, text::duration,
+};
 use crate::{RenderError, text::capital, wall};
 
 const CSS: &str = include_str!("../../assets/campaign.css");
@@ -127,4 +130,14 @@ pub fn render_with(
         undecided: links_where(&|run| run.reason.is_some()),
     };
     Ok(page.render()?)
+}
+
+/// The class of a finding in the page's style sheet.
+fn tone(finding: &FindingSummary) -> &'static str {
+    match finding.answer() {
+        Some(Answer::Introduced) => "new",
+        None if !finding.is_known => "new",
+        _ if finding.is_unexplained() => "unknown",
+        _ => "known",
+    }
 }

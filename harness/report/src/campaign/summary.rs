@@ -3,19 +3,22 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    fmt,
 };
 
-use harness_core::{exit::Exit, order::OrderBy, rate::Rate, verdict::Verdict};
+use harness_core::{
+    campaign::{
+        CampaignPlan, CampaignRun, CampaignState, FORMAT_VERSION, RunCounts, Shard, SignatureRate,
+        comparison::{Answer, Base},
+        exploration::{Exploration, FindingSummary},
+    },
+    exit::Exit,
+    order::OrderBy,
+    signature::Signature,
+    verdict::Verdict,
+};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    CampaignPlan, CampaignRun, CampaignState, FORMAT_VERSION, PastCampaign, PastSignature, Shard,
-    SignatureHistory,
-    comparison::{Answer, Base},
-    exploration::{Exploration, FindingSummary},
-};
-use crate::signature::Signature;
+use super::{PastCampaign, PastSignature, SignatureHistory};
 
 /// `campaign.json`, and the output of `--json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -49,80 +52,12 @@ pub struct CampaignSummary {
     pub exploration: Option<Exploration>,
 }
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct RunCounts {
-    pub planned: usize,
-    pub valid: usize,
-    pub invalid: usize,
-    pub unknown: usize,
-    pub errors: usize,
-}
-
-impl RunCounts {
-    pub fn judged(&self) -> usize {
-        self.valid + self.invalid + self.unknown
-    }
-
-    pub fn not_run(&self) -> usize {
-        self.planned.saturating_sub(self.judged() + self.errors)
-    }
-
-    pub fn invalid_rate(&self) -> SignatureRate {
-        SignatureRate::new(self.invalid, self.judged())
-    }
-
-    pub(super) fn merge(&mut self, other: Self) {
-        self.planned += other.planned;
-        self.valid += other.valid;
-        self.invalid += other.invalid;
-        self.unknown += other.unknown;
-        self.errors += other.errors;
-    }
-
-    pub(super) fn add(&mut self, run: &CampaignRun) {
-        match run.verdict {
-            Some(Verdict::Valid) => self.valid += 1,
-            Some(Verdict::Invalid) => self.invalid += 1,
-            Some(_) => self.unknown += 1,
-            None => self.errors += 1,
-        }
-    }
-}
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ConfigurationSummary {
     pub label: String,
     pub system: String,
     pub options: BTreeMap<String, String>,
     pub counts: RunCounts,
-}
-
-/// A [`Rate`] that is stored with its 95 % interval.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct SignatureRate {
-    pub seen: usize,
-    pub tries: usize,
-    pub low: f64,
-    pub high: f64,
-}
-
-impl SignatureRate {
-    fn new(seen: usize, tries: usize) -> Self {
-        let (low, high) = Rate { seen, tries }.interval();
-        Self {
-            seen,
-            tries,
-            low,
-            high,
-        }
-    }
-}
-
-impl fmt::Display for SignatureRate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seen, tries, .. } = *self;
-        Rate { seen, tries }.fmt(f)
-    }
 }
 
 /// An entry of the file of known signatures.
@@ -222,7 +157,7 @@ impl CampaignSummary {
         let undecided = runs.iter().filter(|run| is_gap(run)).count();
         let mut exploration = plan.exploration.clone();
         if let Some(exploration) = &mut exploration {
-            exploration.result.update_known(&signatures);
+            update_known(&mut exploration.result.findings, &signatures);
         }
         let mut summary = Self {
             exploration,
@@ -284,7 +219,7 @@ impl CampaignSummary {
     /// Whether a failure may have gone unnoticed. Runs that the budget left out are no gap.
     pub fn has_gaps(&self) -> bool {
         self.runs.iter().any(is_gap)
-            || self.findings().iter().any(FindingSummary::is_open)
+            || self.findings().iter().any(FindingSummary::is_unexplained)
             || (self.counts.judged() == 0
                 && (self.counts.planned > 0 || self.exploration.is_some()))
             || self.state == CampaignState::Unfinished
@@ -301,6 +236,18 @@ impl CampaignSummary {
             Exit::Valid
         }
     }
+}
+
+/// Marks each finding as known or new by the known signatures of today, which may have changed since it was made.
+fn update_known(findings: &mut Vec<FindingSummary>, groups: &[SignatureGroup]) {
+    let mut distinct = BTreeSet::new();
+    findings.retain_mut(|finding| {
+        if let Some(group) = groups.iter().find(|group| group.id == finding.id) {
+            let is_still_known = finding.is_known && !group.known_runs.is_empty();
+            finding.is_known = group.known.is_some() || is_still_known;
+        }
+        distinct.insert((finding.id.clone(), finding.is_known))
+    });
 }
 
 /// Whether the run is unknown or an error. An episode that is unknown as a search must expect has no reason.

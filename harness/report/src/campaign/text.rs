@@ -4,7 +4,8 @@ use harness_core::rate::Rate;
 
 use super::{
     CampaignRun, CampaignState, CampaignSummary, KnownAs, PastSignature, SignatureGroup,
-    comparison::Answer, exploration::FindingSummary,
+    comparison::Answer,
+    exploration::{ExplorationResult, FindingSummary},
 };
 use crate::{
     model::warning,
@@ -19,6 +20,28 @@ const MS_PER_HOUR: u64 = 3_600_000;
 
 pub fn duration(ms: u64) -> String {
     number::duration(ms.saturating_mul(1_000_000))
+}
+
+/// The time that each kind of run took, and the situations that no run reached.
+fn spending_facts(result: &ExplorationResult) -> Vec<String> {
+    let spent = result.spent.iter().map(|(kind, spent)| {
+        let runs = counted(spent.runs, kind.noun());
+        format!("{runs} in {}", duration(spent.spent_ms))
+    });
+    let never_reached = result
+        .situations
+        .iter()
+        .filter(|situation| situation.runs == 0)
+        .map(|situation| situation.words.clone());
+    let lists = [
+        ("time of the labs", Vec::from_iter(spent)),
+        ("never reached", never_reached.collect()),
+    ];
+    lists
+        .iter()
+        .filter(|(_, items)| !items.is_empty())
+        .map(|(heading, items)| format!("{heading}: {}", items.join(", ")))
+        .collect()
 }
 
 impl CampaignSummary {
@@ -197,7 +220,7 @@ impl CampaignSummary {
             .into_iter()
             .chain(unlisted)
             .chain([exploration.result.reached()])
-            .chain(exploration.result.facts());
+            .chain(spending_facts(&exploration.result));
         facts
             .chain(exploration.result.notes.iter().cloned())
             .collect()
@@ -438,7 +461,7 @@ pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
         let level = match finding.answer() {
             None => continue,
             Some(Answer::Introduced) => "error",
-            _ if finding.is_open() => "warning",
+            _ if finding.is_unexplained() => "warning",
             _ => "notice",
         };
         let text = [

@@ -2,13 +2,13 @@
 //!
 //! A warning changes no verdict, but limits what the verdict says. So every output shows it beside the verdict.
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
+pub use harness_core::warning::Warning;
 use harness_core::{
     order::OrderBy,
     verdict::{Severity, Verdict, VerdictFile},
 };
-use serde::{Deserialize, Serialize};
 
 use super::{
     Model,
@@ -20,32 +20,6 @@ use crate::{number, text};
 const KIND_LIMIT: usize = 3;
 const TEXT_CHARS: usize = 400;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Warning {
-    /// The first checker that gave it; `None` if it has another origin, such as reading the history.
-    pub checker: Option<String>,
-    pub kind: String,
-    pub text: String,
-}
-
-impl Warning {
-    /// A warning that no checker gave.
-    pub fn new(kind: &str, text: String) -> Self {
-        Self {
-            checker: None,
-            kind: kind.to_owned(),
-            text,
-        }
-    }
-}
-
-impl fmt::Display for Warning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "warning {}: {}", self.kind, self.text)
-    }
-}
-
 /// An error that decided no verdict counts too.
 pub(super) fn is_warning(verdict: Verdict, note: &NoteView) -> bool {
     note.severity == Severity::Warning
@@ -53,10 +27,10 @@ pub(super) fn is_warning(verdict: Verdict, note: &NoteView) -> bool {
 }
 
 fn of_notes(checker: &str, verdict: Verdict, notes: &[NoteView]) -> Vec<Warning> {
-    let warning = |note: &NoteView| Warning {
-        checker: Some(checker.to_owned()),
-        kind: note.kind.clone(),
-        text: text::clip(&note.text, TEXT_CHARS),
+    let warning = |note: &NoteView| {
+        let mut warning = Warning::new(&note.kind, text::clip(&note.text, TEXT_CHARS));
+        warning.checker = Some(checker.to_owned());
+        warning
     };
     let notes = notes.iter().filter(|note| is_warning(verdict, note));
     notes.map(warning).collect()

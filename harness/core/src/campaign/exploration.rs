@@ -1,25 +1,17 @@
 //! What an exploration adds to a campaign: how its episodes are drawn, what they reached, and its findings.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
-};
+use std::{collections::BTreeMap, path::PathBuf};
 
-use harness_core::rate::Rate;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CampaignRun, RunCounts, SignatureGroup,
+    CampaignRun, RunCounts,
     comparison::{Answer, Base, Comparison},
-    text::duration,
 };
-use crate::{number, text::shell_word};
+use crate::rate::Rate;
 
-/// Points of one curve, at most.
+/// A curve is thinned out to about this many points, which is all that its small drawing can show.
 const CURVE_POINTS: usize = 200;
-/// The size of a curve's drawing, as in the template.
-const WIDTH: u64 = 300;
-const HEIGHT: usize = 100;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -40,7 +32,7 @@ pub enum RunKind {
     Lanes,
 }
 
-/// What the runs of one kind have had of the labs.
+/// How many runs of one kind were made, and how much of the labs' time they took.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Spending {
@@ -78,13 +70,13 @@ pub struct Exploration {
     pub seed: u64,
     /// Whether new findings are replayed and shrunk.
     pub shrinks: bool,
-    /// Empty for the default kinds.
+    /// The kinds of faults to inject; empty for the default kinds.
     pub faults: Vec<String>,
-    /// Of all shards together.
+    /// The limit on the episodes of all shards together.
     pub max_episodes: Option<usize>,
     /// Carries the kept episodes from one exploration to the next.
     pub kept_file: Option<PathBuf>,
-    /// Empty for all.
+    /// The kinds of runs to make; empty for all kinds.
     #[serde(default)]
     pub kinds: Vec<RunKind>,
     /// Whether the first new finding ends it.
@@ -165,9 +157,9 @@ pub struct FindingSummary {
     pub found_ms: u64,
     #[serde(default)]
     pub checker: String,
-    /// The smallest one that failed so.
+    /// The smallest episode that failed in this way.
     pub episode: String,
-    /// Of the replays on fresh clusters.
+    /// How often replays on fresh clusters reproduced it.
     pub rate: Rate,
     pub is_shrunk: bool,
     pub scenario: PathBuf,
@@ -176,6 +168,7 @@ pub struct FindingSummary {
 }
 
 impl Curve {
+    /// Takes the second at which each item was first seen, and thins these out to about `CURVE_POINTS` points.
     pub fn new(name: &str, first_seen_s: impl Iterator<Item = u64>) -> Self {
         let mut times_s = Vec::from_iter(first_seen_s);
         times_s.sort_unstable();
@@ -194,126 +187,17 @@ impl Curve {
     pub fn total(&self) -> usize {
         self.points.last().map_or(0, |last| last.1)
     }
-
-    /// An SVG path of steps, up to the end of the exploration.
-    pub fn path(&self, spent_ms: &u64) -> String {
-        let x = |at_s: u64| (at_s.saturating_mul(1000 * WIDTH) / spent_ms.max(&1)).min(WIDTH);
-        let y = |count: usize| {
-            HEIGHT - (count.saturating_mul(HEIGHT) / self.total().max(1)).min(HEIGHT)
-        };
-        let steps = self
-            .points
-            .iter()
-            .map(|(at_s, count)| format!("H{}V{}", x(*at_s), y(*count)));
-        format!("M0 {HEIGHT}{}H{WIDTH}", String::from_iter(steps))
-    }
-}
-
-impl ExplorationResult {
-    /// The known signatures may have changed since a finding was made.
-    pub(super) fn update_known(&mut self, groups: &[SignatureGroup]) {
-        let mut distinct = BTreeSet::new();
-        self.findings.retain_mut(|finding| {
-            if let Some(group) = groups.iter().find(|it| it.id == finding.id) {
-                let is_still_known = finding.is_known && !group.known_runs.is_empty();
-                finding.is_known = group.known.is_some() || is_still_known;
-            }
-            distinct.insert((finding.id.clone(), finding.is_known))
-        });
-    }
-
-    /// The runs of each kind, and the situations that none of them reached.
-    pub(super) fn facts(&self) -> Vec<String> {
-        let spent = self.spent.iter().map(|(kind, spent)| {
-            let noun = match kind {
-                RunKind::Episodes => "episode",
-                RunKind::Plays => "play",
-                RunKind::Lanes => "lane run",
-            };
-            format!(
-                "{} in {}",
-                number::counted(spent.runs, noun),
-                duration(spent.spent_ms)
-            )
-        });
-        let never = self
-            .situations
-            .iter()
-            .filter(|situation| situation.runs == 0)
-            .map(|situation| situation.words.clone());
-        let lists = [
-            ("time of the labs", Vec::from_iter(spent)),
-            ("never reached", never.collect()),
-        ];
-        let lists = lists.iter().filter(|(_, items)| !items.is_empty());
-        lists
-            .map(|(heading, items)| format!("{heading}: {}", items.join(", ")))
-            .collect()
-    }
-
-    /// For example `reached 120 states of membership, 80 functions; 31 episodes kept`.
-    pub fn reached(&self) -> String {
-        let curves = self.curves.iter();
-        let each = curves.map(|it| format!("{} {}", number::count(it.total() as u64), it.name));
-        let kept = number::counted(self.kept as u64, "episode");
-        format!("reached {}; {kept} kept", Vec::from_iter(each).join(", "))
-    }
 }
 
 impl FindingSummary {
-    pub fn status(&self) -> &'static str {
-        self.answer().map_or(self.tone(), Answer::words)
-    }
-
+    /// `None` in an exploration without a base.
     pub fn answer(&self) -> Option<Answer> {
-        self.comparison.map(|found| found.answer)
+        self.comparison.map(|comparison| comparison.answer)
     }
 
-    /// Whether the change may have caused it, and nothing else explains it.
-    pub(super) fn is_open(&self) -> bool {
+    /// Whether the change may have caused it, and no known defect explains it.
+    pub fn is_unexplained(&self) -> bool {
         self.answer() == Some(Answer::Undecided) && !self.is_known
-    }
-
-    /// Its class in the page's style.
-    pub(super) fn tone(&self) -> &'static str {
-        match self.answer() {
-            Some(Answer::Introduced) => "new",
-            None if !self.is_known => "new",
-            _ if self.is_open() => "unknown",
-            _ => "known",
-        }
-    }
-
-    /// When it was found, and what became of it.
-    pub fn history(&self) -> String {
-        let then = match (self.rate.tries, self.rate.seen, self.is_shrunk) {
-            (0, ..) => "not replayed".to_owned(),
-            (tries, 0, _) => format!(
-                "did not come again in {}",
-                number::counted(tries as u64, "replay")
-            ),
-            (.., true) => format!("reproduced in {}, and shrunk", self.rate),
-            _ => format!("reproduced in {}; it may be smaller", self.rate),
-        };
-        let known = if self.is_known {
-            "like a known defect; "
-        } else {
-            ""
-        };
-        let then = self.comparison.map_or(then, |found| {
-            format!("{known}{}", found.counts_of_finding())
-        });
-        let by = if self.checker.is_empty() { "" } else { " by " };
-        format!(
-            "found after {} s{by}{}; {then}",
-            self.found_ms / 1000,
-            self.checker
-        )
-    }
-
-    pub fn command(&self) -> String {
-        let file = self.scenario.display().to_string();
-        format!("harness scenario run {}", shell_word(&file))
     }
 }
 
