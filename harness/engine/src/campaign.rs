@@ -1,17 +1,18 @@
 //! Campaigns: many runs from one file, with their failures grouped by signature.
 
+pub mod builds;
 pub mod execute;
 pub mod file;
 pub mod merge;
 pub mod plan;
-pub(crate) mod record;
 pub mod stored;
 
 use std::path::{Path, PathBuf};
 
-use harness_report::campaign::CampaignPlan;
+use harness_core::campaign::CampaignPlan;
 
 use crate::failure::Failure;
+pub use crate::paths::absolute;
 
 /// How a campaign's failures are judged. What is left out stays as in its plan.
 pub struct Judgement {
@@ -23,7 +24,7 @@ pub struct Judgement {
 }
 
 impl Judgement {
-    /// Also refuses a damaged history, before any work is done.
+    /// Changes the plan accordingly. Also refuses a damaged history, before any work is done.
     pub fn apply(&self, plan: &mut CampaignPlan, results: &Path) -> Result<(), Failure> {
         plan.known = self.known.as_deref().map(absolute).or(plan.known.take());
         // A path from the machine that ran the campaign means nothing on another.
@@ -35,9 +36,4 @@ impl Judgement {
         plan.fail_on_known = self.fail_on_known.unwrap_or(plan.fail_on_known);
         stored::read_history(plan, results).map(drop)
     }
-}
-
-pub fn absolute(path: &Path) -> PathBuf {
-    let resolved = std::fs::canonicalize(path).or_else(|_| std::path::absolute(path));
-    resolved.unwrap_or_else(|_| path.to_owned())
 }

@@ -5,14 +5,10 @@
 //! redacted, and are copied only on request.
 
 mod campaign;
-pub(crate) mod configuration;
 mod copy;
-mod encoded;
 mod output;
 mod paths;
 mod published;
-pub(crate) mod secrets;
-mod syntax;
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
@@ -27,14 +23,15 @@ use harness_report::{
 use harness_run::{files, load::LoadedRun, node_files};
 use tempfile::TempDir;
 
+use self::copy::RunCopy;
 pub use self::{campaign::CampaignExport, output::OutputFilter};
-use self::{configuration::ConfigurationFiles, copy::RunCopy};
 use crate::{
     failure::Failure,
     options::CHECK_MEMORY_MIB,
     recorded::{RecordedRun, RecordedRunChoice},
     results::{self, signatures},
     run::{PreparedRun, relocated_as},
+    secrets::{self, ConfigurationFiles},
 };
 
 pub const README: &str = "README.md";

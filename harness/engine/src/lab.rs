@@ -3,6 +3,7 @@
 mod choice;
 pub mod heal;
 mod session;
+pub(crate) mod slot;
 
 use std::{path::Path, sync::Arc};
 

@@ -1,13 +1,22 @@
 //! The tries of one scenario on a change and on its base, in turns, so that both meet the same load.
+//!
+//! The tries are numbered from 0, and such a number is a turn. Two turns, one on each side, are a round.
 
 use harness_core::rate::Rate;
 use harness_run::shrink::search::Recurrence;
 use serde::{Deserialize, Serialize};
 
-/// On each side.
+/// The base and the change. This is also the number of turns in a round.
+pub const SIDES: usize = 2;
+/// The most tries that a side gets, however often they fail.
 const MAX_TRIES: usize = 20;
-/// A failure that comes less often than once in so many tries would not be decided within [`MAX_TRIES`].
+/// A side gets this many tries at first, and this many more for each failure. A failure that comes less often than
+/// once in this many tries would not be decided within [`MAX_TRIES`], so further tries would be wasted.
 const TRIES_PER_FAILURE: usize = 4;
+
+pub fn round_of_turn(turn: usize) -> u64 {
+    (turn / SIDES) as u64
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -18,13 +27,22 @@ pub enum Side {
 impl Side {
     /// The base begins, because one failure there clears the change.
     pub fn of_turn(turn: usize) -> Self {
-        if turn.is_multiple_of(2) {
+        if turn.is_multiple_of(SIDES) {
             Self::Base
         } else {
             Self::Change
         }
     }
 
+    /// How messages about builds name the files of this side.
+    pub fn name_of_files(self) -> &'static str {
+        match self {
+            Self::Base => "the base",
+            Self::Change => "the checkout",
+        }
+    }
+
+    /// How messages about tries name this side.
     pub fn words(self) -> &'static str {
         match self {
             Self::Base => "the base",
@@ -33,39 +51,58 @@ impl Side {
     }
 }
 
-/// The outcome of each turn that has ended.
+/// The outcome of each turn. It is `None` for a turn that has not ended, although a later one has.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct PairedTries(Vec<Option<Recurrence>>);
 
 impl PairedTries {
+    /// A turn that has an outcome already keeps it.
     pub fn record(&mut self, turn: usize, outcome: Recurrence) {
-        self.0.resize(self.0.len().max(turn + 1), None);
+        if self.0.len() <= turn {
+            self.0.resize(turn + 1, None);
+        }
         self.0[turn].get_or_insert(outcome);
     }
 
-    /// The first that has not ended and is not running.
+    fn has_ended(&self, turn: usize) -> bool {
+        self.0.get(turn).is_some_and(Option::is_some)
+    }
+
+    /// The first turn that has not ended and is not running.
     pub fn next_turn(&self, running: &[usize]) -> usize {
-        let is_free =
-            |turn: &usize| self.0.get(*turn).is_none_or(Option::is_none) && !running.contains(turn);
-        (0..usize::MAX).find(is_free).unwrap_or_default()
+        let mut turn = 0;
+        while self.has_ended(turn) || running.contains(&turn) {
+            turn += 1;
+        }
+        turn
     }
 
     /// The number of turns that the failures so far justify.
     pub fn turns(&self) -> usize {
-        let seen = self.rate(Side::Base).seen + self.rate(Side::Change).seen;
-        2 * MAX_TRIES.min(TRIES_PER_FAILURE * (seen + 1))
+        let failures = self.rate(Side::Base).seen + self.rate(Side::Change).seen;
+        SIDES * MAX_TRIES.min(TRIES_PER_FAILURE * (failures + 1))
     }
 
-    /// Failing runs take another time than passing ones, so a try counts only when all before it have ended.
-    /// A side's first failure counts at once: it can only keep the other side from being blamed.
+    /// How often the decided tries of this side failed.
+    ///
+    /// A failing run ends sooner or later than a passing one, so counting tries as they end would distort the rate.
+    /// A try therefore counts only when all tries before it have ended. The exception is a side's first failure,
+    /// which counts at once: it can only keep the other side from being blamed.
     pub fn rate(&self, side: Side) -> Rate {
-        let (ended, mut rate) = (self.next_turn(&[]), Rate::default());
+        let first_unfinished = self.next_turn(&[]);
+        let mut rate = Rate::default();
         for (turn, outcome) in self.0.iter().enumerate() {
-            let has_failed = *outcome == Some(Recurrence::Reproduced);
-            let counts = turn < ended || (has_failed && rate.seen == 0);
-            if counts && Side::of_turn(turn) == side && *outcome != Some(Recurrence::Undecided) {
-                rate.tries += 1;
-                rate.seen += usize::from(has_failed);
+            if Side::of_turn(turn) != side {
+                continue;
+            }
+            let is_in_order = turn < first_unfinished;
+            match outcome {
+                Some(Recurrence::Reproduced) if is_in_order || rate.seen == 0 => {
+                    rate.tries += 1;
+                    rate.seen += 1;
+                }
+                Some(Recurrence::Missed) if is_in_order => rate.tries += 1,
+                _ => {}
             }
         }
         rate
@@ -74,7 +111,7 @@ impl PairedTries {
 
 #[cfg(test)]
 mod tests {
-    use harness_report::campaign::comparison::{Answer, Comparison};
+    use harness_core::campaign::comparison::{Answer, Comparison};
 
     use super::*;
 

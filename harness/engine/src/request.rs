@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_config::options::{OptionError, OptionOrigin, Values, unquoted};
-use harness_core::suggest::nearest;
+use harness_core::{campaign::comparison::Base, suggest::nearest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
+    builds::BuildPaths,
     failure::Failure,
     lab::Afterwards,
     options::{
@@ -22,6 +23,9 @@ pub type OptionMap = BTreeMap<String, Value>;
 
 /// The value of `nemesis` in a run whose request has the lanes themselves.
 pub(crate) const INLINE_LANES: &str = "@lanes.yaml";
+
+/// The option that names a checkout, and those that say how it is built.
+pub(crate) const CHECKOUT_OPTIONS: [&str; 3] = ["source", "build-packages", "build-command"];
 
 /// What a run is to do. The default is `harness run --config none`; the environment has no part in it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -43,6 +47,8 @@ pub(crate) struct MergedOptions {
     pub values: Values,
     pub scenario: Option<NamedScenario>,
     pub had_file: bool,
+    /// Whether the scenario or the configuration file names a checkout, also if the request names another.
+    pub has_checkout_in_file: bool,
 }
 
 impl From<OptionMap> for RunRequest {
@@ -71,6 +77,19 @@ impl RunRequest {
         }
     }
 
+    /// Installs these builds in place of any others that the request names. An empty list changes nothing.
+    #[must_use]
+    pub fn with_builds(self, builds: &BuildPaths) -> Self {
+        let value = (!builds.is_empty()).then(|| builds.to_string());
+        self.with_given(BuildPaths::OPTION, value)
+    }
+
+    /// The same run on the base of a comparison, in place of the change.
+    #[must_use]
+    pub fn on_base(self, base: &Base) -> Self {
+        self.with_builds(&BuildPaths::of_base(base))
+    }
+
     /// The options with their declared types.
     pub fn values(&self) -> Result<Values, OptionError> {
         let mut values = Values::default();
@@ -96,15 +115,26 @@ impl RunRequest {
             Some(document) => file::merge(&mut values, document).map(|()| values),
             None => Ok(values),
         };
-        let mut values = self.values()?;
+        let given = self.values()?;
+        // The request's checkout is left out at first, so that it does not hide one in a file.
+        let mut values = given.clone();
+        values.remove("source");
         let configured = with_file(values.clone())?;
         let scenario = scenario::merge(&mut values, &configured)?;
         let mut values = with_file(values)?;
-        crate::source::drop_unused(&mut values);
+        let has_checkout_in_file = names_checkout(&values);
+        if let Some((folder, origin)) = given.get("source").zip(given.origin("source")) {
+            values.remove("source");
+            values.add("source", folder.clone(), origin.clone());
+        }
+        if !names_checkout(&values) {
+            CHECKOUT_OPTIONS.iter().for_each(|name| values.remove(name));
+        }
         Ok(MergedOptions {
             values,
             scenario,
             had_file: document.is_some(),
+            has_checkout_in_file,
         })
     }
 
@@ -118,6 +148,13 @@ impl RunRequest {
             .chain(flags)
             .collect()
     }
+}
+
+/// `--source none` turns off the checkout of a file.
+fn names_checkout(values: &Values) -> bool {
+    values
+        .text("source")
+        .is_some_and(|folder| folder != NO_FILE)
 }
 
 /// The remedy for a name that is neither an option nor one of `other_names`.

@@ -1,7 +1,7 @@
 //! Stored runs: loading them, writing their reports, and their index, signatures and known defects.
 
 use std::{
-    path::{Component, Path, PathBuf},
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -23,11 +23,11 @@ use harness_run::{
 };
 
 use crate::{
-    export::configuration::ConfigurationFiles,
     failure::{Failure, chain, write_remedy},
     observer,
     options::{common_default, parse_time},
-    run::relocated,
+    paths::without_parents,
+    secrets::ConfigurationFiles,
 };
 
 mod by_hand;
@@ -35,11 +35,13 @@ pub mod catalog;
 pub mod known;
 mod novelty;
 pub mod origin;
+pub(crate) mod repeat;
 mod scenario;
 pub mod signatures;
 pub mod stored_files;
 
-pub use scenario::without_files;
+use self::repeat::relocated;
+pub use self::scenario::without_files;
 
 /// File name of the HTML report.
 pub const PAGE: &str = "report.html";
@@ -150,14 +152,6 @@ pub fn judge_run(folder: RunFolder, judging: &Judging<'_>) -> Result<JudgedRun, 
     let judged = judging.folder(folder)?;
     print_remarks(&judged.run, &judged.damage);
     Ok(judged)
-}
-
-/// The path without `..`, which would tie it to the current directory.
-pub(crate) fn without_parents(path: &Path) -> PathBuf {
-    if path.components().any(|part| part == Component::ParentDir) {
-        return crate::campaign::absolute(path);
-    }
-    path.to_owned()
 }
 
 /// A folder for display: relative if it is below the current directory, and otherwise absolute.

@@ -36,16 +36,17 @@ mod scenario;
 
 pub use end::RunEnd;
 pub(crate) use portable::copied_lab;
-pub use repeat::{relocated, relocated_as};
 pub use scenario::suite_has_system;
 
+pub use crate::results::repeat::{relocated, relocated_as};
 use crate::{
-    failure::{Failure, chain},
+    checkout::{self, Checkout, CheckoutBuilder, ResolvedRequest},
+    failure::{ClassifiedFailure, Failure, chain},
     lab::{self, Afterwards, LabRequest},
     observer,
     options::{RunConfig, faults::RequestedFaults, file, scenario::NamedScenario},
     request::{MergedOptions, RunRequest},
-    results, source,
+    results,
 };
 
 /// Default number of simulated nodes.
@@ -56,6 +57,8 @@ pub struct PreparedRun {
     request: RunRequest,
     /// Whether a configuration file was read.
     had_file: bool,
+    /// It is built when the run is executed.
+    checkout: Option<Checkout>,
     pub config: RunConfig,
     pub faults: RequestedFaults,
     pub scenario: Option<NamedScenario>,
@@ -99,17 +102,21 @@ pub fn fresh_seed() -> Seed {
 impl PreparedRun {
     /// Merges the options, the scenario and the configuration file, in this order of precedence, and validates them.
     pub fn new(request: &RunRequest) -> Result<Self, Failure> {
-        let mut merged = request.merged()?;
-        if merged.values.get("source").is_some() {
-            merged = source::fitted(request)?.merged()?;
-        }
+        let ResolvedRequest { options, checkout } = checkout::resolve(request)?;
         let MergedOptions {
             values,
             scenario,
             had_file,
-        } = merged;
-        Self::validate(request, values.clone(), had_file, scenario, None)
-            .map_err(|failure| file::with_origin(&values, failure))
+            ..
+        } = options;
+        let run = Self::validate(request, values.clone(), had_file, scenario, None)
+            .map_err(|failure| file::with_origin(&values, failure))?;
+        Ok(Self { checkout, ..run })
+    }
+
+    /// The checkout that the run would build first, if it has one.
+    pub(crate) fn into_checkout(self) -> Option<Checkout> {
+        self.checkout
     }
 
     /// A run on a lab that is chosen already. The request names no scenario or configuration file.
@@ -133,7 +140,7 @@ impl PreparedRun {
             (_, Some(scenario)) if config.nemesis == "none" && !scenario.file.lanes.is_empty() => {
                 RequestedFaults::of_scenario(&scenario.document)?
             }
-            _ => RequestedFaults::read(&config.nemesis)?,
+            _ => RequestedFaults::of_config(&config)?,
         };
         let lab = match lab {
             Some(chosen) => Some(chosen),
@@ -143,6 +150,7 @@ impl PreparedRun {
         let mut run = Self {
             request: request.clone(),
             had_file,
+            checkout: None,
             config,
             faults,
             scenario,
@@ -158,6 +166,9 @@ impl PreparedRun {
         run.faults.check_operations(&*run.config.workload, single)?;
         run.faults.check_options(&run.config)?;
         run.config.check_nodes(&names, run.lab.as_ref())?;
+        if let Some(participants) = run.config.participants(&names)? {
+            run.faults.name_participants(&participants, &names)?;
+        }
         run.script = run.compile_steps()?;
         if run.config.has_single_change() && !run.script.steps.is_empty() {
             return Err(Failure::usage(
@@ -217,17 +228,25 @@ impl PreparedRun {
     /// Makes `repeat` runs on one lab, with consecutive seeds, and returns the worst of their exit codes. It ends early
     /// on a signal, or if the harness fails or leaves a fault. For containers the process must be root.
     pub fn execute(&self, repeat: u32, on_end: &mut dyn FnMut(RunEnd)) -> Result<Exit, Failure> {
-        if self.config.values.get("source").is_some() {
-            let results = self.config.results.to_string_lossy();
-            let built = Self::new(&source::build(
-                &self.request.clone().with("results", results),
-            )?)?;
-            return Self {
-                seed: self.seed,
-                ..built
-            }
-            .execute(repeat, on_end);
+        self.execute_classified(repeat, on_end)
+            .map_err(ClassifiedFailure::into_failure)
+    }
+
+    /// As [`Self::execute`]. A failure also says whether the system could not be tested at all.
+    pub fn execute_classified(
+        &self,
+        repeat: u32,
+        on_end: &mut dyn FnMut(RunEnd),
+    ) -> Result<Exit, ClassifiedFailure> {
+        if let Some(checkout) = &self.checkout {
+            let results = &self.config.results;
+            let built = CheckoutBuilder::with_results(results).build(checkout)?;
+            let mut run = Self::new(&built.request.with("results", results.to_string_lossy()))?;
+            run.seed = self.seed;
+            return run.execute_classified(repeat, on_end);
         }
+        // The lab's session knows only plain failures, so that of a run waits here until the session has ended.
+        let mut failure_of_run = None;
         let mut run_all = async |lab: Option<(&StateFolder, &Lab)>, cancel: &Cancel| {
             let mut worst = Exit::Valid;
             for number in 0..repeat {
@@ -236,26 +255,35 @@ impl PreparedRun {
                 if self.config.results.is_dir() {
                     results::catalog::refresh_index(&self.config.results);
                 }
-                worst = worst.worst(ended?);
+                match ended {
+                    Ok(exit) => worst = worst.worst(exit),
+                    Err(failure) => {
+                        failure_of_run = Some(failure);
+                        break;
+                    }
+                }
                 if matches!(worst, Exit::LabDirty | Exit::HarnessFailure) || cancel.is_raised() {
                     break;
                 }
             }
-            Ok(worst)
+            worst
         };
-        let Some(spec) = &self.lab else {
-            return lab::interruptible(on_signal, async |cancel| run_all(None, cancel).await);
+        let exit = match &self.lab {
+            None => lab::interruptible(on_signal, async |cancel| Ok(run_all(None, cancel).await))?,
+            Some(spec) => {
+                let request = LabRequest {
+                    command: "run",
+                    spec,
+                    inventory: self.config.lab.as_deref(),
+                    afterwards: self.request.afterwards,
+                    on_signal,
+                };
+                lab::with_lab(&request, async |state, up, cancel| {
+                    Ok(run_all(Some((state, up)), cancel).await)
+                })?
+            }
         };
-        let request = LabRequest {
-            command: "run",
-            spec,
-            inventory: self.config.lab.as_deref(),
-            afterwards: self.request.afterwards,
-            on_signal,
-        };
-        lab::with_lab(&request, async |state, up, cancel| {
-            run_all(Some((state, up)), cancel).await
-        })
+        failure_of_run.map_or(Ok(exit), Err)
     }
 
     /// Stores the run's inputs in its folder, and returns what conducts it on these nodes.
@@ -307,7 +335,7 @@ impl PreparedRun {
         lab: Option<(&StateFolder, &Lab)>,
         cancel: &Cancel,
         on_end: &mut dyn FnMut(RunEnd),
-    ) -> Result<Exit, Failure> {
+    ) -> Result<Exit, ClassifiedFailure> {
         let nodes = match lab {
             Some((_, lab)) => lab.nodes.clone(),
             None => sim::nodes(self.node_names().len()),

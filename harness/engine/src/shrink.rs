@@ -25,7 +25,8 @@ use crate::{
 };
 pub use failing::FailingRun;
 pub use journal::{ShrinkJournal, ShrinkTry};
-pub use scenario::scenario_command;
+
+pub use crate::results::repeat::scenario_command;
 
 pub struct ShrinkOptions {
     pub recorded: RecordedRunChoice,

@@ -1,17 +1,16 @@
 //! The tries of scenarios: their requests, their outcomes, and how often each came.
 
 pub mod base;
+mod ended;
 mod evidence;
 
 use std::{
-    fmt,
     path::{Path, PathBuf},
     time::Duration,
 };
 
-use harness_core::{exit::Exit, rate::Rate, seed::Seed};
+use harness_core::{campaign::comparison::Base, exit::Exit, seed::Seed};
 use harness_lab::image::Suite;
-use harness_report::campaign::comparison::Base;
 use harness_run::{
     load::LoadedRun,
     scenario::{
@@ -19,28 +18,27 @@ use harness_run::{
         outcome::{self, Reproduction, TryOutcome},
     },
     store::RunFolder,
-    unformed,
 };
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
-    failure::{Failure, chain},
+    builds::BuildPaths,
+    checkout::{BaseCommit, Checkout, CheckoutBuilder},
+    failure::{ClassifiedFailure, Failure, chain},
     observer,
     options::scenario::NamedScenario,
-    pool::{Labs, Pool},
+    pool::{ChildEnd, Labs, Pool},
     request::RunRequest,
-    results::{
-        known::KnownSignatures,
-        signatures::{self, Signature},
-    },
+    results::signatures::{self, Signature},
     run::PreparedRun,
 };
+pub use ended::{EndedTry, SignedTry, TryCounts};
 
 /// Where and how tries are made.
 pub struct TryOptions {
-    /// Empty for the scenario's own.
+    /// The Debian suites; empty for the scenario's own suite.
     pub suites: Vec<String>,
+    /// The values of `--with-file`, as [`BuildPaths`] parses them.
     pub with_file: Vec<String>,
     pub lab: Option<PathBuf>,
     pub jobs: usize,
@@ -54,22 +52,29 @@ pub fn outcome_of(folder: &Path) -> TryOutcome {
 
 /// Judges a stored try by the conditions of `scenario`, or else of its own copy.
 pub fn judge(folder: &Path, scenario: Option<&Scenario>) -> TryOutcome {
+    judge_with_signatures(folder, scenario).0
+}
+
+fn judge_with_signatures(
+    folder: &Path,
+    scenario: Option<&Scenario>,
+) -> (TryOutcome, Vec<Signature>) {
     let run = match LoadedRun::load_with_logs(RunFolder::at(folder)) {
         Ok(run) => run,
-        Err(error) => return TryOutcome::unknown(chain(&error)),
+        Err(error) => return (TryOutcome::unknown(chain(&error)), Vec::new()),
     };
-    let ids: Vec<String> = signatures::of_run(&run)
-        .into_iter()
-        .map(|signature| signature.id)
-        .collect();
-    match scenario.map_or_else(
-        || Scenario::of_run(&run.folder, &run.meta),
-        |given| Ok(Some(given.clone())),
-    ) {
+    let signatures = signatures::of_run(&run);
+    let ids = Vec::from_iter(signatures.iter().map(|signature| signature.id.clone()));
+    let scenario = match scenario {
+        Some(given) => Ok(Some(given.clone())),
+        None => Scenario::of_run(&run.folder, &run.meta),
+    };
+    let outcome = match scenario {
         Ok(Some(scenario)) => outcome::judge(&scenario, &run, &ids),
         Ok(None) => TryOutcome::unknown("the run has no scenario"),
         Err(error) => TryOutcome::unknown(error.to_string()),
-    }
+    };
+    (outcome, signatures)
 }
 
 /// The suites of `--suite`; without it, one `None` for the scenario's own.
@@ -100,6 +105,8 @@ pub struct ScenarioTries {
     looks_for_unformed: bool,
     first_seed: Seed,
     request: RunRequest,
+    /// The checkout that `request` names, until it is built.
+    checkout: Option<Checkout>,
 }
 
 impl ScenarioTries {
@@ -110,25 +117,20 @@ impl ScenarioTries {
         options: &TryOptions,
         overrides: RunRequest,
     ) -> Result<Self, Failure> {
-        let mut request = RunRequest {
-            in_pool: true,
-            ..overrides
-        };
-        let further_builds = request.options.get("with-file").and_then(Value::as_str);
-        let builds: Vec<&str> = options
-            .with_file
-            .iter()
-            .map(String::as_str)
-            .chain(further_builds)
+        let of_overrides = overrides.options.get(BuildPaths::OPTION);
+        let of_overrides = of_overrides.and_then(Value::as_str);
+        let builds: BuildPaths = BuildPaths::parse_all(&options.with_file)
+            .into_iter()
+            .chain(BuildPaths::parse(of_overrides.unwrap_or_default()))
             .collect();
         let path = |path: &Path| path.display().to_string();
-        let builds = Some(builds.join(",")).filter(|list| !list.is_empty());
-        request = request
-            .with_given("with-file", builds)
+        let mut request = overrides
+            .with_builds(&builds)
             .with("scenario", named.name())
             .with_given("suite", suite.map(|suite| suite.to_string()))
             .with_given("lab", options.lab.as_deref().map(path))
             .with("results", path(&options.results));
+        request.in_pool = true;
         let prepared = PreparedRun::new(&request)?;
         Ok(Self {
             name: named.name(),
@@ -137,27 +139,59 @@ impl ScenarioTries {
             looks_for_unformed: named.scenario.looks_for_unformed(),
             first_seed: prepared.seed,
             request,
+            checkout: prepared.into_checkout(),
         })
+    }
+
+    /// Finds the commit that `--base` names in the checkout of the tries. Changes nothing, and needs no root.
+    pub fn find_base(&self, reference: Option<&str>) -> Result<Option<BaseCommit>, Failure> {
+        BaseCommit::find(self.checkout.as_ref(), reference)
     }
 
     /// Builds the checkout of `source` if there is one, and this base of it.
     pub fn build(&mut self, reference: Option<&str>) -> Result<Option<Base>, Failure> {
-        let (request, base) = crate::source::build_with_base(&self.request, reference)?;
-        if request != self.request {
-            (self.column, self.request) = (PreparedRun::new(&request)?.column(), request);
-        }
-        Ok(base)
+        self.build_with(&mut CheckoutBuilder::default(), reference)
+            .map_err(ClassifiedFailure::into_failure)
     }
 
-    /// The outcome of a try that ended with this error, and has no verdict.
-    fn unjudged(&self, error: String) -> TryOutcome {
-        let mut end = TryOutcome::unknown(error);
-        if self.looks_for_unformed && unformed::is_cause_of(&end.why) {
-            end.outcome = Reproduction::Reproduced;
-        }
-        end
+    fn build_with(
+        &mut self,
+        builder: &mut CheckoutBuilder,
+        reference: Option<&str>,
+    ) -> Result<Option<Base>, ClassifiedFailure> {
+        let base = self.find_base(reference)?;
+        let Some(checkout) = &self.checkout else {
+            return Ok(None);
+        };
+        let built = builder.build_with_base(checkout, base.as_ref())?;
+        self.column = PreparedRun::new(&built.request)?.column();
+        self.request = built.request;
+        self.checkout = None;
+        Ok(built.base)
     }
 
+    /// Judges the try of this round by how its process ended.
+    fn judge_child(&self, round: u64, child: &ChildEnd) -> SignedTry {
+        let (end, signatures) = match &child.finished.folder {
+            Some(folder) => judge_with_signatures(folder, None),
+            None => {
+                let mut end = TryOutcome::unknown(child.finished.error.clone());
+                if self.looks_for_unformed && child.formed_no_cluster() {
+                    end.outcome = Reproduction::Reproduced;
+                }
+                (end, Vec::from_iter(child.unformed_signature()))
+            }
+        };
+        let ended = EndedTry {
+            column: self.column.clone(),
+            seed: self.seed(round).to_string(),
+            folder: child.finished.folder.clone(),
+            end,
+        };
+        SignedTry { ended, signatures }
+    }
+
+    /// Each round has the next seed, so that a change and its base are tried with the same seeds.
     fn seed(&self, round: u64) -> Seed {
         Seed(self.first_seed.0.wrapping_add(round))
     }
@@ -169,36 +203,17 @@ impl ScenarioTries {
     }
 }
 
-#[derive(Serialize)]
-pub struct EndedTry {
-    #[serde(skip)]
-    pub column: String,
-    pub seed: String,
-    /// `None` if the run failed before it was judged.
-    pub folder: Option<PathBuf>,
-    #[serde(flatten)]
-    pub end: TryOutcome,
-}
-
-impl EndedTry {
-    fn signatures(&self) -> Vec<Signature> {
-        let Some(folder) = &self.folder else {
-            return Vec::from_iter(unformed::signature(&self.end.why));
-        };
-        let run = LoadedRun::load_without_history(RunFolder::at(folder));
-        run.map_or_else(|_| Vec::new(), |run| signatures::of_run(&run))
-    }
-
-    /// Whether its run has a signature that no known defect explains.
-    pub fn has_new_failure(&self) -> bool {
-        let load = |folder| LoadedRun::load_with_logs(RunFolder::at(folder)).ok();
-        let Some(run) = self.folder.as_deref().and_then(load) else {
-            return false;
-        };
-        let known = KnownSignatures::built_in();
-        let mut all = signatures::of_run(&run).into_iter();
-        all.any(|signature| known.find_in(&run, &signature).is_none())
-    }
+/// Builds the checkout of each of these scenarios, all from one copy of its files. With a `reference`, it also builds
+/// that base, and returns the base of each scenario.
+pub fn build_all<'a>(
+    scenarios: impl IntoIterator<Item = &'a mut ScenarioTries>,
+    reference: Option<&str>,
+) -> Result<Vec<Option<Base>>, ClassifiedFailure> {
+    let mut builder = CheckoutBuilder::default();
+    scenarios
+        .into_iter()
+        .map(|scenario| scenario.build_with(&mut builder, reference))
+        .collect()
 }
 
 /// Runs these rounds of these scenarios. Also returns an exit code that outranks their outcomes, if there is one.
@@ -207,6 +222,17 @@ pub fn run_all(
     options: &TryOptions,
     on_end: &mut dyn FnMut(&ScenarioTries, &EndedTry, Duration),
 ) -> Result<(Vec<EndedTry>, Option<Exit>), Failure> {
+    let (signed, exit) =
+        run_all_signed(planned, options, on_end).map_err(ClassifiedFailure::into_failure)?;
+    Ok((signed.into_iter().map(|one| one.ended).collect(), exit))
+}
+
+/// As [`run_all`], with the signatures of each try. If no try could be made, the failure has the class of the first.
+pub fn run_all_signed(
+    planned: &[(&ScenarioTries, u64)],
+    options: &TryOptions,
+    on_end: &mut dyn FnMut(&ScenarioTries, &EndedTry, Duration),
+) -> Result<(Vec<SignedTry>, Option<Exit>), ClassifiedFailure> {
     let simulated = planned.iter().all(|(scenario, _)| scenario.simulated);
     let (labs, count) = (Labs::of(simulated, options.lab.as_deref())?, planned.len());
     let jobs = options.jobs.min(count);
@@ -217,137 +243,50 @@ pub fn run_all(
         .map(|(tries, round)| tries.request(*round))
         .collect();
     let mut ended = Vec::new();
-    let ends = pool.run_all("scenario", &requests, &mut |index, child| {
+    let ends = pool.run_all_classified("scenario", &requests, &mut |index, child| {
         let (scenario, round) = planned[index];
-        let end = match (&child.folder, child.exit) {
-            (Some(folder), _) => outcome_of(folder),
-            (None, Exit::Interrupted) => return,
+        let is_only_scenario = planned
+            .iter()
+            .all(|(other, _)| std::ptr::eq(*other, scenario));
+        match (&child.finished.folder, child.finished.exit) {
+            (None, Exit::Interrupted) => {}
             // The other tries of the same scenario would be refused too. After a try that ran, a refusal is an unknown try.
-            (None, Exit::Usage)
-                if ended.is_empty()
-                    && planned
-                        .iter()
-                        .all(|(other, _)| std::ptr::eq(*other, scenario)) =>
-            {
-                return pool.stop();
+            (None, Exit::Usage) if ended.is_empty() && is_only_scenario => pool.stop(),
+            _ => {
+                let one = scenario.judge_child(round, child);
+                on_end(scenario, &one.ended, child.finished.elapsed);
+                ended.push(one);
             }
-            (None, _) => scenario.unjudged(child.error.clone()),
-        };
-        let one = EndedTry {
-            column: scenario.column.clone(),
-            seed: scenario.seed(round).to_string(),
-            folder: child.folder.clone(),
-            end,
-        };
-        on_end(scenario, &one, child.elapsed);
-        ended.push(one);
+        }
     })?;
     let interrupted = pool.is_interrupted();
     pool.close()?;
-    let exited = |exit| ends.iter().find(|child| child.exit == exit);
     // A slot's own lab is gone with its faults.
-    if matches!(labs, Labs::Single { .. }) && exited(Exit::LabDirty).is_some() {
+    if matches!(labs, Labs::Single { .. }) && first_with(&ends, Exit::LabDirty).is_some() {
         observer::note("harness: faults are left on the nodes; harness lab heal");
         return Ok((ended, Some(Exit::LabDirty)));
     }
-    if let Some(failed) = exited(Exit::Usage).or(exited(Exit::HarnessFailure))
-        && !interrupted
-        && ends.iter().all(|child| child.folder.is_none())
-        && ended
-            .iter()
-            .all(|one| one.end.outcome == Reproduction::Unknown)
-    {
-        return Err(Failure {
-            exit: failed.exit,
-            message: failed.error.clone(),
-        });
+    if interrupted {
+        return Ok((ended, Some(Exit::Interrupted)));
     }
-    Ok((ended, interrupted.then_some(Exit::Interrupted)))
+    let failed = first_with(&ends, Exit::Usage).or(first_with(&ends, Exit::HarnessFailure));
+    match failed {
+        Some(failed) if !has_any_result(&ends, &ended) => Err(failed.failure()),
+        _ => Ok((ended, None)),
+    }
+}
+
+fn first_with(ends: &[ChildEnd], exit: Exit) -> Option<&ChildEnd> {
+    ends.iter().find(|child| child.finished.exit == exit)
+}
+
+/// Whether any try stored a run, or was decided without one. If none did, the error of one is the command's error.
+fn has_any_result(ends: &[ChildEnd], ended: &[SignedTry]) -> bool {
+    let has_run = |child: &ChildEnd| child.finished.folder.is_some();
+    let is_decided = |one: &SignedTry| one.ended.end.outcome != Reproduction::Unknown;
+    ends.iter().any(has_run) || ended.iter().any(is_decided)
 }
 
 fn tries(count: usize) -> String {
     format!("{count} {}", if count == 1 { "try" } else { "tries" })
-}
-
-pub struct TryCounts {
-    /// Among the decided tries.
-    pub rate: Rate,
-    false_alarms: usize,
-    unknown: usize,
-    /// The tries that did not reproduce the scenario, and are invalid all the same.
-    other_failures: usize,
-}
-
-impl TryCounts {
-    pub fn of(ended: &[&EndedTry]) -> Self {
-        let count = |outcome| {
-            ended
-                .iter()
-                .filter(|one| one.end.outcome == outcome)
-                .count()
-        };
-        let seen = count(Reproduction::Reproduced);
-        let has_other_failure = |one: &&&EndedTry| {
-            one.end.outcome == Reproduction::NotReproduced && !one.signatures().is_empty()
-        };
-        Self {
-            rate: Rate {
-                seen,
-                tries: seen + count(Reproduction::NotReproduced),
-            },
-            false_alarms: count(Reproduction::FalseAlarm),
-            unknown: count(Reproduction::Unknown),
-            other_failures: ended.iter().filter(has_other_failure).count(),
-        }
-    }
-
-    fn outcome(&self) -> Reproduction {
-        match self.rate {
-            Rate { tries: 0, .. } => Reproduction::Unknown,
-            Rate { seen: 0, .. } => Reproduction::NotReproduced,
-            _ => Reproduction::Reproduced,
-        }
-    }
-
-    /// Merged like verdicts: one undecided try may hide the failure.
-    pub fn exit(&self) -> Exit {
-        match self.outcome() {
-            Reproduction::Reproduced => Exit::Invalid,
-            Reproduction::NotReproduced if self.unknown == 0 => Exit::Valid,
-            _ => Exit::Unknown,
-        }
-    }
-
-    pub fn json(&self, ended: &[&EndedTry]) -> Value {
-        json!({
-            "outcome": self.outcome(), "reproduced": self.rate.seen, "decided": self.rate.tries, "interval": self.rate.interval(),
-            "false_alarms": self.false_alarms, "unknown": self.unknown, "other_failures": self.other_failures, "tries": ended,
-        })
-    }
-}
-
-impl fmt::Display for TryCounts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut parts = match self.outcome() {
-            Reproduction::Reproduced => vec![format!("reproduced {}", self.rate)],
-            Reproduction::NotReproduced => vec![format!(
-                "not in {} (0–{:.0} %)",
-                tries(self.rate.tries),
-                self.rate.interval().1 * 100.0
-            )],
-            _ => Vec::new(),
-        };
-        for (count, what) in [
-            (self.other_failures, "another failure"),
-            (self.false_alarms, "false alarm"),
-            (self.unknown, "unknown"),
-        ] {
-            parts.extend((count > 0).then(|| format!("{what} in {}", tries(count))));
-        }
-        if parts.is_empty() {
-            f.write_str("not tried")
-        } else {
-            f.write_str(&parts.join(", "))
-        }
-    }
 }

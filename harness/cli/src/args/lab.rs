@@ -2,12 +2,23 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{
+    Args, Subcommand, ValueHint,
+    builder::{NonEmptyStringValueParser, TypedValueParser},
+};
 use harness_engine::{
-    failure::Failure, lab::LabChoice, options::default_system, request::RunRequest, source,
+    builds::BuildPaths,
+    checkout::{Checkout, CheckoutBuilder},
+    failure::{ClassifiedFailure, Failure},
+    lab::LabChoice,
+    options::default_system,
+    request::RunRequest,
 };
 
 use super::SharedFlag;
+
+const SOURCE_OF_IMAGE: &str =
+    "A checkout to build in a container and to install in the image, with its uncommitted changes";
 
 #[derive(Args, Debug)]
 pub struct LabArgs {
@@ -25,26 +36,31 @@ pub struct LabFlags {
     pub nodes: Option<usize>,
     #[arg(of_run_with_env())]
     pub suite: Option<String>,
-    #[arg(of_run_with_env(), value_delimiter = ',')]
-    pub with_file: Vec<PathBuf>,
+    #[arg(of_run_with_env(), value_parser = build_paths(), value_hint = ValueHint::AnyPath)]
+    pub with_file: Vec<BuildPaths>,
     #[arg(of_run_with_env())]
     pub source: Option<String>,
 }
 
+fn build_paths() -> impl TypedValueParser<Value = BuildPaths> {
+    NonEmptyStringValueParser::new().map(|text| BuildPaths::parse(&text))
+}
+
 impl LabFlags {
+    /// The paths of every `--with-file`.
+    pub fn builds(&self) -> BuildPaths {
+        self.with_file.iter().cloned().flatten().collect()
+    }
+
     /// A run of this system on this lab.
     pub fn request(&self, system: &str) -> RunRequest {
-        let builds = Vec::from_iter(self.with_file.iter().map(|path| path.to_string_lossy()));
         RunRequest::default()
             .with("system", system)
             .with_given("lab", self.lab.as_ref().map(|file| file.to_string_lossy()))
             .with_given("provider", self.provider.clone())
             .with_given("nodes", self.nodes.map(|count| count.to_string()))
             .with_given("suite", self.suite.clone())
-            .with_given(
-                "with-file",
-                Some(builds.join(",")).filter(|list| !list.is_empty()),
-            )
+            .with_builds(&self.builds())
             .with_given("source", self.source.clone())
     }
 
@@ -53,36 +69,31 @@ impl LabFlags {
         if self.source.is_none() {
             return Ok(system.to_owned());
         }
-        let request = self.request(system);
-        let request = if is_dry {
-            source::fitted(&request)
-        } else {
-            source::build(&request)
-        }?;
-        let text = |name: &str| {
-            request
-                .options
-                .get(name)
-                .and_then(serde_json::Value::as_str)
+        let Some(checkout) = Checkout::resolve(&self.request(system))? else {
+            return Ok(system.to_owned());
         };
-        self.suite = text("suite").map(str::to_owned);
-        self.with_file = text("with-file")
-            .unwrap_or_default()
-            .split_terminator(',')
-            .map(PathBuf::from)
-            .collect();
-        Ok(text("system").unwrap_or(system).to_owned())
+        self.suite = checkout.suite().map(str::to_owned);
+        if !is_dry {
+            let built = CheckoutBuilder::default()
+                .build(&checkout)
+                .map_err(ClassifiedFailure::into_failure)?;
+            if let Some(suite) = built.suite {
+                self.suite = Some(suite.name().to_owned());
+            }
+            self.with_file = vec![built.builds];
+        }
+        Ok(checkout.system().to_owned())
     }
 }
 
 impl From<LabFlags> for LabChoice {
     fn from(flags: LabFlags) -> Self {
         Self {
+            with_file: flags.builds().into(),
             lab: flags.lab,
             provider: flags.provider,
             nodes: flags.nodes,
             suite: flags.suite,
-            with_file: flags.with_file,
             ignores_running: false,
         }
     }
@@ -93,6 +104,7 @@ pub enum LabCommand {
     /// Manage the root file system images of nodes
     Image(ImageArgs),
     /// Bring the nodes up
+    #[command(mut_arg("source", |flag| flag.help(SOURCE_OF_IMAGE)))]
     Up {
         #[command(flatten)]
         choice: LabFlags,
@@ -167,11 +179,12 @@ pub enum ImageCommand {
         #[arg(
             long,
             env = "HARNESS_WITH_FILE",
-            value_delimiter = ',',
+            value_parser = build_paths(),
+            value_hint = ValueHint::AnyPath,
             value_name = "DEB-OR-FOLDER"
         )]
-        with_file: Vec<PathBuf>,
-        #[arg(of_run_with_env())]
+        with_file: Vec<BuildPaths>,
+        #[arg(of_run_with_env(), help = SOURCE_OF_IMAGE)]
         source: Option<String>,
         /// Debian mirror to use instead of debootstrap's default
         #[arg(long, env = "HARNESS_MIRROR", value_name = "URL")]

@@ -1,10 +1,10 @@
 //! Arguments of `harness replay`.
 
 use harness_engine::{
-    failure::Failure,
+    checkout::{Checkout, CheckoutBuilder},
+    failure::{ClassifiedFailure, Failure},
     recorded::{RecordedRun, RecordedRunChoice},
     request::RunRequest,
-    source,
 };
 
 use super::{ResultsFolder, consent::ConsentArgs};
@@ -55,13 +55,13 @@ impl RecordedRunArgs {
             options
                 .retain(|name, _| ["system", "lab", "suite", "with-file"].contains(&name.as_str()));
             let request = RunRequest::from(options).with("source", folder.as_str());
-            let request = if is_dry {
-                source::fitted(&request)
-            } else {
-                source::build(&request)
-            }?;
-            if let Some(serde_json::Value::String(builds)) = request.options.get("with-file") {
-                choice.with_file = vec![builds.clone()];
+            if let Some(checkout) = Checkout::resolve(&request)?
+                && !is_dry
+            {
+                let built = CheckoutBuilder::default()
+                    .build(&checkout)
+                    .map_err(ClassifiedFailure::into_failure)?;
+                choice.with_file = vec![built.builds.to_string()];
             }
         }
         Ok(choice)

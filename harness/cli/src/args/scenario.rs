@@ -10,12 +10,17 @@ use super::{ResultsFolder, SharedFlag};
 const EXAMPLES: &str = "\
 Examples:
   harness scenario run lxd-join-ghost --suite trixie --repeat 5
-  harness scenario show lxd-join-ghost > mine.yaml && harness scenario run mine.yaml
+  harness scenario show lxd-join-ghost > mine.yaml
+  harness scenario run mine.yaml
+  harness scenario matrix --repeat 3";
+
+const EXAMPLES_OF_RUN: &str = "\
+Examples:
+  harness scenario run lxd-join-ghost --suite trixie --repeat 5
   harness scenario run lxd-324-remove-crash --with-file my-build/
   harness scenario run finding.yaml --source . --base main
-  harness scenario matrix --repeat 3
 
-Exit codes of run: 1 reproduced, 0 not reproduced in any try, 2 could not tell";
+Exit codes: 1 reproduced, 0 not reproduced in any try, 2 could not tell";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
@@ -42,9 +47,10 @@ pub enum ScenarioCommand {
         scenario: String,
     },
     /// Try a scenario, and print how often it reproduced
-    #[command(after_help = EXAMPLES)]
+    #[command(after_help = EXAMPLES_OF_RUN)]
     Run(ScenarioRunArgs),
     /// Print how often each scenario reproduced on each suite; with --repeat, run the missing tries first
+    #[command(mut_arg("suite", |flag| flag.help("Debian suites: a comma list of bookworm, trixie, forky [default: all]")))]
     Matrix(MatrixArgs),
 }
 
@@ -67,7 +73,7 @@ pub struct ScenarioRunArgs {
     pub seed: Option<String>,
     #[command(flatten)]
     pub tries: TryArgs,
-    /// Options of `harness run` that override the file's; the matrix leaves such tries out
+    /// Options of `harness run` that override the file's; `harness scenario matrix` does not count such tries
     #[arg(last = true, value_name = "RUN-OPTIONS")]
     pub overrides: Vec<String>,
 }
@@ -86,10 +92,10 @@ pub struct MatrixArgs {
 
 #[derive(Args, Debug)]
 pub struct TryArgs {
-    /// Debian suites: a comma list of bookworm, trixie, forky [default: the scenario's; for the matrix, all]
+    /// Debian suites: a comma list of bookworm, trixie, forky [default: the scenario's]
     #[arg(long, env = "HARNESS_SUITE", value_delimiter = ',')]
     pub suite: Vec<String>,
-    #[arg(of_run_with_env(), value_delimiter = ',')]
+    #[arg(of_run_with_env())]
     pub with_file: Vec<String>,
     #[arg(of_run_with_env())]
     pub source: Option<String>,

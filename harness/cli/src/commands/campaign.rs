@@ -6,7 +6,7 @@ use harness_config::options::positive_time;
 use harness_core::{exit::Exit, length, seed::Seed};
 use harness_engine::{
     campaign::{
-        absolute, execute,
+        absolute, builds, execute,
         file::CampaignFile,
         merge,
         plan::{self, PlanOptions},
@@ -91,7 +91,7 @@ fn start(path: &Path, allotment: &Allotment<'_>, args: &CampaignArgs) -> Result<
         print_plan(&plan, args.output.json);
         return Ok(Exit::Valid);
     }
-    harness_engine::source::build_all(&mut plan)?;
+    builds::build_all(&mut plan)?;
     begin(plan, (labs, known), Some(file.text()), &args.output)
 }
 
@@ -132,7 +132,7 @@ pub(super) fn resume(
     output: &CampaignOutput,
 ) -> Result<Exit, Failure> {
     let mut campaign = open(which, output)?;
-    harness_engine::source::require_builds(&campaign.plan)?;
+    builds::require_builds(&campaign.plan)?;
     campaign.observe_runs();
     let labs = allot(allotment, &mut campaign.plan)?;
     let mut effects = StoredEffects::of(&campaign.folder);
@@ -146,10 +146,7 @@ pub(super) fn resume(
             .as_ref()
             .and_then(|exploration| exploration.base.as_ref())
         {
-            effects.add_run(
-                &request.with("with-file", base.with_file.as_str()),
-                &["lab"],
-            );
+            effects.add_run(&request.on_base(base), &["lab"]);
         }
     }
     if let Some(exploration) = &mut campaign.plan.exploration {

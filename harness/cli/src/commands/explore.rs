@@ -1,11 +1,18 @@
 //! `harness explore`: a campaign that chooses its own runs.
 
-use harness_core::exit::Exit;
-use harness_engine::{
-    campaign::absolute, explore, failure::Failure, request::RunRequest,
-    results::known::KnownSignatures, run::fresh_seed, source,
+use harness_core::{
+    campaign::exploration::{Exploration, RunKind, Strategy},
+    exit::Exit,
 };
-use harness_report::campaign::exploration::{Exploration, RunKind, Strategy};
+use harness_engine::{
+    campaign::absolute,
+    checkout::{BaseCommit, Checkout, CheckoutBuilder},
+    explore,
+    failure::{ClassifiedFailure, Failure},
+    request::RunRequest,
+    results::known::KnownSignatures,
+    run::fresh_seed,
+};
 use serde_json::json;
 
 use super::campaign::{self, Allotment};
@@ -16,14 +23,19 @@ use crate::{
 
 const DEFAULT_BUDGET: &str = "30m";
 
-pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
+pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
     let mut allotment = Allotment {
         budget: args.budget.as_deref(),
         lab: args.choice.lab.as_deref(),
         jobs: args.jobs,
     };
     if let Some(which) = &args.resume {
-        return campaign::resume(which, &allotment, args.consent, &args.output);
+        return Ok(campaign::resume(
+            which,
+            &allotment,
+            args.consent,
+            &args.output,
+        )?);
     }
     allotment.budget.get_or_insert(DEFAULT_BUDGET);
     let kinds = args.nemesis.iter().chain(&args.faults);
@@ -51,20 +63,28 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         campaign::complete(&mut plan, &allotment, &args.output)
             .map(|(labs, known)| (plan, labs, known))
     };
-    let mut request = request(args)?;
-    source::check_base(&request, args.base.as_deref())?;
-    if args.choice.source.is_some() && !args.dry_run {
+    let chosen = RunRequest {
+        in_pool: true,
+        ..args.choice.request(&args.system)
+    };
+    let checkout = Checkout::resolve(&chosen)?;
+    let fitted = checkout.as_ref().map_or(&chosen, Checkout::request);
+    let mut request = with_further_options(fitted.clone(), args)?;
+    let base = BaseCommit::find(checkout.as_ref(), args.base.as_deref())?;
+    if let Some(checkout) = &checkout
+        && !args.dry_run
+    {
         // Mistakes are refused before the build.
         planned(&request, &exploration)?;
-        let results = args.output.results.to_string_lossy();
-        (request, exploration.base) =
-            source::build_with_base(&request.with("results", results), args.base.as_deref())?;
-        request.options.remove("results");
+        let built = CheckoutBuilder::with_results(&args.output.results)
+            .build_with_base(checkout, base.as_ref())?;
+        request = with_further_options(built.request, args)?;
+        exploration.base = built.base;
     }
     let (plan, labs, known) = planned(&request, &exploration)?;
     if !args.dry_run {
         let known = known.unwrap_or_else(|| KnownSignatures::built_in().clone());
-        return campaign::begin(plan, (labs, known), None, &args.output);
+        return Ok(campaign::begin(plan, (labs, known), None, &args.output)?);
     }
     let outline = explore::outline(&plan)?;
     if args.output.json {
@@ -85,12 +105,11 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-/// The options that choose the system and its lab.
-fn request(args: &ExploreArgs) -> Result<RunRequest, Failure> {
-    let mut request = source::fitted(&RunRequest {
-        in_pool: true,
-        ..args.choice.request(&args.system)
-    })?;
+/// Adds the options of the system and of its runs to a request that has chosen the system and its lab.
+fn with_further_options(
+    mut request: RunRequest,
+    args: &ExploreArgs,
+) -> Result<RunRequest, Failure> {
     let system = args
         .system_options
         .configure(request.options["system"].as_str().unwrap_or_default())?;
@@ -98,6 +117,9 @@ fn request(args: &ExploreArgs) -> Result<RunRequest, Failure> {
         request = request.with_given(option.name, args.system_options.0.get(option.name).cloned());
     }
     Ok(request
+        .with_given("only", args.only.clone())
+        .with_given("fail-by", args.fail_by.clone())
+        .with_given("upgrade-to", args.upgrade_to.clone())
         .with_given("change-timeout", args.change_timeout.clone())
         .with_given("model", args.model.clone())
         .with_given("checker-options", args.checker_options.clone()))

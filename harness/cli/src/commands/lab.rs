@@ -95,8 +95,8 @@ fn image(command: ImageCommand) -> Result<Exit, Failure> {
             build_source(&mut flags, &mut with)?;
             let suite = flags.suite.as_deref();
             let suite = suite.unwrap_or_else(|| default_suite(&with).name());
-            let recipe =
-                recipe(suite, &with, &packages)?.with_own_builds(own_builds(&flags.with_file)?);
+            let builds = Vec::from(flags.builds());
+            let recipe = recipe(suite, &with, &packages)?.with_own_builds(own_builds(&builds)?);
             let recipe = complete(&recipe)?;
             elevate::require_root("building an image")?;
             let state = state()?;

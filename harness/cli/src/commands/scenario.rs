@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use clap::{Args as _, FromArgMatches as _};
 use harness_core::exit::Exit;
 use harness_engine::{
-    failure::Failure,
+    failure::{ClassifiedFailure, Failure},
     options::scenario::{BUILT_IN, NamedScenario},
     request::RunRequest,
     results::warnings_of,
     run::PreparedRun,
-    tries::{self, EndedTry, ScenarioTries, TryCounts, TryOptions},
+    tries::{self, EndedTry, ScenarioTries, SignedTry, TryCounts, TryOptions},
 };
 use harness_report::{
     campaign::comparison::{Answer, Base},
@@ -34,10 +34,10 @@ use crate::{
 /// How much of a try's reason is printed; `--json` has all of it.
 const REASON_CHARS: usize = 400;
 
-pub fn scenario(args: ScenarioArgs) -> Result<Exit, Failure> {
+pub fn scenario(args: ScenarioArgs) -> Result<Exit, ClassifiedFailure> {
     match &args.command {
-        ScenarioCommand::List { scenarios } => list(scenarios, args.json),
-        ScenarioCommand::Show { scenario } => show(scenario, args.json),
+        ScenarioCommand::List { scenarios } => Ok(list(scenarios, args.json)?),
+        ScenarioCommand::Show { scenario } => Ok(show(scenario, args.json)?),
         ScenarioCommand::Run(run) => try_scenario(run, args.json),
         ScenarioCommand::Matrix(matrix) => matrix::matrix(matrix, args.json),
     }
@@ -167,9 +167,9 @@ fn run_tries(
     planned: &[(&ScenarioTries, u64)],
     options: &TryOptions,
     print: fn(&str),
-) -> Result<(Vec<EndedTry>, Option<Exit>), Failure> {
+) -> Result<(Vec<SignedTry>, Option<Exit>), ClassifiedFailure> {
     let mut number = 0;
-    let (ended, trouble) = tries::run_all(planned, options, &mut |scenario, one, took| {
+    let (ended, trouble) = tries::run_all_signed(planned, options, &mut |scenario, one, took| {
         number += 1;
         progress::above_status(|| {
             print(&format!(
@@ -191,7 +191,8 @@ fn run_tries(
         });
     })?;
     let warned = (1..).zip(&ended).filter_map(|(number, one)| {
-        Some((format!("try {number}"), warnings_of(one.folder.as_ref()?)))
+        let folder = one.ended.folder.as_ref()?;
+        Some((format!("try {number}"), warnings_of(folder)))
     });
     for line in warning::tally(warned) {
         print(&line);
@@ -242,7 +243,7 @@ fn compare(
     Ok(tried.exit)
 }
 
-fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> {
+fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, ClassifiedFailure> {
     let named = NamedScenario::find(&args.scenario)?;
     let (options, overrides) = (args.tries.options(), overrides(args, &named)?);
     let mut on_suites = Vec::new();
@@ -256,17 +257,18 @@ fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> 
     }
     if args.tries.dry_run {
         for scenario in &on_suites {
-            harness_engine::source::check_base(&scenario.request(0), args.base.as_deref())?;
+            scenario.find_base(args.base.as_deref())?;
             dry::in_pool(scenario.request(0), as_json)?;
         }
         return Ok(Exit::Valid);
     }
+    let bases = tries::build_all(&mut on_suites, args.base.as_deref())?;
     let mut exit = Exit::Valid;
-    for scenario in &mut on_suites {
-        if exit != Exit::Interrupted
-            && let Some(base) = scenario.build(args.base.as_deref())?
+    for (scenario, base) in on_suites.iter().zip(&bases) {
+        if let Some(base) = base
+            && exit != Exit::Interrupted
         {
-            exit = exit.worst(compare(scenario, &base, args, as_json)?);
+            exit = exit.worst(compare(scenario, base, args, as_json)?);
         }
     }
     if args.base.is_some() {
@@ -283,10 +285,11 @@ fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> 
     };
     let (ended, trouble) = run_tries(&planned, &options, print)?;
     for ScenarioTries { column, .. } in &on_suites {
-        let own: Vec<_> = ended.iter().filter(|one| one.column == *column).collect();
-        let counts = TryCounts::of(&own);
+        let own = Vec::from_iter(ended.iter().filter(|one| one.ended.column == *column));
+        let counts = TryCounts::of_signed(&own);
         exit = exit.worst(counts.exit());
         if as_json {
+            let own = Vec::from_iter(own.iter().map(|one| &one.ended));
             let mut summary: Value = counts.json(&own);
             (summary["scenario"], summary["column"]) = (json!(named.name()), json!(column));
             crate::json::print(summary);
@@ -295,7 +298,7 @@ fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Failure> 
         }
     }
     // A failure that nothing explains may have hidden the scenario's, and one wrong "good" misleads the whole search.
-    if args.bisect && exit == Exit::Valid && ended.iter().any(EndedTry::has_new_failure) {
+    if args.bisect && exit == Exit::Valid && ended.iter().any(SignedTry::has_new_failure) {
         terminal::eprint("bisect: a try failed in another way, so this commit is skipped");
         exit = Exit::Unknown;
     }

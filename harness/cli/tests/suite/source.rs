@@ -51,6 +51,36 @@ fn expect_dry(folder: &Folder, line: &str, code: i32, expected: &str) {
 }
 
 #[test]
+fn a_build_whose_path_has_a_comma_or_a_blank_is_one_build() {
+    let folder = Folder::new();
+    // Explorations and campaigns make paths absolute, which brings in the name of the current folder.
+    for build in ["x, y/plain", "x, y/a,b"] {
+        write(&folder, &format!("{build}/opt/file"), build);
+    }
+    let campaign = r"matrix: {workload: set, with-file: 'plain,a\,b'}";
+    write(&folder, "x, y/c.yaml", campaign);
+    let dry_run = |line: &str| {
+        let mut command = harness();
+        command.args(line.split(' ')).arg("--dry-run");
+        let output = command.current_dir(folder.path().join("x, y")).output();
+        output.unwrap()
+    };
+    expect_code(&dry_run("campaign c.yaml"), 0);
+    for command in [
+        "run",
+        "explore",
+        "sweep --only join",
+        "scenario run lxd-324-remove-crash",
+    ] {
+        expect_code(&dry_run(&format!(r"{command} --with-file plain,a\,b")), 0);
+        let refused = dry_run(&format!("{command} --with-file a,b"));
+        expect_code(&refused, 254);
+        let refusal = stderr(&refused);
+        assert!(refusal.contains(r"within a path as \,"), "{refusal}");
+    }
+}
+
+#[test]
 fn a_newer_major_version_gets_the_newest_program() {
     let folder = Folder::new();
     for (name, module) in [("m", "microcluster/v4"), ("d", "go-dqlite/v4")] {

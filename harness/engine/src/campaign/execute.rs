@@ -5,25 +5,28 @@ use std::{
     time::Duration,
 };
 
-use harness_core::seed::Seed;
-use harness_report::campaign::{CampaignRun, CampaignState, PlannedRun};
+use harness_core::{
+    campaign::{CampaignRun, CampaignState, PlannedRun},
+    seed::Seed,
+};
 use harness_run::clock;
 
-use super::{
-    plan,
-    record::{Recorder, completed},
-    stored::StoredCampaign,
-};
+use super::plan;
 use crate::{
     explore,
     failure::Failure,
     pool::{Finished, Labs, Pool, Series},
     request::RunRequest,
     results::signatures::command_line,
+    stored_campaign::{
+        StoredCampaign,
+        recorder::{CampaignRecorder, completed},
+    },
 };
 
 struct Scheduler<'a> {
-    recorder: Recorder<'a>,
+    recorder: CampaignRecorder<'a>,
+    /// The runs that have not started, each with its number.
     waiting: VecDeque<(usize, PlannedRun)>,
     /// By configuration, the shortest of its judged runs.
     shortest_ms: BTreeMap<usize, u64>,
@@ -31,7 +34,7 @@ struct Scheduler<'a> {
     ended: usize,
 }
 
-/// Also after a failure, the campaign holds every run that ended.
+/// Continues a campaign or an exploration. Even after a failure, `campaign` holds every run that ended.
 pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result<(), Failure> {
     if campaign.plan.exploration.is_some() {
         return explore::execute(campaign, pool, labs);
@@ -40,10 +43,12 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
     let budget = scheduler.recorder.left_ms().map(Duration::from_millis);
     let outcome = pool.drive(&mut scheduler, budget);
     scheduler.recorder.campaign.plan.spent_ms = scheduler.recorder.spent_ms();
-    scheduler.recorder.campaign.plan.state = match pool.is_stopped() {
-        _ if scheduler.ended == scheduler.planned => CampaignState::Complete,
-        true => CampaignState::Unfinished,
-        false => CampaignState::BudgetSpent,
+    scheduler.recorder.campaign.plan.state = if scheduler.ended == scheduler.planned {
+        CampaignState::Complete
+    } else if pool.is_stopped() {
+        CampaignState::Unfinished
+    } else {
+        CampaignState::BudgetSpent
     };
     outcome
 }
@@ -67,7 +72,19 @@ impl<'a> Scheduler<'a> {
             planned,
             ended: planned - waiting.len(),
             waiting,
-            recorder: Recorder::new(campaign, labs),
+            recorder: CampaignRecorder::new(campaign, labs),
+        }
+    }
+
+    /// Takes the next waiting run. Runs that are known to take longer than the budget has left are dropped.
+    fn take_next_that_fits(&mut self) -> Option<(usize, PlannedRun)> {
+        let left_ms = self.recorder.left_ms().unwrap_or(u64::MAX);
+        loop {
+            let (number, run) = self.waiting.pop_front()?;
+            let needed_ms = self.shortest_ms.get(&run.configuration).copied();
+            if needed_ms.unwrap_or(0) < left_ms {
+                return Some((number, run));
+            }
         }
     }
 }
@@ -75,18 +92,8 @@ impl<'a> Scheduler<'a> {
 impl Series for Scheduler<'_> {
     type Key = CampaignRun;
 
-    /// Skips runs that are known to take longer than the budget has left.
     fn next(&mut self, _running: &[&CampaignRun]) -> Option<(CampaignRun, RunRequest)> {
-        let left_ms = self.recorder.left_ms().unwrap_or(u64::MAX);
-        let fits = |run: &PlannedRun| {
-            self.shortest_ms
-                .get(&run.configuration)
-                .copied()
-                .unwrap_or(0)
-                < left_ms
-        };
-        let (number, planned) =
-            std::iter::from_fn(|| self.waiting.pop_front()).find(|(_, run)| fits(run))?;
+        let (number, planned) = self.take_next_that_fits()?;
         let plan = &self.recorder.campaign.plan;
         let request = plan::request(
             &plan.configurations[planned.configuration],
@@ -101,13 +108,8 @@ impl Series for Scheduler<'_> {
             started_wall_ns: clock::wall_ns(),
             ..CampaignRun::default()
         };
-        Some((
-            run,
-            request.with(
-                "results",
-                self.recorder.campaign.results().to_string_lossy(),
-            ),
-        ))
+        let results = self.recorder.campaign.results().to_string_lossy();
+        Some((run, request.with("results", results)))
     }
 
     fn record(&mut self, run: CampaignRun, end: Finished) -> Result<(), Failure> {

@@ -1,8 +1,10 @@
 //! Reads a campaign's file, and expands its matrix into configurations. `workloads/campaigns/README.md` has the
 //! format.
 
+mod exclude;
+
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fmt::Display,
     path::{Path, PathBuf},
     time::Duration,
@@ -17,14 +19,15 @@ use harness_report::text::{VALUE_CHARS, one_line, slug};
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
 
-use crate::{options::declared, request::unknown_option};
+use crate::{failure::Failure, options::declared, paths::absolute, request::unknown_option};
 
+// A matrix multiplies its axes, so a small file can ask for more than any machine holds. These limits refuse such a
+// file while it is expanded.
 const MAX_CONFIGURATIONS: usize = 2_000;
 const MAX_RUNS: usize = 100_000;
-/// Combinations of values that all entries of `exclude` stand for.
-const MAX_EXCLUDED: usize = 10_000;
-/// Limit on the values of all combinations together, also in `exclude`.
-const MAX_TEXT_BYTES: usize = 16 << 20;
+/// The limit on the text of the values of all combinations together. `exclude` has the same limit.
+const MAX_TEXT_BYTES: usize = 16 * MIB;
+const MIB: usize = 1024 * 1024;
 /// Keys of a block that are not options of `run`.
 const BLOCK_KEYS: [&str; 3] = ["seeds", "priority", "settings"];
 
@@ -50,6 +53,7 @@ struct RawBudget {
     runs: Option<usize>,
 }
 
+/// The path to a value in the file, by which an error names its line.
 type Field<'a> = Vec<YamlStep<'a>>;
 
 /// An option's value, and where it was written. `None` leaves the option at its default.
@@ -59,15 +63,17 @@ struct AxisValue<'a> {
     field: Field<'a>,
 }
 
-type Assignment<'a> = BTreeMap<&'a str, AxisValue<'a>>;
+/// One value for each of some options, by the option's name.
+type AxisValues<'a> = BTreeMap<&'a str, AxisValue<'a>>;
 
 /// One combination of a block's axes.
 pub struct Combination<'a> {
+    /// The index of its block in the matrix.
     pub block: usize,
     pub priority: i64,
     pub seeds: Vec<u64>,
     field: Field<'a>,
-    values: Assignment<'a>,
+    values: AxisValues<'a>,
 }
 
 impl Combination<'_> {
@@ -94,7 +100,7 @@ fn below<'a>(field: &[YamlStep<'a>], step: impl Into<YamlStep<'a>>) -> Field<'a>
     [field, &[step.into()]].concat()
 }
 
-fn text_bytes(assignments: &[Assignment<'_>]) -> usize {
+fn text_bytes(assignments: &[AxisValues<'_>]) -> usize {
     let values = assignments.iter().flat_map(BTreeMap::values);
     values.flat_map(|value| &value.text).map(String::len).sum()
 }
@@ -162,7 +168,7 @@ impl CampaignFile {
     }
 
     fn beside(&self, path: &Path) -> PathBuf {
-        super::absolute(&self.document.file().with_file_name("").join(path))
+        absolute(&self.document.file().with_file_name("").join(path))
     }
 
     /// The value with absolute paths, if it names files.
@@ -176,7 +182,7 @@ impl CampaignFile {
 
     /// Places the message with which `run` refused a combination at the option that it names.
     pub fn refusal(&self, combination: &Combination<'_>, message: &str) -> YamlError {
-        let failure = crate::failure::Failure::usage(message);
+        let failure = Failure::usage(message);
         let named = failure
             .option()
             .and_then(|(option, problem)| Some((&combination.values.get(option)?.field, problem)));
@@ -197,55 +203,30 @@ impl CampaignFile {
 
     /// All combinations that are not excluded, in the file's order.
     pub fn combinations(&self, first_seed: u64) -> Result<Vec<Combination<'_>>, YamlError> {
-        let matrix = ["matrix".into()];
         let common_seeds = match &self.raw.seeds {
             Some(seeds) => self.seeds(seeds, &["seeds".into()], first_seed)?,
             None => vec![first_seed],
         };
+        let blocks = self.alternatives(&self.raw.matrix, &["matrix".into()])?;
         let mut all = Vec::new();
         let (mut runs, mut bytes) = (0, 0);
-        for (block, (value, field)) in self
-            .alternatives(&self.raw.matrix, &matrix)?
-            .into_iter()
-            .enumerate()
-        {
-            let own = self.mapping(value, &field)?;
-            let seeds = match own.get("seeds") {
+        for (index, (block, field)) in blocks.into_iter().enumerate() {
+            let block = self.mapping(block, &field)?;
+            let seeds = match block.get("seeds") {
                 Some(seeds) => self.seeds(seeds, &below(&field, "seeds"), first_seed)?,
                 None => common_seeds.clone(),
             };
-            let priority = own
-                .get("priority")
-                .map_or(Some(0), Value::as_i64)
-                .ok_or_else(|| {
-                    self.error(
-                        &below(&field, "priority"),
-                        "write a whole number; higher ones run first",
-                    )
-                })?;
-            let common = self
-                .raw
-                .options
-                .iter()
-                .filter(|(key, _)| !own.contains_key(key));
-            let common = self.expand(
-                vec![Assignment::new()],
-                common.collect(),
-                &["options".into()],
-            )?;
-            let axes = own
-                .iter()
-                .filter(|(key, _)| !matches!(key.as_str(), Some("seeds" | "priority")));
-            let combinations = self.expand(common, axes.collect(), &field)?;
-            bytes += text_bytes(&combinations);
+            let priority = self.priority(block, &field)?;
+            let assignments = self.expand_block(block, &field)?;
+            bytes += text_bytes(&assignments);
             self.limit_text(bytes, &field)?;
-            for values in combinations {
+            for values in assignments {
                 runs += seeds.len();
                 if runs > MAX_RUNS || all.len() == MAX_CONFIGURATIONS {
                     return Err(self.too_large(&field));
                 }
                 all.push(Combination {
-                    block,
+                    block: index,
                     priority,
                     seeds: seeds.clone(),
                     field: field.clone(),
@@ -256,91 +237,59 @@ impl CampaignFile {
         self.without_excluded(all)
     }
 
+    fn priority(&self, block: &Mapping, field: &[YamlStep<'_>]) -> Result<i64, YamlError> {
+        let Some(given) = block.get("priority") else {
+            return Ok(0);
+        };
+        given.as_i64().ok_or_else(|| {
+            self.error(
+                &below(field, "priority"),
+                "write a whole number; higher ones run first",
+            )
+        })
+    }
+
+    /// The product of a block's axes, and of the file's common `options` that the block does not set.
+    fn expand_block<'a>(
+        &'a self,
+        block: &'a Mapping,
+        field: &[YamlStep<'a>],
+    ) -> Result<Vec<AxisValues<'a>>, YamlError> {
+        let common = self.raw.options.iter();
+        let common = common.filter(|(key, _)| !block.contains_key(key)).collect();
+        let of_common = self.expand(vec![AxisValues::new()], common, &["options".into()])?;
+        let axes = block
+            .iter()
+            .filter(|(key, _)| !matches!(key.as_str(), Some("seeds" | "priority")));
+        self.expand(of_common, axes.collect(), field)
+    }
+
     fn too_large(&self, field: &[YamlStep<'_>]) -> YamlError {
-        self.error(field, format!("a campaign has at most {MAX_CONFIGURATIONS} configurations and {MAX_RUNS} runs; use fewer values or seeds"))
+        let problem = format!(
+            "a campaign has at most {MAX_CONFIGURATIONS} configurations and {MAX_RUNS} runs; use fewer values or seeds"
+        );
+        self.error(field, problem)
     }
 
     fn limit_text(&self, bytes: usize, field: &[YamlStep<'_>]) -> Result<(), YamlError> {
         if bytes <= MAX_TEXT_BYTES {
             return Ok(());
         }
-        Err(self.error(field, format!("the values of all combinations have more than {} MiB of text; use fewer or shorter ones", MAX_TEXT_BYTES >> 20)))
-    }
-
-    /// The combinations of values that each entry of `exclude` stands for.
-    fn exclusions(&self) -> Result<Vec<Vec<Assignment<'_>>>, YamlError> {
-        let mut all = Vec::new();
-        let (mut count, mut bytes) = (0, 0);
-        for (index, entry) in self.raw.exclude.iter().enumerate() {
-            let field = ["exclude".into(), index.into()];
-            let patterns = self.expand(vec![Assignment::new()], entry.iter().collect(), &field)?;
-            count += patterns.len();
-            bytes += text_bytes(&patterns);
-            self.limit_text(bytes, &field)?;
-            if count > MAX_EXCLUDED {
-                return Err(self.error(&field, format!("exclude names at most {MAX_EXCLUDED} combinations; leave options out of its entries, so that each matches more")));
-            }
-            all.push(patterns);
-        }
-        Ok(all)
-    }
-
-    fn without_excluded<'a>(
-        &self,
-        mut all: Vec<Combination<'a>>,
-    ) -> Result<Vec<Combination<'a>>, YamlError> {
-        let exclusions = self.exclusions()?;
-        // For each value in `exclude`, the combinations that have it.
-        let mut having: BTreeMap<(&str, &Option<String>), BTreeSet<usize>> = BTreeMap::new();
-        for (name, value) in exclusions.iter().flatten().flatten() {
-            having.entry((*name, &value.text)).or_default();
-        }
-        let names: BTreeSet<&str> = having.keys().map(|(name, _)| *name).collect();
-        let default = None;
-        for (at, combination) in all.iter().enumerate() {
-            for name in &names {
-                let text = combination.values.get(name).map_or(&default, |it| &it.text);
-                having.entry((*name, text)).or_default().insert(at);
-            }
-        }
-        let everything: BTreeSet<usize> = (0..all.len()).collect();
-        let mut is_excluded = vec![false; all.len()];
-        for (index, patterns) in exclusions.iter().enumerate() {
-            let mut has_matched = false;
-            for pattern in patterns {
-                let sets = pattern.iter().map(|(name, it)| &having[&(*name, &it.text)]);
-                let sets: Vec<_> = sets.collect();
-                let rarest = sets.iter().copied().min_by_key(|set| set.len());
-                for at in rarest.unwrap_or(&everything) {
-                    if !(has_matched && is_excluded[*at]) && sets.iter().all(|set| set.contains(at))
-                    {
-                        (has_matched, is_excluded[*at]) = (true, true);
-                    }
-                }
-            }
-            if !has_matched {
-                return Err(self.error(
-                    &["exclude".into(), index.into()],
-                    "matches no combination; write the values as the matrix does, or remove it",
-                ));
-            }
-        }
-        let mut is_excluded = is_excluded.into_iter();
-        all.retain(|_| is_excluded.next() == Some(false));
-        if all.is_empty() {
-            return Err(self.error(&["exclude".into()], "leaves nothing to run; exclude less"));
-        }
-        Ok(all)
+        let problem = format!(
+            "the values of all combinations have more than {} MiB of text; use fewer or shorter ones",
+            MAX_TEXT_BYTES / MIB
+        );
+        Err(self.error(field, problem))
     }
 
     /// The product of `so_far` and the axes. Each value of `settings` sets several options together.
     fn expand<'a>(
         &self,
-        mut so_far: Vec<Assignment<'a>>,
+        mut so_far: Vec<AxisValues<'a>>,
         mut axes: Vec<(&'a Value, &'a Value)>,
         parent: &[YamlStep<'a>],
-    ) -> Result<Vec<Assignment<'a>>, YamlError> {
-        // Last, so that it overrides the options beside it.
+    ) -> Result<Vec<AxisValues<'a>>, YamlError> {
+        // `settings` comes last, so that it overrides the options beside it.
         axes.order_by_key(|(key, _)| key.as_str() == Some("settings"));
         for (key, values) in axes {
             let name = self.axis_name(key, parent)?;
@@ -350,11 +299,12 @@ impl CampaignFile {
                 let before = choices.len();
                 if name == "settings" {
                     let inner = self.mapping(value, &field)?.iter().collect();
-                    choices.extend(self.expand(vec![Assignment::new()], inner, &field)?);
+                    choices.extend(self.expand(vec![AxisValues::new()], inner, &field)?);
                 } else {
                     let text = self.option_text(value, &field)?;
-                    choices.push(Assignment::from([(name, AxisValue { text, field })]));
+                    choices.push(AxisValues::from([(name, AxisValue { text, field })]));
                 }
+                // The size of the product is checked before it is made.
                 if so_far.len() * choices.len() > MAX_CONFIGURATIONS {
                     return Err(self.too_large(&below(parent, name)));
                 }
@@ -428,13 +378,21 @@ impl CampaignFile {
         if value.is_null() {
             return Ok(None);
         }
-        let words = self.alternatives(value, field)?.into_iter().map(|(word, field)| {
-            let text = scalar(word).filter(|text| !text.contains('\0'));
-            text.ok_or_else(|| self.error(&field, "expected text or a number; write kill:leader without a space after the colon"))
-        });
-        Ok(Some(words.collect::<Result<Vec<_>, _>>()?.join(",")))
+        let mut words = Vec::new();
+        for (word, field) in self.alternatives(value, field)? {
+            // An argument of a process cannot contain a zero byte.
+            let Some(text) = scalar(word).filter(|text| !text.contains('\0')) else {
+                return Err(self.error(
+                    &field,
+                    "expected text or a number; write kill:leader without a space after the colon",
+                ));
+            };
+            words.push(text);
+        }
+        Ok(Some(words.join(",")))
     }
 
+    /// The seeds of a list, or for a count that many consecutive seeds from `first` on.
     fn seeds(
         &self,
         value: &Value,

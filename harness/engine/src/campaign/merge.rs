@@ -6,26 +6,29 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_report::campaign::{CampaignPlan, CampaignState, Shard};
+use harness_core::campaign::{CampaignPlan, CampaignState, Shard};
 use harness_run::{
     files::{FileOwner, make_folder},
     load::LoadedRun,
     store::RunFolder,
 };
 
-use super::{
-    Judgement,
-    record::episode_command,
-    stored::{self, SOURCE, StoredCampaign, unwritable},
+use super::Judgement;
+use crate::{
+    explore,
+    failure::{Failure, unwritable},
+    stored_campaign::{self, SOURCE, StoredCampaign, recorder::episode_command},
 };
-use crate::failure::Failure;
 
+/// Makes one campaign in `results` from the `named` shards, with a copy of each of their runs.
 pub fn merge(
     named: &[PathBuf],
     judgement: &Judgement,
     results: &Path,
 ) -> Result<StoredCampaign, Failure> {
-    let folders = named.iter().map(|which| stored::find(which, results));
+    let folders = named
+        .iter()
+        .map(|which| stored_campaign::find(which, results));
     let folders: BTreeSet<PathBuf> = folders.collect::<Result<_, _>>()?;
     let shards = folders
         .iter()
@@ -52,7 +55,7 @@ pub fn merge(
     merged.observe_runs();
     if merged.plan.exploration.is_some() {
         point_commands_at_copies(&mut merged);
-        crate::explore::merge(&mut merged, &shards)?;
+        explore::merge(&mut merged, &shards)?;
     }
     Ok(merged)
 }
@@ -69,6 +72,7 @@ fn point_commands_at_copies(merged: &mut StoredCampaign) {
     }
 }
 
+/// The plan of the whole campaign. Refuses shards that do not belong together, and notes those that are missing.
 fn merged_plan(first: &StoredCampaign, shards: &[StoredCampaign]) -> Result<CampaignPlan, Failure> {
     let of = first.plan.shard.map_or(0, |shard| shard.of);
     let mut plan = CampaignPlan {
@@ -112,7 +116,7 @@ fn merged_plan(first: &StoredCampaign, shards: &[StoredCampaign]) -> Result<Camp
     Ok(plan)
 }
 
-/// Copies folders and regular files. Hard links are safe, because a finished run's files are only ever replaced.
+/// Copies the folders and regular files that `to` lacks.
 fn copy_missing(from: &Path, to: &Path) -> io::Result<()> {
     let owner = FileOwner::from_sudo();
     make_folder(to, owner)?;
@@ -121,15 +125,23 @@ fn copy_missing(from: &Path, to: &Path) -> io::Result<()> {
         let (kind, target) = (entry.file_type()?, to.join(entry.file_name()));
         if kind.is_dir() {
             copy_missing(&entry.path(), &target)?;
-        } else if kind.is_file()
-            && !target.exists()
-            && fs::hard_link(entry.path(), &target).is_err()
-        {
-            let partial = to.join(".partial");
-            fs::copy(entry.path(), &partial)?;
-            owner.map_or(Ok(()), |owner| owner.chown(&partial))?;
-            fs::rename(&partial, &target)?;
+        } else if kind.is_file() && !target.exists() {
+            link_or_copy(&entry.path(), &target, owner)?;
         }
     }
     Ok(())
+}
+
+/// A hard link is as good as a copy, because the files of a finished run are only ever replaced.
+fn link_or_copy(file: &Path, target: &Path, owner: Option<FileOwner>) -> io::Result<()> {
+    if fs::hard_link(file, target).is_ok() {
+        return Ok(());
+    }
+    // An interrupted copy must not have the name of the file, or the next merge would keep it.
+    let partial = target.with_file_name(".partial");
+    fs::copy(file, &partial)?;
+    if let Some(owner) = owner {
+        owner.chown(&partial)?;
+    }
+    fs::rename(&partial, target)
 }

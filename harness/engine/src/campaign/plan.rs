@@ -6,15 +6,22 @@ use std::{
     path::Path,
 };
 
-use harness_core::{length, order::OrderBy, seed::Seed};
-use harness_report::campaign::{CampaignPlan, Configuration, FORMAT_VERSION, PlannedRun, Shard};
+use harness_core::{
+    campaign::{CampaignPlan, Configuration, FORMAT_VERSION, PlannedRun, Shard},
+    length,
+    order::OrderBy,
+    seed::Seed,
+};
 use harness_workloads::systems;
 
 use super::file::{CampaignFile, Combination};
-use crate::{failure::Failure, observer, request::RunRequest, run::PreparedRun};
+pub use crate::stored_campaign::requests::{files, request};
+use crate::{failure::Failure, observer, run::PreparedRun};
 
 /// The options whose values begin a label.
 const NAMED_FIRST: [&str; 4] = ["system", "suite", "workload", "nemesis"];
+/// Seeds are not drawn, so that the shards of a campaign have the same plan.
+const DEFAULT_FIRST_SEED: u64 = 1;
 
 /// What the command adds to the file.
 pub struct PlanOptions<'a> {
@@ -27,21 +34,69 @@ pub struct PlanOptions<'a> {
 pub fn plan(file: &CampaignFile, options: &PlanOptions<'_>) -> Result<CampaignPlan, Failure> {
     let budget = file.time_budget()?;
     let max_runs = options.max_runs.or(file.run_budget()?);
-    let combinations = file.combinations(options.first_seed.map_or(1, |seed| seed.0))?;
+    let first_seed = options.first_seed.map_or(DEFAULT_FIRST_SEED, |seed| seed.0);
+    let combinations = file.combinations(first_seed)?;
+    let (distinct, configuration_of) = distinct_combinations(&combinations);
+    let mut configurations = validate_all(file, &distinct, options.lab)?;
+    complete_labels(&mut configurations, &distinct);
+    let mut runs = ordered_runs(&combinations, &configuration_of);
+    runs.truncate(max_runs.unwrap_or(usize::MAX));
+    Ok(CampaignPlan {
+        format_version: FORMAT_VERSION,
+        name: file.name(),
+        configurations,
+        runs,
+        shard: options.shard,
+        budget_ms: budget.map(length::ms),
+        fail_on_known: true,
+        known: file.known(),
+        ..CampaignPlan::default()
+    })
+}
+
+/// Combinations with the same options are one configuration. Returns the first combination of each configuration,
+/// and for each combination the index of its configuration.
+fn distinct_combinations<'a, 'file>(
+    combinations: &'a [Combination<'file>],
+) -> (Vec<&'a Combination<'file>>, Vec<usize>) {
     let mut distinct = Vec::new();
-    let mut numbers = BTreeMap::new();
-    let mut ranked = Vec::new();
-    let mut places: BTreeMap<usize, usize> = BTreeMap::new();
-    for combination in &combinations {
-        let configuration = *numbers.entry(combination.options()).or_insert_with(|| {
+    let mut index_by_options = BTreeMap::new();
+    let mut configuration_of = Vec::new();
+    for combination in combinations {
+        let index = *index_by_options
+            .entry(combination.options())
+            .or_insert(distinct.len());
+        if index == distinct.len() {
             distinct.push(combination);
-            distinct.len() - 1
-        });
-        // Seed by seed, and blocks in turn, so that a budget cuts all of one priority evenly.
-        let place = places.entry(combination.block).or_default();
-        *place += 1;
-        for (round, &seed) in combination.seeds.iter().enumerate() {
-            let rank = (Reverse(combination.priority), round, *place);
+        }
+        configuration_of.push(index);
+    }
+    (distinct, configuration_of)
+}
+
+/// The order in which runs start: the lowest rank first. An earlier field outweighs all later ones. A budget that
+/// ends early thereby cuts all configurations of one priority evenly.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RunRank {
+    priority: Reverse<i64>,
+    /// Every configuration gets its first seed before any gets its second.
+    seed_index: usize,
+    /// The blocks of the matrix take turns, so that a large block does not hold up a small one.
+    place_in_block: usize,
+}
+
+/// All runs in the order in which they start. A run that several blocks ask for is made once.
+fn ordered_runs(combinations: &[Combination<'_>], configuration_of: &[usize]) -> Vec<PlannedRun> {
+    let mut ranked = Vec::new();
+    let mut count_by_block: BTreeMap<usize, usize> = BTreeMap::new();
+    for (combination, &configuration) in combinations.iter().zip(configuration_of) {
+        let place_in_block = count_by_block.entry(combination.block).or_default();
+        for (seed_index, &seed) in combination.seeds.iter().enumerate() {
+            let rank = RunRank {
+                priority: Reverse(combination.priority),
+                seed_index,
+                place_in_block: *place_in_block,
+            };
             ranked.push((
                 rank,
                 PlannedRun {
@@ -50,26 +105,15 @@ pub fn plan(file: &CampaignFile, options: &PlanOptions<'_>) -> Result<CampaignPl
                 },
             ));
         }
+        *place_in_block += 1;
     }
-    let mut configurations = validate_all(file, &distinct, options.lab)?;
     ranked.order_by_key(|(rank, _)| *rank);
     let mut seen = BTreeSet::new();
-    let runs = ranked
+    ranked
         .into_iter()
         .map(|(_, run)| run)
-        .filter(|run| seen.insert(*run));
-    complete_labels(&mut configurations, &distinct);
-    Ok(CampaignPlan {
-        format_version: FORMAT_VERSION,
-        name: file.name(),
-        configurations,
-        runs: runs.take(max_runs.unwrap_or(usize::MAX)).collect(),
-        shard: options.shard,
-        budget_ms: budget.map(length::ms),
-        fail_on_known: true,
-        known: file.known(),
-        ..CampaignPlan::default()
-    })
+        .filter(|run| seen.insert(*run))
+        .collect()
 }
 
 /// The error is that of the first bad combination in the file.
@@ -129,56 +173,43 @@ fn validate(
     Ok(configuration)
 }
 
-/// Adds to each label the options of its block, and those in which configurations with that label differ.
+/// Makes the labels unique. Each gets its scenario, the options of its block, and the options in which the
+/// configurations with that label differ.
 fn complete_labels(all: &mut [Configuration], combinations: &[&Combination<'_>]) {
-    // By label, the options of its first configuration, and the names of those in which another differs.
-    let mut groups = BTreeMap::new();
-    for own in all.iter() {
-        let group = groups.entry(&own.label);
-        let (first, differing) = group.or_insert((&own.options, BTreeSet::new()));
-        let names = own.options.keys().chain(first.keys());
-        differing.extend(names.filter(|name| own.options.get(*name) != first.get(*name)));
-    }
-    let (mut labels, mut taken) = (Vec::new(), BTreeSet::new());
-    for (index, own) in all.iter().enumerate() {
-        let mut label = own.label.clone();
-        for (name, value) in &own.options {
-            if !NAMED_FIRST.contains(&name.as_str())
-                && (name == "scenario"
-                    || combinations[index].is_of_block(name)
-                    || groups[&own.label].1.contains(name))
-            {
-                label += &format!(" · {name} {value}");
+    let differing = differing_options_by_label(all);
+    let mut taken = BTreeSet::new();
+    for (number, (configuration, combination)) in (1..).zip(all.iter_mut().zip(combinations)) {
+        let differing = &differing[&configuration.label];
+        for (name, value) in &configuration.options {
+            let is_shown_already = NAMED_FIRST.contains(&name.as_str());
+            let sets_it_apart =
+                name == "scenario" || combination.is_of_block(name) || differing.contains(name);
+            if sets_it_apart && !is_shown_already {
+                configuration.label += &format!(" · {name} {value}");
             }
         }
-        if !taken.insert(label.clone()) {
-            label += &format!(" ({})", index + 1);
+        if !taken.insert(configuration.label.clone()) {
+            configuration.label += &format!(" ({number})");
         }
-        labels.push(label);
-    }
-    for (configuration, label) in all.iter_mut().zip(labels) {
-        configuration.label = label;
     }
 }
 
-/// The options that name files, the lab among them.
-pub fn files(configuration: &Configuration, lab: Option<&Path>) -> BTreeMap<String, String> {
-    let lab = lab.filter(|_| !configuration.simulated);
-    let mut files = configuration.files.clone();
-    files.extend(lab.map(|path| ("lab".to_owned(), path.display().to_string())));
-    files
-}
-
-pub fn request(configuration: &Configuration, seed: u64, lab: Option<&Path>) -> RunRequest {
-    let options = configuration
-        .options
-        .clone()
-        .into_iter()
-        .chain(files(configuration, lab));
-    let request = RunRequest {
-        options: options.map(|(name, text)| (name, text.into())).collect(),
-        in_pool: true,
-        ..RunRequest::default()
-    };
-    request.with("seed", Seed(seed).to_string())
+/// For each label, the names of the options that do not have the same value in all its configurations.
+fn differing_options_by_label(all: &[Configuration]) -> BTreeMap<String, BTreeSet<String>> {
+    let mut first_by_label = BTreeMap::new();
+    let mut differing: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for configuration in all {
+        let own = &configuration.options;
+        let first = *first_by_label.entry(&configuration.label).or_insert(own);
+        let names = own.keys().chain(first.keys());
+        differing
+            .entry(configuration.label.clone())
+            .or_default()
+            .extend(
+                names
+                    .filter(|name| own.get(*name) != first.get(*name))
+                    .cloned(),
+            );
+    }
+    differing
 }

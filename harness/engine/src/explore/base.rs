@@ -5,22 +5,29 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use harness_report::{
+use harness_core::{
     campaign::comparison::{Answer, Comparison},
     signature::Signature,
 };
 use harness_run::{load::load_faults, shrink::search::Recurrence, unformed};
 use serde::{Deserialize, Serialize};
 
-use super::{finding::Finding, trial::Trial};
+use super::{finding::SearchFinding, trial::Trial};
 use crate::{
-    paired::{PairedTries, Side},
+    paired::{PairedTries, SIDES, Side},
     pool::Finished,
     recorded::JudgedTry,
 };
 
-/// Of one finding.
+/// The most runs of one finding that are compared. Each takes several tries, and the search needs the labs too.
 const MAX_CASES: usize = 6;
+/// The most tries of one case that run at once: one on each side. Any failure on the base ends the case, which would
+/// waste all further tries. Only a suspect case may take more labs.
+const MAX_RUNNING_PER_CASE: usize = SIDES;
+/// A new failure is suspect once this many tries with the change have shown it, and none on the base.
+const SUSPECT_FAILURES: usize = 1;
+/// An old failure needs more, because it is expected to come now and then on either side.
+const SUSPECT_FAILURES_IF_OLD: usize = 2;
 
 /// One run that showed a finding.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,6 +49,13 @@ pub struct EndedTurn {
     pub fault_kinds: BTreeSet<String>,
 }
 
+impl EndedTurn {
+    fn signatures(&self) -> impl Iterator<Item = &Signature> {
+        let of_run = self.judged.iter().flat_map(|run| &run.signatures);
+        of_run.chain(&self.unformed)
+    }
+}
+
 /// The kinds of faults that took effect in a run.
 pub fn fault_kinds(end: &Finished) -> BTreeSet<String> {
     let ledger = end.folder.as_ref().map(|run| run.join("ledger.jsonl"));
@@ -50,7 +64,8 @@ pub fn fault_kinds(end: &Finished) -> BTreeSet<String> {
     effective.map(|fault| fault.kind.clone()).collect()
 }
 
-impl Finding {
+impl SearchFinding {
+    /// Whether the failure is older than the change: it is a known defect, or the base has shown it.
     fn is_old(&self) -> bool {
         self.is_known
             || self
@@ -67,15 +82,13 @@ impl Finding {
         )
     }
 
-    /// The case that says most. `None` without a base.
+    /// The case whose comparison says most about the change. `None` without a base.
     fn best_case(&self) -> Option<&Case> {
         self.cases.iter().min_by_key(|case| {
-            let found = self.compare(case);
+            let comparison = self.compare(case);
             (
-                found.answer != Answer::Introduced,
-                !is_suspect(found, true),
-                found.answer == Answer::Undecided,
-                Reverse(found.change.seen),
+                Significance::of(comparison),
+                Reverse(comparison.change.seen),
             )
         })
     }
@@ -89,18 +102,21 @@ impl Finding {
             .is_some_and(|found| found.answer == Answer::Introduced)
     }
 
-    /// Whether it is a cluster that has not formed in any try with the change, and has not failed to on the base.
+    /// Whether the finding is that no cluster forms: in every try with the change, and in no try on the base.
     pub fn never_forms(&self) -> bool {
-        let is_clear =
-            |found: Comparison| found.base.seen == 0 && found.change.seen == found.change.tries;
-        self.signature.id == unformed::ID && self.comparison().is_some_and(is_clear)
+        let is_only_with_change = |comparison: Comparison| {
+            comparison.base.seen == 0 && comparison.change.seen == comparison.change.tries
+        };
+        self.signature.id == unformed::ID && self.comparison().is_some_and(is_only_with_change)
     }
 
-    /// Cases that another shard has tried are always taken.
+    /// Adds new cases up to the limit. A case that another shard has tried is always added, so that no try is lost.
     pub fn add_cases(&mut self, cases: Vec<Case>) {
         for case in cases {
             let is_new = self.cases.iter().all(|own| own.trial != case.trial);
-            if (is_new && self.cases.len() < MAX_CASES) || case.tries.next_turn(&[]) > 0 {
+            let has_room = self.cases.len() < MAX_CASES;
+            let was_tried = case.tries.next_turn(&[]) > 0;
+            if (is_new && has_room) || was_tried {
                 self.cases.push(case);
             }
         }
@@ -130,64 +146,136 @@ impl Finding {
 
     /// A try clears its side only if it met the case's faults, and no other failure can hide the finding.
     fn outcome_of(&self, case: &Case, ended: &EndedTurn) -> Recurrence {
-        let judged = ended.judged.iter().flat_map(|run| &run.signatures);
-        let mut signatures = judged.chain(&ended.unformed);
-        if signatures.clone().any(|signature| self.covers(signature)) {
+        if ended.signatures().any(|signature| self.covers(signature)) {
             return Recurrence::Reproduced;
         }
-        let checker = &self.signature.checker;
-        let may_be_symptom = signatures.any(|other| other.symptoms.contains(checker));
+        let had_faults_of_case = case.fault_kinds.is_subset(&ended.fault_kinds);
+        // What the finding's checker reports can be counted as a mere symptom of another failure.
+        let may_be_hidden = ended
+            .signatures()
+            .any(|other| other.symptoms.contains(&self.signature.checker));
         match &ended.judged {
-            Some(run) if !may_be_symptom && case.fault_kinds.is_subset(&ended.fault_kinds) => {
-                run.recurrence(&self.signature)
-            }
+            Some(run) if had_faults_of_case && !may_be_hidden => run.recurrence(&self.signature),
             _ => Recurrence::Undecided,
         }
     }
+
+    /// The rank of the next try of one of this finding's cases. `None` if the case needs no try now.
+    fn rank_of_try(
+        &self,
+        case_index: usize,
+        running_turns: &[usize],
+        is_change_blamed: bool,
+    ) -> Option<TryRank> {
+        let case = &self.cases[case_index];
+        let (comparison, is_old) = (self.compare(case), self.is_old());
+        let turn = case.tries.next_turn(running_turns);
+        if comparison.answer != Answer::Undecided || turn >= case.tries.turns() {
+            return None;
+        }
+        let is_suspect = !is_change_blamed && is_suspect(comparison, is_old);
+        if !is_suspect && running_turns.len() >= MAX_RUNNING_PER_CASE {
+            return None;
+        }
+        let is_first_case = case_index == 0;
+        let is_first_try = is_first_case && turn == 0;
+        let may_blame_change = is_first_case && !is_old && !is_change_blamed;
+        Some(TryRank {
+            can_wait: !(is_suspect || is_first_try || may_blame_change),
+            failure_percent: Reverse(estimated_failure_percent(comparison)),
+            is_old,
+            turn: Reverse(turn),
+            case_index,
+        })
+    }
 }
 
-/// Whether it has come again, and only with the change.
-fn is_suspect(found: Comparison, is_old: bool) -> bool {
-    found.base.seen == 0 && found.change.seen > usize::from(is_old)
+/// How much the comparison of a case says about the change, from most to least.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Significance {
+    Introduced,
+    /// It failed repeatedly, and only with the change, but chance could still explain that.
+    Suspect,
+    AlsoOnBase,
+    Undecided,
 }
 
-/// The trial and turn to run next. Without `has_share`, only what is urgent: a finding's first try, and until one is
-/// introduced, the first case of a new one and suspects.
+impl Significance {
+    fn of(comparison: Comparison) -> Self {
+        match comparison.answer {
+            Answer::Introduced => Self::Introduced,
+            Answer::Undecided
+                if has_failed_only_with_change(comparison, SUSPECT_FAILURES_IF_OLD) =>
+            {
+                Self::Suspect
+            }
+            Answer::Undecided => Self::Undecided,
+            _ => Self::AlsoOnBase,
+        }
+    }
+}
+
+/// Whether the change is likely enough to be the cause that the case should be decided before the search goes on.
+fn is_suspect(comparison: Comparison, is_old: bool) -> bool {
+    let failures = if is_old {
+        SUSPECT_FAILURES_IF_OLD
+    } else {
+        SUSPECT_FAILURES
+    };
+    has_failed_only_with_change(comparison, failures)
+}
+
+fn has_failed_only_with_change(comparison: Comparison, at_least: usize) -> bool {
+    comparison.base.seen == 0 && comparison.change.seen >= at_least
+}
+
+/// How often the case fails with the change, by Laplace's rule of succession. It is 50 before the first try.
+fn estimated_failure_percent(comparison: Comparison) -> usize {
+    100 * (comparison.change.seen + 1) / (comparison.change.tries + 2)
+}
+
+/// The order in which tries are made: the lowest rank first. An earlier field outweighs all later ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct TryRank {
+    /// Urgent tries come first. [`next_turn`] lists them.
+    can_wait: bool,
+    /// The most frequent failure is decided soonest.
+    failure_percent: Reverse<usize>,
+    /// A new failure is more likely to be the change's than an old one.
+    is_old: bool,
+    /// The case with the most tries is nearest to its answer.
+    turn: Reverse<usize>,
+    case_index: usize,
+}
+
+/// The trial and turn to run next. `has_share` says that tries have not used up their share of the labs' time.
+///
+/// Otherwise only urgent tries are made. A finding's very first try is always urgent. Until some finding is blamed
+/// on the change, so are all tries of a suspect case, and those of the first case of a new finding.
 pub fn next_turn<'a>(
-    findings: &'a [Finding],
+    findings: &'a [SearchFinding],
     running: &[(&Trial, usize)],
     has_share: bool,
 ) -> Option<(&'a Trial, usize)> {
-    let has_verdict = findings.iter().any(Finding::is_introduced);
-    let mut open = Vec::new();
+    let is_change_blamed = findings.iter().any(SearchFinding::is_introduced);
+    let mut candidates = Vec::new();
     for finding in findings.iter().filter(|finding| !finding.is_introduced()) {
-        for (nth, case) in finding.cases.iter().enumerate() {
-            let own = running.iter().filter(|(trial, _)| **trial == case.trial);
-            let own = Vec::from_iter(own.map(|(_, turn)| *turn));
-            let (found, turn, is_old) = (
-                finding.compare(case),
-                case.tries.next_turn(&own),
-                finding.is_old(),
-            );
-            let is_suspect = !has_verdict && is_suspect(found, is_old);
-            let is_urgent = is_suspect || (nth == 0 && (turn == 0 || !(is_old || has_verdict)));
-            if found.answer == Answer::Undecided
-                && turn < case.tries.turns()
-                && (is_suspect || own.len() < 2)
-                && (is_urgent || has_share)
+        for (case_index, case) in finding.cases.iter().enumerate() {
+            let running_turns: Vec<usize> = running
+                .iter()
+                .filter(|(trial, _)| **trial == case.trial)
+                .map(|(_, turn)| *turn)
+                .collect();
+            if let Some(rank) = finding.rank_of_try(case_index, &running_turns, is_change_blamed)
+                && (has_share || !rank.can_wait)
             {
-                // Laplace's estimate of its rate: the most frequent failure is decided soonest.
-                let percent = 100 * (found.change.seen + 1) / (found.change.tries + 2);
-                open.push((
-                    (!is_urgent, Reverse(percent), is_old, Reverse(turn), nth),
-                    &case.trial,
-                    turn,
-                ));
+                candidates.push((rank, &case.trial));
             }
         }
     }
-    let first = open.into_iter().min_by_key(|(rank, ..)| *rank);
-    first.map(|(_, trial, turn)| (trial, turn))
+    let (rank, trial) = candidates.into_iter().min_by_key(|(rank, _)| *rank)?;
+    let Reverse(turn) = rank.turn;
+    Some((trial, turn))
 }
 
 #[cfg(test)]
@@ -208,8 +296,8 @@ mod tests {
         }
     }
 
-    fn known_finding(cases: Vec<Case>) -> Finding {
-        Finding {
+    fn known_finding(cases: Vec<Case>) -> SearchFinding {
+        SearchFinding {
             signature: Signature::default(),
             is_known: true,
             found_ms: 0,

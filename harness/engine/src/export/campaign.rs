@@ -14,10 +14,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_report::{
-    campaign::{CampaignPlan, CampaignRun, page},
-    number, text,
-};
+use harness_core::campaign::{CampaignPlan, CampaignRun};
+use harness_report::{campaign::page, number, text};
 use harness_run::{
     files,
     load::LoadedRun,
@@ -27,19 +25,16 @@ use harness_run::{
 use serde::Serialize;
 
 use super::{
-    configuration::{ConfigurationFiles, tries_of},
     copy::{RunCopy, unreadable, write_copy},
     paths::{PublishedPaths, RESULTS},
-    secrets::Secrets,
     temporary_failure, write_archive,
 };
 use crate::{
-    campaign::stored::{
-        self, CAMPAIGNS, HISTORY, JOURNAL, KNOWN, PLAN, SOURCE, StoredCampaign, unwritable,
-    },
     explore,
-    failure::Failure,
+    failure::{Failure, unwritable},
     results::PAGE,
+    secrets::{ConfigurationFiles, Secrets, tries_of},
+    stored_campaign::{self, CAMPAIGNS, HISTORY, JOURNAL, KNOWN, PLAN, SOURCE, StoredCampaign},
 };
 
 const ARCHIVE: &str = "results.tar.gz";
@@ -93,8 +88,9 @@ impl CampaignExport {
                 output.display()
             )));
         }
-        let plan: CampaignPlan = stored::read_json(&self.folder.join(PLAN), "restore the file")?;
-        let runs = stored::read_journal(&self.folder.join(JOURNAL), &plan)?;
+        let plan: CampaignPlan =
+            stored_campaign::read_json(&self.folder.join(PLAN), "restore the file")?;
+        let runs = stored_campaign::read_journal(&self.folder.join(JOURNAL), &plan)?;
         let campaigns = self.folder.parent().filter(|it| it.ends_with(CAMPAIGNS));
         let results = campaigns.and_then(Path::parent).unwrap_or(&self.folder);
         let campaign = Path::new(CAMPAIGNS).join(self.folder.file_name().unwrap_or_default());
@@ -201,7 +197,7 @@ impl Exporter<'_> {
         runs: impl Iterator<Item = &'a CampaignRun>,
     ) -> Result<(), Failure> {
         let (from, to) = (&self.export.folder, self.copy.join(&self.campaign));
-        let history = stored::read_history(&plan, self.results)?;
+        let history = stored_campaign::read_history(&plan, self.results)?;
         write_copy(
             &to.with_file_name(HISTORY),
             &self.line_of(HISTORY, &history),

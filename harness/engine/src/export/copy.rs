@@ -11,9 +11,7 @@ use harness_run::{
     store::RunFolder,
 };
 
-use super::{
-    CopyChanges, README, configuration::ConfigurationFiles, secrets::Secrets, temporary_failure,
-};
+use super::{CopyChanges, README, temporary_failure};
 use crate::{
     failure::Failure,
     options::CHECK_MEMORY_MIB,
@@ -22,6 +20,7 @@ use crate::{
         stored_files::{self, REPORTS},
     },
     run::relocated_as,
+    secrets::{ConfigurationFiles, Secrets},
 };
 
 /// Files beside the reports that are written anew, or mean nothing elsewhere.

@@ -2,15 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use harness_report::campaign::CampaignPlan;
+use harness_core::campaign::CampaignPlan;
 use harness_run::store::LATEST;
 
-use super::{configuration::ConfigurationFiles, paths::PublishedPaths, secrets::Secrets};
+use super::paths::PublishedPaths;
 use crate::{
-    campaign::stored::{self, PLAN},
     explore,
     failure::Failure,
     options::file::CONFIG_FILE,
+    secrets::{ConfigurationFiles, Secrets},
+    stored_campaign::{self, PLAN},
 };
 
 /// Learns secrets from the runs in a results folder as they appear. A run stores what it captured before its
@@ -44,9 +45,10 @@ impl OutputFilter {
     fn learn(&mut self) -> Result<(), Failure> {
         let known = self.files.count();
         self.files.add_results(&self.results);
-        if let Ok(campaign) = stored::find(Path::new(LATEST), &self.results) {
+        if let Ok(campaign) = stored_campaign::find(Path::new(LATEST), &self.results) {
             self.files.add_tries(&campaign);
-            let plan: CampaignPlan = stored::read_json(&campaign.join(PLAN), "restore the file")?;
+            let plan: CampaignPlan =
+                stored_campaign::read_json(&campaign.join(PLAN), "restore the file")?;
             self.files.add_plan(&plan);
             self.paths = PublishedPaths::new(&self.results, Some(&plan), &self.source);
         }

@@ -2,15 +2,14 @@
 
 use std::path::Path;
 
-use harness_lab::image::source::is_build;
-use harness_report::{campaign::CampaignPlan, text::shell_word};
+use harness_core::{campaign::CampaignPlan, text::shell_word};
 use serde_yaml::Value;
 
-use crate::{campaign::absolute, results::display_path};
+use crate::{builds::BuildPaths, paths::absolute, results::display_path};
 
 /// The top folder of an export. It is the default of `--results`, so commands need no flag.
 pub const RESULTS: &str = "results";
-const WITH_FILE: &str = "with-file";
+const WITH_FILE: &str = BuildPaths::OPTION;
 
 pub struct PublishedPaths {
     /// The folder of the checkout, as the reader is to name it.
@@ -21,10 +20,9 @@ pub struct PublishedPaths {
 
 /// The items of `with-file` besides the build of a checkout; `None` if it has no such build.
 fn beside_checkout(with_file: &str) -> Option<String> {
-    let (builds, others): (Vec<&str>, Vec<&str>) = with_file
-        .split(',')
-        .partition(|path| is_build(Path::new(path)));
-    (!builds.is_empty()).then(|| others.join(","))
+    let builds = BuildPaths::parse(with_file);
+    let has_checkout = builds.of_checkouts().next().is_some();
+    has_checkout.then(|| builds.without_checkouts().to_string())
 }
 
 impl PublishedPaths {

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use harness_report::text;
 use regex::{Captures, Regex};
 
-use super::secrets::Secrets;
+use crate::secrets::Secrets;
 
 /// An ampersand is escaped first, and restored last.
 const ENTITIES: [(&str, &str); 5] = [

@@ -11,7 +11,13 @@ use harness_lab::{
 };
 use harness_workloads::systems::{self, catalog, from_file};
 
-use crate::failure::{Failure, chain};
+use crate::{
+    builds::BuildPaths,
+    failure::{Failure, chain},
+    paths::absolute,
+};
+
+const COMMA_HINT: &str = r"; a comma separates paths, so write a comma within a path as \,";
 
 /// What a command says about its lab.
 #[derive(Clone, Debug, Default)]
@@ -114,7 +120,7 @@ fn chosen_spec(choice: &LabChoice, checkout: Option<&str>) -> Result<LabSpec, Fa
             .ok_or_else(|| without_image(checkout.map_or("with-file", |_| "source")))?;
         let mut builds = own_builds(&choice.with_file)?;
         builds.extend(checkout.map(|folder| OwnBuild {
-            path: crate::campaign::absolute(folder.as_ref()),
+            path: absolute(folder.as_ref()),
             sha256: "unbuilt".to_owned(),
         }));
         *image = image.with_own_builds(builds);
@@ -136,8 +142,14 @@ pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
             path.display()
         )));
     }
-    let builds: Result<_, _> = paths.iter().map(|path| OwnBuild::read(path)).collect();
-    builds.map_err(|error| Failure::usage(format!("with-file: {}", chain(&error))))
+    let read = |path: &PathBuf| {
+        OwnBuild::read(path).map_err(|error| {
+            let may_be_split = paths.len() > 1 && !path.exists();
+            let hint = if may_be_split { COMMA_HINT } else { "" };
+            Failure::usage(format!("with-file: {}{hint}", chain(&error)))
+        })
+    };
+    paths.iter().map(read).collect()
 }
 
 /// Selects the lab for inspection only, so files that the lab.yaml refers to may be missing.
@@ -208,7 +220,7 @@ pub(crate) fn spec_of_options(
         provider: values.text("provider").map(str::to_owned),
         nodes: values.count("nodes"),
         suite: values.text("suite").map(str::to_owned),
-        with_file: crate::source::other_builds(values),
+        with_file: BuildPaths::beside_checkout(values).into(),
         ignores_running: in_pool,
     };
     spec_with_checkout(&choice, software, values.text("source"))

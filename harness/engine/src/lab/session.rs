@@ -14,8 +14,8 @@ use harness_run::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{bring_up, failure, lock, open_faults, runtime, state, take_down, up_options};
-use crate::{failure::Failure, observer, pool::slots};
+use super::{bring_up, failure, lock, open_faults, runtime, slot, state, take_down, up_options};
+use crate::{failure::Failure, observer};
 
 /// How long an interrupted command waits for threads whose result it no longer needs, such as a wait for a boot.
 const ABANDON_AFTER: Duration = Duration::from_secs(2);
@@ -79,14 +79,14 @@ pub fn with_lab(
                 fault.label
             )));
         }
-        let spec = slots::relocated(request.spec)?;
+        let spec = slot::relocated(request.spec)?;
         let options = UpOptions {
             on_demand: true,
-            recreate: slots::current().is_some(),
+            recreate: slot::current().is_some(),
             ..up_options(request.inventory)
         };
         let coming_up = async {
-            let _turn = slots::turn_to_come_up(&spec, &state).await;
+            let _turn = slot::turn_to_come_up(&spec, &state).await;
             let Some(larger) = larger_lab(&state, &spec, &options) else {
                 return bring_up(&state, lock, &spec, &options).await;
             };

@@ -8,6 +8,8 @@ use harness_workloads::{
     workload,
 };
 
+use crate::builds::BuildPaths;
+
 pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "system",
@@ -103,7 +105,7 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "strict-service",
         Type::Switch,
-        "Passing a bound on the service is invalid, not a warning",
+        "Exceeding a bound on the service is invalid, not a warning",
     ),
     OptionSpec::new(
         "sync-formed",
@@ -230,7 +232,7 @@ pub(crate) fn with_paths(
         _ if option == "system" && from_file::is_path(value) => Some(replaced(value)),
         _ if option == "scenario" && !value.contains(['.', '/']) => None,
         _ if option == "source" && value == super::file::NO_FILE => None,
-        Type::Paths(_) => Some(value.split(',').map(replaced).collect::<Vec<_>>().join(",")),
+        Type::Paths(_) => Some(BuildPaths::parse(value).map(&replace).to_string()),
         Type::Path(_) | Type::File => Some(replaced(value)),
         _ => None,
     }

@@ -11,7 +11,6 @@
 
 use std::{
     fs::{self, File},
-    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
     thread,
@@ -19,35 +18,22 @@ use std::{
 };
 
 use harness_core::exit::Exit;
-use harness_lab::{
-    provider::LabSpec,
-    state::{IMAGES_VARIABLE, STATE_VARIABLE, StateFolder},
-    subnet::Subnet,
-};
+use harness_lab::state::{IMAGES_VARIABLE, STATE_VARIABLE, StateFolder};
 use harness_run::cancel::CancelLevel;
 use rustix::{
     fs::{FlockOperation, flock},
     process::{Pid, Signal, kill_process, set_parent_process_death_signal},
 };
 
-use super::child::{Child, Finished, HEAL_TIMEOUT, POLL, Work};
+use super::child::{Child, ChildTask, Finished, HEAL_TIMEOUT, POLL};
+pub use crate::lab::slot::{SLOT_VARIABLE, current, relocated, turn_to_come_up};
 use crate::{
     failure::{Failure, chain},
+    lab::slot::{MAX_NUMBER, name_prefix},
     observer,
 };
 
-/// Set for every child of a pool: the slot's number, or `none` if the slot has no lab of its own.
-pub const SLOT_VARIABLE: &str = "HARNESS_SLOT";
 const MACHINE_LOCKS: &str = "/run/harness-pool";
-const MAX_NUMBER: u32 = 150;
-/// Subnets between the lab's own and that of slot 1, left free for labs that users number by hand.
-const SUBNETS_SKIPPED: u32 = 100;
-
-/// The number of the slot whose lab this process uses.
-pub fn current() -> Option<u32> {
-    let number = std::env::var(SLOT_VARIABLE).ok()?.parse().ok();
-    number.filter(|number| (1..=MAX_NUMBER).contains(number))
-}
 
 /// In a child of a pool, requests SIGTERM when the pool dies, so that the run stops and heals.
 pub fn end_with_pool() {
@@ -55,46 +41,6 @@ pub fn end_with_pool() {
         // If this fails, the run merely continues to its end.
         let _ = set_parent_process_death_signal(Some(Signal::TERM));
     }
-}
-
-/// The lab on the network of this process's slot; unchanged outside a pool.
-pub fn relocated(spec: &LabSpec) -> Result<LabSpec, Failure> {
-    let mut spec = spec.clone();
-    let (Some(number), Some((name, subnet))) = (current(), spec.own_network_mut()) else {
-        return Ok(spec);
-    };
-    // Controllers that share an LXD server keep apart by the names in their lab.yaml.
-    let mix = |hash: u16, byte: u8| hash.wrapping_mul(31).wrapping_add(byte.into());
-    *name = format!("{}{:04x}", name_prefix(number), name.bytes().fold(0, mix));
-    *subnet = subnet_of(number, *subnet).ok_or_else(|| {
-        Failure::usage(format!(
-            "subnet: there are too few private subnets after {subnet} for labs side by side; set one such as 10.90.0.0/24 in lab.yaml"
-        ))
-    })?;
-    Ok(spec)
-}
-
-/// Lets the slots of a state folder bring their labs up one after the other, if the provider needs that.
-pub async fn turn_to_come_up(spec: &LabSpec, state: &StateFolder) -> Option<File> {
-    current().filter(|_| spec.traits().comes_up_in_turn)?;
-    let pool = File::open(state.root().parent()?).ok()?;
-    while flock(&pool, FlockOperation::NonBlockingLockExclusive)
-        == Err(rustix::io::Errno::WOULDBLOCK)
-    {
-        tokio::time::sleep(POLL).await;
-    }
-    Some(pool)
-}
-
-fn name_prefix(number: u32) -> String {
-    format!("hp{number}x")
-}
-
-fn subnet_of(number: u32, base: Subnet) -> Option<Subnet> {
-    let bits = base.prefix_bits();
-    let offset = (SUBNETS_SKIPPED + number) << (32 - bits);
-    let network = Ipv4Addr::from_bits(base.controller().to_bits() - 1 + offset);
-    format!("{network}/{bits}").parse().ok()
 }
 
 /// The right to use a slot's number and folder, until dropped.
@@ -130,7 +76,7 @@ impl Claim {
 
     /// `None` if the slot has had no lab.
     pub(super) fn start_removal(&self, forget: bool) -> Result<Option<Child>, Failure> {
-        let start = || Child::start(Work::RemoveLab { forget }, Some(self));
+        let start = || Child::start(ChildTask::RemoveLab { forget }, Some(self));
         self.folder.exists().then(start).transpose()
     }
 
@@ -140,7 +86,7 @@ impl Claim {
         };
         loop {
             match child.poll(CancelLevel::Run) {
-                Some(end) => return self.finish_removal(&end),
+                Some(end) => return self.finish_removal(&end.finished),
                 None => thread::sleep(POLL),
             }
         }
@@ -234,22 +180,4 @@ pub fn remove_abandoned(state: &StateFolder, forget: bool) -> Result<(), Failure
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn subnets_follow_that_of_the_lab_and_stay_private() {
-        for (base, number, expected) in [
-            ("10.83.0.0/24", 1, Some("10.83.101.0/24")),
-            ("10.83.0.0/24", MAX_NUMBER, Some("10.83.250.0/24")),
-            ("172.16.0.0/27", 2, Some("172.16.12.192/27")),
-            ("192.168.200.0/24", 1, None),
-        ] {
-            let subnet = subnet_of(number, base.parse().unwrap());
-            assert_eq!(subnet.map(String::from).as_deref(), expected);
-        }
-    }
 }

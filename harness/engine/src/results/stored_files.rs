@@ -36,7 +36,7 @@ const OTHER_FOLDERS: [&[&str]; 3] = [
         "campaign.json",
         "campaign.yaml",
         "known.yaml",
-        crate::explore::STATE,
+        crate::paths::SEARCH_STATE,
     ],
     &["sweep.jsonl", "sweep.json"],
     &["shrink.json", "shrunk.yaml"],
@@ -78,6 +78,21 @@ fn is_run(folder: &Path) -> bool {
             || fs::read_to_string(meta).is_ok_and(|text| text.contains("\"harness_version\"")))
 }
 
+/// Whether the folder holds stored results, and `name` is one of their records or of these reports.
+fn is_stored_in(folder: &Path, name: &Path, reports: &[&str]) -> bool {
+    let is_among = |files: &[&str]| files.iter().any(|file| name == Path::new(file));
+    let is_report = is_among(reports);
+    let is_file_of_run =
+        is_report || is_recorded_by_a_run(name) || name.starts_with(node_files::FOLDER);
+    if is_file_of_run && is_run(folder) {
+        return true;
+    }
+    OTHER_FOLDERS.iter().any(|files| {
+        let identifying_file = folder.join(files[0]);
+        (is_report || is_among(files)) && identifying_file.is_file()
+    })
+}
+
 /// Refuses an output file that would replace a record of a stored folder, or one of its `reports`.
 pub fn refuse_to_replace(output: &Path, reports: &[&str]) -> Result<(), Failure> {
     let in_real_folder = || {
@@ -89,16 +104,7 @@ pub fn refuse_to_replace(output: &Path, reports: &[&str]) -> Result<(), Failure>
     };
     for folder in real.ancestors().skip(1) {
         let name = real.strip_prefix(folder).unwrap_or(&real);
-        let is_among = |files: &[&str]| files.iter().any(|file| name == Path::new(file));
-        let is_of_other = |files: &&[&str]| {
-            (is_among(files) || is_among(reports)) && folder.join(files[0]).is_file()
-        };
-        if ((is_recorded_by_a_run(name)
-            || name.starts_with(node_files::FOLDER)
-            || is_among(reports))
-            && is_run(folder))
-            || OTHER_FOLDERS.iter().any(is_of_other)
-        {
+        if is_stored_in(folder, name, reports) {
             return Err(Failure::usage(format!(
                 "{}: this is {} of the results stored in {}; name another file",
                 output.display(),

@@ -13,7 +13,10 @@ use harness_run::files::{self, FileOwner};
 use harness_workloads::{membership::digest, systems::from_file};
 
 use super::PreparedRun;
-use crate::{campaign::stored::unwritable, failure::Failure, request::OptionMap};
+use crate::{
+    failure::{Failure, unwritable},
+    request::OptionMap,
+};
 
 /// Starts the name of the folder of copies, which ends with their digest.
 const INPUTS: &str = "inputs-";

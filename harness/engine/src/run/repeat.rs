@@ -11,10 +11,8 @@
 //! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
 //! | `lab.yaml` | the lab, unless options describe it; keys and certificates get absolute paths and are not copied |
 
-use std::path::Path;
-
 use harness_config::options::Values;
-use harness_core::{meta::Meta, seed::Seed};
+use harness_core::seed::Seed;
 use harness_lab::{
     inventory,
     provider::{LabSpec, QemuSpec},
@@ -23,10 +21,7 @@ use harness_run::store::{RunFolder, StoreError};
 use harness_workloads::systems::from_file::{self, Definition};
 
 use super::PreparedRun;
-use crate::{
-    options::file::NO_FILE,
-    results::{origin, without_parents},
-};
+use crate::{builds::BuildPaths, options::file::NO_FILE, paths::without_parents, results::origin};
 
 /// The copy of a file that an option names.
 struct CopiedInput {
@@ -171,12 +166,8 @@ fn arguments(
     if let Some(recipe) = spec.and_then(LabSpec::recipe)
         && !recipe.own_builds().is_empty()
     {
-        let paths: Vec<_> = recipe
-            .own_builds()
-            .iter()
-            .map(|build| build.path.to_string_lossy())
-            .collect();
-        values.set("with-file", paths.join(","));
+        let paths = recipe.own_builds().iter().map(|build| build.path.clone());
+        values.set(BuildPaths::OPTION, BuildPaths::from_iter(paths).to_string());
     }
     let mut arguments = vec!["run".to_owned()];
     if had_file {
@@ -185,32 +176,6 @@ fn arguments(
     }
     arguments.extend(values.arguments());
     arguments
-}
-
-/// The repeat arguments, with the paths of copied files moved to `folder`. Such a path is recognized by its
-/// directory, which ends with the run's id.
-pub fn relocated(meta: &Meta, folder: &Path) -> Vec<String> {
-    let folder = without_parents(folder);
-    let folder = std::path::absolute(&folder).unwrap_or(folder);
-    relocated_as(meta, &folder)
-}
-
-/// As [`relocated`], but a relative `folder` stays relative.
-pub fn relocated_as(meta: &Meta, folder: &Path) -> Vec<String> {
-    let relocate = |argument: &String| {
-        let (mark, path) = match argument.strip_prefix('@') {
-            Some(path) => ("@", path),
-            None => ("", argument.as_str()),
-        };
-        let copy = path
-            .rsplit_once('/')
-            .filter(|(old, _)| !meta.id.is_empty() && old.ends_with(&meta.id));
-        match copy {
-            Some((_, name)) => format!("{mark}{}", folder.join(name).display()),
-            None => argument.clone(),
-        }
-    };
-    meta.repeat.iter().map(relocate).collect()
 }
 
 #[cfg(test)]
@@ -305,34 +270,5 @@ mod tests {
             assert_eq!(again.options["upgrade-to"], path("new"));
             assert_eq!(PreparedRun::new(&again).unwrap().lab, run.lab);
         }
-    }
-
-    #[test]
-    fn paths_of_copies_follow_a_moved_folder() {
-        let meta = Meta {
-            id: "20261218T020739Z-0263".to_owned(),
-            repeat: [
-                "run",
-                "--nemesis",
-                "@results/runs/sim/20261218T020739Z-0263/lanes.yaml",
-                "--lab",
-                "/r/20261218T020739Z-0263/lab.yaml",
-                "--lxd-options",
-                "elsewhere/lxd-options.yaml",
-            ]
-            .map(ToOwned::to_owned)
-            .into(),
-            ..Meta::default()
-        };
-        assert_eq!(
-            relocated(&meta, Path::new("/mail/run 1/"))[2..],
-            [
-                "@/mail/run 1/lanes.yaml",
-                "--lab",
-                "/mail/run 1/lab.yaml",
-                "--lxd-options",
-                "elsewhere/lxd-options.yaml",
-            ]
-        );
     }
 }

@@ -1,6 +1,6 @@
 //! The scenario file of the smallest failing run.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use harness_nemesis::plan::lanes::recorded::recorded_lanes;
 use harness_run::{
@@ -9,16 +9,7 @@ use harness_run::{
 };
 
 use super::{FailingRun, ShrinkJournal};
-use crate::{failure::Failure, lab::is_built_in_file, results::path_word, run::PreparedRun};
-
-/// The command that tries the scenario of a run whose lab is in the file `lab`. A built-in lab is part of the scenario.
-pub fn scenario_command(scenario: &Path, lab: Option<&Path>) -> String {
-    let command = format!("harness scenario run {}", path_word(scenario));
-    match lab {
-        Some(file) if !is_built_in_file(file) => format!("{command} --lab {}", path_word(file)),
-        _ => command,
-    }
-}
+use crate::{failure::Failure, run::PreparedRun};
 
 pub(super) fn write(
     failing: &FailingRun,

@@ -1,18 +1,23 @@
 //! `scenario run --base`: tries on a change and on its base, until the counts give an answer.
 
-use harness_core::exit::Exit;
-use harness_report::campaign::comparison::{Base, Comparison};
+use harness_core::{
+    campaign::comparison::{Base, Comparison},
+    exit::Exit,
+};
 use harness_run::{scenario::outcome::Reproduction, shrink::search::Recurrence};
 
 pub use super::evidence::OtherFailure;
-use super::{EndedTry, ScenarioTries, TryOptions, evidence::Evidence, outcome_of};
+use super::{EndedTry, ScenarioTries, SignedTry, TryOptions, evidence::TryEvidence};
 use crate::{
     failure::Failure,
     observer,
-    paired::Side,
-    pool::{Finished, Labs, Pool, Series},
+    paired::{SIDES, Side, round_of_turn},
+    pool::{ChildEnd, ClassifiedSeries, Labs, Pool},
     request::RunRequest,
 };
+
+/// How much of a try's reason is shown while the tries go on; the result has all of it.
+const REASON_CHARS: usize = 400;
 
 #[non_exhaustive]
 pub struct ComparedTries {
@@ -24,12 +29,15 @@ pub struct ComparedTries {
     pub exit: Exit,
 }
 
+/// The series of tries, which alternates between the base and the change.
 struct Turns<'a> {
     scenario: &'a ScenarioTries,
     base: &'a Base,
+    /// The user's limit on the tries of each side.
     most: Option<usize>,
+    /// Whether each slot has a lab of its own, which is replaced if a try leaves a fault in it.
     has_own_labs: bool,
-    evidence: Evidence,
+    evidence: TryEvidence,
     on_change: Vec<EndedTry>,
     on_base: Vec<EndedTry>,
 }
@@ -49,11 +57,11 @@ pub fn compare(
         base,
         most,
         has_own_labs,
-        evidence: Evidence::default(),
+        evidence: TryEvidence::default(),
         on_change: Vec::new(),
         on_base: Vec::new(),
     };
-    pool.drive(&mut turns, None)?;
+    pool.drive_classified(&mut turns, None)?;
     let exit = if pool.is_interrupted() {
         Exit::Interrupted
     } else {
@@ -69,24 +77,30 @@ pub fn compare(
     })
 }
 
-impl Series for Turns<'_> {
+impl ClassifiedSeries for Turns<'_> {
     type Key = usize;
 
     fn next(&mut self, running: &[&usize]) -> Option<(usize, RunRequest)> {
         let tries = self.evidence.tries();
         let turn = tries.next_turn(&Vec::from_iter(running.iter().map(|turn| **turn)));
-        let turns = self.most.map_or(tries.turns(), |most| 2 * most);
-        let builds = (Side::of_turn(turn) == Side::Base).then_some(self.base.with_file.as_str());
-        let request = self
-            .scenario
-            .request(turn as u64 / 2)
-            .with_given("with-file", builds);
-        (turn < turns && self.evidence.exit() == Exit::Unknown).then_some((turn, request))
+        let turns = self.most.map_or(tries.turns(), |most| SIDES * most);
+        let has_answer = self.evidence.exit() != Exit::Unknown;
+        if has_answer || turn >= turns {
+            return None;
+        }
+        let request = self.scenario.request(round_of_turn(turn));
+        Some(match Side::of_turn(turn) {
+            Side::Base => (turn, request.on_base(self.base)),
+            Side::Change => (turn, request),
+        })
     }
 
-    fn record(&mut self, turn: usize, child: Finished) -> Result<(), Failure> {
+    fn record(&mut self, turn: usize, end: ChildEnd) -> Result<(), Failure> {
+        let child = &end.finished;
         let side = Side::of_turn(turn);
-        if child.exit == Exit::Usage || (child.exit == Exit::LabDirty && !self.has_own_labs) {
+        let has_spoilt_lab = child.exit == Exit::LabDirty && !self.has_own_labs;
+        // In both cases every further try would fail too.
+        if child.exit == Exit::Usage || has_spoilt_lab {
             return Err(Failure {
                 exit: child.exit,
                 message: format!("on {}: {}", side.words(), child.error),
@@ -95,34 +109,14 @@ impl Series for Turns<'_> {
         if child.was_cut {
             return Ok(());
         }
-        let end = child
-            .folder
-            .as_deref()
-            .map_or_else(|| self.scenario.unjudged(child.error), outcome_of);
-        let outcome = match end.outcome {
+        let SignedTry { ended, signatures } = self.scenario.judge_child(round_of_turn(turn), &end);
+        let outcome = match ended.end.outcome {
             Reproduction::Reproduced => Recurrence::Reproduced,
             Reproduction::NotReproduced => Recurrence::Missed,
             _ => Recurrence::Undecided,
         };
-        let folder = child
-            .folder
-            .as_ref()
-            .map(|folder| format!("\n{}", folder.display()));
-        observer::note(&format!(
-            "try {} on {}: {}\n{:.400}{}",
-            turn / 2 + 1,
-            side.words(),
-            end.outcome,
-            end.why,
-            folder.unwrap_or_default()
-        ));
-        let ended = EndedTry {
-            column: self.scenario.column.clone(),
-            seed: self.scenario.seed(turn as u64 / 2).to_string(),
-            folder: child.folder,
-            end,
-        };
-        self.evidence.record(turn, outcome, ended.signatures());
+        show_try(turn, &ended);
+        self.evidence.record(turn, outcome, signatures);
         match side {
             Side::Base => self.on_base.push(ended),
             Side::Change => self.on_change.push(ended),
@@ -133,4 +127,18 @@ impl Series for Turns<'_> {
     fn status(&self, _running: &[&usize]) -> String {
         format!("scenario: {}", self.evidence.comparison())
     }
+}
+
+fn show_try(turn: usize, ended: &EndedTry) {
+    let mut text = format!(
+        "try {} on {}: {}\n{:.REASON_CHARS$}",
+        round_of_turn(turn) + 1,
+        Side::of_turn(turn).words(),
+        ended.end.outcome,
+        ended.end.why
+    );
+    if let Some(folder) = &ended.folder {
+        text += &format!("\n{}", folder.display());
+    }
+    observer::note(&text);
 }

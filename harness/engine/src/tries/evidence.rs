@@ -5,14 +5,19 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use harness_core::{exit::Exit, rate::Rate, signature::Signature};
-use harness_report::campaign::comparison::{Answer, Comparison};
+use harness_core::{
+    campaign::comparison::{Answer, Comparison},
+    exit::Exit,
+    rate::Rate,
+    signature::Signature,
+};
 use harness_run::shrink::search::Recurrence;
 use serde::Serialize;
 
 use crate::paired::{PairedTries, Side};
 
-/// For each undecided try that the change has more than the base, "fixed" needs so many decided ones.
+/// For each undecided try that the change has more than the base, "fixed" needs this many decided tries. An undecided
+/// try may be a failure in disguise, so such tries must stay a small share.
 const DECIDED_PER_UNDECIDED: usize = 4;
 
 /// A signature that no try on the base has.
@@ -37,12 +42,12 @@ struct Turn {
 }
 
 #[derive(Default)]
-pub(super) struct Evidence {
+pub(super) struct TryEvidence {
     tries: PairedTries,
     turns: Vec<Turn>,
 }
 
-impl Evidence {
+impl TryEvidence {
     pub fn record(&mut self, turn: usize, outcome: Recurrence, signatures: Vec<Signature>) {
         self.tries.record(turn, outcome);
         self.turns.push(Turn {
@@ -60,7 +65,7 @@ impl Evidence {
         self.turns.iter().filter(move |turn| turn.side == side)
     }
 
-    /// An undecided try counts only if it has the signature.
+    /// How often this side has the signature. An undecided try counts only if it has the signature.
     fn rate_of(&self, id: &str, side: Side) -> Rate {
         let mut rate = Rate::default();
         for turn in self.on(side) {
@@ -89,21 +94,25 @@ impl Evidence {
         only_with_change.collect()
     }
 
-    /// Of the scenario's own failure.
+    /// Compares the two sides by the scenario's own failure.
     pub fn comparison(&self) -> Comparison {
-        let change = self.tries.rate(Side::Change);
-        let found = Comparison::of_scenario(change, self.tries.rate(Side::Base));
+        let comparison =
+            Comparison::of_scenario(self.tries.rate(Side::Change), self.tries.rate(Side::Base));
+        if comparison.answer == Answer::Fixed && self.may_hide_failure() {
+            return comparison.undecided();
+        }
+        comparison
+    }
+
+    /// Whether the tries with the change may lack the scenario's failure only because something else goes wrong.
+    fn may_hide_failure(&self) -> bool {
         let undecided = |side| {
             let is_undecided = |turn: &&Turn| turn.outcome == Recurrence::Undecided;
             self.on(side).filter(is_undecided).count()
         };
         let excess = undecided(Side::Change).saturating_sub(undecided(Side::Base));
-        let may_be_hidden =
-            excess * DECIDED_PER_UNDECIDED > change.tries || !self.other_failures().is_empty();
-        if found.answer == Answer::Fixed && may_be_hidden {
-            return found.undecided();
-        }
-        found
+        let decided = self.tries.rate(Side::Change).tries;
+        decided < excess * DECIDED_PER_UNDECIDED || !self.other_failures().is_empty()
     }
 
     /// `Unknown` while further tries can change the answer.
@@ -123,8 +132,8 @@ mod tests {
 
     /// Each word is a try, on the base and with the change in turns: `x` reproduced, `.` not reproduced or `?`
     /// undecided, followed by a letter for each of its signatures.
-    fn evidence(turns: &str) -> Evidence {
-        let mut evidence = Evidence::default();
+    fn evidence(turns: &str) -> TryEvidence {
+        let mut evidence = TryEvidence::default();
         for (turn, word) in turns.split_whitespace().enumerate() {
             let (mark, ids) = word.split_at(1);
             let outcome = match mark {

@@ -2,8 +2,8 @@
 
 use harness_core::exit::Exit;
 use harness_engine::{
-    failure::Failure,
-    matrix::{self, MatrixRow},
+    failure::ClassifiedFailure,
+    matrix::{self, ScenarioRow},
     results::signatures::command_line,
     tries::{self, ScenarioTries, TryCounts},
 };
@@ -12,15 +12,12 @@ use serde_json::{Value, json};
 use super::{find_all, run_tries};
 use crate::{args::scenario::MatrixArgs, terminal};
 
-pub fn matrix(args: &MatrixArgs, as_json: bool) -> Result<Exit, Failure> {
+pub fn matrix(args: &MatrixArgs, as_json: bool) -> Result<Exit, ClassifiedFailure> {
     let options = args.tries.options();
     let mut rows = matrix::rows(find_all(&args.scenarios)?, &options.results)?;
     let mut cells = matrix::requested_cells_of(&rows, &options, args.tries.source.as_deref())?;
-    for (_, cell) in cells
-        .iter_mut()
-        .filter(|_| args.repeat.is_some() && !args.tries.dry_run)
-    {
-        cell.build(None)?;
+    if args.repeat.is_some() && !args.tries.dry_run {
+        tries::build_all(cells.iter_mut().map(|(_, cell)| cell), None)?;
     }
     let missing = matrix::missing_tries(&rows, &cells, args.repeat.unwrap_or_default() as usize);
     if args.tries.dry_run {
@@ -33,7 +30,7 @@ pub fn matrix(args: &MatrixArgs, as_json: bool) -> Result<Exit, Failure> {
         (ended, trouble) = run_tries(&missing, &options, terminal::eprint)?;
         trouble = trouble.or(ended
             .iter()
-            .any(|one| one.folder.is_none())
+            .any(|one| one.ended.folder.is_none())
             .then_some(Exit::Unknown));
         matrix::read_tries(&mut rows, &options.results)?;
     }
@@ -66,8 +63,8 @@ fn print_missing(missing: &[(&ScenarioTries, u64)], as_json: bool) {
     }
 }
 
-fn to_json(rows: &[MatrixRow], columns: &[String]) -> Value {
-    let row = |row: &MatrixRow| {
+fn to_json(rows: &[ScenarioRow], columns: &[String]) -> Value {
+    let row = |row: &ScenarioRow| {
         let cell = |column: &String| {
             (
                 column.clone(),
@@ -83,7 +80,7 @@ fn to_json(rows: &[MatrixRow], columns: &[String]) -> Value {
 }
 
 /// Aligned, and valid Markdown.
-fn print_table(rows: &[MatrixRow], columns: &[String]) {
+fn print_table(rows: &[ScenarioRow], columns: &[String]) {
     let mut table = vec![
         [&["scenario".to_owned()], columns].concat(),
         vec!["---".to_owned(); columns.len() + 1],

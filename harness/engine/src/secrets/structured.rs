@@ -7,8 +7,8 @@ use serde_yaml::{Mapping, Value};
 
 use super::{
     FieldContext, Found, NO_VALUE, PLACEHOLDER, Secrets, marks::UNIQUE_DIGITS, parse_yaml,
+    syntax::FileSyntax,
 };
-use crate::export::syntax::Syntax;
 
 /// Fields of the run's files that hold free text.
 const PROSE_FIELDS: [&str; 13] = [
@@ -183,7 +183,7 @@ impl Secrets {
             } else {
                 self.redact_value(&mut field, inner, found)
             };
-            if is_redacted && is_named && context.markable && context.syntax == Syntax::Data {
+            if is_redacted && is_named && context.markable && context.syntax == FileSyntax::Data {
                 found.inputs.insert(key.to_owned());
             }
             let clean_key = self.redact_marked(key);
@@ -201,12 +201,12 @@ impl Secrets {
             found.add(text.trim(), context.marked);
             return PLACEHOLDER.to_owned();
         }
-        if context.syntax != Syntax::Data {
+        if context.syntax != FileSyntax::Data {
             // Written out again, YAML with values in braces would change. So its secrets are removed by value.
             let mut inside = Found::default();
             self.redact_yaml(text, context, &mut inside);
             let prose =
-                context.prose || (context.syntax == Syntax::Template && !inside.values.is_empty());
+                context.prose || (context.syntax == FileSyntax::Template && !inside.values.is_empty());
             found.values.extend(inside.values);
             let clean = self.redact_as(text.as_bytes(), prose, context.syntax, found);
             return String::from_utf8_lossy(&clean).into_owned();

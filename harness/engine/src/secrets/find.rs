@@ -8,10 +8,11 @@ use regex::bytes::{Regex, RegexBuilder};
 
 use super::{
     FieldContext, NO_VALUE, PLACEHOLDER, Secrets,
+    encoded::EncodedSecrets,
     marks::{self, Marks},
     values::{self, ValueSet},
 };
-use crate::{export::encoded::EncodedSecrets, failure::Failure};
+use crate::failure::Failure;
 
 /// The end of a secret's name. A bare `key` is a path or a register, and a `host_key` is public.
 const NAME: &str = r"(?i:password|passwd|passphrase|[._-](?:pass|pwd?)|requirepass|masterauth|rediscli_auth|cookie|secret|token|credentials?|(?:api|private|secret|access|auth|client|encryption|shared)[._-]?key)";

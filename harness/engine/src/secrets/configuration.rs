@@ -6,13 +6,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_report::campaign::CampaignPlan;
-use harness_run::{collect::CAPTURED, files, scenario, store::RunFolder};
+use harness_core::campaign::CampaignPlan;
+use harness_run::{
+    collect::CAPTURED,
+    files, scenario,
+    store::{RunFolder, RunStore},
+};
 use harness_workloads::systems::from_file::{self, STORED};
 use serde_json::{Value, json};
 
-use super::secrets::Secrets;
-use crate::{campaign::stored::PLAN, explore::TRIES, failure::Failure, results};
+use super::Secrets;
+use crate::{
+    failure::Failure,
+    paths::{CAMPAIGN_PLAN, EXPLORATION_TRIES},
+};
 
 const META: &str = "meta.json";
 const SYSTEM: &str = "system.yaml";
@@ -29,12 +36,12 @@ pub struct ConfigurationFiles {
 
 /// The runs in a results folder; none if it cannot be read.
 fn runs_in(results: &Path) -> Vec<RunFolder> {
-    results::store(results).folders().unwrap_or_default()
+    RunStore::new(results, None).folders().unwrap_or_default()
 }
 
 /// The runs that replayed the findings of an exploration.
 pub fn tries_of(campaign: &Path) -> Vec<RunFolder> {
-    runs_in(&campaign.join(TRIES))
+    runs_in(&campaign.join(EXPLORATION_TRIES))
 }
 
 impl ConfigurationFiles {
@@ -103,7 +110,7 @@ impl ConfigurationFiles {
     }
 
     pub fn add_tries(&mut self, campaign: &Path) {
-        self.add_results(&campaign.join(TRIES));
+        self.add_results(&campaign.join(EXPLORATION_TRIES));
     }
 
     /// Adds a system by its name or the path of its file, for the time before any run has a copy.
@@ -122,7 +129,7 @@ impl ConfigurationFiles {
 
     pub fn add_plan(&mut self, plan: &CampaignPlan) {
         for configuration in &plan.configurations {
-            self.add_json(PLAN, &json!(configuration.options));
+            self.add_json(CAMPAIGN_PLAN, &json!(configuration.options));
             let file = configuration.files.get("system");
             self.add_system(file.unwrap_or(&configuration.system));
         }

@@ -6,30 +6,36 @@ use std::{
     time::Instant,
 };
 
-use harness_core::{exit::Exit, length, verdict::Verdict};
-use harness_report::campaign::{CampaignPlan, CampaignRun, text::duration};
+use harness_core::{
+    campaign::{CampaignPlan, CampaignRun},
+    exit::Exit,
+    length,
+    verdict::Verdict,
+    warning::Warning,
+};
+use harness_report::campaign::text::duration;
 use harness_run::{load::LoadedRun, store::RunFolder};
 
-use super::{
-    plan,
-    stored::{StoredCampaign, copy_verdict},
-};
+use super::{StoredCampaign, copy_verdict, requests};
 use crate::{
     failure::Failure,
     observer,
+    paths::absolute,
     pool::{Finished, Labs},
+    results::repeat::relocated,
     results::signatures::{Signature, command_line, without_defaults},
-    run::relocated,
 };
 
-/// The page is written after a run if it is this many times as old as writing it took.
+/// The page is written again only after this many times the time that writing it took. A large campaign thereby
+/// spends at most about a tenth of its time on its page.
 const PAGE_PAUSE_FACTOR: u32 = 10;
 /// After this many errors in a row, the machine is taken to be broken.
 const MAX_ERRORS_IN_A_ROW: usize = 10;
-/// Recorded episodes with one signature or kind of warning, after which further ones are only counted.
+/// How many episodes are kept as examples of a signature or of a kind of warning. Further ones are only counted, so
+/// that a frequent failure does not fill the disk.
 const EXAMPLES: usize = 10;
 
-pub struct Recorder<'a> {
+pub struct CampaignRecorder<'a> {
     pub campaign: &'a mut StoredCampaign,
     errors_in_a_row: usize,
     started: Instant,
@@ -38,7 +44,7 @@ pub struct Recorder<'a> {
     labs: Labs,
 }
 
-impl<'a> Recorder<'a> {
+impl<'a> CampaignRecorder<'a> {
     pub fn new(campaign: &'a mut StoredCampaign, labs: Labs) -> Self {
         Self {
             errors_in_a_row: 0,
@@ -72,7 +78,27 @@ impl<'a> Recorder<'a> {
         run.spent_ms = self.spent_ms();
         let results = self.campaign.results();
         self.campaign.known.observe(&mut run, results);
-        self.errors_in_a_row = run.verdict.map_or(self.errors_in_a_row + 1, |_| 0);
+        match run.verdict {
+            Some(_) => self.errors_in_a_row = 0,
+            None => self.errors_in_a_row += 1,
+        }
+        let description = self.describe(&run, heading);
+        if routine && self.shows_nothing_new(&run) {
+            self.campaign.omit(&run)?;
+        } else {
+            self.campaign.append(run)?;
+        }
+        observer::note(&description);
+        if self.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
+            return Err(Failure::harness(format!(
+                "{MAX_ERRORS_IN_A_ROW} runs in a row ended with an error; fix its cause (harness doctor may find it), then resume"
+            )));
+        }
+        self.require_healed(end)
+    }
+
+    /// A line with the run's outcome, followed by one for its reason and for each signature and warning.
+    fn describe(&self, run: &CampaignRun, heading: &str) -> String {
         let label = &self.campaign.plan.configurations[run.configuration].label;
         let mut lines = vec![format!(
             "{:7}  {heading}  {} · seed {} · {}",
@@ -82,26 +108,20 @@ impl<'a> Recorder<'a> {
             duration(run.duration_ms)
         )];
         lines.extend(run.reason.clone());
-        lines.extend(run.signatures.iter().map(|signature| {
-            let status = self
-                .campaign
-                .known
-                .find(&run, signature)
-                .map_or("new", |_| "known");
-            format!("{status} {} {}", signature.id, signature.words)
-        }));
+        for signature in &run.signatures {
+            let status = if self.is_known(run, signature) {
+                "known"
+            } else {
+                "new"
+            };
+            lines.push(format!("{status} {} {}", signature.id, signature.words));
+        }
         lines.extend(run.warnings.iter().map(ToString::to_string));
-        match routine && self.is_covered(&run) {
-            true => self.campaign.omit(&run)?,
-            false => self.campaign.append(run)?,
-        }
-        observer::note(&lines.join("\n"));
-        if self.errors_in_a_row == MAX_ERRORS_IN_A_ROW {
-            return Err(Failure::harness(format!(
-                "{MAX_ERRORS_IN_A_ROW} runs in a row ended with an error; fix its cause (harness doctor may find it), then resume"
-            )));
-        }
-        self.require_healed(end)
+        lines.join("\n")
+    }
+
+    fn is_known(&self, run: &CampaignRun, signature: &Signature) -> bool {
+        self.campaign.known.find(run, signature).is_some()
     }
 
     /// The errors so far may be the product's, so they do not count against the machine.
@@ -109,29 +129,31 @@ impl<'a> Recorder<'a> {
         self.errors_in_a_row = 0;
     }
 
-    fn is_covered(&self, run: &CampaignRun) -> bool {
-        let has_examples = |signature: &Signature| {
-            let is_known = |run: &CampaignRun| self.campaign.known.find(run, signature).is_some();
-            let is_example = |other: &&CampaignRun| {
-                other.signatures.iter().any(|it| it.id == signature.id)
-                    && is_known(other) == is_known(run)
-            };
-            self.campaign.runs.values().filter(is_example).count() >= EXAMPLES
-        };
+    /// Whether enough recorded runs show everything that this run shows.
+    fn shows_nothing_new(&self, run: &CampaignRun) -> bool {
         let is_unexplained = run.verdict == Some(Verdict::Invalid) && run.signatures.is_empty();
-        let are_warnings_known = run.warnings.iter().all(|warning| {
-            let is_example = |other: &&CampaignRun| {
-                other
-                    .warnings
-                    .iter()
-                    .any(|known| known.kind == warning.kind)
-            };
-            self.campaign.runs.values().filter(is_example).count() >= EXAMPLES
-        });
-        run.reason.is_none()
-            && are_warnings_known
-            && !is_unexplained
-            && run.signatures.iter().all(has_examples)
+        if run.reason.is_some() || is_unexplained {
+            return false;
+        }
+        // A signature can be a known defect in one run and new in another, and each case needs its examples.
+        let is_signature_covered = |signature: &Signature| {
+            self.has_enough_examples(|other| {
+                other.signatures.iter().any(|its| its.id == signature.id)
+                    && self.is_known(other, signature) == self.is_known(run, signature)
+            })
+        };
+        let is_warning_covered = |warning: &Warning| {
+            self.has_enough_examples(|other| {
+                other.warnings.iter().any(|its| its.kind == warning.kind)
+            })
+        };
+        run.warnings.iter().all(is_warning_covered)
+            && run.signatures.iter().all(is_signature_covered)
+    }
+
+    fn has_enough_examples(&self, is_example: impl Fn(&CampaignRun) -> bool) -> bool {
+        let recorded = self.campaign.runs.values();
+        recorded.filter(|run| is_example(run)).count() >= EXAMPLES
     }
 
     /// Fails if the run left faults in a lab that the pool cannot replace.
@@ -145,6 +167,7 @@ impl<'a> Recorder<'a> {
         Ok(())
     }
 
+    /// Writes the page and the summaries, unless that was done a short while ago. `prepare` is called just before.
     pub fn write_page_if_due(
         &mut self,
         prepare: impl FnOnce(&mut StoredCampaign) -> Result<(), Failure>,
@@ -159,6 +182,7 @@ impl<'a> Recorder<'a> {
     }
 }
 
+/// Completes the record of a run from how its process ended, and from its folder if it has one.
 pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> CampaignRun {
     run.duration_ms = length::ms(end.elapsed);
     if let Some(folder) = &end.folder
@@ -168,7 +192,8 @@ pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> C
         run.command = if plan.exploration.is_some() {
             episode_command(&stored)
         } else {
-            let files = plan::files(&plan.configurations[run.configuration], plan.lab.as_deref());
+            let files =
+                requests::files(&plan.configurations[run.configuration], plan.lab.as_deref());
             let arguments = with_original_files(stored.meta.repeat.clone(), &files);
             command_line(&without_defaults(&stored.meta, &arguments))
         };
@@ -183,12 +208,12 @@ pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> C
 }
 
 /// An episode's scenario is only in the folder of its run, so its command takes the other files from there too.
-pub(super) fn episode_command(stored: &LoadedRun) -> String {
+pub fn episode_command(stored: &LoadedRun) -> String {
     let arguments = relocated(&stored.meta, stored.folder.folder());
     command_line(&without_defaults(&stored.meta, &arguments))
 }
 
-/// `runs/KIND/ID`.
+/// The path of a run's folder within the folder of results: `runs/KIND/ID`.
 fn within_results(folder: &Path) -> PathBuf {
     let parts: Vec<_> = folder.iter().collect();
     Path::new("runs").join(
@@ -204,7 +229,7 @@ fn with_original_files(
     mut arguments: Vec<String>,
     files: &BTreeMap<String, String>,
 ) -> Vec<String> {
-    let here = format!("{}/", super::absolute(Path::new(".")).display());
+    let here = format!("{}/", absolute(Path::new(".")).display());
     for (name, value) in files {
         let flag = arguments
             .iter()
@@ -236,7 +261,7 @@ mod tests {
         let plan = explore::plan(&RunRequest::default(), Exploration::default()).unwrap();
         let known = KnownSignatures::default();
         let mut campaign = StoredCampaign::create(results.path(), plan, known).unwrap();
-        let mut recorder = Recorder::new(&mut campaign, Labs::None);
+        let mut recorder = CampaignRecorder::new(&mut campaign, Labs::None);
         let end = Finished {
             exit: Exit::Valid,
             folder: None,

@@ -12,9 +12,12 @@
 //! Unless it is marked, a password that could be an ordinary word (`raft`, `test`) is removed by value only from logs
 //! and messages, since elsewhere that word is data which the checkers need.
 
+mod configuration;
+mod encoded;
 mod find;
 mod marks;
 mod structured;
+mod syntax;
 mod values;
 
 use std::{borrow::Cow, collections::BTreeSet, path::Path};
@@ -23,12 +26,14 @@ use harness_core::text;
 use regex::bytes::{Captures, Regex};
 use serde_yaml::Value;
 
+pub use self::configuration::{ConfigurationFiles, tries_of};
 use self::{
+    encoded::EncodedSecrets,
     find::{Found, could_be_a_word},
     marks::Marks,
+    syntax::FileSyntax,
     values::{START_BYTES, ValueSet},
 };
-use super::{encoded::EncodedSecrets, syntax::Syntax};
 
 pub const PLACEHOLDER: &str = "REDACTED";
 
@@ -40,7 +45,7 @@ const OBSERVATIONS: [&str; 7] = [
     "verdict.json",
     "runs.jsonl",
     "history.json",
-    crate::explore::STATE,
+    crate::paths::SEARCH_STATE,
 ];
 /// What a step sets where there is no secret, as on the first node of a cluster.
 const NO_VALUE: &str = "none";
@@ -79,7 +84,7 @@ struct FieldContext {
     marked: bool,
     /// The fields are values of a system's file, which may be marked.
     markable: bool,
-    syntax: Syntax,
+    syntax: FileSyntax,
 }
 
 impl FieldContext {
@@ -91,7 +96,7 @@ impl FieldContext {
             secret: false,
             marked: false,
             markable: false,
-            syntax: Syntax::of_file(name),
+            syntax: FileSyntax::of_file(name),
         }
     }
 }
@@ -156,7 +161,7 @@ impl Secrets {
             // A log can have holes after a crash; any other file with zeros is binary.
             _ if !context.prose && bytes.contains(&0) => None,
             _ => {
-                let prose = matches!(context.syntax, Syntax::Data | Syntax::Template);
+                let prose = matches!(context.syntax, FileSyntax::Data | FileSyntax::Template);
                 Some(self.redact_as(bytes, prose, context.syntax, found))
             }
         }
@@ -233,7 +238,7 @@ impl Secrets {
     }
 
     fn redact_text<'a>(&self, bytes: &'a [u8], prose: bool) -> Cow<'a, [u8]> {
-        self.redact_as(bytes, prose, Syntax::Data, &mut Found::default())
+        self.redact_as(bytes, prose, FileSyntax::Data, &mut Found::default())
     }
 
     /// Adds what it removed from a system's or scenario's own text to `found`.
@@ -241,22 +246,22 @@ impl Secrets {
         &self,
         bytes: &'a [u8],
         prose: bool,
-        syntax: Syntax,
+        syntax: FileSyntax,
         found: &mut Found,
     ) -> Cow<'a, [u8]> {
-        let directive = Some(&self.directive).filter(|_| syntax == Syntax::Template);
+        let directive = Some(&self.directive).filter(|_| syntax == FileSyntax::Template);
         let words = self.words.iter().filter(|_| prose);
         let patterns = self
             .assigned_words
             .iter()
-            .map(|words| (words, Syntax::Data))
+            .map(|words| (words, FileSyntax::Data))
             .chain(
                 self.forms
                     .iter()
                     .chain(directive)
                     .map(|form| (form, syntax)),
             )
-            .chain(words.map(|words| (words, Syntax::Data)));
+            .chain(words.map(|words| (words, FileSyntax::Data)));
         // First, because a pattern would remove only the first line of a wrapped block.
         let is_secret = |plain: &[u8]| self.has_secret_when_decoded(plain);
         let clean = self.encoded.replace(bytes, &is_secret, PLACEHOLDER);
@@ -274,10 +279,10 @@ impl Secrets {
     }
 }
 
-fn replacement(matched: &Captures<'_>, syntax: Syntax, found: &mut Found) -> Vec<u8> {
+fn replacement(matched: &Captures<'_>, syntax: FileSyntax, found: &mut Found) -> Vec<u8> {
     let length = |group| matched.name(group).map_or(0, |group| group.len());
     let (before, rest) = matched[0].split_at(length("before"));
-    let ends_command = syntax == Syntax::Shell && matches!(rest, [_, .., b';' | b')']);
+    let ends_command = syntax == FileSyntax::Shell && matches!(rest, [_, .., b';' | b')']);
     let (value, after) = rest.split_at(rest.len() - length("after").max(ends_command.into()));
     if !syntax.is_literal(before, value) {
         return matched[0].to_vec();
@@ -285,7 +290,7 @@ fn replacement(matched: &Captures<'_>, syntax: Syntax, found: &mut Found) -> Vec
     // A form is weaker evidence than a field's name, so a plain word or a path is removed only here.
     let text = String::from_utf8_lossy(value);
     let is_mixed = text.contains(char::is_numeric) && text.contains(char::is_alphabetic);
-    if syntax != Syntax::Data
+    if syntax != FileSyntax::Data
         && !text.starts_with(['/', '-'])
         && (is_mixed || !could_be_a_word(&text))
     {

@@ -9,7 +9,7 @@ use regex::bytes::Regex;
 const PATTERN_FIELDS: &str = "capture done retry until refused pattern no-answer crashes expected-exit crash-points log matches";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Syntax {
+pub enum FileSyntax {
     /// Every text is literal.
     Data,
     /// A configuration file with values in braces.
@@ -21,7 +21,7 @@ pub enum Syntax {
     Pattern,
 }
 
-impl Syntax {
+impl FileSyntax {
     pub fn of_file(name: &Path) -> Self {
         if matches!(name.to_str(), Some("system.yaml" | "scenario.yaml")) {
             return Self::Shell;
