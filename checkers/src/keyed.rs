@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use harness_core::{
+    facts::WitnessFacts,
     history::{History, Operation, Outcome},
     verdict::{Budget, CheckInput, CheckResult, Note, Severity, Verdict},
 };
@@ -217,19 +218,20 @@ fn merge(results: Vec<(&Value, CheckResult)>) -> CheckResult {
         );
     }
     let mut figures: BTreeMap<String, Value> = BTreeMap::new();
-    for (key, result) in results {
+    let mut witnesses = Vec::new();
+    for (key, mut result) in results {
         let of = |text: String| format!("Key {}: {text}", words::show(key));
         merged.looked_at += result.looked_at;
+        for (mut witness, facts) in result.take_witnesses() {
+            witness.story = of(witness.story);
+            witnesses.push((witness, facts));
+        }
         merged
             .notes
             .extend(result.notes.into_iter().map(|note| Note {
                 text: of(note.text),
                 ..note
             }));
-        for mut witness in result.witnesses {
-            witness.story = of(witness.story);
-            merged.witnesses.push(witness);
-        }
         for (name, value) in result.figures {
             let known = figures.remove(&name);
             let value = known.map_or(value.clone(), |known| merge_figure(&name, &known, &value));
@@ -238,6 +240,14 @@ fn merge(results: Vec<(&Value, CheckResult)>) -> CheckResult {
     }
     figures.insert("key_count".to_owned(), json!(keys));
     merged.figures = figures;
+    for (witness, facts) in witnesses {
+        // Most checkers of single keys have no facts, and their results get no figure for them.
+        if facts == WitnessFacts::default() {
+            merged.witnesses.push(witness);
+        } else {
+            merged.add_witness(witness, facts);
+        }
+    }
     merged.notes.push(note(keys));
     words::finish(merged)
 }
@@ -253,5 +263,30 @@ fn merge_figure(name: &str, one: &Value, other: &Value) -> Value {
     match (one.as_f64(), other.as_f64()) {
         (Some(one), Some(other)) => json!(one.max(other)),
         _ => Value::Null,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::{meta::Meta, verdict::Witness};
+
+    use super::*;
+
+    #[test]
+    fn the_witnesses_of_all_keys_keep_their_own_facts() {
+        let keys = [json!(1), json!(2), json!(3)];
+        let members = [None, Some("n2"), Some("n3")];
+        let results = keys.iter().zip(members).map(|(key, member)| {
+            let mut result = CheckResult::new("mine", Verdict::Invalid, "");
+            match member {
+                Some(name) => result.add_witness(Witness::default(), WitnessFacts::of_member(name)),
+                None => result.witnesses.push(Witness::default()),
+            }
+            (key, result)
+        });
+        let merged = merge(results.collect());
+        let witnesses = merged.witnesses_with_facts(&Meta::default());
+        let found = witnesses.iter().map(|(_, facts)| facts.member.as_deref());
+        assert_eq!(Vec::from_iter(found), members);
     }
 }

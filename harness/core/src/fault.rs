@@ -224,11 +224,6 @@ impl FaultRecord {
         self.observed_ns.is_some() && ["bitflip", "truncate", "remove"].contains(&&*self.kind)
     }
 
-    /// Whether the trigger never fired, so the lane injected nothing.
-    pub fn never_fired(&self) -> bool {
-        self.observed_ns.is_none() && crate::facts::stored::never_fired(self)
-    }
-
     /// Whether the fault still needs a confirmed heal. A self-heal on one node proves nothing about the
     /// others. A fault with no targets and no heals (its trigger never fired) needs none.
     pub fn needs_heal(&self) -> bool {

@@ -125,6 +125,14 @@ pub struct Witness {
     pub explanation: Option<String>,
 }
 
+impl Witness {
+    /// Whether `start_ns` and `end_ns` mean anything. A witness that has no place in time, such as a damaged file that
+    /// was found after the run, leaves both at 0.
+    pub fn has_times(&self) -> bool {
+        self.end_ns != 0
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckResult {
     pub checker: String,

@@ -3,7 +3,8 @@
 use std::{io, sync::Arc, time::Duration};
 
 use harness_core::{
-    fault::{LedgerStep, NEVER_FIRED, Triggered},
+    facts::never_fired_reason,
+    fault::{LedgerStep, Triggered},
     meta::Trigger,
 };
 use harness_lab::patience::scaled;
@@ -305,7 +306,7 @@ impl Runner {
     /// The reason to record if no trigger of this lane has fired so far.
     fn never_fired(&self, planned: &Planned) -> Option<String> {
         let trigger = planned.trigger.as_ref().filter(|_| !self.fired)?;
-        Some(format!("{NEVER_FIRED}: it waited for {trigger}"))
+        Some(never_fired_reason(&format!("it waited for {trigger}")))
     }
 
     fn report_ledger_error(&self, error: &io::Error) -> String {

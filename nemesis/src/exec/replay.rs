@@ -19,6 +19,7 @@ use std::{
 
 use harness_capabilities::Capabilities;
 use harness_core::{
+    facts::old_sentences,
     fault::{FaultRecord, LedgerLine, LedgerStep, NodeConnection, fold},
     order::OrderBy,
 };
@@ -51,10 +52,6 @@ const NODE_LIMIT: Duration = Duration::from_secs(180);
 const REACH_LIMIT: Duration = Duration::from_secs(15);
 /// A shorter timeout for nodes that may never have reached each other.
 const OPTIONAL_REACH_LIMIT: Duration = Duration::from_secs(3);
-/// Heal scripts in older ledgers print this if the system has changed a damaged file.
-const LEFT_CHANGED: &str = "is left as it is";
-/// Older ledgers have the step `asked` even for a refused wipe, whose reason then ends with this.
-const OLD_REFUSAL: &str = "and the others could not let them in again";
 /// How much of a script's output appears in messages.
 const OUTPUT_CHARS: usize = 80;
 
@@ -354,7 +351,7 @@ fn was_asked(lines: &[LedgerLine], fault: u32) -> bool {
     let steps = lines.iter().filter(|line| line.fault == fault);
     steps.fold(false, |asked, line| match &line.step {
         LedgerStep::Asked | LedgerStep::Observed { .. } => true,
-        LedgerStep::NotObserved { reason } if reason.ends_with(OLD_REFUSAL) => false,
+        LedgerStep::NotObserved { reason } if old_sentences::is_refused_wipe(reason) => false,
         _ => asked,
     })
 }
@@ -461,7 +458,7 @@ async fn heal_one(node: &Node, job: &HealJob) -> Result<String, NodeFailure> {
     if is_heal(&job.script) {
         let output = output.trim().replace('\n', "; ");
         // Scripts in older ledgers report remaining damage on stdout, with exit code 0.
-        return match output.contains(LEFT_CHANGED) {
+        return match old_sentences::heal_left_damage(&output) {
             true => Err(NodeFailure::data(node.name.as_str(), output)),
             false => Ok(output),
         };

@@ -77,7 +77,7 @@ const NS_PER_MS: i64 = 1_000_000;
 
 /// For ledgers without facts: whether this evidence is of a node's own clock, rather than of one process.
 pub fn is_of_node(evidence: &str) -> bool {
-    evidence.starts_with("the wall clock ")
+    harness_core::facts::old_sentences::is_of_node_clock(evidence)
 }
 
 /// Succeeds where the node owns its clock and may set it; else `$why` says why not.

@@ -1,34 +1,35 @@
 //! What witnesses, unknown results and faults say, as data. Code reads these facts, never a sentence.
 //!
-//! The types that they belong to cannot grow, so a result keeps its facts in the figure [`FIGURE`], and a fault in
-//! evidence whose text is `{"facts":{…}}`. For a run that was stored without them, `stored` recovers them.
+//! A checker gives a witness and its facts together to `CheckResult::add_witness`, and a reader gets them back together
+//! from `CheckResult::witnesses_with_facts`. A fault's facts come from `FaultRecord::facts`.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `encoding` | writes and reads the stored form, which no other code knows |
+//! | [`old_sentences`] | recovers the facts of runs that earlier releases stored with sentences only |
 
-pub(crate) mod stored;
+mod encoding;
+pub mod old_sentences;
+#[cfg(test)]
+mod tests;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
 
-use crate::{
-    fault::{Evidence, FaultRecord},
-    membership::ChangeKind,
-    meta::Meta,
-    verdict::{CheckResult, Verdict, WITNESS_LIMIT, Witness},
-    view::Source,
-};
+use crate::{membership::ChangeKind, view::Source};
+pub use encoding::{FIGURE, LOG_FOLLOWS, never_fired_reason, quote_log, without_quoted_log};
 
-/// Holds `witnesses`, in the order of the result's, and `cause`.
-pub const FIGURE: &str = "facts";
-/// In an operation's error, separates the message from a quoted log.
-pub const LOG_FOLLOWS: &str = "its log ends with ";
-
+/// What a witness is about. A checker sets the fields that apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct WitnessFacts {
+    /// The member that is at fault, or about which the sources disagree.
     pub member: Option<String>,
+    /// The sources that list the member.
     pub listed_in: Vec<Source>,
+    /// The sources that were read, and do not list the member.
     pub missing_from: Vec<Source>,
-    /// The change that left the member so.
+    /// The kind of change that left the member in this state.
     pub change: Option<ChangeKind>,
     /// What else the witness is about: a procedure, an attribute, a table, a named process.
     pub subject: Option<String>,
@@ -40,6 +41,7 @@ pub struct WitnessFacts {
     pub exit_code: Option<i32>,
     /// A log or a core dump.
     pub file: Option<String>,
+    /// In that log, from 1.
     pub line_number: Option<usize>,
     pub line: Option<String>,
 }
@@ -58,12 +60,13 @@ impl WitnessFacts {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum UnknownCause {
-    /// Of time or memory.
+    /// The checker ran out of time or memory.
     Limit,
-    /// An option allows less.
+    /// The checker needs more memory than an option allows.
     Memory {
         needed_mib: u64,
     },
+    /// The checker needs more memory than the machine has free.
     SystemMemory,
     /// An earlier release could not judge without core dumps.
     CoresLost,
@@ -81,6 +84,7 @@ pub enum UnknownCause {
     Other,
 }
 
+/// What the nodes reported about a fault and its heal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -104,108 +108,21 @@ pub struct FaultFacts {
 }
 
 impl FaultFacts {
-    /// The text of the evidence that carries the facts which `fill` sets.
-    pub fn text(fill: impl FnOnce(&mut Self)) -> String {
-        let mut facts = Self::default();
-        fill(&mut facts);
-        json!({ FIGURE: changed(json!(facts), &json!(Self::default())) }).to_string()
-    }
-}
-
-/// The fields that differ from their defaults.
-fn changed(mut facts: Value, defaults: &Value) -> Value {
-    if let Some(fields) = facts.as_object_mut() {
-        fields.retain(|name, value| *value != defaults[name]);
-    }
-    facts
-}
-
-impl CheckResult {
-    fn facts_mut(&mut self) -> &mut Value {
-        let facts = self.figures.entry(FIGURE.to_owned()).or_default();
-        if !facts.is_object() {
-            *facts = json!({});
+    /// Adds what a later piece of evidence says. Where both have a value, the later one counts.
+    fn updated_by(self, later: Self) -> Self {
+        Self {
+            function: later.function.or(self.function),
+            operation: later.operation.or(self.operation),
+            nodes: if later.nodes.is_empty() {
+                self.nodes
+            } else {
+                later.nodes
+            },
+            met: self.met || later.met,
+            advice: later.advice.or(self.advice),
+            restored: later.restored.or(self.restored),
+            node_clock: self.node_clock || later.node_clock,
+            process: later.process.or(self.process),
         }
-        facts
-    }
-
-    /// Assign [`Self::figures`] before this, and do not reorder the witnesses afterwards.
-    pub fn add_witness(&mut self, witness: Witness, facts: WitnessFacts) {
-        let earlier = self.witnesses.len();
-        self.witnesses.push(witness);
-        if earlier < WITNESS_LIMIT {
-            let stored = &mut self.facts_mut()["witnesses"];
-            let mut all = stored.as_array().cloned().unwrap_or_default();
-            all.resize(earlier, json!({}));
-            all.push(changed(json!(facts), &json!(WitnessFacts::default())));
-            *stored = all.into();
-        }
-    }
-
-    pub fn witnesses_with_facts(&self, meta: &Meta) -> Vec<(&Witness, WitnessFacts)> {
-        let with_facts = |(at, witness)| {
-            let facts = match self.figures.get(FIGURE) {
-                Some(facts) => {
-                    WitnessFacts::deserialize(&facts["witnesses"][at]).unwrap_or_default()
-                }
-                None => stored::witness(&self.checker, witness, meta),
-            };
-            (witness, facts)
-        };
-        self.witnesses.iter().enumerate().map(with_facts).collect()
-    }
-
-    /// Does nothing unless the verdict is unknown. `Other` replaces no cause.
-    pub fn set_cause(&mut self, cause: UnknownCause) {
-        if self.verdict == Verdict::Unknown {
-            let stored = &mut self.facts_mut()["cause"];
-            if stored.is_null() || cause != UnknownCause::Other {
-                *stored = json!(cause);
-            }
-        }
-    }
-
-    pub fn cause(&self) -> UnknownCause {
-        match self.figures.get(FIGURE) {
-            Some(facts) => {
-                UnknownCause::deserialize(&facts["cause"]).unwrap_or(UnknownCause::Other)
-            }
-            None => stored::cause(self),
-        }
-    }
-}
-
-impl Evidence {
-    fn facts(&self) -> Option<Map<String, Value>> {
-        let value: Value = serde_json::from_str(&self.text).ok()?;
-        value[FIGURE].as_object().cloned()
-    }
-
-    /// Whether it is for people, rather than a carrier of facts.
-    pub fn is_sentence(&self) -> bool {
-        self.facts().is_none()
-    }
-}
-
-impl FaultRecord {
-    pub fn sentences(&self) -> impl Iterator<Item = &Evidence> {
-        self.evidence.iter().filter(|seen| seen.is_sentence())
-    }
-
-    /// Those of all its nodes together.
-    pub fn facts(&self) -> FaultFacts {
-        self.facts_on(None)
-    }
-
-    pub fn facts_on(&self, node: Option<&str>) -> FaultFacts {
-        let own = self
-            .evidence
-            .iter()
-            .filter(|seen| node.is_none_or(|node| node == seen.node));
-        if self.evidence.iter().all(Evidence::is_sentence) {
-            return stored::fault(self, &Vec::from_iter(own));
-        }
-        let fields = own.filter_map(Evidence::facts).flatten();
-        FaultFacts::deserialize(&Value::Object(fields.collect())).unwrap_or_default()
     }
 }

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::ChangeKind;
-pub use crate::facts::stored::without_crash_ids;
+pub use crate::facts::old_sentences::without_crash_ids;
 
 /// What is known about how a system's membership fails.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

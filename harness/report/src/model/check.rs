@@ -160,9 +160,8 @@ pub(super) fn notes(result: &CheckResult) -> Vec<NoteView> {
 
 fn figures(result: &CheckResult) -> Vec<(String, String)> {
     result
-        .figures
-        .iter()
-        .filter(|(name, value)| !value.is_null() && *name != harness_core::facts::FIGURE)
+        .measured_figures()
+        .filter(|(_, value)| !value.is_null())
         // The tables of operations show these.
         .filter(|_| result.checker != "stats")
         .take(FIGURE_LIMIT)

@@ -9,7 +9,7 @@ use std::{
 };
 
 use harness_capabilities::{CapabilityError, ProcessEvidence};
-use harness_core::{facts::LOG_FOLLOWS, text::without_colours};
+use harness_core::{facts::quote_log, text::without_colours};
 use harness_lab::{
     Daemon, Exec, Node, TransportError, patience::scaled, provider::ssh::kill_systems,
 };
@@ -377,14 +377,11 @@ impl Supervised {
                 let text = output.stdout_text();
                 let text = without_colours(&text);
                 let lines = Vec::from_iter(text.trim().lines().map(|line| format!("{line:?}")));
-                format!(
-                    "{LOG_FOLLOWS}{}",
-                    if lines.is_empty() {
-                        "\"\"".to_owned()
-                    } else {
-                        lines.join(", ")
-                    }
-                )
+                if lines.is_empty() {
+                    quote_log("\"\"")
+                } else {
+                    quote_log(&lines.join(", "))
+                }
             }
             Err(error) => format!("its log could not be read: {error}"),
         }

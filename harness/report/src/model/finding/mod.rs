@@ -6,14 +6,17 @@
 //! - every signature of the run belongs to exactly one finding.
 
 mod extent;
+mod fault_steps;
 mod last_error;
 mod leaders;
 pub mod logs;
+mod member_steps;
 mod requests;
 pub mod sources;
 mod steps;
 
 use harness_core::{
+    facts::WitnessFacts,
     membership::Purpose,
     verdict::{CheckResult, Verdict, Witness},
 };
@@ -152,27 +155,34 @@ impl Finding {
     }
 }
 
+/// The result of a checker that found something, and its witnesses with their facts.
+struct InvalidResult<'a> {
+    result: &'a CheckResult,
+    witnesses: Vec<(&'a Witness, WitnessFacts)>,
+}
+
 /// A witness as stored and as shown, with its checker.
 #[derive(Clone, Copy)]
-struct Proof<'a> {
+struct ShownWitness<'a> {
     check: &'a CheckView,
     result: &'a CheckResult,
     stored: &'a Witness,
+    facts: &'a WitnessFacts,
     shown: &'a WitnessView,
 }
 
 /// The signatures of one finding, with their witnesses.
 #[derive(Default)]
-struct Cause<'a> {
+struct FindingCause<'a> {
     signatures: Vec<Signature>,
     /// The witness that names each signature. A checker can be invalid without one.
-    roots: Vec<Proof<'a>>,
-    all: Vec<Proof<'a>>,
+    roots: Vec<ShownWitness<'a>>,
+    all: Vec<ShownWitness<'a>>,
     member: Option<Id>,
 }
 
 /// What findings are made from.
-struct Evidence<'a> {
+struct FindingInput<'a> {
     input: &'a ReportInput<'a>,
     faults: &'a FaultTable,
     membership: Option<&'a MembershipView>,
@@ -187,13 +197,21 @@ pub(super) fn findings(
     membership: Option<&MembershipView>,
     interventions: Option<&[ScenarioStepRow]>,
 ) -> Vec<Finding> {
-    let evidence = Evidence {
+    let results = input.verdict.results.iter();
+    let invalid: Vec<InvalidResult<'_>> = results
+        .filter(|result| result.verdict == Verdict::Invalid)
+        .map(|result| InvalidResult {
+            result,
+            witnesses: result.witnesses_with_facts(input.meta),
+        })
+        .collect();
+    let evidence = FindingInput {
         input,
         faults,
         membership,
         interventions,
     };
-    let causes = evidence.causes(checks);
+    let causes = evidence.causes(checks, &invalid);
     if causes.is_empty() {
         return Vec::new();
     }
@@ -204,19 +222,22 @@ pub(super) fn findings(
         .collect()
 }
 
-impl<'a> Evidence<'a> {
-    fn causes(&self, checks: &'a [CheckView]) -> Vec<Cause<'a>> {
+impl<'a> FindingInput<'a> {
+    fn causes(
+        &self,
+        checks: &'a [CheckView],
+        invalid: &'a [InvalidResult<'a>],
+    ) -> Vec<FindingCause<'a>> {
         let (meta, verdict) = (self.input.meta, self.input.verdict);
-        // The checks are sorted by verdict, and otherwise in the order of the results.
-        let results = verdict.results.iter();
-        let invalid = results.filter(|result| result.verdict == Verdict::Invalid);
         let mut proofs = Vec::new();
-        for (result, check) in invalid.zip(checks) {
-            let pairs = result.witnesses.iter().zip(&check.witnesses);
-            proofs.extend(pairs.map(|(stored, shown)| Proof {
+        // The checks are sorted by verdict, and otherwise in the order of the results.
+        for (InvalidResult { result, witnesses }, check) in invalid.iter().zip(checks) {
+            let pairs = witnesses.iter().zip(&check.witnesses);
+            proofs.extend(pairs.map(|((stored, facts), shown)| ShownWitness {
                 check,
                 result,
                 stored,
+                facts,
                 shown,
             }));
         }
@@ -224,7 +245,7 @@ impl<'a> Evidence<'a> {
             let mut all = proofs.iter().copied();
             all.find(|proof| std::ptr::eq(proof.stored, witness))
         };
-        let mut causes: Vec<Cause<'a>> = Vec::new();
+        let mut causes: Vec<FindingCause<'a>> = Vec::new();
         for group in signature::grouped(meta, verdict, self.input.faults) {
             let root = group.root.and_then(proof_of);
             let member = root.and_then(|root| self.member_of(root));
@@ -232,9 +253,9 @@ impl<'a> Evidence<'a> {
                 (member.is_some() && earlier.member == member) || self.refuses_in(root, earlier)
             });
             let at = at.unwrap_or_else(|| {
-                causes.push(Cause {
+                causes.push(FindingCause {
                     member,
-                    ..Cause::default()
+                    ..FindingCause::default()
                 });
                 causes.len() - 1
             });
@@ -246,13 +267,13 @@ impl<'a> Evidence<'a> {
         causes
     }
 
-    fn member_of(&self, proof: Proof<'_>) -> Option<Id> {
+    fn member_of(&self, proof: ShownWitness<'_>) -> Option<Id> {
         proof.check.invariant?;
         self.membership?.subject(proof.shown)
     }
 
     /// Whether this is about a fresh node that was refused while the sources were wrong about the cause's member.
-    fn refuses_in(&self, proof: Option<Proof<'_>>, cause: &Cause<'_>) -> bool {
+    fn refuses_in(&self, proof: Option<ShownWitness<'_>>, cause: &FindingCause<'_>) -> bool {
         let (Some(proof), Some(root)) = (proof, cause.roots.first()) else {
             return false;
         };
@@ -263,10 +284,10 @@ impl<'a> Evidence<'a> {
     }
 
     /// The member's entries before the final repairs, if they are wrong, and the witness that lasts until then.
-    fn table<'c>(&self, cause: &Cause<'c>) -> Option<(Proof<'c>, SourceTable)> {
+    fn table<'c>(&self, cause: &FindingCause<'c>) -> Option<(ShownWitness<'c>, SourceTable)> {
         let (membership, root) = (self.membership?, cause.roots.first()?);
         let name = &membership.roster.members[cause.member?].name;
-        let is_alike = |proof: &&Proof<'_>| {
+        let is_alike = |proof: &&ShownWitness<'_>| {
             proof.check.name == root.check.name && self.member_of(**proof) == cause.member
         };
         let mut proofs = cause.all.iter().filter(is_alike);
@@ -280,7 +301,7 @@ impl<'a> Evidence<'a> {
 
     fn finding(
         &self,
-        cause: &Cause<'a>,
+        cause: &FindingCause<'a>,
         number: usize,
         checks: &[CheckView],
         notable: &NotableLines<'_>,
@@ -347,7 +368,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// The witness's title, with the size of the finding or the error with which a process exited.
-    fn title(&self, root: Proof<'_>, notable: &NotableLines<'_>) -> String {
+    fn title(&self, root: ShownWitness<'_>, notable: &NotableLines<'_>) -> String {
         let error = self.exit_error(root, notable);
         let error = error.map(|error| text::root_cause(&error, TITLE_ERROR_CHARS));
         let title = &root.shown.title;
@@ -360,11 +381,8 @@ impl<'a> Evidence<'a> {
     }
 
     /// The last error in the log of a process that exited with an error code, if the witness is about one.
-    fn exit_error(&self, proof: Proof<'_>, notable: &NotableLines<'_>) -> Option<String> {
-        let all = proof.result.witnesses_with_facts(self.input.meta);
-        let (witness, facts) = all
-            .into_iter()
-            .find(|(it, _)| std::ptr::eq(*it, proof.stored))?;
+    fn exit_error(&self, proof: ShownWitness<'_>, notable: &NotableLines<'_>) -> Option<String> {
+        let (witness, facts) = (proof.stored, proof.facts);
         let (Some(_), [node]) = (facts.exit_code, &*witness.nodes) else {
             return None;
         };
@@ -374,7 +392,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Names and addresses by which a log line may refer to the cause's nodes.
-    fn concerned(&self, cause: &Cause<'_>) -> Vec<&'a str> {
+    fn concerned(&self, cause: &FindingCause<'_>) -> Vec<&'a str> {
         let member = cause.member.zip(self.membership);
         let names: Vec<&String> = match (member, cause.roots.first()) {
             (Some((id, membership)), _) => vec![&membership.roster.members[id].exact],
@@ -388,7 +406,7 @@ impl<'a> Evidence<'a> {
             .collect()
     }
 
-    fn more(&self, cause: &Cause<'_>) -> Option<String> {
+    fn more(&self, cause: &FindingCause<'_>) -> Option<String> {
         let root = cause.roots.first()?;
         let same = cause.all.iter().filter(|proof| {
             (&proof.check.name, &proof.shown.kind) == (&root.check.name, &root.shown.kind)
