@@ -44,8 +44,10 @@ use serde::Deserialize;
 
 use self::endpoint::Lookup;
 use crate::{
-    image::{Catalog, OwnBuild, Recipe, Software, Suite},
+    error::LabError,
+    image::{OwnBuild, Recipe, Software, SoftwareCatalog, Suite},
     provider::{BuiltInSpec, DEFAULT_BRIDGE, DEFAULT_NODES, DEFAULT_SYSTEM, LabSpec, QemuSpec},
+    record::BadField,
     subnet::{Subnet, SubnetError},
 };
 
@@ -112,7 +114,7 @@ impl JsonSchema for InventorySchema {
 
 /// Reads an inventory.
 /// Fails if the file cannot be read, something in it is wrong, or a file that it names cannot be used.
-pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
+pub fn read(file: &Path, catalog: SoftwareCatalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
     let reader = InventoryReader::new(&document, &endpoint::look_up);
     let spec = reader.resolved(catalog)?;
@@ -124,7 +126,7 @@ pub fn read(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
 
 /// Like `read`, but ignores unusable key and known-hosts files, which `harness doctor` reports itself.
 /// Fails if the file cannot be read, or something in it is wrong.
-pub fn read_without_files(file: &Path, catalog: Catalog) -> Result<LabSpec, YamlError> {
+pub fn read_without_files(file: &Path, catalog: SoftwareCatalog) -> Result<LabSpec, YamlError> {
     let document = Document::read(file)?;
     InventoryReader::new(&document, &endpoint::look_up).resolved(catalog)
 }
@@ -175,7 +177,7 @@ impl<'a> InventoryReader<'a> {
     }
 
     /// The lab, with the systems of its image looked up.
-    fn resolved(&self, catalog: Catalog) -> Result<LabSpec, YamlError> {
+    fn resolved(&self, catalog: SoftwareCatalog) -> Result<LabSpec, YamlError> {
         let mut spec = self.spec()?;
         if let Some((_, image)) = spec.made_mut() {
             let lacking = image
@@ -197,6 +199,10 @@ impl<'a> InventoryReader<'a> {
     /// An error at a top-level field.
     fn at(&self, field: &str, problem: impl fmt::Display) -> YamlError {
         self.document.error(&[YamlStep::Field(field)], problem)
+    }
+
+    fn at_bad(&self, field: BadField) -> YamlError {
+        self.at(field.name, LabError::from(field))
     }
 
     fn lxc(&self) -> Result<BuiltInSpec, YamlError> {
@@ -244,14 +250,7 @@ impl<'a> InventoryReader<'a> {
             bridge: raw.bridge.unwrap_or_else(|| DEFAULT_BRIDGE.to_owned()),
             subnet: self.subnet(raw.subnet)?.unwrap_or_default(),
         };
-        spec.check().map_err(|error| {
-            let field = if error.to_string().contains("bridge") {
-                "bridge"
-            } else {
-                "nodes"
-            };
-            self.at(field, error)
-        })?;
+        spec.check_fields().map_err(|field| self.at_bad(field))?;
         Ok(spec)
     }
 

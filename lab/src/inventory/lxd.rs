@@ -127,8 +127,7 @@ impl InventoryReader<'_> {
         spec.target = raw.target;
         spec.config = raw.config;
         spec.network_config = raw.network_config;
-        spec.check()
-            .map_err(|error| self.at(field_of(&error.to_string()), error))?;
+        spec.check_fields().map_err(|field| self.at_bad(field))?;
         Ok(spec)
     }
 
@@ -196,26 +195,6 @@ impl InventoryReader<'_> {
             None => Ok(()),
         }
     }
-}
-
-/// Guesses the field that an error message is about.
-fn field_of(problem: &str) -> &'static str {
-    let fields = [
-        "network_config",
-        "config",
-        "image",
-        "network",
-        "project",
-        "pool",
-        "attach",
-        "target",
-        "nodes",
-    ];
-    let named = |field: &&&str| {
-        let mut words = problem.split(|c: char| !c.is_alphanumeric() && c != '_');
-        words.any(|word| word == **field)
-    };
-    fields.iter().find(named).copied().unwrap_or("provider")
 }
 
 /// `host`, `host:port`, `[::1]` or `[::1]:port`.
@@ -331,6 +310,11 @@ mod tests {
             (
                 "provider: lxd\npool: a/b".into(),
                 "2:1: pool: a lab cannot have the pool `a/b` (letters, digits, dots, dashes and underscores)",
+            ),
+            // The value has the name of another field.
+            (
+                "provider: lxd\npool: config/image".into(),
+                "2:1: pool: a lab cannot have the pool `config/image`",
             ),
             (
                 "provider: lxd\nconfig:\n  raw.lxc: x".into(),

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{DEFAULT_NODES, check_interface, check_nodes};
+use super::{BadField, DEFAULT_NODES, check_interface, check_nodes};
 use crate::{access::JumpAccess, error::LabError, image::Recipe, subnet::Subnet};
 
 pub const DEFAULT_NETWORK: &str = "harnesslxd";
@@ -118,59 +118,66 @@ impl LxdSpec {
 
     /// Whether such a lab can be made.
     pub fn check(&self) -> Result<(), LabError> {
+        Ok(self.check_fields()?)
+    }
+
+    /// As [`Self::check`], and names the field that is at fault.
+    pub(crate) fn check_fields(&self) -> Result<(), BadField> {
         check_nodes(self.nodes, self.subnet)?;
         check_interface("network", &self.network)?;
-        for (what, name) in [("project", &self.project), ("pool", &self.pool)]
+        for (field, name) in [("project", &self.project), ("pool", &self.pool)]
             .into_iter()
             .chain(self.attach.iter().map(|name| ("attach", name)))
             .chain(self.target.iter().map(|name| ("target", name)))
         {
             if !is_plain(name) {
-                return Err(LabError::Spec(format!(
-                    "the {what} `{name}` (letters, digits, dots, dashes and underscores)"
-                )));
+                let what =
+                    format!("the {field} `{name}` (letters, digits, dots, dashes and underscores)");
+                return Err(BadField::new(field, what));
             }
         }
         // The alias of an image may have slashes, as in `debian/12/cloud`.
         if let Some(image) = &self.server_image
             && !image.split('/').all(is_plain)
         {
-            return Err(LabError::Spec(format!("the image `{image}`")));
+            return Err(BadField::new("image", format!("the image `{image}`")));
         }
         match (self.instance, &self.server_image) {
-            (Instance::VirtualMachine, None) => Err(LabError::Spec(
-                "virtual machines without `image`: name an image of the server that has cloud-init"
-                    .into(),
+            (Instance::VirtualMachine, None) => Err(BadField::new(
+                "image",
+                "virtual machines without `image`: name an image of the server that has cloud-init",
             )),
-            (Instance::Container, Some(image)) => Err(LabError::Spec(format!(
-                "containers of the server's image `{image}`: they are made from suite, with and packages"
-            ))),
+            (Instance::Container, Some(image)) => Err(BadField::new(
+                "image",
+                format!(
+                    "containers of the server's image `{image}`: they are made from suite, with and packages"
+                ),
+            )),
             _ => self.check_config(),
         }
     }
 
-    fn check_config(&self) -> Result<(), LabError> {
-        for (what, config) in [
+    fn check_config(&self) -> Result<(), BadField> {
+        for (field, config) in [
             ("config", &self.config),
             ("network_config", &self.network_config),
         ] {
             if config.len() > MAX_CONFIG_KEYS {
-                return Err(LabError::Spec(format!(
-                    "{} keys in {what} (it has at most {MAX_CONFIG_KEYS})",
-                    config.len()
-                )));
+                let count = config.len();
+                let what = format!("{count} keys in {field} (it has at most {MAX_CONFIG_KEYS})");
+                return Err(BadField::new(field, what));
             }
             // The ownership marks and `raw.lxc` are reserved.
             let ours = |key: &&String| key.starts_with("user.harness-") || *key == "raw.lxc";
             if let Some(key) = config.keys().find(ours) {
-                return Err(LabError::Spec(format!(
-                    "the key `{key}` in {what}: it is reserved for the harness"
-                )));
+                let what = format!("the key `{key}` in {field}: it is reserved for the harness");
+                return Err(BadField::new(field, what));
             }
         }
         if self.attach.is_some() && !self.network_config.is_empty() {
-            return Err(LabError::Spec(
-                "network_config beside attach: a network that is not ours is not changed".into(),
+            return Err(BadField::new(
+                "network_config",
+                "network_config beside attach: a network that is not ours is not changed",
             ));
         }
         Ok(())

@@ -57,26 +57,52 @@ impl Default for BuiltInSpec {
 impl BuiltInSpec {
     /// Whether such a lab can be made.
     pub fn check(&self) -> Result<(), LabError> {
+        Ok(self.check_fields()?)
+    }
+
+    /// As [`Self::check`], and names the field that is at fault.
+    pub(crate) fn check_fields(&self) -> Result<(), BadField> {
         check_nodes(self.nodes, self.subnet)?;
         check_interface("bridge", &self.bridge)
     }
 }
 
+/// A field of `lab.yaml` whose value no lab can have.
+pub(crate) struct BadField {
+    pub name: &'static str,
+    /// Completes the sentence "a lab cannot have …".
+    what: String,
+}
+
+impl BadField {
+    fn new(name: &'static str, what: impl Into<String>) -> Self {
+        Self {
+            name,
+            what: what.into(),
+        }
+    }
+}
+
+impl From<BadField> for LabError {
+    fn from(field: BadField) -> Self {
+        Self::Spec(field.what)
+    }
+}
+
 /// Whether a lab can have that many nodes in that subnet.
-fn check_nodes(nodes: usize, subnet: Subnet) -> Result<(), LabError> {
+fn check_nodes(nodes: usize, subnet: Subnet) -> Result<(), BadField> {
     if !(1..=MAX_NODES).contains(&nodes) {
-        return Err(LabError::Spec(format!(
-            "{nodes} nodes (it has 1 to {MAX_NODES})"
-        )));
+        let what = format!("{nodes} nodes (it has 1 to {MAX_NODES})");
+        return Err(BadField::new("nodes", what));
     }
     match subnet.node(nodes - 1) {
         Some(_) => Ok(()),
-        None => Err(LabError::Spec(format!("{nodes} nodes in {subnet}"))),
+        None => Err(BadField::new("nodes", format!("{nodes} nodes in {subnet}"))),
     }
 }
 
 /// Validates a bridge name, which is also the prefix of the nodes' interface names.
-fn check_interface(what: &str, name: &str) -> Result<(), LabError> {
+fn check_interface(field: &'static str, name: &str) -> Result<(), BadField> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let good = (1..=MAX_BRIDGE_BYTES).contains(&name.len())
         && name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -84,10 +110,13 @@ fn check_interface(what: &str, name: &str) -> Result<(), LabError> {
     if good {
         return Ok(());
     }
-    Err(LabError::Spec(format!(
-        "the {what} `{name}` (a lower-case letter, then up to {} letters and digits)",
-        MAX_BRIDGE_BYTES - 1
-    )))
+    Err(BadField::new(
+        field,
+        format!(
+            "the {field} `{name}` (a lower-case letter, then up to {} letters and digits)",
+            MAX_BRIDGE_BYTES - 1
+        ),
+    ))
 }
 
 /// Existing machines.
