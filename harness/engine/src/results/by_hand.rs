@@ -8,23 +8,29 @@ pub(super) fn add(meta: &Meta, model: &mut Model) {
     let Some(system) = systems::stored(&meta.system, &meta.config) else {
         return;
     };
-    let steps = model.findings.iter_mut().flat_map(|it| &mut it.steps);
+    let findings = model.findings.iter_mut();
+    let steps = findings.flat_map(|finding| &mut finding.steps);
     for action in steps.filter_map(|step| step.action.as_mut()) {
+        // The commands are shown for one of the action's nodes, and their heading names all.
         let mut nodes = meta.nodes.iter();
-        let Some(first) = nodes.find(|node| action.nodes.contains(&node.name)) else {
+        let Some(example) = nodes.find(|node| action.nodes.contains(&node.name)) else {
             continue;
         };
-        let rows = system.by_hand.iter();
-        let rows = rows.filter(|[kind, ..]| *kind == action.kind);
-        let filled = rows.map(|[_, place, command]| {
-            let command = command.replace("{address}", &shell_word(&first.address));
-            (*place, command.replace("{node}", &shell_word(&first.name)))
-        });
-        let of_file = from_file::by_hand(&meta.config, &action.kind, first);
-        let nodes = action.nodes.join(", ");
-        action.by_hand = filled
-            .chain(of_file.unwrap_or_default())
-            .map(|(place, command)| (place.replace("{node}", &nodes), command))
+        let mut commands = Vec::new();
+        for [kind, heading, command] in system.by_hand {
+            if *kind == action.kind {
+                let command = command
+                    .replace("{address}", &shell_word(&example.address))
+                    .replace("{node}", &shell_word(&example.name));
+                commands.push((*heading, command));
+            }
+        }
+        let of_file = from_file::by_hand(&meta.config, &action.kind, example);
+        commands.extend(of_file.unwrap_or_default());
+        let all_nodes = action.nodes.join(", ");
+        action.by_hand = commands
+            .into_iter()
+            .map(|(heading, command)| (heading.replace("{node}", &all_nodes), command))
             .collect();
     }
 }

@@ -27,7 +27,9 @@ use crate::failure::{Failure, chain, write_remedy};
 
 pub const PAGE: &str = "index.html";
 const CACHE: &str = ".index-cache.json";
+/// An index of ours has its marker within this many bytes of its start.
 const MARKER_WITHIN_BYTES: u64 = 512;
+/// Writing an index takes far less, so a holder of the lock that needs longer is taken to be stopped.
 const LOCK_WAIT: Duration = Duration::from_secs(5);
 const LOCK_POLL: Duration = Duration::from_millis(20);
 
@@ -41,8 +43,9 @@ fn stamp(path: &Path) -> FileStamp {
 
 #[derive(Default, Serialize, Deserialize)]
 struct RunCache {
+    /// Of the program that wrote the cache. Another program may know other defects.
     program: FileStamp,
-    /// By folder.
+    /// By folder, each with the stamps that its files had when it was read.
     runs: BTreeMap<String, ([FileStamp; 4], IndexedRun)>,
     campaigns: BTreeMap<String, (FileStamp, IndexedCampaign)>,
 }
@@ -83,7 +86,7 @@ impl Catalog {
             let stamps = [".", "meta.json", "verdict.json", "ledger.jsonl"]
                 .map(|name| stamp(&folder.path(name)));
             let mut run = match cached.remove(&relative) {
-                Some((known, run)) if known == stamps => run,
+                Some((then, run)) if then == stamps => run,
                 _ => read_run(folder),
             };
             run.folder.clone_from(&relative);
@@ -105,19 +108,21 @@ impl Catalog {
             .flatten();
         // This skips the link `latest`.
         let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-        self.cache.campaigns.extend(folders.filter_map(|entry| {
-            let folder = format!("campaigns/{}", entry.file_name().to_str()?);
+        for entry in folders {
+            let Ok(name) = entry.file_name().into_string() else {
+                continue;
+            };
+            let folder = format!("campaigns/{name}");
             let file = entry.path().join("campaign.json");
             let now = stamp(&file);
             let campaign = match cached.remove(&folder) {
-                Some((known, campaign)) if known == now => campaign,
-                _ => IndexedCampaign::new(
-                    &serde_json::from_slice(&fs::read(file).ok()?).ok()?,
-                    &folder,
-                ),
+                Some((then, campaign)) if then == now => Some(campaign),
+                _ => read_campaign(&file, &folder),
             };
-            Some((folder, (now, campaign)))
-        }));
+            if let Some(campaign) = campaign {
+                self.cache.campaigns.insert(folder, (now, campaign));
+            }
+        }
         let mut all: Vec<_> = self
             .cache
             .campaigns
@@ -136,6 +141,12 @@ impl Catalog {
     }
 }
 
+fn read_campaign(summary_file: &Path, folder: &str) -> Option<IndexedCampaign> {
+    let bytes = fs::read(summary_file).ok()?;
+    let summary = serde_json::from_slice(&bytes).ok()?;
+    Some(IndexedCampaign::new(&summary, folder))
+}
+
 fn read_run(folder: RunFolder) -> IndexedRun {
     let entry = store::entry(folder);
     let mut run = IndexedRun {
@@ -149,10 +160,11 @@ fn read_run(folder: RunFolder) -> IndexedRun {
         ..IndexedRun::default()
     };
     // Known defects also match log lines. A run whose logs cannot be read still has its signatures.
-    let is_invalid = entry.verdict == Some(Verdict::Invalid);
-    let loaded = match is_invalid.then(|| LoadedRun::load_with_logs(entry.folder.clone())) {
-        Some(Ok(loaded)) => Ok(loaded),
-        _ => LoadedRun::load_without_history(entry.folder),
+    let loaded = if entry.verdict == Some(Verdict::Invalid) {
+        LoadedRun::load_with_logs(entry.folder.clone())
+            .or_else(|_| LoadedRun::load_without_history(entry.folder))
+    } else {
+        LoadedRun::load_without_history(entry.folder)
     };
     match loaded {
         Ok(loaded) => {
@@ -171,11 +183,15 @@ fn read_run(folder: RunFolder) -> IndexedRun {
     run
 }
 
+/// The title of the known defect for each of these signatures that has one, by the signature's id.
 fn known_defects(run: &LoadedRun, signatures: &[Signature]) -> BTreeMap<String, String> {
+    let Some(verdict) = &run.verdict else {
+        return BTreeMap::new();
+    };
+    let matcher = KnownSignatures::built_in().matcher_for(run, verdict);
     let titled = signatures.iter().filter_map(|signature| {
-        let known = KnownSignatures::built_in();
-        let entry = known.find_in(run, signature)?;
-        Some((signature.id.clone(), known.name_in(entry, run)))
+        let entry = matcher.find(signature)?;
+        Some((signature.id.clone(), matcher.title(entry)))
     });
     titled.collect()
 }

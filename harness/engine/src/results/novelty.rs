@@ -12,27 +12,31 @@ pub(super) fn add(run: &LoadedRun, verdict: &VerdictFile, model: &mut Model) {
     if model.findings.is_empty() {
         return;
     }
-    let (known, earlier) = (KnownSignatures::built_in(), earlier_runs(run));
-    for one in model.findings.iter_mut().flat_map(|it| &mut it.signatures) {
-        let entry = known.find_by(run, Some(verdict), &one.signature);
+    let matcher = KnownSignatures::built_in().matcher_for(run, verdict);
+    let earlier = earlier_runs(run);
+    let findings = model.findings.iter_mut();
+    for one in findings.flat_map(|finding| &mut finding.signatures) {
+        let entry = matcher.find(&one.signature);
         one.novelty = Some(Novelty {
-            known: entry.map(|entry| known.name_in(entry, run)),
+            known: entry.map(|entry| matcher.title(entry)),
             link: entry.and_then(|entry| entry.link.clone()),
             earlier: seen(&earlier, &one.signature),
         });
     }
 }
 
-/// Empty for a run outside a results folder. An id starts with the time.
+/// The runs of the same results folder that started earlier. Empty for a run outside a results folder.
 fn earlier_runs(run: &LoadedRun) -> Vec<IndexedRun> {
     let all = super::results_of(run).and_then(|results| Catalog::open(&results).runs().ok());
     let mut all = all.unwrap_or_default();
+    // An id starts with the time, so ids sort by age.
     all.retain(|other| *other.id < *run.meta.id);
     all
 }
 
+/// How many of the runs have the signature, and the day of the first.
 fn seen(runs: &[IndexedRun], signature: &Signature) -> Option<(u64, String)> {
-    let has_it = |run: &&IndexedRun| run.signatures.iter().any(|it| it.id == signature.id);
+    let has_it = |run: &&IndexedRun| run.signatures.iter().any(|own| own.id == signature.id);
     let with_it = runs.iter().filter(has_it);
     let first_s = with_it.clone().filter_map(|run| run.started_s).min()?;
     let time = wall::utc(first_s.saturating_mul(NS_PER_S));

@@ -30,34 +30,38 @@ pub fn without_defaults(meta: &Meta, arguments: &[String]) -> Vec<String> {
         return arguments.to_vec();
     }
     // The system decides the default workload, and both decide the other defaults.
-    let chosen = [("system", &meta.system), ("workload", &meta.workload)];
-    let defaults = [0, 1, 2].map(|given| {
-        let mut values = Values::default();
-        for (name, value) in &chosen[..given] {
-            values.set(name, value.as_str());
-        }
-        RunConfig::new(values).ok().map(|config| config.values)
-    });
+    let (system, workload) = (("system", &*meta.system), ("workload", &*meta.workload));
+    let of_no_choice = defaults_with(&[]);
+    let of_system = defaults_with(&[system]);
+    let of_workload = defaults_with(&[system, workload]);
     let default_of = |flag: &str| {
-        let name = flag
-            .strip_prefix("--")
-            .filter(|name| !ALWAYS_GIVEN.contains(name))?;
-        let level = chosen.iter().position(|(option, _)| *option == name);
-        defaults[level.unwrap_or(chosen.len())]
-            .as_ref()?
-            .get(name)
-            .map(unquoted)
+        let name = flag.strip_prefix("--")?;
+        let defaults = match name {
+            _ if ALWAYS_GIVEN.contains(&name) => return None,
+            "system" => &of_no_choice,
+            "workload" => &of_system,
+            _ => &of_workload,
+        };
+        defaults.as_ref()?.get(name).map(unquoted)
     };
     let mut kept = Vec::new();
     let mut rest = arguments.iter().peekable();
     while let Some(argument) = rest.next() {
         let default = default_of(argument);
-        if rest
-            .next_if(|value| Some(*value) == default.as_ref())
-            .is_none()
-        {
+        if default.is_some() && default.as_ref() == rest.peek().copied() {
+            rest.next();
+        } else {
             kept.push(argument.clone());
         }
     }
     kept
+}
+
+/// All options of a run that is given only these. `None` if this program cannot make such a run.
+fn defaults_with(given: &[(&'static str, &str)]) -> Option<Values> {
+    let mut values = Values::default();
+    for &(name, value) in given {
+        values.set(name, value);
+    }
+    RunConfig::new(values).ok().map(|config| config.values)
 }

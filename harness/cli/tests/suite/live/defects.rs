@@ -55,12 +55,9 @@ fn load(run: &Path) -> LoadedRun {
 
 fn unexplained(run: &LoadedRun) -> Vec<Signature> {
     let is_untouched = run.faults.iter().all(|fault| fault.kind != INVASIVE_FAULT);
-    let mut all = signatures::of_run(run);
-    all.retain(|signature| {
-        let is_known = KnownSignatures::built_in().find_in(run, signature);
-        !(is_known.is_some() || is_untouched && is_death_by_own_code(signature))
-    });
-    all
+    let mut new = KnownSignatures::built_in().new_signatures(run);
+    new.retain(|signature| !(is_untouched && is_death_by_own_code(signature)));
+    new
 }
 
 fn is_death_by_own_code(signature: &Signature) -> bool {

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{
     alternatives::{Alternatives, accepts, items},
     needed_operation::{NeededOperation, length_ns},
-    symptom::{Span, Symptom, end_ns},
+    symptom::{Span, WitnessedSymptom, end_ns},
 };
 
 /// How near to a witness a log line, a fault or a stall must be, unless the entry has `within`.
@@ -90,7 +90,7 @@ impl Needs {
     }
 
     /// `defects` are the witnesses of the defect itself, for an entry about its consequences.
-    pub fn are_met(&self, symptom: Symptom<'_>, defects: &[Symptom<'_>]) -> bool {
+    pub fn are_met(&self, symptom: WitnessedSymptom<'_>, defects: &[WitnessedSymptom<'_>]) -> bool {
         // Each check holds if its fields are left out. Those that read files come last.
         self.options_match(symptom)
             && self.member_matches(symptom)
@@ -100,7 +100,7 @@ impl Needs {
             && self.line_was_logged(symptom)
     }
 
-    fn options_match(&self, symptom: Symptom<'_>) -> bool {
+    fn options_match(&self, symptom: WitnessedSymptom<'_>) -> bool {
         self.options.iter().all(|(name, wanted)| {
             let own = symptom.run.meta.option_value(name);
             // A run may have recorded 5.0 where the file has 5.
@@ -110,7 +110,7 @@ impl Needs {
     }
 
     /// Whether the witness's member is the one that the entry describes, and is in the sources that it names.
-    fn member_matches(&self, symptom: Symptom<'_>) -> bool {
+    fn member_matches(&self, symptom: WitnessedSymptom<'_>) -> bool {
         let facts = symptom.facts;
         let founder = symptom.run.meta.nodes.first().map(|node| &*node.name);
         let is_allowed = |source| self.only_in.contains(source);
@@ -121,7 +121,11 @@ impl Needs {
             && self.missing_from.is_none_or(is_missing_from)
     }
 
-    fn follows_defect(&self, symptom: Symptom<'_>, defects: &[Symptom<'_>]) -> bool {
+    fn follows_defect(
+        &self,
+        symptom: WitnessedSymptom<'_>,
+        defects: &[WitnessedSymptom<'_>],
+    ) -> bool {
         if !self.consequence {
             return true;
         }
@@ -136,7 +140,7 @@ impl Needs {
     ///
     /// A defect in a node's files is seen only after the write that it loses, so `within` allows it to be later than
     /// its consequence. In an entry with `log`, `within` is about the line instead.
-    fn latest_defect_ns(&self, symptom: Symptom<'_>) -> u64 {
+    fn latest_defect_ns(&self, symptom: WitnessedSymptom<'_>) -> u64 {
         let witness = symptom.witness;
         match self.given_within_ns().filter(|_| self.log.is_none()) {
             None => witness.start_ns,
@@ -146,7 +150,7 @@ impl Needs {
     }
 
     /// Whether the run has the needed operations, fault and stalls.
-    fn events_match(&self, symptom: Symptom<'_>) -> bool {
+    fn events_match(&self, symptom: WitnessedSymptom<'_>) -> bool {
         let has_operation = |needed: &NeededOperation| !needed.find_all(symptom).is_empty();
         self.operations.iter().all(has_operation)
             && self.fault_was_injected(symptom)
@@ -159,7 +163,7 @@ impl Needs {
 
     /// The fault must be active during the first needed operation. If the entry needs no operation, the fault must
     /// begin or end just before the failure.
-    fn fault_was_injected(&self, symptom: Symptom<'_>) -> bool {
+    fn fault_was_injected(&self, symptom: WitnessedSymptom<'_>) -> bool {
         if !self.names_a_fault() {
             return true;
         }
@@ -190,7 +194,7 @@ impl Needs {
             && self.at.as_deref().is_none_or(is_its_function)
     }
 
-    fn operations_stalled(&self, symptom: Symptom<'_>) -> bool {
+    fn operations_stalled(&self, symptom: WitnessedSymptom<'_>) -> bool {
         self.stalled.iter().all(|(f, length)| {
             let stall_ns = symptom.longest_stall_ns(f, &symptom.onset(self.within_ns()));
             length_ns(length).is_none_or(|needed_ns| stall_ns >= needed_ns)
@@ -198,7 +202,7 @@ impl Needs {
     }
 
     /// The step must have an outcome, and must have begun before the witness ended.
-    fn step_was_taken(&self, symptom: Symptom<'_>) -> bool {
+    fn step_was_taken(&self, symptom: WitnessedSymptom<'_>) -> bool {
         let Some(wanted) = &self.step else {
             return true;
         };
@@ -211,7 +215,7 @@ impl Needs {
         })
     }
 
-    fn line_was_logged(&self, symptom: Symptom<'_>) -> bool {
+    fn line_was_logged(&self, symptom: WitnessedSymptom<'_>) -> bool {
         let Some(wanted) = &self.log else {
             return true;
         };
@@ -230,7 +234,7 @@ impl Needs {
     }
 
     /// The times in each of which `log` must match a line.
-    fn spans_for_log(&self, symptom: Symptom<'_>) -> Vec<Span> {
+    fn spans_for_log(&self, symptom: WitnessedSymptom<'_>) -> Vec<Span> {
         let needed = self.operations.iter();
         let spans = Vec::from_iter(needed.flat_map(|needed| needed.spans_for_log(symptom)));
         if spans.is_empty() {

@@ -1,6 +1,6 @@
 //! A known defect is known, and the same symptom without its cause is new.
 
-use std::fs;
+use std::{collections::BTreeMap, fmt, fs};
 
 use harness_core::{
     facts::FaultFacts,
@@ -111,17 +111,17 @@ fn new_in(known: &KnownSignatures, text: &str) -> Vec<String> {
         serde_yaml::from_str(&serde_yaml::to_string(known).unwrap()).unwrap();
     copy.observe(&mut run, &folder.path().join("pruned"));
     let mut fresh = LoadedRun::load(RunFolder::at(folder.path())).unwrap();
-    let verdict = fresh.verdict.take();
-    let new = run.signatures.iter().filter(|signature| {
+    let verdict = fresh.verdict.take().unwrap();
+    let matcher = known.matcher_for(&fresh, &verdict);
+    let mut new = run.signatures.clone();
+    new.retain(|signature| {
         let is_new = copy.find(&run, signature).is_none();
         assert_eq!(is_new, known.find_in(&stored, signature).is_none());
-        assert_eq!(
-            is_new,
-            known.find_by(&fresh, verdict.as_ref(), signature).is_none()
-        );
+        assert_eq!(is_new, matcher.find(signature).is_none());
         is_new
     });
-    new.map(|signature| signature.words.clone()).collect()
+    assert_eq!(new, known.new_signatures(&stored));
+    new.into_iter().map(|signature| signature.words).collect()
 }
 
 #[test]
@@ -201,6 +201,52 @@ fn an_entry_applies_only_to_the_runs_that_all_its_fields_match() {
     let plain = CampaignRun::default();
     let narrow = parse("scenario: mine").unwrap();
     assert!(narrow.find(&plain, &signature).is_none());
+}
+
+/// `logged` has the items as the last release wrote them.
+#[test]
+fn a_stored_campaign_keeps_its_known_runs_until_their_entry_changes() {
+    const CAUSE: &str = r#"*needs 0000000a {"any-node":false,"consequence":true,"fault":["kill"],"only-in":["raft"],"operations":[{"error":null,"f":["join"],"leader":false,"of":"witness","outcome":"info","value":{},"within":null}],"options":{"rate":0.1},"stalled":{},"title":"One"}"#;
+    const FILE: &str = "known:
+- {id: 0000000b, title: One}
+- id: 0000000a
+  title: One
+  version: lxd 5.0
+  log: short write
+  needs: {consequence: true, fault: kill, only-in: [raft], options: {rate: 0.1}, operations: [{f: join, outcome: info}]}";
+    let items = [
+        CAUSE,
+        "*version lxd 5.0.2-5",
+        "*version trixie",
+        "short write",
+    ];
+    let run = CampaignRun {
+        logged: items.map(str::to_owned).into(),
+        ..CampaignRun::default()
+    };
+    let is_known = |file: &str, id: &str| {
+        let known = KnownSignatures::parse(&Document::from_text("k.yaml", file).unwrap()).unwrap();
+        let signature = Signature {
+            id: id.to_owned(),
+            ..Signature::default()
+        };
+        known.find(&run, &signature).is_some()
+    };
+    assert!(is_known(FILE, "0000000a"));
+    assert!(!is_known(&FILE.replace("0000000a", "0000000c"), "0000000c"));
+    for (old, new) in [
+        ("kill", "pause"),
+        ("One", "Two"),
+        ("info", "fail"),
+        ("0.1", "0.2"),
+        ("lxd 5.0", "lxd 5.1"),
+        ("short", "long"),
+    ] {
+        assert!(!is_known(&FILE.replace(old, new), "0000000a"), "{new}");
+    }
+    let mut written = CampaignRun::default();
+    ObservedRun::read_from(&run).write_to(&mut written);
+    assert_eq!(written.logged, run.logged);
 }
 
 #[test]
