@@ -11,8 +11,7 @@ mod variables;
 use std::{io::Write, process::ExitCode};
 
 use harness_core::text::{needs_escape, without_colours};
-use harness_engine::{elevate, observer, pool, source};
-use harness_run::unformed;
+use harness_engine::{elevate, failure::ClassifiedFailure, observer, pool};
 
 use crate::args::{Cli, Command};
 
@@ -56,22 +55,27 @@ pub fn main(registry: &Registry) -> ExitCode {
     }
     let is_bisecting = cli.is_bisecting();
     let ended = commands::dispatch(cli);
-    let is_untestable = ended.as_ref().map_or_else(
-        |failure| source::is_failed_build(failure) || unformed::is_cause_of(&failure.message),
-        |exit| *exit == Exit::Unknown,
-    );
+    let is_skipped = is_bisecting && says_nothing_of_commit(&ended);
     observer::clear();
-    let exit = ended.unwrap_or_else(|failure| report_failure(&failure));
+    let exit = ended.unwrap_or_else(|classified| report_failure(&classified.failure));
     // A closed pipe is not an error.
     let _ = std::io::stdout().flush();
     let exit = match terminal::stdout_error() {
-        None if is_bisecting && is_untestable => return ExitCode::from(BISECT_SKIP),
+        None if is_skipped => return ExitCode::from(BISECT_SKIP),
         None => exit,
         Some(why) => report_failure(&Failure::harness(format!(
             "results could not be written to standard output: {why}"
         ))),
     };
     ExitCode::from(exit.code())
+}
+
+/// Whether a command that ended so shows neither that the commit under test is good nor that it is bad.
+fn says_nothing_of_commit(ended: &Result<Exit, ClassifiedFailure>) -> bool {
+    match ended {
+        Ok(exit) => *exit == Exit::Unknown,
+        Err(failure) => failure.untestable.is_some(),
+    }
 }
 
 /// Prints a usage error or help. Errors exit with 254, because clap's code 2 means `unknown` here.
@@ -98,4 +102,29 @@ fn report_failure(failure: &Failure) -> Exit {
     // The message may quote the output of a node.
     terminal::eprint(&without_colours(&format!("harness: {failure}")));
     failure.exit
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_engine::failure::Untestable;
+
+    use super::*;
+
+    #[test]
+    fn the_class_of_a_failure_decides_whether_bisection_skips_it_and_its_message_does_not() {
+        for message in [
+            "build: the checkout (0123abc) does not build on trixie",
+            "the system could not be made ready: n1 does not answer",
+            "worded in quite another way",
+        ] {
+            let failure = || Failure::usage(message);
+            assert!(!says_nothing_of_commit(&Err(failure().into())), "{message}");
+            for why in [Untestable::DoesNotBuild, Untestable::NoCluster] {
+                let untestable = ClassifiedFailure::untestable(why, failure());
+                assert!(says_nothing_of_commit(&Err(untestable)), "{message}");
+            }
+        }
+        assert!(says_nothing_of_commit(&Ok(Exit::Unknown)));
+        assert!(!says_nothing_of_commit(&Ok(Exit::Invalid)));
+    }
 }

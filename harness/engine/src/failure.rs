@@ -1,10 +1,14 @@
-//! The error type of the engine and the command line: a message and an exit code.
+//! The error types of the engine and the command line.
+//!
+//! A [`Failure`] is a message for a person and an exit code. Where code must also know what went wrong, a
+//! [`ClassifiedFailure`] carries that beside the message, so that a message can be reworded freely.
 
-use std::{error::Error, io};
+use std::{error::Error, io, path::Path};
 
 use harness_config::{options::OptionError, yaml::YamlError};
 use harness_core::exit::Exit;
 pub use harness_lab::remedy::chain;
+use serde::{Deserialize, Serialize};
 
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
@@ -24,7 +28,8 @@ impl Failure {
     }
 
     /// The option that a usage error is about, and its problem. This type cannot grow, so it keeps the two
-    /// fields of an [`OptionError`] as `OPTION: problem`. Only its methods take them apart.
+    /// fields of an [`OptionError`] as `OPTION: problem`. They serve only to say where the option was set: an exit
+    /// code or a remedy must not depend on them.
     pub fn option(&self) -> Option<(&str, &str)> {
         let parts = self.message.split_once(": ");
         parts.filter(|(option, _)| !option.contains(' '))
@@ -60,6 +65,53 @@ impl Failure {
     }
 }
 
+/// Why the system under test could not be tested at all. The fault may be its own, so `--bisect` skips such a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Untestable {
+    /// The checkout or its base does not compile.
+    DoesNotBuild,
+    /// The system did not start, or its nodes formed no cluster.
+    NoCluster,
+}
+
+/// A [`Failure`], with what code needs to know about it.
+///
+/// `?` turns a `Failure` into this type. It does not convert back, because that would silently lose the class: use
+/// [`Self::into_failure`] where nothing asks for it.
+#[derive(Debug, thiserror::Error)]
+#[error("{failure}")]
+#[non_exhaustive]
+pub struct ClassifiedFailure {
+    pub failure: Failure,
+    pub untestable: Option<Untestable>,
+    /// The message without the path of a run's folder, if it has one. Runs that fail alike have the same text here.
+    pub(crate) without_path: Option<String>,
+}
+
+impl ClassifiedFailure {
+    pub fn untestable(why: Untestable, failure: Failure) -> Self {
+        Self {
+            untestable: Some(why),
+            ..failure.into()
+        }
+    }
+
+    pub fn into_failure(self) -> Failure {
+        self.failure
+    }
+}
+
+impl From<Failure> for ClassifiedFailure {
+    fn from(failure: Failure) -> Self {
+        Self {
+            failure,
+            untestable: None,
+            without_path: None,
+        }
+    }
+}
+
 /// The first step of the remedy for a write error, chosen by its I/O error kind.
 pub fn write_remedy(error: &(dyn Error + 'static)) -> &'static str {
     let mut next = Some(error);
@@ -76,6 +128,17 @@ pub fn write_remedy(error: &(dyn Error + 'static)) -> &'static str {
         next = cause.source();
     }
     "fix that"
+}
+
+/// Turns the error of writing this file into a failure of the harness, with its remedy.
+pub fn unwritable(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| {
+        Failure::harness(format!(
+            "cannot write {}: {error}; {}",
+            path.display(),
+            write_remedy(&error)
+        ))
+    }
 }
 
 /// Whether the error means a full disk or an unwritable folder.

@@ -33,7 +33,9 @@ mod series;
 pub mod slots;
 
 use crate::{elevate, failure::Failure, observer};
+pub(crate) use child::ChildEnd;
 pub use child::Finished;
+pub(crate) use series::ClassifiedSeries;
 pub use series::Series;
 use slots::Claim;
 

@@ -8,16 +8,23 @@ pub const ID: &str = "f0000000";
 /// How the run's error begins.
 pub(crate) const NOT_READY: &str = "the system could not be made ready";
 
-/// Whether a run that ended with this error had no cluster to test.
-pub fn is_cause_of(error: &str) -> bool {
-    error.starts_with(NOT_READY)
-}
-
-pub fn signature(error: &str) -> Option<Signature> {
-    is_cause_of(error).then(|| Signature {
+/// The signature of every run whose cluster did not form.
+pub fn fixed_signature() -> Signature {
+    Signature {
         id: ID.to_owned(),
         words: "the cluster does not form".to_owned(),
         kind: "not-formed".to_owned(),
         ..Signature::default()
-    })
+    }
+}
+
+/// Whether a run that ended with this error had no cluster to test. It is for programs that have only the message:
+/// the harness itself matches on `ConductError::System`.
+pub fn is_cause_of(error: &str) -> bool {
+    error.starts_with(NOT_READY)
+}
+
+/// [`fixed_signature`], if [`is_cause_of`] holds for the message.
+pub fn signature(error: &str) -> Option<Signature> {
+    is_cause_of(error).then(fixed_signature)
 }

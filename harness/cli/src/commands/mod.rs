@@ -33,22 +33,23 @@ mod system;
 mod trace_op;
 
 use harness_core::exit::Exit;
-use harness_engine::failure::Failure;
+use harness_engine::failure::{ClassifiedFailure, Failure};
 
 use crate::args::{Cli, Command};
 
-pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
-    match cli.command {
-        Command::Run(args) => run::run(*args),
+pub fn dispatch(cli: Cli) -> Result<Exit, ClassifiedFailure> {
+    let ended = match cli.command {
+        // These three have `--bisect`, which asks for the class of a failure.
+        Command::Run(args) => return run::run(*args),
+        Command::Scenario(args) => return scenario::scenario(*args),
+        Command::Explore(args) => return explore::explore(&args),
         Command::Check(args) => check::check(args),
         Command::Report(args) => report::report(args),
         Command::List(args) => list::list(args),
         Command::Show(args) => list::show(args),
-        Command::Scenario(args) => scenario::scenario(*args),
         Command::Replay(args) => replay::replay(*args),
         Command::Shrink(args) => shrink::shrink(*args),
         Command::Campaign(args) => campaign::campaign(*args),
-        Command::Explore(args) => explore::explore(&args),
         Command::Compare(args) => compare::compare(*args),
         Command::Export(args) => export::export(*args),
         Command::Redact(args) => redact::redact(&args),
@@ -77,5 +78,6 @@ pub fn dispatch(cli: Cli) -> Result<Exit, Failure> {
                     args.folder.display()
                 ))
             }),
-    }
+    };
+    Ok(ended?)
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use harness_core::exit::Exit;
 use harness_engine::{
-    failure::Failure,
+    failure::ClassifiedFailure,
     lab,
     options::file,
     results::{known::KnownSignatures, signatures},
@@ -24,7 +24,7 @@ use crate::{
 };
 use total::CountedRun;
 
-pub fn run(args: RunArgs) -> Result<Exit, Failure> {
+pub fn run(args: RunArgs) -> Result<Exit, ClassifiedFailure> {
     let prepared = PreparedRun::new(&args.request())?;
     let known = args
         .known
@@ -41,10 +41,10 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
     }
     print_sources(&prepared);
     if args.dry_run {
-        return dry::print(&prepared, args.json);
+        return Ok(dry::print(&prepared, args.json)?);
     }
     let (mut counted, mut without_known) = (Vec::new(), Exit::Valid);
-    let exit = prepared.execute(args.repeat, &mut |end| {
+    let exit = prepared.execute_classified(args.repeat, &mut |end| {
         print_end(&prepared, &end, args.json);
         counted.push(CountedRun::of(&end));
         if args.fail_on == Some(FailOn::New)
@@ -78,11 +78,7 @@ pub fn run(args: RunArgs) -> Result<Exit, Failure> {
 fn is_known(end: &RunEnd, known: &KnownSignatures) -> bool {
     end.problems.is_empty()
         && LoadedRun::load_with_logs(end.folder.clone()).is_ok_and(|run| {
-            let all = signatures::of_run(&run);
-            !all.is_empty()
-                && all
-                    .iter()
-                    .all(|signature| known.find_in(&run, signature).is_some())
+            !signatures::of_run(&run).is_empty() && known.new_signatures(&run).is_empty()
         })
 }
 

@@ -118,10 +118,24 @@ fn unknown_fields_of_the_file_are_named() {
 
 /// The help of `--lxd-options` refers to that list.
 #[test]
-fn the_readme_lists_every_field_of_lxds_options() {
-    let readme = include_str!("../../../../workloads/README.md");
+fn the_manual_lists_every_field_of_lxds_options() {
+    let manual = include_str!("../../../../workloads/lxd.md");
     let fields = lxd::LxdOptions::default().stored();
     for field in fields.as_object().unwrap().keys() {
-        assert!(readme.contains(&format!("`{field}`")), "{field}");
+        assert!(manual.contains(&format!("`{field}`")), "{field}");
     }
+}
+
+#[test]
+fn the_remedy_for_too_few_nodes_follows_the_option_and_not_the_wording() {
+    let config = config(Values::default(), "workload: set").unwrap();
+    let remedied = |option, message| {
+        let error = OptionError::new(option, message);
+        config.with_remedy(error, None).message
+    };
+    assert_eq!(
+        remedied("nodes", "in any words"),
+        "in any words; add more with --nodes, or choose another --workload"
+    );
+    assert_eq!(remedied("floor", "nodes: too few"), "nodes: too few");
 }

@@ -16,19 +16,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::{exit::Exit, sync::Lock};
+use harness_core::{exit::Exit, signature::Signature, sync::Lock};
 use harness_lab::{
     patience,
     provider::LabProgress,
     state::{IMAGES_VARIABLE, STATE_VARIABLE},
 };
-use harness_run::cancel::CancelLevel;
+use harness_run::{cancel::CancelLevel, unformed};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
 use super::slots::{self, Claim, SLOT_VARIABLE};
 use crate::{
-    failure::Failure,
+    failure::{ClassifiedFailure, Failure, Untestable},
     lab,
     observer::{self, Observer},
     request::RunRequest,
@@ -53,14 +53,14 @@ const IMAGE_MESSAGE_INTERVAL: Duration = Duration::from_secs(5);
 const STDERR_TAIL_BYTES: u64 = 1024;
 
 #[derive(Serialize, Deserialize)]
-pub(super) enum Work {
+pub(super) enum ChildTask {
     Run(RunRequest),
     RemoveLab { forget: bool },
 }
 
 #[derive(Serialize, Deserialize)]
 struct Task {
-    work: Work,
+    work: ChildTask,
     timeout_scale: u32,
     pool_pid: u32,
 }
@@ -69,13 +69,26 @@ struct Task {
 enum Message {
     /// A step of an image's build, which takes minutes in which the pool would seem to hang.
     Image(String),
-    Answer(Answer),
+    Answer(ChildAnswer),
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Answer {
+struct ChildAnswer {
     folder: Option<PathBuf>,
     error: Option<String>,
+    /// These two are those of a [`ClassifiedFailure`].
+    untestable: Option<Untestable>,
+    error_without_path: Option<String>,
+}
+
+impl ChildAnswer {
+    /// Records the failure, and returns its exit code.
+    fn fail(&mut self, classified: ClassifiedFailure) -> Exit {
+        self.error = Some(classified.failure.message);
+        self.untestable = classified.untestable;
+        self.error_without_path = classified.without_path;
+        classified.failure.exit
+    }
 }
 
 /// How a child ended.
@@ -98,19 +111,51 @@ impl Finished {
     }
 }
 
+/// How a child ended, with the class of its failure.
+#[derive(Clone, Debug)]
+pub(crate) struct ChildEnd {
+    pub finished: Finished,
+    pub untestable: Option<Untestable>,
+    /// The error without the path of the run's folder, if it has one. Runs that fail alike have the same text here.
+    pub error_without_path: Option<String>,
+}
+
+impl ChildEnd {
+    pub fn formed_no_cluster(&self) -> bool {
+        self.untestable == Some(Untestable::NoCluster)
+    }
+
+    /// The signature that stands in for a verdict if the cluster did not form.
+    pub fn unformed_signature(&self) -> Option<Signature> {
+        self.formed_no_cluster().then(unformed::fixed_signature)
+    }
+
+    /// The child's failure as one of the whole command.
+    pub fn failure(&self) -> ClassifiedFailure {
+        ClassifiedFailure {
+            failure: Failure {
+                exit: self.finished.exit,
+                message: self.finished.error.clone(),
+            },
+            untestable: self.untestable,
+            without_path: self.error_without_path.clone(),
+        }
+    }
+}
+
 pub(super) struct Child {
     process: process::Child,
     stdout: File,
     stdout_read_bytes: u64,
     stderr: File,
-    answer: Option<Answer>,
+    answer: Option<ChildAnswer>,
     started: Instant,
     /// The level that signals have raised, and when.
     signalled: (CancelLevel, Instant),
 }
 
 impl Child {
-    pub(super) fn start(work: Work, claim: Option<&Claim>) -> Result<Self, Failure> {
+    pub(super) fn start(work: ChildTask, claim: Option<&Claim>) -> Result<Self, Failure> {
         let start = || {
             let task = Task {
                 work,
@@ -142,7 +187,7 @@ impl Child {
     }
 
     /// Returns its end, or else sends it one signal for each rise of `level`.
-    pub(super) fn poll(&mut self, level: CancelLevel) -> Option<Finished> {
+    pub(super) fn poll(&mut self, level: CancelLevel) -> Option<ChildEnd> {
         let status = self.process.try_wait().transpose();
         self.read_messages();
         if let Some(status) = status {
@@ -178,7 +223,7 @@ impl Child {
         }
     }
 
-    fn finished(&mut self, status: io::Result<ExitStatus>) -> Finished {
+    fn finished(&mut self, status: io::Result<ExitStatus>) -> ChildEnd {
         let is_signalled = self.signalled.0 > CancelLevel::Run;
         let exit = match status.as_ref().ok().and_then(exit_of) {
             None | Some(Exit::HarnessFailure) if is_signalled => Exit::Interrupted,
@@ -186,18 +231,23 @@ impl Child {
             Some(exit) if self.answer.is_some() => exit,
             _ => Exit::HarnessFailure,
         };
-        let Answer { folder, error } = self.answer.take().unwrap_or_default();
-        let error = error.unwrap_or_else(|| match (exit, status) {
+        let answer = self.answer.take().unwrap_or_default();
+        let error = answer.error.unwrap_or_else(|| match (exit, status) {
             (Exit::Interrupted, _) => "the run was interrupted".to_owned(),
             (_, Ok(status)) => format!("the process ended with {status}{}", self.stderr_tail()),
             (_, Err(error)) => format!("the process is lost: {error}"),
         });
-        Finished {
-            exit,
-            folder,
-            error: error.lines().next().unwrap_or_default().to_owned(),
-            elapsed: self.started.elapsed(),
-            was_cut: is_signalled && exit == Exit::Interrupted,
+        let first_line = |text: String| text.lines().next().unwrap_or_default().to_owned();
+        ChildEnd {
+            finished: Finished {
+                exit,
+                folder: answer.folder,
+                error: first_line(error),
+                elapsed: self.started.elapsed(),
+                was_cut: is_signalled && exit == Exit::Interrupted,
+            },
+            untestable: answer.untestable,
+            error_without_path: answer.error_without_path.map(first_line),
         }
     }
 
@@ -258,35 +308,33 @@ pub fn serve() -> Option<Exit> {
         .nth(1)
         .filter(|first| first == ARGUMENT)?;
     observer::set(ImageMessages::default());
-    let mut answer = Answer::default();
-    let exit = work(&mut answer).unwrap_or_else(|failure| {
-        answer.error = Some(failure.message);
-        failure.exit
-    });
+    let mut answer = ChildAnswer::default();
+    let exit = work(&mut answer).unwrap_or_else(|failure| answer.fail(failure));
     send(&Message::Answer(answer));
     Some(exit)
 }
 
-fn work(answer: &mut Answer) -> Result<Exit, Failure> {
+fn work(answer: &mut ChildAnswer) -> Result<Exit, ClassifiedFailure> {
     let task: Task = serde_json::from_reader(io::stdin().lock())
         .map_err(|error| Failure::because("the pool's task cannot be read", &error))?;
     patience::set_scale(task.timeout_scale);
     match task.work {
-        Work::Run(request) => {
+        ChildTask::Run(request) => {
             slots::end_with_pool();
             // A pool that died before that request causes no signal.
             if parent_id() != task.pool_pid {
                 return Ok(Exit::Interrupted);
             }
-            PreparedRun::new(&request)?.execute(1, &mut |mut end| {
+            PreparedRun::new(&request)?.execute_classified(1, &mut |mut end| {
                 answer.folder = end.report.map(|_| display_path(end.folder.folder()));
                 answer.error = end.problems.pop();
             })
         }
-        Work::RemoveLab { forget } => {
+        ChildTask::RemoveLab { forget } => {
             let state = lab::state()?;
             let lock = lab::lock(&state, "lab down")?;
-            lab::block_on(lab::take_down(&state, &lock, forget)).map(|_| Exit::Valid)
+            lab::block_on(lab::take_down(&state, &lock, forget))?;
+            Ok(Exit::Valid)
         }
     }
 }
@@ -311,5 +359,48 @@ impl Observer for ImageMessages {
             let phase = format!("{:?}", step.phase).to_lowercase();
             send(&Message::Image(format!("image: {phase}  {}", step.detail)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The end of a process that gave this failure as its answer.
+    fn end_after(failure: ClassifiedFailure) -> ChildEnd {
+        let mut answer = ChildAnswer::default();
+        let exit = answer.fail(failure);
+        let line = serde_json::to_string(&Message::Answer(answer)).unwrap();
+        let script = format!("printf '%s\\n' \"$0\"; exit {}", exit.code());
+        let stdout = tempfile::tempfile().unwrap();
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script, &line]);
+        let mut child = Child {
+            process: shell.stdout(stdout.try_clone().unwrap()).spawn().unwrap(),
+            stdout,
+            stdout_read_bytes: 0,
+            stderr: tempfile::tempfile().unwrap(),
+            answer: None,
+            started: Instant::now(),
+            signalled: (CancelLevel::Run, Instant::now()),
+        };
+        child.process.wait().unwrap();
+        child.poll(CancelLevel::Run).unwrap()
+    }
+
+    #[test]
+    fn the_pool_learns_that_no_cluster_formed_from_the_class_and_not_from_the_message() {
+        let reworded = Failure::harness("worded in quite another way");
+        let end = end_after(ClassifiedFailure::untestable(
+            Untestable::NoCluster,
+            reworded,
+        ));
+        assert_eq!(end.unformed_signature().unwrap().id, unformed::ID);
+        assert_eq!(end.failure().untestable, Some(Untestable::NoCluster));
+        assert_eq!(end.finished.exit, Exit::HarnessFailure);
+
+        let end = end_after(Failure::harness("the system could not be made ready").into());
+        assert_eq!(end.finished.error, "the system could not be made ready");
+        assert_eq!(end.unformed_signature(), None);
     }
 }

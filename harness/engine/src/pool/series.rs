@@ -10,7 +10,7 @@ use harness_run::cancel::CancelLevel;
 
 use super::{
     Pool,
-    child::{Child, Finished, POLL, Work},
+    child::{Child, ChildEnd, ChildTask, Finished, POLL},
     slots::Claim,
 };
 use crate::{failure::Failure, observer, request::RunRequest};
@@ -33,6 +33,33 @@ pub trait Series {
     fn status(&self, running: &[&Self::Key]) -> String;
 }
 
+/// A [`Series`] that also learns the class of each run's failure.
+pub(crate) trait ClassifiedSeries {
+    type Key;
+
+    fn next(&mut self, running: &[&Self::Key]) -> Option<(Self::Key, RunRequest)>;
+
+    fn record(&mut self, key: Self::Key, end: ChildEnd) -> Result<(), Failure>;
+
+    fn status(&self, running: &[&Self::Key]) -> String;
+}
+
+impl<S: Series> ClassifiedSeries for S {
+    type Key = <S as Series>::Key;
+
+    fn next(&mut self, running: &[&Self::Key]) -> Option<(Self::Key, RunRequest)> {
+        Series::next(self, running)
+    }
+
+    fn record(&mut self, key: Self::Key, end: ChildEnd) -> Result<(), Failure> {
+        Series::record(self, key, end.finished)
+    }
+
+    fn status(&self, running: &[&Self::Key]) -> String {
+        Series::status(self, running)
+    }
+}
+
 enum Activity<K> {
     /// Free from this time on.
     Idle(Instant),
@@ -49,7 +76,7 @@ impl<K> Slot<'_, K> {
     /// Moves on if its child has exited, and returns whether it has.
     fn poll(
         &mut self,
-        series: &mut impl Series<Key = K>,
+        series: &mut impl ClassifiedSeries<Key = K>,
         level: CancelLevel,
     ) -> Result<bool, Failure> {
         let ended = match &mut self.activity {
@@ -62,12 +89,13 @@ impl<K> Slot<'_, K> {
         let Activity::Running(key, _) = before else {
             return self
                 .claim
-                .map_or(Ok(()), |claim| claim.finish_removal(&end))
+                .map_or(Ok(()), |claim| claim.finish_removal(&end.finished))
                 .map(|()| true);
         };
         // The exit code of an invalid run does not say that a heal failed.
         let is_sound = |claim: &&Claim| {
-            claim.is_healed() && (end.is_judged() || end.exit == Exit::Interrupted)
+            claim.is_healed()
+                && (end.finished.is_judged() || end.finished.exit == Exit::Interrupted)
         };
         let broken = self.claim.filter(|claim| !is_sound(claim));
         series.record(key, end)?;
@@ -89,7 +117,10 @@ fn running<'a, K>(slots: &'a [Slot<'_, K>]) -> Vec<&'a K> {
 }
 
 /// Gives each free slot a run. Returns false if the series has none now.
-fn fill<S: Series>(slots: &mut [Slot<'_, S::Key>], series: &mut S) -> Result<bool, Failure> {
+fn fill<S: ClassifiedSeries>(
+    slots: &mut [Slot<'_, S::Key>],
+    series: &mut S,
+) -> Result<bool, Failure> {
     for at in 0..slots.len() {
         if matches!(slots[at].activity, Activity::Idle(from) if from <= Instant::now()) {
             let Some((key, request)) = series.next(&running(slots)) else {
@@ -99,7 +130,7 @@ fn fill<S: Series>(slots: &mut [Slot<'_, S::Key>], series: &mut S) -> Result<boo
                 in_pool: true,
                 ..request
             };
-            let child = Child::start(Work::Run(request), slots[at].claim)?;
+            let child = Child::start(ChildTask::Run(request), slots[at].claim)?;
             slots[at].activity = Activity::Running(key, child);
         }
     }
@@ -110,6 +141,15 @@ impl Pool {
     /// Makes the runs of the series until it has no more, or the pool is stopped. When the budget ends, the runs heal
     /// and exit without a verdict. No child is left when this returns.
     pub fn drive<S: Series>(
+        &self,
+        series: &mut S,
+        budget: Option<Duration>,
+    ) -> Result<(), Failure> {
+        self.drive_classified(series, budget)
+    }
+
+    /// As [`Self::drive`], for a series that asks why a run failed.
+    pub(crate) fn drive_classified<S: ClassifiedSeries>(
         &self,
         series: &mut S,
         budget: Option<Duration>,
@@ -176,13 +216,26 @@ impl Pool {
         requests: &[RunRequest],
         on_end: &mut dyn FnMut(usize, &Finished),
     ) -> Result<Vec<Finished>, Failure> {
+        let ends = self.run_all_classified(title, requests, &mut |index, end| {
+            on_end(index, &end.finished);
+        })?;
+        Ok(ends.into_iter().map(|end| end.finished).collect())
+    }
+
+    /// As [`Self::run_all`], with the class of each try's failure.
+    pub(crate) fn run_all_classified(
+        &self,
+        title: &str,
+        requests: &[RunRequest],
+        on_end: &mut dyn FnMut(usize, &ChildEnd),
+    ) -> Result<Vec<ChildEnd>, Failure> {
         let mut list = ListedRuns {
             title,
             requests,
             on_end,
             ends: Vec::new(),
         };
-        self.drive(&mut list, None)?;
+        self.drive_classified(&mut list, None)?;
         Ok(list.ends.into_iter().flatten().collect())
     }
 }
@@ -190,12 +243,12 @@ impl Pool {
 struct ListedRuns<'a> {
     title: &'a str,
     requests: &'a [RunRequest],
-    on_end: &'a mut dyn FnMut(usize, &Finished),
+    on_end: &'a mut dyn FnMut(usize, &ChildEnd),
     /// One for each run that was started.
-    ends: Vec<Option<Finished>>,
+    ends: Vec<Option<ChildEnd>>,
 }
 
-impl Series for ListedRuns<'_> {
+impl ClassifiedSeries for ListedRuns<'_> {
     type Key = usize;
 
     fn next(&mut self, _running: &[&usize]) -> Option<(usize, RunRequest)> {
@@ -205,7 +258,7 @@ impl Series for ListedRuns<'_> {
         Some((index, request))
     }
 
-    fn record(&mut self, index: usize, end: Finished) -> Result<(), Failure> {
+    fn record(&mut self, index: usize, end: ChildEnd) -> Result<(), Failure> {
         (self.on_end)(index, &end);
         self.ends[index] = Some(end);
         Ok(())

@@ -16,7 +16,7 @@ use harness_run::{
 
 use super::PreparedRun;
 use crate::{
-    failure::{Failure, chain, is_unwritable, write_remedy},
+    failure::{ClassifiedFailure, Failure, Untestable, chain, is_unwritable, write_remedy},
     observer, results,
 };
 
@@ -98,7 +98,7 @@ impl PreparedRun {
         seed: Seed,
         files: NodeFiles,
         cancel: &Cancel,
-    ) -> (Option<RunEnd>, Option<Failure>) {
+    ) -> (Option<RunEnd>, Option<ClassifiedFailure>) {
         let next_signal = match cancel.is_raised() || self.request.in_pool {
             true => CancelLevel::Leave,
             false => CancelLevel::Stop,
@@ -122,14 +122,14 @@ impl PreparedRun {
         folder: &RunFolder,
         seed: Seed,
         files: NodeFiles,
-    ) -> (Option<RunEnd>, Option<Failure>) {
+    ) -> (Option<RunEnd>, Option<ClassifiedFailure>) {
         if error.is_none() {
             observer::status("check: running the checkers");
         }
         match error {
             None => match self.judge(folder, seed, Some(files)).await {
                 Ok(end) => (Some(end), None),
-                Err(failure) => (None, Some(failure)),
+                Err(failure) => (None, Some(failure.into())),
             },
             Some(ConductError::Abandoned) => (Some(RunEnd::unjudged(folder, seed)), None),
             Some(
@@ -141,11 +141,12 @@ impl PreparedRun {
                     chain(&error),
                     write_remedy(&error)
                 ));
+                let failure = Some(failure.into());
                 if !folder.path("history.jsonl").is_file() {
-                    return (None, Some(failure));
+                    return (None, failure);
                 }
                 // An error here has the same cause.
-                (self.judge(folder, seed, None).await.ok(), Some(failure))
+                (self.judge(folder, seed, None).await.ok(), failure)
             }
             Some(error @ ConductError::System(_)) => {
                 if let Ok(run) = LoadedRun::load_without_history(folder.clone()) {
@@ -154,11 +155,11 @@ impl PreparedRun {
                 (None, Some(failure_with_logs(&error, folder)))
             }
             Some(error @ ConductError::OtherBuild(_)) => {
-                let mut failure = failure_with_logs(&error, folder);
-                if let Some(advice) = crate::source::own_program_advice(&self.config.values) {
-                    failure.message += &format!("; {advice}");
+                let mut classified = failure_with_logs(&error, folder);
+                if let Some(advice) = crate::checkout::own_program_advice(&self.config.values) {
+                    classified.failure.message += &format!("; {advice}");
                 }
-                (None, Some(failure))
+                (None, Some(classified))
             }
             Some(error) => (None, Some(failure_with_logs(&error, folder))),
         }
@@ -202,14 +203,51 @@ impl PreparedRun {
     }
 }
 
-fn failure_with_logs(error: &ConductError, folder: &RunFolder) -> Failure {
-    let (mut message, logs) = (chain(error), folder.path("logs"));
-    if logs.is_dir() {
-        message += &format!("; logs are in {}", results::display_path(&logs).display());
-    }
-    match error {
+/// The failure of a run that could not be completed. Its message says where the nodes' logs are, if they were collected.
+fn failure_with_logs(error: &ConductError, folder: &RunFolder) -> ClassifiedFailure {
+    let problem = chain(error);
+    let logs = folder.path("logs");
+    let message = if logs.is_dir() {
+        let logs = results::display_path(&logs);
+        format!("{problem}; logs are in {}", logs.display())
+    } else {
+        problem.clone()
+    };
+    let failure = match error {
         ConductError::OtherBuild(_) => Failure::usage(message),
         ConductError::Nemesis(refused) if refused.is_refusal() => Failure::usage(message),
         _ => Failure::harness(message),
+    };
+    ClassifiedFailure {
+        failure,
+        untestable: matches!(error, ConductError::System(_)).then_some(Untestable::NoCluster),
+        without_path: Some(problem),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use harness_workloads::systems::SystemError;
+
+    use super::*;
+
+    #[test]
+    fn only_an_error_of_the_system_means_that_no_cluster_formed() {
+        let stored = tempfile::tempdir().unwrap();
+        std::fs::create_dir(stored.path().join("logs")).unwrap();
+        let folder = RunFolder::at(stored.path());
+        let not_formed = ConductError::System(SystemError::NotFormed {
+            waited: Duration::ZERO,
+            detail: "no leader".to_owned(),
+        });
+        let classified = failure_with_logs(&not_formed, &folder);
+        assert_eq!(classified.untestable, Some(Untestable::NoCluster));
+        assert!(classified.failure.message.contains("; logs are in "));
+        assert_eq!(classified.without_path, Some(chain(&not_formed)));
+
+        let quoting = ConductError::Panicked(chain(&not_formed));
+        assert_eq!(failure_with_logs(&quoting, &folder).untestable, None);
     }
 }
