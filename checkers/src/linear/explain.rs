@@ -19,7 +19,10 @@ use harness_core::{
 };
 use serde_json::Value;
 
-use super::problem::{KeyOp, SearchEntry, SearchStep, Stuck};
+use super::{
+    lost_or_stale::{LOST_WRITE, MISSED_WRITE_TITLE, STALE_READ},
+    problem::{KeyOp, SearchEntry, SearchStep, Stuck},
+};
 use crate::words::{self, TimeFormatter, end_ns};
 
 /// Operations of the longest order that a general witness shows.
@@ -84,7 +87,7 @@ impl LinearExplainer<'_> {
             witness.story.push(' ');
             witness.story.push_str(&sentence);
         }
-        if witness.kind == "stale-read" {
+        if witness.kind == STALE_READ {
             witness.explanation = self.stale_read_explanation.map(str::to_owned);
         }
         witness
@@ -327,11 +330,11 @@ impl LinearExplainer<'_> {
                 "A compare-and-set succeeded against an old value.",
             )
         } else if lost {
-            ("lost-write", "A write was lost.")
+            (LOST_WRITE, "A write was lost.")
         } else if was_read {
-            ("stale-read", "A read went back in time.")
+            (STALE_READ, "A read went back in time.")
         } else {
-            ("stale-read", "A read missed a write that had ended.")
+            (STALE_READ, MISSED_WRITE_TITLE)
         };
         let mut story = format!(
             "Process {} {} at {}; process {} had {}, and that {} had ended at {}.",

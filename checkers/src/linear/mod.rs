@@ -15,6 +15,7 @@ mod configs;
 pub(crate) mod descriptor;
 mod explain;
 mod fit;
+mod lost_or_stale;
 mod objects;
 mod problem;
 mod register;
@@ -230,7 +231,7 @@ impl Checker for Linearizable {
         budget: &dyn Budget,
     ) -> Option<(CheckResult, Vec<String>)> {
         let checked = self.check_rows(source, budget);
-        checked.filter(|(result, _)| !lost_writes::may_correct(source, result))
+        checked.filter(|(result, _)| !lost_or_stale::needs_final_data(source, result))
     }
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
@@ -322,11 +323,8 @@ impl Linearizable {
                         && lost_writes::is_called_for(input.meta)
                     {
                         let losses = losses.get_or_insert_with(|| Losses::of(input));
-                        losses.correct(
-                            input,
-                            witness,
-                            self.options.stale_read_explanation.as_deref(),
-                        );
+                        let stale_reads = self.options.stale_read_explanation.as_deref();
+                        lost_or_stale::decide(witness, losses, stale_reads);
                     }
                     tally.add(key, result);
                 }

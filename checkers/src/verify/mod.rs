@@ -8,11 +8,13 @@ pub(crate) mod classics;
 pub(crate) mod collections;
 pub(crate) mod keys;
 pub(crate) mod linear;
+pub(crate) mod lost_writes;
 pub(crate) mod membership;
 pub(crate) mod nodes;
 mod order;
 pub(crate) mod procedures;
 pub(crate) mod raft;
+pub(crate) mod service;
 pub(crate) mod txn;
 
 use harness_core::facts::WitnessFacts;
@@ -21,7 +23,7 @@ use serde_json::Value;
 
 /// The result of verifying one witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Finding {
+pub enum Verification {
     /// It proves what it claims.
     Confirmed,
     /// It does not prove its claim, for this reason.
@@ -30,7 +32,10 @@ pub enum Finding {
     NotTried(String),
 }
 
-impl Finding {
+/// The released name of [`Verification`].
+pub use self::Verification as Finding;
+
+impl Verification {
     pub(crate) fn of(proved: bool, why: &str) -> Self {
         if proved {
             Self::Confirmed
@@ -40,7 +45,7 @@ impl Finding {
     }
 }
 
-type VerifyWitness = fn(&Value, &CheckInput<'_>, &Witness) -> Finding;
+type VerifyWitness = fn(&Value, &CheckInput<'_>, &Witness) -> Verification;
 
 /// How a checker's witnesses are verified. Each function takes the checker's options first.
 #[derive(Clone, Copy)]
@@ -48,7 +53,7 @@ pub(crate) enum Verifier {
     /// For a checker that reports no witnesses.
     None,
     Each(VerifyWitness),
-    WithFacts(fn(&Value, &CheckInput<'_>, &Witness, &WitnessFacts) -> Finding),
+    WithFacts(fn(&Value, &CheckInput<'_>, &Witness, &WitnessFacts) -> Verification),
     /// For a checker of one object that also accepts `[key, value]` histories: `each` then sees only the
     /// witness's key.
     PerKey {
@@ -56,7 +61,7 @@ pub(crate) enum Verifier {
         each: VerifyWitness,
     },
     /// One call for all witnesses, where they share an analysis of the history.
-    All(fn(&Value, &CheckInput<'_>, &CheckResult) -> Vec<Finding>),
+    All(fn(&Value, &CheckInput<'_>, &CheckResult) -> Vec<Verification>),
 }
 
 impl Verifier {
@@ -66,12 +71,12 @@ impl Verifier {
         options: &Value,
         input: &CheckInput<'_>,
         result: &CheckResult,
-    ) -> Vec<Finding> {
+    ) -> Vec<Verification> {
         let witnesses = result.witnesses.iter();
         match self {
             Self::None => {
                 let why = format!("{} has no verifier", result.checker);
-                vec![Finding::NotTried(why); witnesses.len()]
+                vec![Verification::NotTried(why); witnesses.len()]
             }
             Self::PerKey { has_keys, each } if has_keys(options, input) => witnesses
                 .map(|witness| {
