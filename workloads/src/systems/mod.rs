@@ -19,9 +19,9 @@ use harness_core::{
     registered::Registered,
 };
 use harness_lab::{
-    Node,
+    Address, Node,
     doctor::SystemNeeds,
-    image::{Catalog, Software},
+    image::{Software, SoftwareCatalog},
 };
 use serde_json::Value;
 use thiserror::Error;
@@ -114,7 +114,7 @@ pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
 }
 
 /// Everything that an image can hold.
-pub fn catalog() -> Catalog {
+pub fn catalog() -> SoftwareCatalog {
     SOFTWARE.all()
 }
 
@@ -273,7 +273,12 @@ pub trait System: Send + Sync {
         false
     }
 
-    /// Clients that do a workload's operations.
+    /// Where its HTTP API listens on this node, for a workload that brings its own client. `None` if it has no such API.
+    fn api_address(&self, _node: &Node) -> Option<Address> {
+        None
+    }
+
+    /// Clients that do a workload's operations, unless the workload has [its own](crate::workload::OwnClient).
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients>;
 
     /// Clients for the `availability` operation, a write through the system's user-facing interface.

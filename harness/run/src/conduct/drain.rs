@@ -1,11 +1,13 @@
-//! The final reads of a queue: dequeues through every running member, until each has found it empty for the settle time.
+//! The final reads of a queue. The drain dequeues through every running member, until each member has found the queue
+//! empty for the settle time.
 //!
-//! One empty answer is not enough: an element that a dead client held comes back later.
+//! One empty answer is not enough, because an element that a dead client held comes back later.
 //!
 //! The drain ends early once an element proves the run invalid, since such a queue may never become empty.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -31,6 +33,7 @@ use super::{
 };
 use crate::{cancel::Cancel, recorder::Recorder};
 
+/// The pause of a thread after a dequeue that brought no new element.
 const PAUSE: Duration = Duration::from_millis(500);
 /// A drain may take this much longer than the load that filled the queue.
 const EXTRA_TIME: Duration = Duration::from_secs(600);
@@ -67,6 +70,8 @@ impl ActiveRun<'_> {
         Ok(())
     }
 
+    /// How often one element may come out of a correct queue, or `None` if the system promises no limit.
+    ///
     /// The load enqueues each element once, and each step of a scenario can enqueue it again.
     fn deliveries_max(&self) -> Option<usize> {
         let checkers = judges::checker_options(&self.meta);
@@ -81,24 +86,43 @@ impl ActiveRun<'_> {
 /// What can come out of a correct queue.
 #[derive(Default)]
 struct AllowedElements {
-    /// Of each element whose enqueue was invoked.
+    /// The key of each element whose enqueue was invoked.
     keys: BTreeSet<i64>,
     /// How often one element may come out. `None`: any number of times.
     deliveries_max: Option<usize>,
 }
 
+impl AllowedElements {
+    fn allows(&self, key: i64, deliveries: usize) -> bool {
+        self.keys.contains(&key) && self.deliveries_max.is_none_or(|most| deliveries <= most)
+    }
+}
+
+/// The times of the first and the last of a thread's empty answers in a row.
+#[derive(Clone, Copy)]
+struct EmptyAnswers {
+    first_ns: u64,
+    last_ns: u64,
+}
+
+/// The generator of the drain, with one thread for each member.
 #[derive(Default)]
 struct Drain {
     allowed: AllowedElements,
     settle_ns: u64,
-    /// By thread: the time of its next dequeue, and of its first and last empty answer in a row.
+    /// For each thread, the earliest time of its next dequeue.
     next_ns: Vec<u64>,
-    empty_ns: Vec<Option<(u64, u64)>>,
-    /// By key: how often each element came out.
+    /// For each thread, its empty answers since the last element or error.
+    empty: Vec<Option<EmptyAnswers>>,
+    /// For each key, how often its element came out.
     deliveries: BTreeMap<i64, usize>,
+    /// When the last new element came out, or else when the drain began.
     progress_ns: Option<u64>,
+    /// Whether the drain cannot finish, because it makes no progress or has lost a thread.
     is_stuck: bool,
+    /// Whether an element has come out that a correct queue cannot deliver.
     is_refuted: bool,
+    /// Set once the queue has stayed empty. The run reads this after the interpreter has consumed the generator.
     finished: Arc<OnceLock<()>>,
 }
 
@@ -108,40 +132,77 @@ impl Drain {
             allowed,
             settle_ns: length::ns(settle),
             next_ns: vec![0; threads],
-            empty_ns: vec![None; threads],
+            empty: vec![None; threads],
             ..Self::default()
         }
+    }
+
+    fn threads(&self) -> Range<usize> {
+        0..self.next_ns.len()
     }
 
     fn note_element(&mut self, thread: usize, event: &Event) {
         let key = key_of(&event.value);
         let deliveries = self.deliveries.entry(key).or_default();
         *deliveries += 1;
-        self.is_refuted |= !self.allowed.keys.contains(&key)
-            || self
-                .allowed
-                .deliveries_max
-                .is_some_and(|most| *deliveries > most);
-        // An element that comes again and again is no progress, and must not fill the history.
-        match *deliveries {
-            1 => self.progress_ns = Some(event.time_ns),
-            _ => self.next_ns[thread] = event.time_ns + length::ns(PAUSE),
+        let deliveries = *deliveries;
+        self.is_refuted |= !self.allowed.allows(key, deliveries);
+        if deliveries == 1 {
+            self.progress_ns = Some(event.time_ns);
+        } else {
+            // An element that comes again and again is no progress, and must not fill the history.
+            self.pause(thread, event.time_ns);
         }
-        self.empty_ns.fill(None);
+        self.empty.fill(None);
+    }
+
+    fn note_empty(&mut self, thread: usize, now_ns: u64) {
+        let first_ns = self.empty[thread].map_or(now_ns, |earlier| earlier.first_ns);
+        self.empty[thread] = Some(EmptyAnswers {
+            first_ns,
+            last_ns: now_ns,
+        });
+        self.pause(thread, now_ns);
+        let has_settled =
+            |answers: EmptyAnswers| answers.last_ns >= answers.first_ns + self.settle_ns;
+        if self
+            .empty
+            .iter()
+            .all(|answers| answers.is_some_and(has_settled))
+        {
+            self.finished.get_or_init(|| ());
+        }
+    }
+
+    /// An error says nothing about the queue, so the thread's settle time begins anew.
+    fn note_error(&mut self, thread: usize, now_ns: u64) {
+        self.empty[thread] = None;
+        self.pause(thread, now_ns);
+    }
+
+    fn pause(&mut self, thread: usize, now_ns: u64) {
+        self.next_ns[thread] = now_ns + length::ns(PAUSE);
     }
 }
 
 impl Generator for Drain {
     fn advance(&mut self, context: &Context<'_>) {
-        let since_ns = *self.progress_ns.get_or_insert(context.time_ns);
-        self.is_stuck |= context.time_ns > since_ns + self.settle_ns + length::ns(ANSWER_LIMIT)
-            || (0..self.next_ns.len()).any(|thread| !context.threads.contains(thread));
+        let progress_ns = *self.progress_ns.get_or_insert(context.time_ns);
+        let is_overdue = context.time_ns > progress_ns + self.settle_ns + length::ns(ANSWER_LIMIT);
+        let has_lost_thread = self
+            .threads()
+            .any(|thread| !context.threads.contains(thread));
+        self.is_stuck |= is_overdue || has_lost_thread;
     }
 
     fn peek(&self, context: &Context<'_>) -> Next {
-        let free = (0..self.next_ns.len()).filter(|thread| context.free.contains(*thread));
+        if self.is_stuck || self.is_refuted || self.finished.get().is_some() {
+            return Next::Done;
+        }
+        let free = self
+            .threads()
+            .filter(|thread| context.free.contains(*thread));
         match free.min_by_key(|thread| self.next_ns[*thread]) {
-            _ if self.is_stuck || self.is_refuted || self.finished.get().is_some() => Next::Done,
             None => Next::Pending { until_ns: None },
             Some(thread) => Next::Op(Op {
                 time_ns: self.next_ns[thread].max(context.time_ns),
@@ -155,20 +216,14 @@ impl Generator for Drain {
     fn commit(&mut self, _context: &Context<'_>, _op: &Op) {}
 
     fn update(&mut self, _context: &Context<'_>, thread: usize, event: &Event) {
-        let (now_ns, own) = (event.time_ns, &mut self.empty_ns[thread]);
+        // A client reports an empty queue either as `ok` without a value, or as a failure of the kind `empty`.
+        let failed_as_empty = event.error.iter().any(|error| error.kind == EMPTY);
         match event.event_type {
-            EventType::Invoke => return,
-            EventType::Ok if !event.value.is_null() => return self.note_element(thread, event),
-            EventType::Ok => own.get_or_insert((now_ns, now_ns)).1 = now_ns,
-            EventType::Fail if event.error.iter().any(|error| error.kind == EMPTY) => {
-                own.get_or_insert((now_ns, now_ns)).1 = now_ns;
-            }
-            EventType::Fail | EventType::Info => *own = None,
-        }
-        self.next_ns[thread] = now_ns + length::ns(PAUSE);
-        let has_settled = |(first_ns, last_ns)| last_ns >= first_ns + self.settle_ns;
-        if self.empty_ns.iter().all(|own| own.is_some_and(has_settled)) {
-            self.finished.get_or_init(|| ());
+            EventType::Invoke => {}
+            EventType::Ok if event.value.is_null() => self.note_empty(thread, event.time_ns),
+            EventType::Ok => self.note_element(thread, event),
+            EventType::Fail if failed_as_empty => self.note_empty(thread, event.time_ns),
+            EventType::Fail | EventType::Info => self.note_error(thread, event.time_ns),
         }
     }
 }

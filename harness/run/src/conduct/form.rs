@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::meta::{Meta, NodeMeta};
 use harness_lab::{Exec, shell::quote};
-use harness_workloads::{systems::System, workload::membership::data};
+use harness_workloads::{
+    systems::System,
+    workload::{self, membership::data},
+};
 
 use super::{ActiveRun, ConductError, membership::MembershipRun};
 use crate::{
@@ -68,9 +71,8 @@ impl ActiveRun<'_> {
         }
         if !self.load_forms() && self.single_start().is_none() {
             let workload = &self.setup.workload;
-            system
-                .prepare(members, data::chosen(&**workload).unwrap_or(workload))
-                .await?;
+            let with_data = data::chosen(&**workload).unwrap_or(workload);
+            workload::prepare(system, members, with_data).await?;
         }
         let syncs = self
             .meta

@@ -22,7 +22,7 @@ use async_trait::async_trait;
 use harness_capabilities::Capabilities;
 use harness_checkers::service::ServiceBounds;
 use harness_core::meta::ProcessExit;
-use harness_lab::{Node, doctor::SystemNeeds};
+use harness_lab::{Address, Node, doctor::SystemNeeds};
 
 use super::{
     CoreDump, System, SystemError, SystemTiming, procedures::Procedures, rest_daemon::RestDaemon,
@@ -149,6 +149,10 @@ impl<F: Flavor> System for Cluster<F> {
             nodes,
             workload.clone(),
         ))
+    }
+
+    fn api_address(&self, _node: &Node) -> Option<Address> {
+        Some(self.rest_address())
     }
 
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {

@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError};
 use harness_checkers::membership::RestRule;
 use harness_core::meta::ProcessExit;
-use harness_lab::{Exec, Node, doctor::SystemNeeds, patience::scaled};
+use harness_lab::{Address, Exec, Node, doctor::SystemNeeds, patience::scaled};
 use hyper::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -372,6 +372,10 @@ impl System for Microcluster {
             nodes,
             workload.clone(),
         ))
+    }
+
+    fn api_address(&self, _node: &Node) -> Option<Address> {
+        Some(self.rest_address())
     }
 
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {

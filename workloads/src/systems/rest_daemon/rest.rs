@@ -147,6 +147,11 @@ pub(crate) fn rows(metadata: Value) -> Result<Vec<Vec<Value>>, RestError> {
 }
 
 impl<P: Product> RestDaemon<P> {
+    /// The unix socket of the REST interface, which is the same on every node.
+    pub(crate) fn rest_address(&self) -> Address {
+        Address::Unix(self.options.control_socket())
+    }
+
     /// Sends a request to a node's daemon through its unix socket.
     pub async fn rest(
         &self,
@@ -178,8 +183,7 @@ impl<P: Product> RestDaemon<P> {
             answer_limit_bytes: ANSWER_LIMIT_BYTES,
             precondition,
         };
-        let address = Address::Unix(self.options.control_socket());
-        let (_, body) = http::send(node, &address, request, timeout).await?;
+        let (_, body) = http::send(node, &self.rest_address(), request, timeout).await?;
         parse(&body)
     }
 

@@ -16,7 +16,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_capabilities::Capabilities;
-use harness_core::{event::OpError, format::MISMATCH, seed::Seed, sync::Lock};
+use harness_core::{event::OpError, format::MISMATCH, operation::NO_COVER, seed::Seed, sync::Lock};
 use harness_lab::Node;
 use rand::Rng;
 use serde_json::{Value, json};
@@ -400,7 +400,7 @@ fn bank(
     }
     let cover = state.accounts.get(&number("from")).copied().unwrap_or(0);
     if cover < number("amount") && !allow_negative {
-        return fail("no-cover", "the account has insufficient funds");
+        return fail(NO_COVER, "the account has insufficient funds");
     }
     if plant == Some(SimBug::LostWrite) {
         return Completion::Ok(value.clone());
