@@ -1,22 +1,24 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use harness_core::{membership::procedure::Procedure, seed::Seed};
+use harness_core::seed::Seed;
 use harness_report::{campaign::exploration::RunKind, signature::Signature};
 use harness_run::{scenario::file::Condition, shrink::search::Recurrence};
 
 use super::{
     draw::Drawing,
     draw_play::PlayDrawing,
-    episode::{Change, Cue, Episode, Injection, Round, Victim},
-    feedback::{Observation, Point},
-    finding::{Finding, FindingTry},
+    episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim},
+    feedback::{Point, RunFeedback},
+    finding::{FindingTry, SearchFinding},
     knowledge::Knowledge,
     play::{Move, Play},
+    procedure::NamedProcedure,
     trial::{Trial, next_kind},
     *,
 };
+use crate::{request::RunRequest, run::PreparedRun};
 
-fn vocabulary(system: &str) -> Vocabulary {
+pub(super) fn vocabulary(system: &str) -> Vocabulary {
     let given = RunRequest::default().with("system", system);
     open(&plan(&given, Exploration::default()).unwrap())
         .unwrap()
@@ -28,12 +30,12 @@ fn entry(name: &str) -> Cue {
 }
 
 /// Each change with the functions at which its subject is killed.
-type Rounds<'a> = &'a [(Change, &'a [&'a str])];
+type Rounds<'a> = &'a [(DrawnChange, &'a [&'a str])];
 
 fn episode(rounds: Rounds<'_>) -> Episode {
-    let round = |(change, functions): &(Change, &[&str])| Round {
+    let round = |(change, functions): &(DrawnChange, &[&str])| Round {
         change: *change,
-        faults: Vec::from_iter(functions.iter().map(|name| Injection {
+        faults: Vec::from_iter(functions.iter().map(|name| EpisodeFault {
             kind: "kill".to_owned(),
             target: Victim::Node(change.subject().unwrap_or(0)),
             cue: entry(name),
@@ -47,23 +49,23 @@ fn episode(rounds: Rounds<'_>) -> Episode {
 }
 
 /// A system whose joiner enters `main.revert` only after a fault at `main.join`.
-fn observe(episode: &Episode, function: &str) -> Observation {
+fn observe(episode: &Episode, function: &str) -> RunFeedback {
     let is_cut = episode.faults().any(|(_, it)| it.cue == entry("main.join"));
     let name = if is_cut { "main.revert" } else { "main.join" };
     let cues = [entry(name), Cue::Log(3, "Failed to reach".to_owned())];
-    let mut seen = Observation {
+    let mut seen = RunFeedback {
         episode: episode.clone(),
-        ..Observation::default()
+        ..RunFeedback::default()
     };
     seen.functions.insert(function.to_owned());
-    if matches!(episode.rounds[0].change, Change::Join(..)) {
+    if matches!(episode.rounds[0].change, DrawnChange::Join(..)) {
         seen.functions.insert(name.to_owned());
         seen.points.extend(cues.map(|cue| (0, Point::new(3, cue))));
     }
     seen
 }
 
-fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play {
+pub(super) fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play {
     let mut rng = Seed(1).stream("explore").draw(number.into());
     let drawing = PlayDrawing::new(vocabulary, &["log".to_owned()].into(), 1, &mut rng);
     if has_lanes {
@@ -74,7 +76,7 @@ fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play {
 }
 
 /// Runs the survey and then `count` drawn episodes on that system.
-fn search(
+pub(super) fn search(
     vocabulary: &Vocabulary,
     count: u64,
     function: fn(u64) -> String,
@@ -99,22 +101,32 @@ fn search(
 #[test]
 fn only_what_an_operator_may_do_is_permitted() {
     let (join, rename) = (
-        Change::Join(3, None),
-        Change::Procedure(0, Procedure::Rename),
+        DrawnChange::Join(3, None),
+        DrawnChange::Procedure(0, NamedProcedure::find("rename").unwrap()),
     );
     let cases: [(Rounds<'_>, bool); 9] = [
-        (&[(join, &[]), (Change::Remove(3), &[]), (join, &[])], true),
         (
-            &[(join, &["f"]), (Change::ForceRemove(3), &[]), (join, &[])],
+            &[(join, &[]), (DrawnChange::Remove(3), &[]), (join, &[])],
+            true,
+        ),
+        (
+            &[
+                (join, &["f"]),
+                (DrawnChange::ForceRemove(3), &[]),
+                (join, &[]),
+            ],
             true,
         ),
         (&[(join, &[]), (rename, &["f"])], true),
         (&[(join, &["f"]), (join, &[])], false),
-        (&[(Change::ForceRemove(2), &[])], false),
-        (&[(Change::Remove(2), &[]), (Change::Remove(1), &[])], false),
+        (&[(DrawnChange::ForceRemove(2), &[])], false),
+        (
+            &[(DrawnChange::Remove(2), &[]), (DrawnChange::Remove(1), &[])],
+            false,
+        ),
         (&[(join, &["f"]), (rename, &[])], false),
         (&[(rename, &[]), (join, &[])], false),
-        (&[(Change::Join(4, None), &[])], false),
+        (&[(DrawnChange::Join(4, None), &[])], false),
     ];
     for (rounds, expected) in cases {
         assert_eq!(episode(rounds).is_permitted(3, 4), expected, "{rounds:?}");
@@ -222,7 +234,7 @@ fn the_kept_set_is_bounded_and_is_carried_without_what_a_build_lacks() {
         BTreeSet::from_iter(faults.map(|(_, it)| it.cue.clone()))
     };
     assert!(cues(&carried).contains(&entry("main.join")));
-    let mut seen = observe(&Episode::of("", Change::Idle), "7");
+    let mut seen = observe(&Episode::of("", DrawnChange::Idle), "7");
     seen.watched.insert("main.other".to_owned());
     assert!(!carried.learn(seen, false, 1));
     assert!(!carried.kept.is_empty() && !cues(&carried).contains(&entry("main.join")));
@@ -231,7 +243,7 @@ fn the_kept_set_is_bounded_and_is_carried_without_what_a_build_lacks() {
 #[test]
 fn text_from_a_node_or_a_file_cannot_become_syntax() {
     let vocabulary = vocabulary("dqlite");
-    let with = |name| episode(&[(Change::Join(3, None), &[name])]);
+    let with = |name| episode(&[(DrawnChange::Join(3, None), &[name])]);
     assert!(vocabulary.offers(&with("a/b.(*C).d")));
     for name in ["f,kill:all", "f#2", "$name", "f g", "", "io=write:db"] {
         assert!(!vocabulary.offers(&with(name)), "{name}");
@@ -240,12 +252,12 @@ fn text_from_a_node_or_a_file_cannot_become_syntax() {
 
 #[test]
 fn a_finding_is_shrunk_to_the_fault_that_matters() {
-    let (vocabulary, join) = (vocabulary("microcluster"), Change::Join(3, None));
+    let (vocabulary, join) = (vocabulary("microcluster"), DrawnChange::Join(3, None));
     let needed = episode(&[(join, &["main.needed"])]);
     let rounds: [(_, &[_]); 3] = [
-        (Change::Idle, &["main.a"]),
+        (DrawnChange::Idle, &["main.a"]),
         (join, &["main.needed", "main.b"]),
-        (Change::Remove(3), &[]),
+        (DrawnChange::Remove(3), &[]),
     ];
     let fails = |trial: &Trial| matches!(trial, Trial::Episode(tried) if tried.faults().any(|(_, fault)| fault.cue == entry("main.needed")));
     assert_shrinks(
@@ -282,7 +294,7 @@ fn assert_shrinks(
     fails: &dyn Fn(&Trial) -> bool,
     max_tries: usize,
 ) {
-    let mut finding = Finding {
+    let mut finding = SearchFinding {
         cases: Vec::new(),
         signature: Signature::default(),
         is_known: false,

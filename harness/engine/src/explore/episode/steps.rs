@@ -1,0 +1,241 @@
+//! Writes an episode as the steps of a scenario, and as one line for a person.
+//!
+//! `nodes` always has the names of the lab's nodes. The episode must be one that the vocabulary offers, so that all
+//! its nodes exist.
+
+use harness_core::{
+    membership::{JOIN, REMOVE},
+    operation::ClusterChange,
+    trigger::FILE_POINT,
+};
+use harness_run::scenario::file::{Expected, WrittenStep};
+
+use super::{ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, Round, Victim};
+
+/// Time for the load's first writes, before the first round.
+const WARM_UP_MS: u64 = 1000;
+/// Time after a change and its faults, for work that the system does late.
+const LINGER_MS: u64 = 1000;
+/// How long a round without a change lasts.
+const IDLE_MS: u64 = 3000;
+
+impl Episode {
+    /// The steps for a cluster that starts with `initial` members. Each round has one `phase`.
+    pub fn steps(&self, initial: usize, nodes: &[String]) -> Vec<WrittenStep> {
+        let mut steps = vec![wait(WARM_UP_MS)];
+        for (index, round) in self.rounds.iter().enumerate() {
+            // A recovery is for a cluster that has lost its quorum, so all other members are lost first.
+            if let DrawnChange::Procedure(_, procedure) = round.change
+                && procedure.has(ClusterChange::DropsOthers)
+            {
+                steps.push(WrittenStep {
+                    lose: Some(self.other_members(initial, nodes)),
+                    ..WrittenStep::default()
+                });
+            }
+            let is_last = index + 1 == self.rounds.len();
+            steps.extend(round.steps(nodes, is_last));
+        }
+        steps
+    }
+
+    /// The members at the start of the last round, without that round's subject, as `n1+n2`.
+    fn other_members(&self, initial: usize, nodes: &[String]) -> String {
+        let mut members: Vec<usize> = (0..initial).collect();
+        for round in &self.rounds {
+            members.retain(|node| Some(*node) != round.change.subject());
+            if let DrawnChange::Join(node, _) = round.change {
+                members.push(node);
+            }
+        }
+        let names: Vec<&str> = members.iter().map(|node| nodes[*node].as_str()).collect();
+        names.join("+")
+    }
+
+    /// One line, such as `join n4 with kill:n4@fn=main.run; remove n4 by force`.
+    pub fn describe(&self, nodes: &[String]) -> String {
+        let mut parts = Vec::new();
+        if !self.has_plain_setting() {
+            parts.push(self.setting.clone());
+        }
+        parts.extend(self.rounds.iter().map(|round| round.describe(nodes)));
+        parts.join("; ")
+    }
+}
+
+impl Round {
+    fn steps(&self, nodes: &[String], is_last: bool) -> Vec<WrittenStep> {
+        let mut steps = vec![WrittenStep {
+            phase: Some(self.change.describe(nodes)),
+            ..WrittenStep::default()
+        }];
+        steps.extend(self.faults.iter().map(|fault| WrittenStep {
+            fault: Some(fault.text(self.change, nodes)),
+            duration: Some(format!("{}ms", fault.duration_ms)),
+            ..WrittenStep::default()
+        }));
+        let has_faults = !self.faults.is_empty();
+        if let Some(mut change) = self.change.step(nodes) {
+            // Later rounds rely on any other change, so the scenario stops if such a change is not `ok`.
+            if is_last || has_faults || self.change.family() == ChangeFamily::FailedJoin {
+                change.expect = Some(Expected::Any);
+            }
+            steps.push(change);
+        }
+        // The durations add up, because a second fault may wait for the recovery from the first.
+        let faults_ms: u64 = self.faults.iter().map(|fault| fault.duration_ms).sum();
+        let rest_ms = match self.change {
+            DrawnChange::Idle => IDLE_MS,
+            _ => LINGER_MS,
+        };
+        steps.push(wait(faults_ms + rest_ms));
+        if has_faults {
+            steps.push(WrittenStep {
+                heal: Some("all".to_owned()),
+                ..WrittenStep::default()
+            });
+        }
+        steps
+    }
+
+    fn describe(&self, nodes: &[String]) -> String {
+        let change = self.change.describe(nodes);
+        if self.faults.is_empty() {
+            return change;
+        }
+        let faults: Vec<String> = self
+            .faults
+            .iter()
+            .map(|fault| fault.with_short_function().text(self.change, nodes))
+            .collect();
+        format!("{change} with {}", faults.join(" and "))
+    }
+}
+
+impl DrawnChange {
+    /// The name of the change's operation in the history. An idle round has no operation.
+    pub fn operation(self) -> Option<&'static str> {
+        match self {
+            Self::Idle => None,
+            Self::Join(..) => Some(JOIN),
+            Self::Remove(_) | Self::Leave(_) | Self::ForceRemove(_) => Some(REMOVE),
+            Self::Procedure(_, procedure) => Some(procedure.as_str()),
+        }
+    }
+
+    pub fn describe(self, nodes: &[String]) -> String {
+        match self {
+            Self::Idle => "no change".to_owned(),
+            Self::Join(node, None) => format!("join {}", nodes[node]),
+            Self::Join(node, Some(by)) => format!("join {} ({by})", nodes[node]),
+            Self::Remove(node) => format!("remove {}", nodes[node]),
+            Self::Leave(node) => format!("remove {} via itself", nodes[node]),
+            Self::ForceRemove(node) => format!("remove {} by force", nodes[node]),
+            Self::Procedure(node, procedure) => format!("{procedure} {}", nodes[node]),
+        }
+    }
+
+    /// The step that requests the change. An idle round has no such step.
+    pub fn step(self, nodes: &[String]) -> Option<WrittenStep> {
+        let node = Some(nodes[self.subject()?].clone());
+        let mut step = WrittenStep::default();
+        match self {
+            Self::Idle => return None,
+            Self::Join(_, fail_by) => {
+                step.join = node;
+                step.fail_by = fail_by.map(|fail_by| fail_by.to_string());
+            }
+            Self::Remove(_) => step.remove = node,
+            Self::Leave(_) => {
+                step.remove = node;
+                step.via = Some("itself".to_owned());
+            }
+            Self::ForceRemove(_) => {
+                step.remove = node;
+                step.force = true;
+            }
+            Self::Procedure(_, procedure) => step = procedure.step(node?),
+        }
+        Some(step)
+    }
+}
+
+impl Victim {
+    /// The target as `--nemesis` takes it. `None` if the lab has no such node.
+    pub fn text(self, nodes: &[String]) -> Option<String> {
+        Some(match self {
+            Self::Node(node) => nodes.get(node)?.clone(),
+            Self::Leader => "leader".to_owned(),
+            Self::Majority => "majority".to_owned(),
+            Self::All => "all".to_owned(),
+            Self::Given(text) => text.as_str().to_owned(),
+            Self::Mute(node) => format!("mute:{}", nodes.get(node)?),
+            Self::Deaf(node) => format!("deaf:{}", nodes.get(node)?),
+        })
+    }
+}
+
+impl EpisodeFault {
+    /// The fault as an item of `--nemesis`, in a round with this change.
+    fn text(&self, change: DrawnChange, nodes: &[String]) -> String {
+        let target = self.target.text(nodes).unwrap_or_default();
+        match self.cue.trigger(change, nodes) {
+            Some(trigger) => format!("{}:{target}@{trigger}", self.kind),
+            None => format!("{}:{target}", self.kind),
+        }
+    }
+
+    /// A copy for a description, in which the cue's function has the short name that reports use.
+    fn with_short_function(&self) -> Self {
+        let mut fault = self.clone();
+        if let Cue::Entry(name, _) = &mut fault.cue
+            && !name.starts_with(FILE_POINT)
+        {
+            *name = harness_report::text::function(name);
+        }
+        fault
+    }
+}
+
+impl Cue {
+    /// The trigger as `--nemesis` takes it after `@`. `None` if the fault is injected at once.
+    fn trigger(&self, change: DrawnChange, nodes: &[String]) -> Option<String> {
+        Some(match self {
+            Self::Before => return None,
+            Self::During(delay_ms) => format!("{}+{delay_ms}ms", change.operation()?),
+            Self::After => format!("{}.done", change.operation()?),
+            Self::Entry(name, nth) => entry_trigger(name, *nth, change),
+            Self::Log(node, words) => format!("log:{}={words}", nodes[*node]),
+            Self::View(source, node, state) => {
+                format!("view={source}:{}:{}", nodes[*node], state.as_str())
+            }
+        })
+    }
+}
+
+/// The trigger for the n-th time that a function or a file operation is reached.
+fn entry_trigger(name: &str, nth: u64, change: DrawnChange) -> String {
+    let mut trigger = String::new();
+    // A fault may hit the commands of a procedure that reconfigures a node only if its trigger names that procedure.
+    if let DrawnChange::Procedure(_, procedure) = change
+        && procedure.reconfigures()
+    {
+        trigger += &format!("{procedure}/");
+    }
+    // The name of a file operation begins with its own keyword.
+    if !name.starts_with(FILE_POINT) {
+        trigger += "fn=";
+    }
+    trigger += name;
+    if nth > 1 {
+        trigger += &format!("#{nth}");
+    }
+    trigger
+}
+
+fn wait(duration_ms: u64) -> WrittenStep {
+    WrittenStep {
+        wait: Some(format!("{duration_ms}ms")),
+        ..WrittenStep::default()
+    }
+}
