@@ -84,6 +84,21 @@ fn one_that_cannot_be_finished_makes_the_run_invalid() {
 }
 
 #[test]
+fn a_change_that_only_a_built_in_procedure_can_make_is_refused() {
+    static SPLIT: ProcedureDescriptor = {
+        let mut procedure = ProcedureDescriptor::new("split", "", |_| unreachable!());
+        procedure.changes = &[ClusterChange::DropsOthers];
+        procedure
+    };
+    let refusal = Registry::default().procedure(&SPLIT).install().unwrap_err();
+    assert!(
+        refusal.message.contains("only a built-in procedure can"),
+        "{}",
+        refusal.message
+    );
+}
+
+#[test]
 fn a_system_that_lacks_it_and_a_taken_name_are_refused() {
     let refusal = run("changes", "foreign").unwrap_err().message;
     assert!(

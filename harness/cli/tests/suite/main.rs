@@ -1,10 +1,12 @@
 //! The tests of the command line, as one program.
 #![expect(clippy::unwrap_used, reason = "a panic in a helper fails its test")]
 
+mod added_operations;
 mod added_procedure;
 mod campaign;
 mod configuration;
 mod dry_labs;
+mod grammar;
 mod layout;
 #[cfg(feature = "live")]
 mod live;

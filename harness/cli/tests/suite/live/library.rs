@@ -89,6 +89,20 @@ fn the_example_finds_its_bug_and_the_plain_binary_judges_the_run_alike() {
     assert_eq!(replay["again"]["seen"], 1, "{replay}");
 }
 
+#[test]
+#[ignore = "needs --full"]
+fn a_workload_with_its_own_client_runs_on_a_built_in_system() {
+    let folder = Folder::new();
+    let arguments = "--system lxd --workload profiles --nodes 3 --seed 1 --time-limit 5";
+    let verdict = crate::added_operations::run_and_judge_again(&folder, arguments, 0);
+    // These know the operations only from the workload's description.
+    for name in ["set-full", "service"] {
+        let result = checker(&verdict, name);
+        assert_eq!(result["verdict"], "valid", "{result}");
+        assert!(result["looked_at"].as_u64() > Some(0), "{result}");
+    }
+}
+
 static FLAG: Fault = Fault::of_scripts(
     "flag",
     &Scripted {
