@@ -347,7 +347,7 @@ impl Checker for LongFork {
         result.set_figure("fork_count", forks.len());
         grouped.unknown.qualify(
             words::finish(result),
-            names::is_run(input.meta),
+            Some(input.meta),
             "lists of micro-operations",
         )
     }

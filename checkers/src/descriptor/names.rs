@@ -7,11 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
     history::{History, Outcome},
-    membership::{
-        self,
-        procedure::{INSPECT, NAMES, Procedure},
-    },
+    membership::{self, procedure::NAMES},
     meta::Meta,
+    operation::OperationKinds,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde::{Deserialize, de::DeserializeOwned};
@@ -22,25 +20,14 @@ use crate::{
     words,
 };
 
-/// What a run records beside its data operations, joins, removes and procedures.
-const OF_THE_HARNESS: [&str; 8] = [
-    membership::LIST,
-    membership::REMOVED_PROBE,
-    membership::WRITE_PROBE,
-    INSPECT,
-    crate::lost_writes::RECEIPTS,
-    "form",
-    "retry-form",
-    "restart-node",
-];
 pub(crate) const RENAME: &str = "rename";
 const IGNORE: &str = "ignore";
 
 /// The names of all that a run records beside its data operations.
 pub fn operations_of_the_harness() -> Vec<&'static str> {
-    let mut all = BTreeSet::from(OF_THE_HARNESS);
-    all.extend(membership::CHANGES.iter().map(|(f, ..)| *f));
-    all.extend(Procedure::ALL.iter().map(|known| known.as_str()));
+    let built_in = OperationKinds::built_in().iter();
+    let beside_data = built_in.filter(|kind| !kind.effect.is_on_data());
+    let mut all = BTreeSet::from_iter(beside_data.map(|kind| kind.f.as_str()));
     all.extend(NAMES.all().iter().map(|name| **name));
     Vec::from_iter(all)
 }
@@ -60,11 +47,17 @@ impl UnknownNames {
     }
 
     /// Makes the result unknown if any of them matters. `known` describes what the checker takes.
-    pub fn qualify(mut self, mut result: CheckResult, is_run: bool, known: &str) -> CheckResult {
+    pub fn qualify(
+        mut self,
+        mut result: CheckResult,
+        meta: Option<&Meta>,
+        known: &str,
+    ) -> CheckResult {
         // A run's history may be checked as a file. In other histories, `remove` or `list` concern the data.
         let marks = [membership::WRITE_PROBE, membership::JOIN];
-        let is_ours = is_run || marks.iter().any(|f| self.0.contains_key(*f));
-        let is_own = |f: &str| OF_THE_HARNESS.contains(&f) || membership::is_change_or_procedure(f);
+        let is_ours = meta.is_some_and(is_run) || marks.iter().any(|f| self.0.contains_key(*f));
+        let kinds = meta.map(OperationKinds::of).unwrap_or_default();
+        let is_own = |f: &str| kinds.effect(f).is_some_and(|effect| !effect.is_on_data());
         self.0
             .retain(|f, count| *count > 0 && !(is_ours && is_own(f)));
         let quoted = |f: &str| words::show(&f.into());
@@ -110,7 +103,7 @@ pub(crate) fn qualify(result: CheckResult, input: &CheckInput<'_>, known: &[&str
     if !naming.is_empty() {
         takes += &format!(", or the name in the option {}", naming.join(" or "));
     }
-    unknown.qualify(result, is_run(input.meta), &takes)
+    unknown.qualify(result, Some(input.meta), &takes)
 }
 
 /// The options of a checker of histories whose own are the fields of `T`.

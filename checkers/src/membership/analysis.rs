@@ -15,12 +15,13 @@ use harness_core::{
     history::Operation,
     membership::{
         observations::Observations,
-        procedure::{Attempt, Procedure},
+        procedure::ProcedureAttempt,
         roles::{self, RaftRoles},
         roster::{Id, Roster},
         standing::{Change, Changes, MemberStatus, StatusWithCause},
         stripes::{Stripes, stripes},
     },
+    operation::ClusterChange,
     order::OrderBy,
     verdict::CheckInput,
     view::{Member, Source, UnreadKind, View},
@@ -116,7 +117,7 @@ pub(super) struct MembershipAnalysis<'a> {
     /// Start and end of each `shell` step.
     pub shell_steps: Vec<(u64, u64)>,
     pub shell_changes: Vec<ShellChange>,
-    pub procedures: Vec<Attempt<'a>>,
+    pub procedures: Vec<ProcedureAttempt<'a>>,
     pub windows: Vec<QuietWindow>,
     /// Quiet windows that could be judged, in order.
     pub settled: Vec<SettledState<'a>>,
@@ -179,7 +180,7 @@ impl<'a> MembershipAnalysis<'a> {
             disturbances,
             shell_steps,
             shell_changes: Vec::new(),
-            procedures: operations.iter().filter_map(Attempt::of).collect(),
+            procedures: ProcedureAttempt::all(operations, input.meta),
             windows: Vec::new(),
             settled: Vec::new(),
             unsettled: None,
@@ -266,7 +267,7 @@ impl<'a> MembershipAnalysis<'a> {
     /// Whether a node was certainly a member throughout.
     pub fn stayed(&self, node: Id, from_ns: u64, until_ns: u64) -> bool {
         let is_wiped = self.procedures.iter().any(|it| {
-            matches!(it.procedure, Procedure::Lose | Procedure::Rebuild)
+            it.may_change(ClusterChange::Wipe)
                 && it.value.nodes().any(|name| name == self.name(node))
                 && it.operation.invoked_ns <= until_ns
                 && from_ns < it.end_ns()
@@ -276,9 +277,9 @@ impl<'a> MembershipAnalysis<'a> {
 
     /// Whether a procedure had begun by then that writes a whole configuration into raft's log, outside any term.
     pub fn is_rewritten_by(&self, at_ns: u64) -> bool {
-        self.procedures
-            .iter()
-            .any(|it| it.procedure.reconfigures() && it.operation.invoked_ns <= at_ns)
+        self.procedures.iter().any(|it| {
+            it.may_change(ClusterChange::RaftConfiguration) && it.operation.invoked_ns <= at_ns
+        })
     }
 
     /// A member's presence in each source over time.

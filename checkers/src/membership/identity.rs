@@ -9,13 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
-    membership::procedure::Procedure,
+    operation::ClusterChange,
     view::{Member, Source},
 };
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis, SettledState},
-    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
+    judgement::{InvariantFinding, InvariantJudgement, join_names, nodes_of},
     roster::host,
     shell,
 };
@@ -63,8 +63,8 @@ impl Attribute {
     }
 }
 
-pub(super) fn id_unique(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    let mut judgement = Judgement::default();
+pub(super) fn id_unique(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
+    let mut judgement = InvariantJudgement::default();
     for reading in analysis
         .readings
         .iter()
@@ -146,8 +146,8 @@ fn find_duplicate(
     None
 }
 
-pub(super) fn identity_agreement(analysis: &MembershipAnalysis<'_>) -> Judgement {
-    let judgement = Judgement::at_quiescence(
+pub(super) fn identity_agreement(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
+    let judgement = InvariantJudgement::at_quiescence(
         analysis,
         "names, addresses, certificates and raft ids match across sources",
         |settled| mismatches(analysis, settled),
@@ -161,7 +161,7 @@ pub(super) fn mismatches(
 ) -> Vec<InvariantFinding> {
     let is_changed = |name: &str| {
         let by_procedure = analysis.procedures.iter().any(|it| {
-            matches!(it.procedure, Procedure::Rename | Procedure::Readdress)
+            (it.may_change(ClusterChange::Name) || it.may_change(ClusterChange::Address))
                 && it.value.member == name
                 && it.operation.invoked_ns <= settled.until_ns
         });

@@ -19,10 +19,12 @@ use harness_core::{
     history::{Operation, Outcome},
     membership::{
         ChangeKind, REMOVED_PROBE, member_of,
-        procedure::{self, Agenda, Attempt, FINISH, INSPECT, Inspection, Procedure},
+        procedure::{self, Agenda, FINISH, INSPECT, Inspection, Procedure, ProcedureAttempt},
         refusal::NoAnswer,
         roster::host,
     },
+    meta::Meta,
+    operation::{ClusterChange, OperationKinds},
     verdict::{Budget, CheckInput, CheckResult, Checker},
     view::Source,
 };
@@ -30,7 +32,7 @@ use serde::Deserialize;
 
 use super::{
     analysis::{MembershipAnalysis, SettledState, error_suffix},
-    judgement::{InvariantFinding, Judgement, join_names, nodes_of},
+    judgement::{InvariantFinding, InvariantJudgement, join_names, nodes_of},
     order::still_inside,
     presence::{describe_copies, sources_of},
     quiet,
@@ -59,13 +61,13 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     ..CheckerInfo::new(
         NAME,
         "upgrades, recoveries and changes of names, addresses and certificates reach their goals",
-        |_, _| Ok(Box::new(Procedures)),
+        |_, _| Ok(Box::new(ProceduresChecker)),
     )
 };
 
-pub(crate) struct Procedures;
+pub(crate) struct ProceduresChecker;
 
-impl Checker for Procedures {
+impl Checker for ProceduresChecker {
     fn name(&self) -> &str {
         NAME
     }
@@ -74,40 +76,57 @@ impl Checker for Procedures {
         let analysis = quiet::analyse(input);
         let planned = Vec::from_iter(procedure::planned_names(input.meta));
         if planned.is_empty() && analysis.procedures.is_empty() {
-            return Judgement::not_applicable("the run had no procedure").result(NAME);
+            return InvariantJudgement::not_applicable("the run had no procedure").result(NAME);
         }
-        let has = |wanted| analysis.procedures.iter().any(|it| it.is_ok(wanted));
-        let mut judgement = match has(Procedure::Rename) || has(Procedure::Readdress) {
-            true => Judgement::at_quiescence(&analysis, "", |it| old_identities(&analysis, it)),
-            false => Judgement::default(),
+        let has = |wanted| analysis.procedures.iter().any(|it| it.has_changed(wanted));
+        let mut judgement = match has(ClusterChange::Name) || has(ClusterChange::Address) {
+            true => {
+                InvariantJudgement::at_quiescence(&analysis, "", |it| old_identities(&analysis, it))
+            }
+            false => InvariantJudgement::default(),
         };
         unfinished(&analysis, &mut judgement);
         inspections(&analysis, &mut judgement);
         evidence::require(&analysis, &mut judgement);
         judgement.findings.extend(two_clusters(&analysis));
-        let mut done = summary(&analysis.procedures);
+        require_planned(&analysis, &planned, &mut judgement);
         judgement.looked_at = analysis.procedures.len();
-        for procedure in planned {
-            let all = input.history.operations.iter();
-            let own = all.filter(|own| &*own.f == procedure);
-            let begun = own.filter(|own| procedure::was_begun(own)).count();
-            if Procedure::from_word(procedure).is_none() {
-                judgement.looked_at += begun;
-                done.push(format!("{begun} × {procedure}"));
-            }
-            if procedure::named(procedure).is_none() {
-                let why = format!(
-                    "this program has no procedure {procedure:?}; use the one that made the run"
-                );
-                judgement.gaps.push(("not-read", why));
-            } else if begun == 0 {
-                let why = format!("no {procedure} was begun: {}", why_not_begun(input));
-                judgement.gaps.push(("not-tried", why));
-            }
-        }
-        judgement.valid = done.join(", ");
+        judgement.valid = summary(&analysis);
         judgement.result(NAME)
     }
+}
+
+/// Each procedure that the run was to do must be described, and must have begun.
+fn require_planned(
+    analysis: &MembershipAnalysis<'_>,
+    planned: &[&str],
+    judgement: &mut InvariantJudgement,
+) {
+    let kinds = OperationKinds::of(analysis.input.meta);
+    for &f in planned {
+        if !kinds.is_procedure(f) {
+            let why = format!("this program has no procedure {f:?}; use the one that made the run");
+            judgement.gaps.push(("not-read", why));
+        } else if attempts_of(analysis, f).is_empty() {
+            let why = format!("no {f} was begun: {}", why_not_begun(&analysis.input));
+            judgement.gaps.push(("not-tried", why));
+        }
+    }
+}
+
+/// The procedures that a run can have, in the order in which they are reported: built-in ones, then added ones.
+fn names_in_order(meta: &Meta) -> Vec<&str> {
+    let mut names = Vec::from_iter(Procedure::ALL.iter().map(|known| known.as_str()));
+    names.extend(procedure::planned_names(meta).filter(|f| Procedure::from_word(f).is_none()));
+    names
+}
+
+fn attempts_of<'a, 'h>(
+    analysis: &'a MembershipAnalysis<'h>,
+    f: &str,
+) -> Vec<&'a ProcedureAttempt<'h>> {
+    let all = analysis.procedures.iter();
+    all.filter(|attempt| &*attempt.operation.f == f).collect()
 }
 
 /// The part of [`STEPS_FILE`] that this checker reads.
@@ -137,29 +156,34 @@ fn why_not_begun(input: &CheckInput<'_>) -> String {
     }
 }
 
-/// `5 × upgrade (etcd 3.5.16 → 3.5.30)` and `1 × lose`.
-fn summary(attempts: &[Attempt<'_>]) -> Vec<String> {
-    let parts = Procedure::ALL.iter().filter_map(|procedure| {
-        let own = || attempts.iter().filter(|it| it.procedure == *procedure);
-        let mut steps: Vec<String> = own()
-            .filter_map(|it| it.value.versions.first_key_value())
+/// `5 × upgrade (etcd 3.5.16 → 3.5.30), 1 × lose`.
+fn summary(analysis: &MembershipAnalysis<'_>) -> String {
+    let mut parts = Vec::new();
+    for f in names_in_order(analysis.input.meta) {
+        let attempts = attempts_of(analysis, f);
+        let mut versions: Vec<String> = attempts
+            .iter()
+            .filter_map(|attempt| attempt.value.versions.first_key_value())
             .map(|(package, (old, new))| cut(&format!("{package} {old} → {new}"), 80))
             .collect();
-        steps.dedup();
-        let steps = match steps.is_empty() {
-            true => String::new(),
-            false => format!(" ({})", steps.join(", ")),
-        };
-        own().next()?;
-        Some(format!("{} × {procedure}{steps}", own().count()))
-    });
-    parts.collect()
+        versions.dedup();
+        if !versions.is_empty() {
+            parts.push(format!(
+                "{} × {f} ({})",
+                attempts.len(),
+                versions.join(", ")
+            ));
+        } else if !attempts.is_empty() {
+            parts.push(format!("{} × {f}", attempts.len()));
+        }
+    }
+    parts.join(", ")
 }
 
-fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
+fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut InvariantJudgement) {
     let (meta, operations) = (analysis.input.meta, &analysis.input.history.operations);
-    let agenda = Agenda::new(meta.nodes.iter().map(|node| &node.name)).after(operations);
-    let (Some(phase), Some((f, value))) = (meta.phase(FINISH), agenda.next()) else {
+    let agenda = Agenda::of_run(meta).after(operations);
+    let (Some(phase), Some((f, value))) = (meta.phase(FINISH), agenda.next_step()) else {
         return;
     };
     let member = value["member"].as_str().unwrap_or_default();
@@ -204,17 +228,19 @@ fn unfinished(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
     judgement.add(finding.about(&[last]).on([member.to_owned()]));
 }
 
-fn inspections(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
-    let last = |is_meant: &dyn Fn(&Attempt<'_>) -> bool| {
+fn inspections(analysis: &MembershipAnalysis<'_>, judgement: &mut InvariantJudgement) {
+    let last = |is_meant: &dyn Fn(&ProcedureAttempt<'_>) -> bool| {
         let last = analysis.procedures.iter().rfind(|it| is_meant(it));
         last.filter(|it| it.operation.outcome == Outcome::Ok)
     };
-    let rotation = last(&|it| it.procedure == Procedure::RotateCertificate);
+    // Without the new fingerprint there is nothing to compare, which `evidence` reports.
+    let rotation =
+        last(&|it| it.may_change(ClusterChange::Certificate)).filter(|it| it.value.to.is_some());
     let all = analysis.input.history.operations.iter();
     for inspect in all.filter(|it| &*it.f == INSPECT) {
         let member = member_of(inspect).unwrap_or_default();
         let upgrade = last(&|it| {
-            it.procedure == Procedure::Upgrade && it.value.nodes().any(|name| name == member)
+            it.may_change(ClusterChange::Release) && it.value.nodes().any(|name| name == member)
         });
         let found = Inspection::deserialize(&*inspect.output).ok();
         let Some(found) = found.filter(|_| inspect.outcome == Outcome::Ok) else {
@@ -242,7 +268,7 @@ fn inspections(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
                 format!(
                     "Operation {} ({}) succeeded with the {what} {}, and afterwards {member} has {}.",
                     attempt.operation.index,
-                    attempt.procedure,
+                    attempt.operation.f,
                     cut(wanted.unwrap_or_default(), 60),
                     cut(has.unwrap_or("the one that it began with"), 80)
                 ),
@@ -258,62 +284,72 @@ fn old_identities(
     analysis: &MembershipAnalysis<'_>,
     settled: &SettledState<'_>,
 ) -> Vec<InvariantFinding> {
-    let found = analysis.procedures.iter().filter_map(|attempt| {
-        let name = &attempt.value.member;
-        let id = analysis.roster.named(name)?;
-        let node = analysis
-            .input
-            .meta
-            .nodes
-            .iter()
-            .find(|it| it.name == *name)?;
-        let is_rename = attempt.is_ok(Procedure::Rename);
-        // A node joins under its own name and address.
-        let has_joined_since = analysis.changes.of(id).any(|change| {
-            change.kind == ChangeKind::Join
-                && (attempt.end_ns()..=settled.until_ns).contains(&change.operation.invoked_ns)
-        });
-        let is_in_effect = (is_rename || attempt.is_ok(Procedure::Readdress))
-            && attempt.end_ns() <= settled.since_ns
-            && settled.statuses[id].status == MemberStatus::In
-            && !has_joined_since;
-        let has_old = |number: &usize| {
-            let reading = &analysis.readings[*number];
-            reading
-                .entries(id)
-                .any(|entry| match entry.address.as_deref() {
-                    // The name of a certificate is only a label.
-                    None if reading.view.source == Source::Truststore => false,
-                    _ if is_rename => entry.name.as_ref() == Some(name),
-                    address => address.map(host) == Some(host(&node.address)),
-                })
-        };
-        let wrong: Vec<usize> = (settled.readings.iter().copied())
-            .filter(|number| is_in_effect && has_old(number))
-            .collect();
-        wrong.first()?;
-        let what = if is_rename { "name" } else { "address" };
-        let clock = TimeFormatter::spanning([attempt.end_ns(), settled.until_ns]);
-        let finding = InvariantFinding::new(
-            "old-identity",
-            format!("an old {what} in {}", sources_of(analysis, &wrong)),
-            format!("{name} still has its old {what}."),
-            format!(
-                "The {} of {name} succeeded at {}, and at {} its old {what} is in {}.",
-                attempt.procedure,
-                clock.at(attempt.end_ns()),
-                clock.at(settled.until_ns),
-                describe_copies(analysis, &wrong)
-            ),
-        );
-        let finding = finding
-            .listing(analysis, id, &wrong)
-            .subject(what)
-            .about(&[attempt.operation]);
-        let finding = finding.between(attempt.end_ns(), settled.until_ns);
-        Some(finding.on(nodes_of(analysis, &wrong)))
+    let mut found = Vec::new();
+    for attempt in &analysis.procedures {
+        for change in [ClusterChange::Name, ClusterChange::Address] {
+            if attempt.has_changed(change) {
+                found.extend(old_identity(analysis, settled, attempt, change));
+            }
+        }
+    }
+    found
+}
+
+/// Reports the sources that still have the name or address which this successful attempt has changed.
+fn old_identity(
+    analysis: &MembershipAnalysis<'_>,
+    settled: &SettledState<'_>,
+    attempt: &ProcedureAttempt<'_>,
+    change: ClusterChange,
+) -> Option<InvariantFinding> {
+    let name = &attempt.value.member;
+    let id = analysis.roster.named(name)?;
+    let mut nodes = analysis.input.meta.nodes.iter();
+    let node = nodes.find(|node| node.name == *name)?;
+    // A node joins under its own name and address.
+    let has_joined_since = analysis.changes.of(id).any(|later| {
+        later.kind == ChangeKind::Join
+            && (attempt.end_ns()..=settled.until_ns).contains(&later.operation.invoked_ns)
     });
-    found.collect()
+    let is_in_effect = attempt.end_ns() <= settled.since_ns
+        && settled.statuses[id].status == MemberStatus::In
+        && !has_joined_since;
+    let is_rename = change == ClusterChange::Name;
+    let has_old = |number: &usize| {
+        let reading = &analysis.readings[*number];
+        reading
+            .entries(id)
+            .any(|entry| match entry.address.as_deref() {
+                // The name of a certificate is only a label.
+                None if reading.view.source == Source::Truststore => false,
+                _ if is_rename => entry.name.as_ref() == Some(name),
+                address => address.map(host) == Some(host(&node.address)),
+            })
+    };
+    let wrong = Vec::from_iter(settled.readings.iter().copied().filter(has_old));
+    if !is_in_effect || wrong.is_empty() {
+        return None;
+    }
+    let what = if is_rename { "name" } else { "address" };
+    let clock = TimeFormatter::spanning([attempt.end_ns(), settled.until_ns]);
+    let finding = InvariantFinding::new(
+        "old-identity",
+        format!("an old {what} in {}", sources_of(analysis, &wrong)),
+        format!("{name} still has its old {what}."),
+        format!(
+            "The {} of {name} succeeded at {}, and at {} its old {what} is in {}.",
+            attempt.operation.f,
+            clock.at(attempt.end_ns()),
+            clock.at(settled.until_ns),
+            describe_copies(analysis, &wrong)
+        ),
+    );
+    let finding = finding
+        .listing(analysis, id, &wrong)
+        .subject(what)
+        .about(&[attempt.operation])
+        .between(attempt.end_ns(), settled.until_ns);
+    Some(finding.on(nodes_of(analysis, &wrong)))
 }
 
 fn two_clusters(analysis: &MembershipAnalysis<'_>) -> Option<InvariantFinding> {
@@ -322,7 +358,10 @@ fn two_clusters(analysis: &MembershipAnalysis<'_>) -> Option<InvariantFinding> {
     let (recovery, probe) = inside.into_iter().find_map(|probe| {
         let id = analysis.roster.named(member_of(probe)?)?;
         let removal = analysis.status_at(id, probe.invoked_ns).cause?;
-        let recovery = Attempt::of(removal.operation).filter(|it| it.is_ok(Procedure::Recover))?;
+        let recovery = analysis.procedures.iter().find(|attempt| {
+            attempt.operation.index == removal.operation.index
+                && attempt.has_changed(ClusterChange::DropsOthers)
+        })?;
         Some((recovery, probe))
     })?;
     let (survivor, old) = (&recovery.value.member, &recovery.value.others);
@@ -375,7 +414,7 @@ mod tests {
                 logs,
                 ..CheckInput::of_history(&history, &meta)
             };
-            let summary = Procedures.check(&input, &Unlimited).summary;
+            let summary = ProceduresChecker.check(&input, &Unlimited).summary;
             assert!(summary.ends_with(end), "{summary}");
         }
     }

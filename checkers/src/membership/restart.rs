@@ -6,12 +6,12 @@
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
-    membership::{DATA_WRITE, WRITE_PROBE},
+    operation::OperationKinds,
 };
 
 use super::{
     analysis::{MembershipAnalysis, error_suffix},
-    judgement::{InvariantFinding, Judgement},
+    judgement::{InvariantFinding, InvariantJudgement},
     standing::MemberStatus,
 };
 use crate::{
@@ -29,20 +29,20 @@ struct RestartCase<'a> {
     until_ns: u64,
 }
 
-pub(super) fn restart_one_restores(analysis: &MembershipAnalysis<'_>) -> Judgement {
+pub(super) fn restart_one_restores(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     let cases = cases(analysis);
     if cases.is_empty() {
-        return Judgement::not_applicable(
+        return InvariantJudgement::not_applicable(
             "the run never stopped half of the members and then restarted one before the other",
         );
     }
-    let mut judgement = Judgement {
+    let mut judgement = InvariantJudgement {
         looked_at: cases.len(),
         valid: format!(
             "starting one restored service, {}",
             words::plural(cases.len(), "time", "times")
         ),
-        ..Judgement::default()
+        ..InvariantJudgement::default()
     };
     for case in &cases {
         judge(analysis, case, &mut judgement);
@@ -103,14 +103,19 @@ fn cases<'a>(analysis: &MembershipAnalysis<'a>) -> Vec<RestartCase<'a>> {
     cases
 }
 
-fn judge(analysis: &MembershipAnalysis<'_>, case: &RestartCase<'_>, judgement: &mut Judgement) {
+fn judge(
+    analysis: &MembershipAnalysis<'_>,
+    case: &RestartCase<'_>,
+    judgement: &mut InvariantJudgement,
+) {
     let (started, down) = (&case.started.nodes[0], &case.down.nodes[0]);
+    let kinds = OperationKinds::of(analysis.input.meta);
     let attempts: Vec<&Operation> = analysis
         .input
         .history
         .operations
         .iter()
-        .filter(|operation| [WRITE_PROBE, DATA_WRITE].contains(&&*operation.f))
+        .filter(|operation| kinds.shows_writable_cluster(operation))
         .filter(|operation| operation.invoked_ns >= case.from_ns)
         .filter(|operation| {
             operation

@@ -10,16 +10,17 @@ use std::collections::BTreeSet;
 use harness_core::{
     history::Outcome,
     membership::{
-        procedure::{Attempt, Procedure, other_address, other_name},
+        procedure::{other_address, other_name},
         roster::host,
     },
+    operation::ClusterChange,
     order::InsertAll,
     view::Member,
 };
 
 use super::{
     analysis::{MatchedView, MembershipAnalysis},
-    judgement::Judgement,
+    judgement::InvariantJudgement,
     roster::Id,
     standing::{Change, MemberStatus},
 };
@@ -174,23 +175,18 @@ fn new_identity(
     let names = named.filter_map(|entry| entry.name.as_deref());
     let addresses = entries.iter().filter_map(|entry| entry.address.as_deref());
     // What a procedure gave the member is not the work of a step.
-    let had = |procedure| {
-        let mut attempts = analysis
-            .input
-            .history
-            .operations
-            .iter()
-            .filter_map(Attempt::of);
-        attempts.any(|attempt| attempt.procedure == procedure && attempt.value.member == node.name)
+    let had = |change| {
+        let mut attempts = analysis.procedures.iter();
+        attempts.any(|attempt| attempt.may_change(change) && attempt.value.member == node.name)
     };
     let second = host(&node.address)
         .parse()
         .map(|first| other_address(first).to_string());
     let name = new(names.collect(), &node.name)
-        .filter(|name| !(*name == other_name(&node.name) && had(Procedure::Rename)))
+        .filter(|name| !(*name == other_name(&node.name) && had(ClusterChange::Name)))
         .map(ShellEffect::Name);
     let address = new(addresses.map(host).collect(), host(&node.address))
-        .filter(|address| !(second.as_ref() == Ok(address) && had(Procedure::Readdress)));
+        .filter(|address| !(second.as_ref() == Ok(address) && had(ClusterChange::Address)));
     name.into_iter()
         .chain(address.map(ShellEffect::Address))
         .collect()
@@ -199,9 +195,9 @@ fn new_identity(
 /// Makes an invariant unknown for each of the chosen changes.
 pub(super) fn add_gaps(
     analysis: &MembershipAnalysis<'_>,
-    mut judgement: Judgement,
+    mut judgement: InvariantJudgement,
     is_chosen: impl Fn(&ShellChange) -> bool,
-) -> Judgement {
+) -> InvariantJudgement {
     for change in analysis.shell_changes.iter().filter(|one| is_chosen(one)) {
         let what = match &change.effect {
             ShellEffect::Name(name) => format!("has the member name {}", cut(name, 40)),

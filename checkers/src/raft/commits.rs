@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, HashMap};
 
 use harness_core::{
     history::{Operation, Outcome},
+    operation::{Effect, OperationKinds},
     view::Member,
 };
 
 use super::{
-    FolderState, Rule, Violation,
+    FolderState, RaftRule, Violation,
     elections::Election,
     epoch::{Epoch, is_majority, show_each_configuration, voters},
-    excuses::Change,
+    excuses::FolderChange,
 };
 use crate::words;
 
@@ -80,8 +81,12 @@ pub(super) fn known<'a>(epoch: &Epoch<'a>) -> Vec<Commit<'a>> {
         }
         add(state.snapshot, state.term, state, Proof::Snapshot);
     }
+    let kinds = OperationKinds::of(epoch.input.meta);
     for read in &epoch.input.history.operations {
-        if let Some(state) = inherited_log(epoch, read) {
+        if read.outcome == Outcome::Ok
+            && kinds.effect(&read.f) == Some(&Effect::Read)
+            && let Some(state) = inherited_log(epoch, read)
+        {
             add(state.last(), state.term, state, Proof::Read(read));
         }
     }
@@ -90,9 +95,7 @@ pub(super) fn known<'a>(epoch: &Epoch<'a>) -> Vec<Commit<'a>> {
 
 /// The log that a read was served from, if all voters in reach had it and were in a later term.
 fn inherited_log<'a>(epoch: &Epoch<'a>, read: &'a Operation) -> Option<&'a FolderState> {
-    let node = epoch
-        .origin(read)
-        .filter(|_| &*read.f == "read" && read.outcome == Outcome::Ok)?;
+    let node = epoch.origin(read)?;
     let (from_ns, until_ns) = (read.invoked_ns, read.completed_ns?);
     let own = epoch.around(node, from_ns, until_ns)?[0];
     let is_same = |state: &&FolderState| (state.last(), state.term) == (own.last(), own.term);
@@ -135,7 +138,7 @@ pub(super) fn lost<'a>(
                 "Entry {index} of term {} was committed: {proof}. {} {what}.",
                 commit.term, state.node
             );
-            let mut violation = Violation::new(Rule::Durable, state, holder, story).at(index);
+            let mut violation = Violation::new(RaftRule::Durable, state, holder, story).at(index);
             if let Proof::Read(read) = commit.proof {
                 violation.operation = Some(read);
                 violation = violation.because("committed in a later term");
@@ -196,7 +199,7 @@ fn is_weakened(epoch: &Epoch<'_>, commit: &Commit<'_>, until: &FolderState) -> b
         let mut harm = epoch
             .excuses
             .iter()
-            .filter(|one| matches!(one.change, Change::Wiped | Change::Damaged));
+            .filter(|one| matches!(one.change, FolderChange::Wiped | FolderChange::Damaged));
         harm.any(|one| one.covers(node, commit.state.start_ns, until.end_ns))
     };
     let keeps = |node: &str| {
@@ -211,19 +214,6 @@ fn is_weakened(epoch: &Epoch<'_>, commit: &Commit<'_>, until: &FolderState) -> b
         .filter_map(|voter| epoch.node_of(voter))
         .any(is_harmed)
         && !is_majority(members, &|voter| epoch.node_of(voter).is_some_and(keeps))
-}
-
-/// Whether it changes a page of the database for certain, and so needs an entry.
-pub(super) fn is_write(operation: &Operation) -> bool {
-    let input = &operation.input;
-    match &*operation.f {
-        "add" | "write" | "cas" => true,
-        "transfer" => input["amount"].as_u64() > Some(0) && input["from"] != input["to"],
-        "txn" => input
-            .as_array()
-            .is_some_and(|steps| steps.iter().any(|step| step[0] == "append")),
-        _ => false,
-    }
 }
 
 /// An acknowledged write has changed the logs of a majority, within reach of its client.
@@ -285,7 +275,7 @@ pub(super) fn by_minority<'a>(epoch: &Epoch<'a>, write: &'a Operation) -> Option
         epoch.voter_names(new.members())
     );
     let mut violation =
-        Violation::new(Rule::Commit, new, old, story).at(old.last_index().saturating_add(1));
+        Violation::new(RaftRule::Commit, new, old, story).at(old.last_index().saturating_add(1));
     (violation.operation, violation.since_ns) = (Some(write), words::end_ns(write));
     violation.blamed.extend(storing);
     Some(violation)

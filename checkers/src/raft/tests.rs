@@ -88,7 +88,7 @@ fn a_voter_that_lacks_its_promotion_explains_an_outage_only_if_its_vote_is_neede
         let names = Vec::from_iter(running.iter().map(|number| format!("n{number}")));
         let names = Vec::from_iter(names.iter().map(String::as_str));
         let found = with_input(running.iter().map(state).collect(), &[], |input| {
-            has_unaware_voter(input, &names, 2 * SECOND_NS)
+            needs_vote_of_unaware_node(input, &names, 2 * SECOND_NS)
         });
         assert_eq!(found, is_needed, "{before} {running:?} {promoted_on:?}");
     }

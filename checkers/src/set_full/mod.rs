@@ -35,7 +35,8 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::{Operation, Outcome},
-    membership::procedure::{Attempt, Procedure},
+    membership::procedure::ProcedureAttempt,
+    operation::{ClusterChange, OperationKinds},
     verdict::{Budget, CheckInput, CheckResult, Checker, Exhausted, Verdict},
 };
 use serde::Deserialize;
@@ -137,7 +138,7 @@ struct SetAnalysis<'a> {
     /// Reads whose result is not a list of the `added` types.
     malformed: Vec<&'a Operation>,
     added: Types,
-    recoveries: Vec<Attempt<'a>>,
+    recoveries: Vec<ProcedureAttempt<'a>>,
     last_reads: LastReads,
     /// By member: how many known elements its last read lacks.
     lacking: BTreeMap<String, usize>,
@@ -174,7 +175,7 @@ impl SetAnalysis<'_> {
     }
 
     /// The first recovery after an element's add, unless its survivor is known to have had the element.
-    fn recovery_without(&self, element: &SetElement<'_>) -> Option<&Attempt<'_>> {
+    fn recovery_without(&self, element: &SetElement<'_>) -> Option<&ProcedureAttempt<'_>> {
         let add = element.add.filter(|_| !element.is_in_a_last_read)?;
         let mut recoveries = self.recoveries.iter();
         let first = recoveries.find(|it| it.operation.completed_index > Some(add.index))?;
@@ -237,6 +238,7 @@ impl SetFull {
         input: &CheckInput<'a>,
         budget: &dyn Budget,
     ) -> Result<SetAnalysis<'a>, Exhausted> {
+        let kinds = OperationKinds::of(input.meta);
         let mut analysis = SetAnalysis::default();
         let mut read = Vec::new();
         for operation in &input.history.operations {
@@ -248,7 +250,8 @@ impl SetFull {
             } else if *operation.f == *self.options.read {
                 read.push(operation);
             } else {
-                let recovery = Attempt::of(operation).filter(|it| it.is_ok(Procedure::Recover));
+                let recovery = ProcedureAttempt::of(operation, &kinds)
+                    .filter(|attempt| attempt.has_changed(ClusterChange::DropsOthers));
                 analysis.recoveries.extend(recovery);
             }
         }

@@ -62,6 +62,7 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     history::Outcome,
+    meta::Meta,
     order::InsertAll,
     verdict::{
         Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Severity, Verdict,
@@ -81,7 +82,7 @@ use atoms::ValueAtom;
 use builder::{MemoryCost, find_writes};
 use initial::{Initial, InitialOption};
 use input::{DataType, Transactions};
-use model::Model;
+use model::ConsistencyModel;
 
 const DEFAULT_MODEL: &str = "strict-serializable";
 /// The maximum number of malformed transactions or repeated writes to report.
@@ -107,7 +108,7 @@ pub fn models() -> Vec<&'static str> {
 
 /// Whether every history that satisfies `model` satisfies `weaker`. False if either is unknown.
 pub fn implies(model: &str, weaker: &str) -> bool {
-    let both = Model::named(model).zip(Model::named(weaker));
+    let both = ConsistencyModel::named(model).zip(ConsistencyModel::named(weaker));
     both.is_some_and(|(model, weaker)| model.implies(weaker))
 }
 
@@ -122,7 +123,7 @@ pub fn anomalies() -> Vec<(String, Vec<&'static str>)> {
 pub struct Transactional {
     name: &'static str,
     shape: DataType,
-    model: Model,
+    model: ConsistencyModel,
     explanation_for_realtime: Option<String>,
     initial: Option<Value>,
 }
@@ -147,12 +148,12 @@ impl Checker for Transactional {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let txns = take::history(input.history, self.shape);
-        let mut result = self.judge(txns, is_run(input.meta), 0, budget);
+        let mut result = self.judge(txns, Some(input.meta), 0, budget);
         if lost_writes::is_called_for(input.meta) && !result.witnesses.is_empty() {
             let losses = Losses::of(input);
             for witness in &mut result.witnesses {
                 // The system's stale reads do not explain a lost write.
-                if losses.explain(input, witness) {
+                if losses.concern_any_of(&witness.operations) {
                     witness.explanation = None;
                 }
             }
@@ -165,21 +166,31 @@ impl Checker for Transactional {
         source: &HistoryBytes<'_>,
         budget: &dyn Budget,
     ) -> Option<(CheckResult, Vec<String>)> {
-        let is_run = source.run.is_some_and(|(meta, _)| is_run(meta));
+        let meta = source.run.map(|(meta, _)| meta);
         let taken = take::source(source, self.shape, self.shape.cost(), budget)?;
         Some(match taken {
-            Ok((txns, remarks)) => (self.judge(txns, is_run, source.threads, budget), remarks),
+            Ok((txns, remarks)) => (self.judge(txns, meta, source.threads, budget), remarks),
             Err(limit) => (unread_history(self.name, limit), Vec::new()),
         })
-        .filter(|(result, _)| !lost_writes::may_correct(source, result))
+        .filter(|(result, _)| !needs_final_data(source, result))
     }
+}
+
+/// Whether a result from the history's bytes is not final: the final data, which needs the loaded history, may show
+/// that a witness comes from a lost write, and so refute its explanation.
+fn needs_final_data(source: &HistoryBytes<'_>, result: &CheckResult) -> bool {
+    let has_final_data = source
+        .run
+        .is_some_and(|(meta, _)| lost_writes::is_called_for(meta));
+    let mut witnesses = result.witnesses.iter();
+    has_final_data && witnesses.any(|witness| witness.explanation.is_some())
 }
 
 impl Transactional {
     fn judge(
         &self,
         mut txns: Transactions,
-        is_run: bool,
+        meta: Option<&Meta>,
         threads: usize,
         budget: &dyn Budget,
     ) -> CheckResult {
@@ -187,7 +198,7 @@ impl Transactional {
         let initial = match self.shape {
             DataType::Lists => Initial::default(),
             DataType::Registers => Initial::new(
-                &InitialOption::new(self.initial.as_ref(), is_run),
+                &InitialOption::new(self.initial.as_ref(), meta.is_some_and(is_run)),
                 &mut txns,
             ),
         };
@@ -207,7 +218,7 @@ impl Transactional {
         figures.insert("model".to_owned(), self.model.name().into());
         result.figures = figures;
         result.looked_at = looked_at;
-        left_out.qualify(result, is_run)
+        left_out.qualify(result, meta)
     }
 }
 
@@ -231,10 +242,10 @@ impl LeftOut {
         }
     }
 
-    fn qualify(self, mut result: CheckResult, is_run: bool) -> CheckResult {
+    fn qualify(self, mut result: CheckResult, meta: Option<&Meta>) -> CheckResult {
         self.note_replies(&mut result);
         self.unknown
-            .qualify(words::finish(result), is_run, "lists of micro-operations")
+            .qualify(words::finish(result), meta, "lists of micro-operations")
     }
 
     /// Notes the replies, and makes a result without a violation unknown.

@@ -3,14 +3,15 @@
 use harness_core::{
     history::{Operation, Outcome},
     membership::roster::host,
+    operation::{ClusterChange, OperationKinds},
     verdict::{CheckInput, Witness},
     view::{Member, View},
 };
 use serde_json::Value;
 
-use super::Finding;
+use super::Verification;
 
-pub(crate) fn witness(_: &Value, input: &CheckInput<'_>, witness: &Witness) -> Finding {
+pub(crate) fn witness(_: &Value, input: &CheckInput<'_>, witness: &Witness) -> Verification {
     let all = &input.history.operations;
     let named = witness.operations.iter();
     let named = Vec::from_iter(named.filter_map(|index| all.iter().find(|it| it.index == *index)));
@@ -34,7 +35,7 @@ pub(crate) fn witness(_: &Value, input: &CheckInput<'_>, witness: &Witness) -> F
         }
         _ => false,
     };
-    Finding::of(is_proved, "the operations that it names do not show that")
+    Verification::of(is_proved, "the operations that it names do not show that")
 }
 
 /// Whether the last view of some source before the witness's end has the member's first name or address.
@@ -43,9 +44,12 @@ fn shows_old(input: &CheckInput<'_>, witness: &Witness, done: &Operation) -> boo
     let Some(node) = nodes.find(|node| done.input["member"] == node.name.as_str()) else {
         return false;
     };
-    let is_old = |member: &Member| match &*done.f {
-        "rename" => member.name.as_ref() == Some(&node.name),
-        _ => member.address.as_deref().map(host) == Some(&node.address),
+    let kinds = OperationKinds::of(input.meta);
+    let is_old = |member: &Member| {
+        let has_old_name = member.name.as_ref() == Some(&node.name);
+        let has_old_address = member.address.as_deref().map(host) == Some(&node.address);
+        (has_old_name && kinds.changes(&done.f, ClusterChange::Name))
+            || (has_old_address && kinds.changes(&done.f, ClusterChange::Address))
     };
     let before = || {
         input

@@ -3,6 +3,7 @@
 
 mod common;
 mod corpora;
+mod described;
 mod initial;
 mod keyed;
 mod last_reads;

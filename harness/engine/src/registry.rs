@@ -4,7 +4,11 @@ use std::{ptr, sync::Mutex};
 
 use harness_checkers::{descriptor::CheckerInfo, registry as checkers};
 use harness_config::options::OptionSpec;
-use harness_core::{membership::procedure, sync::Lock};
+use harness_core::{
+    membership::procedure,
+    operation::{self, ClusterChange},
+    sync::Lock,
+};
 use harness_nemesis::{fault::Fault, faults};
 use harness_workloads::{
     procedures::{self, PROCEDURES, ProcedureDescriptor},
@@ -50,7 +54,7 @@ impl Registry {
         self
     }
 
-    /// Adds a procedure to `--changes`, `--only`, triggers and scenarios.
+    /// Adds a procedure to `--changes`, `--only`, triggers, scenarios, sweeps and explorations.
     pub fn procedure(mut self, procedure: &'static ProcedureDescriptor) -> Self {
         self.procedures.push(procedure);
         self
@@ -133,6 +137,10 @@ impl Registry {
                     added.name
                 )));
             }
+            if holder.is_none() {
+                require_possible_changes(added)?;
+                operation::ADDED.add(Box::leak(Box::new(added.kind())));
+            }
             PROCEDURES.add(added);
         }
         for known in PROCEDURES.all() {
@@ -159,6 +167,22 @@ fn require_free<T>(kind: &str, name: &str, value: &T, holder: Option<&T>) -> Res
         return Ok(());
     };
     Err(Failure::usage(format!("the {kind} {name:?} {problem}")))
+}
+
+/// An added procedure is about one member, and can neither install a release nor make a join.
+fn require_possible_changes(procedure: &ProcedureDescriptor) -> Result<(), Failure> {
+    let reserved = [
+        ClusterChange::Release,
+        ClusterChange::Rejoin,
+        ClusterChange::DropsOthers,
+    ];
+    match reserved.into_iter().find(|change| procedure.has(*change)) {
+        Some(change) => Err(Failure::usage(format!(
+            "the procedure {:?} has the change {change:?}, which only a built-in procedure can make; leave it out of its changes",
+            procedure.name
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Two owners of an option share its flag.

@@ -16,8 +16,8 @@ use std::{
 use harness_core::{
     event::{Event, EventType},
     fault::FaultRecord,
-    membership::{self, procedure::Procedure},
     meta::{NodeData, NodeMeta, ProcessExit, Unread, observed::exit_key},
+    operation::{ClusterChange, OperationKinds},
     order::OrderBy,
 };
 use harness_lab::{
@@ -72,13 +72,14 @@ pub struct ChangeSpan {
 
 /// The spans of recorded joins, removes and procedures.
 pub fn change_spans(events: &[Event]) -> Vec<ChangeSpan> {
+    let kinds = OperationKinds::default();
     let invoked = events.iter().enumerate().filter(|(_, event)| {
-        event.event_type == EventType::Invoke && membership::is_change_or_procedure(&event.f)
+        event.event_type == EventType::Invoke && kinds.changes_cluster(&event.f)
     });
     let mut upgrades = BTreeSet::new();
     invoked
         .flat_map(|(at, event)| {
-            let stops = *event.f == *Procedure::Upgrade.as_str()
+            let stops = kinds.changes(&event.f, ClusterChange::Release)
                 && upgrades.insert(event.value.to_string());
             let end = events[at + 1..]
                 .iter()

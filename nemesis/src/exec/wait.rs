@@ -8,8 +8,8 @@ use std::{sync::Arc, time::Duration};
 use harness_core::{
     fault::Triggered,
     length,
-    membership::procedure::Procedure,
     meta::{Moment, OperationPhase},
+    operation::{ClusterChange, OperationKinds},
     trigger::{FaultMoment, FaultStep},
 };
 use tokio::{
@@ -210,11 +210,9 @@ impl TriggerProgress {
 
     /// Whether the operation does its work in commands, while the system's process is down.
     pub fn is_done_by_commands(&self) -> bool {
-        let procedure = self
-            .running
-            .as_ref()
-            .and_then(|(f, _)| Procedure::from_word(f));
-        procedure.is_some_and(Procedure::reconfigures)
+        self.running.as_ref().is_some_and(|(f, _)| {
+            OperationKinds::default().changes(f, ClusterChange::RaftConfiguration)
+        })
     }
 
     pub fn of(fired: FiredTrigger) -> Self {

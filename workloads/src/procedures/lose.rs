@@ -1,12 +1,13 @@
 //! `lose`. The member is then removed by force, and joins again.
 
-use harness_core::membership::procedure::Procedure;
+use harness_core::{membership::procedure::Procedure, operation::ClusterChange};
 use serde_json::json;
 
 use super::{ProcedureDescriptor, ProcedureResult, Work, steps_of, work::not_allowed};
 
 pub static PROCEDURE: ProcedureDescriptor = ProcedureDescriptor {
     lacks: |system| steps_of(system).lacks(Procedure::Lose),
+    changes: &[ClusterChange::Wipe],
     members_min: VOTERS_TO_SPARE_ONE,
     plan: |turn| Some(turn.guarded(&[])),
     ..ProcedureDescriptor::new("lose", "kills a member and wipes its data", |work| {

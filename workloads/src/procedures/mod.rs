@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use harness_core::{
     membership::procedure::{Procedure, ProcedureValue},
+    operation::{ClusterChange, OperationKind},
     registered::Registered,
 };
 use serde_json::Value;
@@ -57,12 +58,17 @@ pub struct ProcedureDescriptor {
     pub summary: &'static str,
     /// Why a system does not offer it; `None` if it does.
     pub lacks: fn(&dyn System) -> Option<String>,
-    /// A load begins it only with so many members.
+    /// What it changes, which tells the checkers what to expect and what to excuse. An added procedure cannot have
+    /// `Release`, `Rejoin` or `DropsOthers`: those need parts of the run that only the built-in ones reach.
+    pub changes: &'static [ClusterChange],
+    /// Whether a healthy system may refuse it every time. Otherwise a run in which it never succeeded is unknown.
+    pub may_be_refused: bool,
+    /// A load or a search begins it only with so many members.
     pub members_min: usize,
     /// A load does not choose a member that has had one of these procedures since it joined.
     pub not_after: &'static [&'static str],
     /// The value to invoke it with; `None` if there is nothing left to do.
-    pub(crate) plan: fn(&Turn<'_>) -> Option<ProcedureValue>,
+    pub(crate) plan: fn(&PlanningInput<'_>) -> Option<ProcedureValue>,
     perform: Perform,
 }
 
@@ -73,11 +79,29 @@ impl ProcedureDescriptor {
             name,
             summary,
             lacks: |_| None,
+            changes: &[],
+            may_be_refused: false,
             members_min: 1,
             not_after: &[],
             plan: |turn| Some(ProcedureValue::of(turn.member)),
             perform,
         }
+    }
+
+    /// The description that a run stores for its checkers.
+    pub fn kind(&self) -> OperationKind {
+        let mut kind = OperationKind::procedure(self.name, self.changes);
+        kind.may_be_refused = self.may_be_refused;
+        kind
+    }
+
+    pub fn has(&self, change: ClusterChange) -> bool {
+        self.changes.contains(&change)
+    }
+
+    /// Whether it does its work in the product's commands, while members are stopped.
+    pub fn reconfigures(&self) -> bool {
+        self.has(ClusterChange::RaftConfiguration)
     }
 }
 
@@ -90,7 +114,7 @@ pub fn named(name: &str) -> Option<&'static ProcedureDescriptor> {
 }
 
 /// What a procedure is planned from.
-pub(crate) struct Turn<'a> {
+pub(crate) struct PlanningInput<'a> {
     pub member: &'a str,
     pub members: &'a [String],
     /// The nodes that it may also take along; none if it is a run's only change.
@@ -100,7 +124,7 @@ pub(crate) struct Turn<'a> {
     pub begun: usize,
 }
 
-impl Turn<'_> {
+impl PlanningInput<'_> {
     /// A value that is refused unless the cluster is in a state for it, with the rest of `nodes` as its others.
     fn guarded(&self, nodes: &[String]) -> ProcedureValue {
         let others = nodes.iter().filter(|name| *name != self.member);

@@ -1,7 +1,7 @@
 //! `readdress`. The other members may restart for it.
 
 use futures_util::future::try_join_all;
-use harness_core::{membership::procedure::Procedure, sync::Lock};
+use harness_core::{membership::procedure::Procedure, operation::ClusterChange, sync::Lock};
 use harness_lab::Node;
 use serde_json::json;
 use tokio::time::Instant;
@@ -14,6 +14,7 @@ use crate::{client::Completion, membership::group::TrackedStatus, systems::alter
 
 pub static PROCEDURE: ProcedureDescriptor = ProcedureDescriptor {
     lacks: |system| steps_of(system).lacks(Procedure::Readdress),
+    changes: &[ClusterChange::RaftConfiguration, ClusterChange::Address],
     not_after: &["readdress"],
     plan: |turn| Some(turn.guarded(turn.members)),
     ..ProcedureDescriptor::new("readdress", "gives a member another address", |work| {

@@ -1,12 +1,18 @@
 //! `rebuild`. It is `fail` if the join was refused.
 
-use harness_core::membership::{Purpose, procedure::Procedure};
+use harness_core::{
+    membership::{Purpose, procedure::Procedure},
+    operation::ClusterChange,
+};
 use serde_json::json;
 
 use super::{ProcedureDescriptor, ProcedureResult, Work, steps_of, work::not_allowed};
 
 pub static PROCEDURE: ProcedureDescriptor = ProcedureDescriptor {
     lacks: |system| steps_of(system).lacks(Procedure::Rebuild),
+    changes: &[ClusterChange::Wipe, ClusterChange::Rejoin],
+    // A product may refuse the join of a member that it still lists.
+    may_be_refused: true,
     members_min: super::lose::VOTERS_TO_SPARE_ONE,
     not_after: &["rename", "readdress"],
     plan: |turn| Some(turn.guarded(&[])),

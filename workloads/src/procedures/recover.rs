@@ -9,6 +9,7 @@ use harness_core::{
         procedure::{Procedure, ProcedureValue},
         refusal::Refusal,
     },
+    operation::ClusterChange,
     sync::Lock,
 };
 use harness_lab::{Node, patience::scaled};
@@ -23,6 +24,7 @@ use crate::{client::Completion, membership::group::TrackedStatus};
 
 pub static PROCEDURE: ProcedureDescriptor = ProcedureDescriptor {
     lacks: |system| steps_of(system).lacks(Procedure::Recover),
+    changes: &[ClusterChange::RaftConfiguration, ClusterChange::DropsOthers],
     members_min: super::lose::VOTERS_TO_SPARE_ONE,
     plan: |turn| {
         Some(ProcedureValue {

@@ -1,6 +1,6 @@
 //! `rename`. The member has its first name again once it rejoins.
 
-use harness_core::membership::procedure::Procedure;
+use harness_core::{membership::procedure::Procedure, operation::ClusterChange};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -9,6 +9,7 @@ use crate::membership::client::failed;
 
 pub static PROCEDURE: ProcedureDescriptor = ProcedureDescriptor {
     lacks: |system| steps_of(system).lacks(Procedure::Rename),
+    changes: &[ClusterChange::Name],
     not_after: &["rename"],
     ..ProcedureDescriptor::new("rename", "gives a member another name", |work| {
         Box::pin(rename(work))

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use harness_core::membership::procedure::{Procedure, ProcedureValue};
+use harness_core::{
+    membership::procedure::{Procedure, ProcedureValue},
+    operation::ClusterChange,
+};
 use serde_json::json;
 
 use super::{ProcedureDescriptor, ProcedureResult, Work, steps_of, work::not_allowed};
@@ -10,7 +13,7 @@ use crate::{membership::client::failed, systems::certificate::KeyPair};
 
 pub static PROCEDURE: ProcedureDescriptor = ProcedureDescriptor {
     lacks: |system| steps_of(system).lacks(Procedure::RotateCertificate),
-
+    changes: &[ClusterChange::Certificate],
     ..ProcedureDescriptor::new(
         "rotate-certificate",
         "replaces the cluster's certificate",

@@ -6,6 +6,7 @@ use futures_util::future::try_join_all;
 use harness_checkers::membership::procedures::CHANGED_CODE;
 use harness_core::{
     membership::procedure::{Inspection, Procedure, ProcedureValue},
+    operation::ClusterChange,
     sync::Lock,
 };
 use harness_lab::{Node, patience::scaled};
@@ -13,7 +14,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    ProcedureDescriptor, ProcedureResult, Turn, Work, steps_of,
+    PlanningInput, ProcedureDescriptor, ProcedureResult, Work, steps_of,
     work::{READ_LIMIT, cut_short, needed, not_allowed},
 };
 use crate::{
@@ -29,6 +30,7 @@ use crate::{
 
 pub static PROCEDURE: ProcedureDescriptor = ProcedureDescriptor {
     lacks: |system| steps_of(system).lacks(Procedure::Upgrade),
+    changes: &[ClusterChange::Release],
     plan,
     ..ProcedureDescriptor::new("upgrade", "restarts members on another release", |work| {
         Box::pin(upgrade(work))
@@ -47,7 +49,7 @@ struct Upgrades {
     replaced: Vec<Replaced>,
 }
 
-fn plan(turn: &Turn<'_>) -> Option<ProcedureValue> {
+fn plan(turn: &PlanningInput<'_>) -> Option<ProcedureValue> {
     let at_once = turn.parameters.allows(AllowedChange::UpgradeAll);
     Some(ProcedureValue {
         to: Some(turn.parameters.upgrade_to.get(turn.begun)?.clone()),

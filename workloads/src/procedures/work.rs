@@ -232,7 +232,8 @@ impl Work<'_> {
         }
     }
 
-    pub(super) async fn wipe(&self, nodes: &[Node]) -> Result<(), Completion> {
+    /// Kills the nodes' processes and removes their data. A procedure that calls this has the change `Wipe`.
+    pub async fn wipe(&self, nodes: &[Node]) -> Result<(), Completion> {
         let wipe = needed(self.capabilities.wipe.as_ref(), "wipe a member")?;
         self.set(nodes, TrackedStatus::Down);
         for node in nodes {

@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, from_fn},
     meta::Meta,
+    operation::{DataChange, OperationKind},
 };
 use rand::Rng;
 use serde_json::{Value, json};
@@ -60,6 +61,10 @@ pub struct Append;
 impl Workload for Append {
     fn descriptor(&self) -> &'static WorkloadDescriptor {
         &DESCRIPTOR
+    }
+
+    fn operation_kinds(&self) -> Vec<OperationKind> {
+        vec![OperationKind::write("txn", DataChange::Transaction)]
     }
 
     fn load(&self, load: &Load) -> BoxGenerator {

@@ -7,45 +7,38 @@ use harness_core::{
     history::{Operation, Outcome},
     membership::{
         member_of,
-        procedure::{self, Attempt, EVIDENCE, INSPECT, Procedure, other_address, other_name},
+        procedure::{EVIDENCE, INSPECT, Procedure, ProcedureAttempt, other_address, other_name},
         roster::host,
     },
+    operation::ClusterChange,
     verdict::{CheckInput, Severity},
     view::{Member, View},
 };
 
-use super::{CHANGED_CODE, NEVER_DOWN};
+use super::{CHANGED_CODE, NEVER_DOWN, attempts_of, names_in_order};
 use crate::{
-    membership::{analysis::MembershipAnalysis, judgement::Judgement},
+    membership::{analysis::MembershipAnalysis, judgement::InvariantJudgement},
     words::{self, cut},
 };
 
 const KIND: &str = "no-evidence";
 
-pub(super) fn require(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgement) {
+pub(super) fn require(analysis: &MembershipAnalysis<'_>, judgement: &mut InvariantJudgement) {
     let operations = analysis.input.history.operations.iter();
     let inspections = Vec::from_iter(
         operations.filter(|operation| &*operation.f == INSPECT && operation.outcome == Outcome::Ok),
     );
-    let added = procedure::planned_names(analysis.input.meta)
-        .filter(|name| Procedure::from_word(name).is_none());
-    for name in Procedure::ALL
-        .iter()
-        .map(|known| known.as_str())
-        .chain(added)
-    {
-        let all = analysis.input.history.operations.iter();
-        let done = all.filter(|done| &*done.f == name && done.outcome == Outcome::Ok);
-        let missing = Vec::from_iter(done.map(|done| {
-            match Attempt::of(done) {
-                Some(attempt) => missing(analysis, &attempt, &inspections),
-                None => done.output[EVIDENCE]
-                    .as_str()
-                    .is_none_or(str::is_empty)
-                    .then(|| format!("the {name} succeeded without evidence of its effect")),
-            }
-        }));
-        let is_unknown = name == Procedure::Upgrade.as_str() || !missing.contains(&None);
+    for f in names_in_order(analysis.input.meta) {
+        let mut done = attempts_of(analysis, f);
+        done.retain(|attempt| attempt.operation.outcome == Outcome::Ok);
+        let missing = done
+            .iter()
+            .map(|attempt| missing(analysis, attempt, &inspections));
+        let missing = Vec::from_iter(missing);
+        let is_upgrade = done
+            .iter()
+            .any(|attempt| attempt.may_change(ClusterChange::Release));
+        let is_unknown = is_upgrade || !missing.contains(&None);
         for why in missing.into_iter().flatten() {
             if !is_unknown {
                 judgement
@@ -61,34 +54,58 @@ pub(super) fn require(analysis: &MembershipAnalysis<'_>, judgement: &mut Judgeme
 /// Why a successful procedure has no evidence, if it has none.
 fn missing(
     analysis: &MembershipAnalysis<'_>,
-    attempt: &Attempt<'_>,
+    attempt: &ProcedureAttempt<'_>,
     inspections: &[&Operation],
 ) -> Option<String> {
-    let (procedure, member) = (attempt.procedure, &attempt.value.member);
+    let (f, result) = (&attempt.operation.f, &attempt.operation.output);
+    // An added procedure may do more than its changes say, so it must bring evidence of its own.
+    let is_added = Procedure::from_word(f).is_none();
+    if is_added && result[EVIDENCE].as_str().is_none_or(str::is_empty) {
+        return Some(format!("the {f} succeeded without evidence of its effect"));
+    }
+    let mut changes = attempt.changes.iter();
+    changes.find_map(|change| unseen_change(analysis, attempt, *change, inspections))
+}
+
+/// Why the run does not show this change of a successful procedure, if it does not.
+fn unseen_change(
+    analysis: &MembershipAnalysis<'_>,
+    attempt: &ProcedureAttempt<'_>,
+    change: ClusterChange,
+    inspections: &[&Operation],
+) -> Option<String> {
+    let (f, member) = (&attempt.operation.f, &attempt.value.member);
     let unlisted = |what: &str| {
-        (!shows_new_identity(&analysis.input, attempt)).then(|| {
-            format!("no source showed the new {what} of {member} after its {procedure}; the steps must change it, and a source with each member's {what} must be read before the member leaves")
+        (!shows_new_identity(&analysis.input, attempt, change)).then(|| {
+            format!("no source showed the new {what} of {member} after its {f}; the steps must change it, and a source with each member's {what} must be read before the member leaves")
         })
     };
-    match procedure {
-        Procedure::Upgrade | Procedure::RotateCertificate if inspections.is_empty() => Some(format!(
-            "no member was inspected after the {procedure}; that needs the phase recover, and a member that runs"
+    match change {
+        ClusterChange::Release | ClusterChange::Certificate if inspections.is_empty() => {
+            Some(format!(
+                "no member was inspected after the {f}; that needs the phase recover, and a member that runs"
+            ))
+        }
+        ClusterChange::Release => same_code(analysis, attempt, inspections),
+        ClusterChange::Certificate if attempt.value.to.is_none() => Some(format!(
+            "the {f} did not name the new certificate; its result must have the fingerprint under \"to\""
         )),
-        Procedure::Upgrade => same_code(analysis, attempt, inspections),
-        Procedure::Readdress => unlisted("address"),
-        Procedure::Rename => unlisted("name"),
-        Procedure::Recover => (attempt.operation.output[NEVER_DOWN] == true).then(|| {
-            format!("{member} still accepted writes, so the product's recovery was not run; a majority must be lost first")
-        }),
+        ClusterChange::Address => unlisted("address"),
+        ClusterChange::Name => unlisted("name"),
+        ClusterChange::DropsOthers if attempt.operation.output[NEVER_DOWN] == true => {
+            Some(format!(
+                "{member} still accepted writes, so the product's recovery was not run; a majority must be lost first"
+            ))
+        }
         // Certificates are compared one by one. A wipe succeeds only once the process is seen to be gone, and the
         // removal and join after it are judged like any other.
-        Procedure::RotateCertificate | Procedure::Lose | Procedure::Rebuild => None,
+        _ => None,
     }
 }
 
 fn same_code(
     analysis: &MembershipAnalysis<'_>,
-    upgrade: &Attempt<'_>,
+    upgrade: &ProcedureAttempt<'_>,
     inspections: &[&Operation],
 ) -> Option<String> {
     let release = upgrade.value.to.as_deref().unwrap_or_default();
@@ -122,15 +139,19 @@ fn same_code(
     })
 }
 
-fn shows_new_identity(input: &CheckInput<'_>, attempt: &Attempt<'_>) -> bool {
+fn shows_new_identity(
+    input: &CheckInput<'_>,
+    attempt: &ProcedureAttempt<'_>,
+    change: ClusterChange,
+) -> bool {
     let member = &attempt.value.member;
     let node = input.meta.nodes.iter().find(|node| node.name == *member);
     let address = node
         .and_then(|node| host(&node.address).parse().ok())
         .map(other_address);
     let name = Some(other_name(member));
-    let is_new = |entry: &Member| match (attempt.procedure, &entry.address) {
-        (Procedure::Rename, _) => entry.name == name,
+    let is_new = |entry: &Member| match (change, &entry.address) {
+        (ClusterChange::Name, _) => entry.name == name,
         (_, Some(listed)) => host(listed)
             .parse()
             .is_ok_and(|listed| Some(listed) == address),

@@ -34,6 +34,7 @@ mod reads_from;
 
 use harness_core::{
     history::Outcome,
+    meta::Meta,
     verdict::{
         Budget, CheckInput, CheckResult, Checker, Exhausted, HistoryBytes, Severity, Verdict,
     },
@@ -155,7 +156,7 @@ impl WeakIsolation {
     fn judge(
         &self,
         mut txns: Transactions,
-        is_run: bool,
+        meta: Option<&Meta>,
         threads: usize,
         budget: &dyn Budget,
     ) -> CheckResult {
@@ -167,7 +168,7 @@ impl WeakIsolation {
             find_writes(&mut txns);
         }
         let initial = Initial::new(
-            &InitialOption::new(self.initial.as_ref(), is_run),
+            &InitialOption::new(self.initial.as_ref(), meta.is_some_and(is_run)),
             &mut txns,
         );
         let left_out = super::LeftOut::of(&txns);
@@ -193,7 +194,7 @@ impl WeakIsolation {
         };
         result.figures = figures;
         result.looked_at = looked_at;
-        left_out.qualify(result, is_run)
+        left_out.qualify(result, meta)
     }
 
     fn analyze(
@@ -249,7 +250,7 @@ impl Checker for WeakIsolation {
 
     fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
         let txns = take::history(input.history, DataType::Registers);
-        self.judge(txns, is_run(input.meta), 0, budget)
+        self.judge(txns, Some(input.meta), 0, budget)
     }
 
     fn check_bytes(
@@ -257,10 +258,10 @@ impl Checker for WeakIsolation {
         source: &HistoryBytes<'_>,
         budget: &dyn Budget,
     ) -> Option<(CheckResult, Vec<String>)> {
-        let is_run = source.run.is_some_and(|(meta, _)| is_run(meta));
+        let meta = source.run.map(|(meta, _)| meta);
         Some(
             match take::source(source, DataType::Registers, COST, budget)? {
-                Ok((txns, remarks)) => (self.judge(txns, is_run, source.threads, budget), remarks),
+                Ok((txns, remarks)) => (self.judge(txns, meta, source.threads, budget), remarks),
                 Err(limit) => (unread_history(self.name(), limit), Vec::new()),
             },
         )

@@ -5,22 +5,21 @@ use std::collections::BTreeSet;
 use harness_core::{
     fault::FaultRecord,
     history::Operation,
-    membership::{
-        ChangeKind, DATA_WRITE, JoinValue, REMOVED_PROBE, WRITE_PROBE, member_of, refusal::NoAnswer,
-    },
+    membership::{ChangeKind, JoinValue, REMOVED_PROBE, WRITE_PROBE, member_of, refusal::NoAnswer},
+    operation::OperationKinds,
     order::InsertAll,
     view::View,
 };
 use serde_json::{Value, json};
 
 use super::{
-    super::Finding,
+    super::Verification,
     NO_OPERATIONS, WitnessClaim, error, is_ok, refuted,
     world::{ImpliedMembership, RunFacts, is_stopped, stops},
 };
 
 /// All of the witness's joins succeeded with the same token.
-pub(super) fn token(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn token(claim: &WitnessClaim<'_, '_>) -> Verification {
     let named = claim.operations();
     let token = |join: &&Operation| {
         let values = [&join.output, &join.input];
@@ -39,11 +38,11 @@ pub(super) fn token(claim: &WitnessClaim<'_, '_>) -> Finding {
     let tokens: BTreeSet<Option<String>> = named.iter().map(token).insert_all();
     let proved =
         named.len() > 1 && named.iter().all(joined) && tokens.len() == 1 && !tokens.contains(&None);
-    Finding::of(proved, "they did not all join with one token")
+    Verification::of(proved, "they did not all join with one token")
 }
 
 /// A removed node could still read or write.
-pub(super) fn inside(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn inside(claim: &WitnessClaim<'_, '_>) -> Verification {
     let Some(probe) = claim.operations().first().copied() else {
         return refuted(NO_OPERATIONS);
     };
@@ -52,7 +51,7 @@ pub(super) fn inside(claim: &WitnessClaim<'_, '_>) -> Finding {
         && is_ok(probe)
         && probe.output["in"] == json!(true)
         && member_of(probe).is_some_and(out);
-    Finding::of(proved, "it does not show a removed node with access")
+    Verification::of(proved, "it does not show a removed node with access")
 }
 
 /// When everything was healed.
@@ -69,7 +68,7 @@ fn healed_ns(world: &RunFacts<'_>) -> Option<u64> {
 }
 
 /// A running member accepted no write within the recovery timeout.
-pub(super) fn no_progress(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn no_progress(claim: &WitnessClaim<'_, '_>) -> Verification {
     let world = claim.world;
     let node = claim.operations().first().and_then(|one| one.node.clone());
     let (Some(node), Some(from_ns)) = (node, healed_ns(world)) else {
@@ -84,7 +83,7 @@ pub(super) fn no_progress(claim: &WitnessClaim<'_, '_>) -> Finding {
             && is_stopped(view)
     });
     if !is_in(from_ns) || !is_in(world.horizon_ns) || !world.should_run(&node) || stopped {
-        return Finding::Refuted(format!("{node} was not expected to accept writes"));
+        return Verification::Refuted(format!("{node} was not expected to accept writes"));
     }
     let attempts: Vec<&Operation> = world
         .input
@@ -102,14 +101,14 @@ pub(super) fn no_progress(claim: &WitnessClaim<'_, '_>) -> Finding {
         .iter()
         .any(|one| one.completed_ns.is_some_and(|end| end >= until_ns));
     let proved = long && !attempts.iter().any(|one| is_ok(one));
-    Finding::of(
+    Verification::of(
         proved,
         "a write succeeded there, or attempts stopped before the timeout",
     )
 }
 
 /// A member accepted a write, and its next views listed no other member.
-pub(super) fn wrote_alone(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn wrote_alone(claim: &WitnessClaim<'_, '_>) -> Verification {
     let (world, until_ns) = (claim.world, claim.witness.end_ns);
     let write = claim.operations().first().copied();
     let Some((write, node)) = write.and_then(|write| Some((write, write.node.as_deref()?))) else {
@@ -134,14 +133,14 @@ pub(super) fn wrote_alone(claim: &WitnessClaim<'_, '_>) -> Finding {
         && own.iter().all(is_alone)
         && stayed(node)
         && nodes.any(|other| other.name != node && stayed(&other.name));
-    Finding::of(
+    Verification::of(
         proved,
         "its sources listed other members, or there were none",
     )
 }
 
 /// Two members, half of all or more, were down; one was started, and no write succeeded until the other was.
-pub(super) fn not_restored(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn not_restored(claim: &WitnessClaim<'_, '_>) -> Verification {
     let world = claim.world;
     let Some(last) = claim.operations().first().copied() else {
         return refuted(NO_OPERATIONS);
@@ -155,6 +154,7 @@ pub(super) fn not_restored(claim: &WitnessClaim<'_, '_>) -> Finding {
         .flat_map(|one| faults.iter().map(move |other| (*one, *other)));
     let mut pairs =
         pairs.filter(|(one, other)| one.nodes != other.nodes && named(one) && named(other));
+    let kinds = OperationKinds::of(world.input.meta);
     let proved = pairs.any(|(started, down)| {
         let Some(from_ns) = started.healed_ns else {
             return false;
@@ -176,7 +176,7 @@ pub(super) fn not_restored(claim: &WitnessClaim<'_, '_>) -> Finding {
         let members =
             nodes.filter(|node| world.membership(&node.name, both_ns) == ImpliedMembership::In);
         let between = |one: &&Operation| {
-            [WRITE_PROBE, DATA_WRITE].contains(&&*one.f)
+            kinds.shows_writable_cluster(one)
                 && one.invoked_ns >= from_ns
                 && one.completed_ns.is_some_and(|end| end <= until_ns)
         };
@@ -198,14 +198,14 @@ pub(super) fn not_restored(claim: &WitnessClaim<'_, '_>) -> Finding {
             && long
             && !wrote
     });
-    Finding::of(
+    Verification::of(
         proved,
         "a write succeeded, or two members were not down as claimed",
     )
 }
 
 /// An operation timed out although no fault had been active since one settle time before it.
-pub(super) fn hung(claim: &WitnessClaim<'_, '_>) -> Finding {
+pub(super) fn hung(claim: &WitnessClaim<'_, '_>) -> Verification {
     let Some(one) = claim.operations().first().copied() else {
         return refuted(NO_OPERATIONS);
     };
@@ -215,5 +215,5 @@ pub(super) fn hung(claim: &WitnessClaim<'_, '_>) -> Finding {
     let from_ns = one.invoked_ns.saturating_sub(claim.world.settle_ns());
     let proved =
         error(one) == NoAnswer::Timeout.as_str() && !claim.world.fault_active(from_ns, end_ns);
-    Finding::of(proved, "it did not time out, or a fault was active")
+    Verification::of(proved, "it did not time out, or a fault was active")
 }

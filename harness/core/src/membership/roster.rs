@@ -84,7 +84,7 @@ impl Roster {
             changed.chain(first_members.iter().map(String::as_str)),
             views,
         );
-        if !procedure::planned(meta).is_empty() {
+        if !procedure::planned_changes(meta).is_empty() {
             roster.add_other_identities(meta);
         }
         if let Some((from_ns, _)) = shell::steps_ns(meta).first() {

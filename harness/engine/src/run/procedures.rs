@@ -1,6 +1,6 @@
 //! Refuses the procedures that a run's system or lab lacks, and builds the images to upgrade to.
 
-use harness_core::membership::procedure::Procedure;
+use harness_core::operation::ClusterChange;
 use harness_lab::{
     image::{ImageStore, Recipe, Suite},
     provider::LabProgress,
@@ -39,14 +39,20 @@ impl PreparedRun {
             }
         }
         let built_in = self.lab.as_ref().and_then(|lab| lab.built_in());
-        if planned.contains(&Procedure::Readdress.as_str())
+        let changing = |change| {
+            let mut known = planned.iter().filter_map(|name| named(name));
+            known
+                .find(|known| known.has(change))
+                .map(|known| known.name)
+        };
+        if let Some(procedure) = changing(ClusterChange::Address)
             && built_in.is_none_or(|lab| lab.subnet.prefix_bits() > PREFIX_BITS_MAX)
         {
             return Err(Failure::usage(format!(
-                "{option}: readdress needs free addresses, which only a built-in lab with a subnet of /{PREFIX_BITS_MAX} or more has; use one, or leave it out"
+                "{option}: {procedure} needs free addresses, which only a built-in lab with a subnet of /{PREFIX_BITS_MAX} or more has; use one, or leave it out"
             )));
         }
-        if planned.contains(&Procedure::Upgrade.as_str()) && parameters.upgrade_to.is_empty() {
+        if changing(ClusterChange::Release).is_some() && parameters.upgrade_to.is_empty() {
             return Err(Failure::usage(
                 "changes: upgrade needs a release; add --upgrade-to with a suite, a version or your own build, or --upgrade-command",
             ));

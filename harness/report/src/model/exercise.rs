@@ -1,6 +1,6 @@
 //! Sentences on what a run exercised: operations, joins and removes, faults that took effect, and checkers.
 
-use harness_core::{format::MISMATCH, history::Outcome, verdict::Verdict};
+use harness_core::{format::MISMATCH, history::Outcome, operation::NO_COVER, verdict::Verdict};
 
 use super::{
     ReportInput,
@@ -8,7 +8,7 @@ use super::{
     fault::FaultTable,
     membership::{MembershipView, statements},
     sentence::Sentence,
-    series::Series,
+    series::TimeSeries,
     tally::OperationTally,
 };
 use crate::{
@@ -28,13 +28,13 @@ pub(super) struct StoryInput<'a> {
     pub faults: &'a FaultTable,
     pub checks: &'a [CheckView],
     pub membership: Option<&'a MembershipView>,
-    pub series: &'a Series,
+    pub series: &'a TimeSeries,
 }
 
 /// Error kinds of operations that a correct system must refuse, with the reason.
 const EXPECTED_FAILURES: [(&str, &str); 2] = [
     (
-        "no-cover",
+        NO_COVER,
         "the account had too little money for the transfer",
     ),
     (MISMATCH, "the compare-and-set found another value"),

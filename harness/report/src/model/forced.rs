@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::{
     history::{Operation, Outcome},
     membership::{
-        ChangeKind, Purpose, RETRY_UNWIPED, changes_in,
-        procedure::{self, Attempt, Procedure},
+        ChangeKind, Purpose, RETRY_UNWIPED, changes_in, procedure::ProcedureAttempt,
         refusal::NoAnswer,
     },
+    operation::{ClusterChange, OperationKinds},
     verdict::Verdict,
 };
 
@@ -103,7 +103,7 @@ fn by_node(actions: &[&ForcedAction<'_>]) -> String {
 fn actions<'a>(input: &ReportInput<'a>) -> Vec<ForcedAction<'a>> {
     let mut with_data = BTreeSet::from_iter(first_members(input.meta).unwrap_or_default());
     let load_end_ns = input.meta.phase("load").and_then(|load| load.end_ns);
-    let mut all = Vec::new();
+    let (kinds, mut all) = (OperationKinds::of(input.meta), Vec::new());
     for operation in &input.history.operations {
         let mut add = |force, node: &str, purpose| {
             let is_late = load_end_ns.is_some_and(|ns| operation.invoked_ns > ns.unsigned_abs());
@@ -114,12 +114,11 @@ fn actions<'a>(input: &ReportInput<'a>) -> Vec<ForcedAction<'a>> {
                 is_after_load: is_late || purpose != Purpose::Load,
             });
         };
-        if let Some(attempt) = Attempt::of(operation) {
-            let wipes = matches!(attempt.procedure, Procedure::Lose | Procedure::Rebuild);
-            if wipes && procedure::was_begun(operation) {
+        if let Some(attempt) = ProcedureAttempt::of(operation, &kinds) {
+            if attempt.may_change(ClusterChange::Wipe) {
                 for node in attempt.value.nodes() {
                     add(Force::Wipe, node, Purpose::Load);
-                    if attempt.procedure == Procedure::Lose {
+                    if !attempt.may_change(ClusterChange::Rejoin) {
                         with_data.remove(node);
                     }
                 }

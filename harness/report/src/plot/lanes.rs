@@ -254,7 +254,7 @@ fn paths(
 fn bracket_words(change: &ChangeView) -> (String, String) {
     use harness_core::{history::Outcome, membership::ChangeKind};
     let sign = match change.kind {
-        ChangeKind::Join if change.procedure.is_some() => "◆",
+        ChangeKind::Join if change.is_procedure() => "◆",
         ChangeKind::Join => "+",
         ChangeKind::Remove => "−",
     };

@@ -3,9 +3,12 @@
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec, operations},
     history,
-    membership::procedure::{self, Agenda, FINISH, INSPECT, Procedure},
+    membership::procedure::{self, Agenda, FINISH, INSPECT},
+    meta::record::RunSettings,
+    operation::ClusterChange,
 };
 use harness_workloads::{
+    procedures::{self, ProcedureDescriptor},
     systems::{SystemError, alterations},
     workload::membership::procedures::Finisher,
 };
@@ -15,6 +18,15 @@ use super::{ActiveRun, ConductError, InterpreterCall};
 use crate::{cancel::Cancel, collect, recorder::Recorder};
 
 impl ActiveRun<'_> {
+    /// Stores what the workload and the planned procedures say about their operations, so that a program which lacks
+    /// them can judge the run alike.
+    pub(super) fn record_operation_kinds(&mut self) {
+        let mut kinds = self.setup.workload.operation_kinds();
+        let planned = procedure::planned_names(&self.meta).filter_map(procedures::named);
+        kinds.extend(planned.map(ProcedureDescriptor::kind));
+        RunSettings::update(&mut self.meta, |settings| settings.operation_kinds = kinds);
+    }
+
     pub(super) async fn provide_releases(&self) -> Result<(), SystemError> {
         for release in &self.setup.releases {
             release.provide(&self.setup.nodes).await?;
@@ -59,9 +71,9 @@ impl ActiveRun<'_> {
         &mut self,
         recorder: &Recorder,
     ) -> Result<(), ConductError> {
-        let planned = procedure::planned(&self.meta);
-        let certificate = planned.contains(&Procedure::RotateCertificate);
-        if !certificate && !planned.contains(&Procedure::Upgrade) {
+        let planned = procedure::planned_changes(&self.meta);
+        let certificate = planned.contains(&ClusterChange::Certificate);
+        if !certificate && !planned.contains(&ClusterChange::Release) {
             return Ok(());
         }
         let members = self.certain_members(recorder)?.into_iter();
@@ -77,7 +89,7 @@ impl ActiveRun<'_> {
 
     /// A node on which this fails is set right by the next run.
     pub(super) async fn undo_alterations(&self) {
-        if procedure::planned(&self.meta).is_empty() {
+        if procedure::planned_changes(&self.meta).is_empty() {
             return;
         }
         // A core is of no use without the release that wrote it.

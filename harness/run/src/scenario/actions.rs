@@ -18,6 +18,7 @@ use harness_core::{
         procedure::{Agenda, Procedure, ProcedureValue},
         refusal::NoAnswer,
     },
+    operation::ClusterChange,
     view::Role,
 };
 use harness_lab::{Node, remedy::chain};
@@ -54,7 +55,7 @@ const FIRST_ELEMENT: u64 = 1 << 40;
 /// Nodes by the names that `pick` gave them.
 pub(super) type PickedNodes = BTreeMap<String, String>;
 /// `Err` means that the step could not be tried, which says nothing about the system.
-pub(super) type StepResult = Result<(Outcome, String), String>;
+pub(super) type StepAttempt = Result<(Outcome, String), String>;
 
 /// What steps act on.
 pub struct StepCluster {
@@ -80,7 +81,8 @@ impl StepCluster {
         nodes
     }
 
-    /// What a name stands for after a `pick` that found no node.
+    /// The node that a name stands for after a `pick` that found no node: the `earlier` node of that name if it is
+    /// still a member, or else the first member.
     pub(super) fn member_or_first(&self, earlier: Option<&String>) -> Option<String> {
         let members = self.current_members().into_iter();
         members
@@ -96,7 +98,7 @@ impl StepCluster {
         index.ok_or_else(|| format!("no node is called {name:?}"))
     }
 
-    /// The nodes of `n1+$old+leader`, or else the members.
+    /// The nodes that a text such as `n1+$old+leader` names. Without a text, all members.
     async fn resolve(&self, text: Option<&str>, picked: &PickedNodes) -> Result<Vec<Node>, String> {
         let members = self.current_members();
         let Some(text) = text else {
@@ -122,11 +124,11 @@ impl StepCluster {
     }
 
     /// Repeats an attempt until it is `ok` or the time is over, and returns the last result.
-    async fn poll<F: Future<Output = StepResult>>(
+    async fn poll<F: Future<Output = StepAttempt>>(
         &self,
         within: Duration,
         attempt: impl Fn() -> F,
-    ) -> StepResult {
+    ) -> StepAttempt {
         let deadline = Instant::now() + within;
         self.unless_stopped(async {
             loop {
@@ -150,56 +152,58 @@ impl StepCluster {
         }
     }
 
-    /// The name of a node among those of `via`. Only the leader may have been picked before.
+    /// Picks a node among those of the step's `via`, and returns its name. A node that another name stands for is
+    /// skipped, unless the leader is wanted.
     pub(super) async fn pick(
         &self,
         pick: Pick,
         step: &ScriptStep,
         picked: &PickedNodes,
-    ) -> StepResult {
+    ) -> StepAttempt {
         let among = self.resolve(step.via.as_deref(), picked).await?;
-        let is_taken = |node: &str| {
-            picked
-                .iter()
-                .any(|(name, taken)| taken == node && Some(name) != step.name.as_ref())
+        let taken: Vec<&str> = picked
+            .iter()
+            .filter(|(name, _)| Some(*name) != step.name.as_ref())
+            .map(|(_, node)| node.as_str())
+            .collect();
+        let within = step.within.unwrap_or(WITHIN);
+        self.poll(within, || self.pick_once(pick, &among, &taken))
+            .await
+    }
+
+    async fn pick_once(&self, pick: Pick, among: &[Node], taken: &[&str]) -> StepAttempt {
+        let mut leader = None;
+        if pick != Pick::Member {
+            match self.leader(among).await? {
+                (Outcome::Ok, name) => leader = Some(name),
+                failed => return Ok(failed),
+            }
+        }
+        let mut voters = None;
+        if matches!(pick, Pick::Follower | Pick::NonVoter)
+            && let Some(system) = self.system.capabilities().leader
+        {
+            voters = system.voters(&self.current_members()).await;
+        }
+        let fits = |name: &&str| {
+            let leads = leader.as_deref() == Some(*name);
+            // This is `None` if the voters are unknown. The node is then neither a follower nor a non-voter.
+            let votes = voters
+                .as_ref()
+                .map(|voters| voters.iter().any(|voter| voter.name.as_str() == *name));
+            match pick {
+                Pick::Leader => leads,
+                _ if taken.contains(name) => false,
+                Pick::Follower => !leads && votes == Some(true),
+                Pick::NonVoter => votes == Some(false),
+                Pick::Member => true,
+            }
         };
-        self.poll(step.within.unwrap_or(WITHIN), || async {
-            let (mut leader, mut voters) = (String::new(), None);
-            if pick != Pick::Member {
-                match self.leader(&among).await? {
-                    (Outcome::Ok, name) => leader = name,
-                    failed => return Ok(failed),
-                }
-            }
-            if let (Pick::Follower | Pick::NonVoter, Some(system)) =
-                (pick, self.system.capabilities().leader)
-            {
-                voters = system.voters(&self.current_members()).await;
-            }
-            let votes = |name: &str| {
-                Some(
-                    voters
-                        .as_ref()?
-                        .iter()
-                        .any(|voter| voter.name.as_str() == name),
-                )
-            };
-            let found = among
-                .iter()
-                .map(|node| node.name.as_str())
-                .find(|name| match pick {
-                    Pick::Leader => *name == leader,
-                    _ if is_taken(name) => false,
-                    Pick::Follower => *name != leader && votes(name) == Some(true),
-                    Pick::NonVoter => votes(name) == Some(false),
-                    Pick::Member => true,
-                });
-            Ok(match found {
-                Some(name) => (Outcome::Ok, name.to_owned()),
-                None => (Outcome::Fail, "no such node is left".to_owned()),
-            })
+        let found = among.iter().map(|node| node.name.as_str()).find(fits);
+        Ok(match found {
+            Some(name) => (Outcome::Ok, name.to_owned()),
+            None => (Outcome::Fail, "no such node is left".to_owned()),
         })
-        .await
     }
 
     pub(super) async fn request(
@@ -207,7 +211,7 @@ impl StepCluster {
         request: &StepRequest,
         step: &ScriptStep,
         picked: &PickedNodes,
-    ) -> StepResult {
+    ) -> StepAttempt {
         let via = step.via.as_deref().filter(|via| *via != ITSELF);
         let asked = self.resolve(via, picked).await?;
         let chosen = via.and(asked.first()).map(|node| node.name.to_string());
@@ -323,7 +327,7 @@ impl StepCluster {
             others = names(&self.current_members());
             others.retain(|other| *other != member);
         }
-        if procedure == Procedure::Recover {
+        if procedure.changes().contains(&ClusterChange::DropsOthers) {
             let history =
                 history::pair(self.recorder.changes()).map_err(|error| error.to_string())?;
             others.extend(Agenda::default().after(&history.operations).lost().cloned());
@@ -337,7 +341,7 @@ impl StepCluster {
         })
     }
 
-    async fn assign(&self, via: &Node, member: &Node, role: Role, within: Duration) -> StepResult {
+    async fn assign(&self, via: &Node, member: &Node, role: Role, within: Duration) -> StepAttempt {
         let system = self
             .system
             .capabilities()
@@ -386,7 +390,7 @@ impl StepCluster {
         f: &'static str,
         values: Vec<Value>,
         within: Option<Duration>,
-    ) -> StepResult {
+    ) -> StepAttempt {
         let mut running = JoinSet::new();
         for value in values {
             let cluster = Arc::clone(self);
@@ -395,7 +399,7 @@ impl StepCluster {
                 let (outcome, text) = cluster
                     .operation(&*cluster.clients, 0, f, value, within)
                     .await?;
-                StepResult::Ok((
+                StepAttempt::Ok((
                     outcome,
                     if outcome == Outcome::Ok {
                         member
@@ -426,7 +430,7 @@ impl StepCluster {
         f: &str,
         value: Value,
         within: Option<Duration>,
-    ) -> StepResult {
+    ) -> StepAttempt {
         let process = self.next_process.fetch_add(1, Ordering::SeqCst);
         let value = if f == DATA_WRITE {
             json!(FIRST_ELEMENT + process)

@@ -7,7 +7,7 @@ use harness_core::{
     membership::{ChangeKind, FailBy, Purpose, RETRY_UNWIPED, procedure::Procedure},
 };
 
-use super::{Evidence, steps::Draft};
+use super::{FindingInput, steps::Draft};
 use crate::{
     model::membership::{MembershipView, roster::Id, standing::ChangeView},
     number,
@@ -17,8 +17,9 @@ use crate::{
 /// Of a member's further requests, this many of the first and of the last are steps.
 const SHOWN_AT_EACH_END: usize = 4;
 
-impl Evidence<'_> {
-    /// Adds the member's other requests, from its first one that is a step. Returns a step that counts the rest.
+impl FindingInput<'_> {
+    /// Adds the member's requests that follow its first request that is a step already. Returns a step that says how
+    /// many requests are not shown, if there are any.
     pub(super) fn add_requests(
         &self,
         drafts: &mut Vec<Draft>,
@@ -26,14 +27,19 @@ impl Evidence<'_> {
         membership: &MembershipView,
     ) -> Option<Draft> {
         let name = &membership.roster.members[member].name;
-        let is_told = |change: &ChangeView| {
+        let is_shown = |change: &ChangeView| {
             let mut steps = drafts.iter();
             steps.any(|draft| draft.step.operation == Some(change.index))
         };
-        let own = Vec::from_iter(membership.changes.iter().filter(|it| it.member == member));
-        let earlier = own.iter().position(|change| is_told(change)).unwrap_or(0);
+        let own = Vec::from_iter(
+            membership
+                .changes
+                .iter()
+                .filter(|change| change.member == member),
+        );
+        let earlier = own.iter().position(|change| is_shown(change)).unwrap_or(0);
         let mut further = own[earlier..].to_vec();
-        further.retain(|change| !is_told(change));
+        further.retain(|change| !is_shown(change));
         let middle = further.len().saturating_sub(2 * SHOWN_AT_EACH_END);
         if middle > 0 {
             further.drain(SHOWN_AT_EACH_END..SHOWN_AT_EACH_END + middle);
@@ -55,10 +61,11 @@ impl Evidence<'_> {
         }
         let counts = [(earlier, "earlier request"), (middle, "later request")];
         let counts = counts.iter().filter(|(count, _)| *count > 0);
-        let untold =
+        let left_out =
             Vec::from_iter(counts.map(|(count, what)| number::counted(*count as u64, what)));
-        let text = format!("Not shown: {} about {name}.", untold.join(" and "));
-        (!untold.is_empty()).then(|| Draft::new(None, text, "operations", "operations".to_owned()))
+        let text = format!("Not shown: {} about {name}.", left_out.join(" and "));
+        (!left_out.is_empty())
+            .then(|| Draft::new(None, text, "operations", "operations".to_owned()))
     }
 }
 
@@ -80,13 +87,13 @@ pub(super) fn obstacle_words(obstacle: FailBy, node: &str) -> String {
 
 pub(super) fn noun(change: &ChangeView) -> &'static str {
     match change.kind {
-        _ if change.procedure.is_some() => "It",
+        _ if change.is_procedure() => "It",
         ChangeKind::Join => "The join",
         ChangeKind::Remove => "The removal",
     }
 }
 
-/// `a forced removal of n4`.
+/// The change in words, such as `a forced removal of n4`.
 pub(super) fn request(change: &ChangeView, name: &str) -> String {
     if let Some(procedure) = change.procedure {
         return match (procedure, change.kind) {
@@ -103,6 +110,7 @@ pub(super) fn request(change: &ChangeView, name: &str) -> String {
         };
     }
     match (change.kind, change.purpose) {
+        _ if change.is_procedure() => format!("the procedure {} of {name}", change.f),
         (ChangeKind::Join, Purpose::Load) => format!("a join of {name}"),
         (ChangeKind::Join, Purpose::Canary) => format!("a join of {name}, a fresh node,"),
         (ChangeKind::Join, Purpose::Retry) if change.f == RETRY_UNWIPED => {

@@ -3,23 +3,24 @@
 use harness_core::{
     history::{Operation, Outcome},
     membership::{
-        ChangeKind, Purpose, changes_in,
-        procedure::{Attempt, Procedure},
+        self, ChangeKind, Purpose, changes_in,
+        procedure::{Procedure, ProcedureAttempt},
         roster::Roster,
         standing::{Changes, MemberStatus},
     },
+    operation::{ClusterChange, OperationKinds},
 };
 
 use super::roster::Id;
 use crate::{model::ReportInput, number, text};
 
-/// A join or a remove.
+/// A join, a remove or a procedure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeView {
     pub member: Id,
     pub kind: ChangeKind,
     pub purpose: Purpose,
-    /// If it is set, `kind` only says whether the member is removed by it.
+    /// `None` also for a procedure that a program added: see [`Self::is_procedure`].
     pub procedure: Option<Procedure>,
     /// Its position in the history.
     pub position: usize,
@@ -57,12 +58,13 @@ pub(super) fn changes(input: &ReportInput<'_>, roster: &Roster) -> Vec<ChangeVie
 
 /// Procedures, once for each node that they are about and do not remove.
 pub(super) fn procedures(input: &ReportInput<'_>, roster: &Roster) -> Vec<ChangeView> {
-    let mut all = Vec::new();
+    let (kinds, mut all) = (OperationKinds::of(input.meta), Vec::new());
     for (position, operation) in input.history.operations.iter().enumerate() {
-        let Some(attempt) = Attempt::of(operation) else {
+        let Some(attempt) = ProcedureAttempt::of(operation, &kinds) else {
             continue;
         };
-        let count = if attempt.procedure == Procedure::Readdress {
+        // The others of a change of address only restart.
+        let count = if attempt.may_change(ClusterChange::Address) {
             1
         } else {
             usize::MAX
@@ -153,6 +155,11 @@ impl StatusView {
 }
 
 impl ChangeView {
+    /// If it is a procedure, `kind` only says whether the member is removed by it.
+    pub(crate) fn is_procedure(&self) -> bool {
+        membership::change(&self.f).is_none()
+    }
+
     /// `join, info, 41.00 s to 71.00 s`.
     pub fn words(&self) -> String {
         let force = if self.force { " by force" } else { "" };
