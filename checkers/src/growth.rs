@@ -7,11 +7,10 @@
 use harness_core::{
     history::Outcome,
     membership,
-    meta::observed::{self, Observed, Usage},
+    meta::observed::{Observed, Usage},
     operation::OperationKinds,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
-use serde_json::json;
 
 use crate::{
     descriptor::CheckerInfo,
@@ -153,12 +152,25 @@ impl Checker for Growth {
 /// All three grow during the load. The bug keeps one of them afterwards.
 fn planted_bugs() -> Family {
     let make = |seed: u64, bug: Option<usize>| {
-        let samples = Vec::from_iter((0..=10).map(|at_ns: u64| {
-            let level = |resource: usize, step: u64| 30 + seed % 9 + if at_ns < 10 || bug == Some(resource) { at_ns * step } else { 0 };
-            json!({"at_ns": at_ns, "pid": 7, "memory_kib": level(0, 5) << 10, "descriptors": level(1, 3), "data_kib": level(2, 9) << 10})
-        }));
+        let sample = |at_ns: u64| {
+            let level = |resource: usize, step: u64| {
+                let is_kept = at_ns < 10 || bug == Some(resource);
+                let grown = if is_kept { at_ns * step } else { 0 };
+                30 + seed % 9 + grown
+            };
+            let mut usage = Usage::default();
+            usage.at_ns = at_ns;
+            usage.pid = 7;
+            usage.memory_kib = Some(level(0, 5) << 10);
+            usage.descriptors = Some(level(1, 3));
+            usage.data_kib = Some(level(2, 9) << 10);
+            usage
+        };
+        let mut observed = Observed::default();
+        let samples = (0..=10).map(sample).collect();
+        observed.usage.insert("n1".to_owned(), samples);
         let mut run = SimulatedRun::with_phase("heal", 10);
-        run.meta.workload_options = json!({ observed::OPTION: {"usage": {"n1": samples}} });
+        observed.store_in(&mut run.meta);
         Some(run)
     };
     let bugs = ["memory-leak", "descriptor-leak", "files-pile-up"];

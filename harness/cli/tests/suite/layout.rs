@@ -119,7 +119,7 @@ fn named_modules(source: &str, depth: usize) -> BTreeSet<String> {
         .filter(|line| !line.trim_start().starts_with("//"))
         .flat_map(|line| [line, "\n"])
         .collect();
-    let top = Regex::new(&format!(r"\b(crate::|(super::){{{depth}}})")).unwrap();
+    let top = Regex::new(&format!(r"(?-u:\b)(crate::|(super::){{{depth}}})")).unwrap();
     top.find_iter(&code)
         .flat_map(|found| first_segments(&code[found.end()..]))
         .filter(|name| name.starts_with(char::is_lowercase))
@@ -270,7 +270,7 @@ const UNTYPED_RECORD: [&str; 5] = [
     r"meta\.config(\[\x22|\.get\(|\.pointer\()",
     r"setting\.from( [=!]= |\.starts_with|\.contains)",
     // The released constants that name its keys.
-    r"\b(DRAINED|FRESH_READS|INTERVENTIONS|MAY_FAIL|NOT_RUNNING|READERS|WITHOUT_DATA|SingleStart::STORED_AS|raft::OBSERVED|observed::EXITED|(lost_writes|observed|procedure|shell)::OPTION)\b",
+    r"(?-u:\b)(DRAINED|FRESH_READS|INTERVENTIONS|MAY_FAIL|NOT_RUNNING|READERS|WITHOUT_DATA|SingleStart::STORED_AS|raft::OBSERVED|observed::EXITED|(lost_writes|observed|procedure|shell)::OPTION)(?-u:\b)",
 ];
 
 /// The released items that have the name of the field, as a path and a fragment of the line.
