@@ -1,47 +1,114 @@
-//! Draws plays and lanes, without feedback.
+//! Draws plays and runs of lanes. These draws use no feedback from earlier runs, except the names of files to stall.
 //!
-//! Half of the plays lack about half of the kinds of moves, so that the others come in longer runs (swarm testing,
-//! Groce et al., ISSTA 2012), and some have nothing but cuts.
-//! Most faults of a play go to the leader or to one node, so that they meet.
+//! 1. Most faults of a play go to the leader or to one chosen node, the focus, so that the faults meet.
+//! 2. Half of the plays leave out about half of the kinds of moves, so that the remaining kinds come in longer
+//!    sequences (swarm testing: Groce et al., ISSTA 2012). Some plays consist of partitions only.
+//! 3. The drawing tracks the state that the cluster should be in, and avoids moves that would do nothing there.
+//!
+//! This file draws the outline of a play, `moves` draws a single move, and `lanes` draws a run of lanes. To add a
+//! kind of move, give it a variant of `MoveKind`, a weight here, and a function in `moves`.
+//!
+//! The order of the draws decides which play a seed gives, so a condition that draws must keep its place.
 
 use std::collections::BTreeSet;
 
-use harness_core::view::Role;
-use harness_workloads::{systems::from_file, workload::set};
+use harness_workloads::{judges::POWER_CUTS, workload::set};
 use rand::{
     Rng, RngCore,
     seq::{IndexedRandom as _, SliceRandom as _},
 };
 
+mod expected;
+mod lanes;
+mod moves;
+
+use self::{
+    expected::{CORE_VOTERS, ExpectedCluster},
+    moves::MoveKind,
+};
 use super::{
-    episode::{Change, Victim},
-    play::{Lasting, Move, Play, Request, ends_stall},
-    vocabulary::{CUT, STALL, Vocabulary, WIPE, fault_of},
+    play::{Move, Play, PlayRequest},
+    vocabulary::{KILL, PARTITION, Vocabulary},
+    weights::{Weights, draw_weighted},
 };
 
-const MOVES: usize = 16;
-/// Draws of a move, of which some do not fit.
-const ATTEMPTS: usize = 400;
-/// Their roles are left alone, and a removal needs as many members.
-const FIRST_VOTERS: usize = 3;
+/// The length of a play: enough for several changes of leader, and short enough to replay and shrink.
+const MOVES_PER_PLAY: usize = 16;
+/// A drawn move may not fit the state of the cluster. After this many draws, the play stays as short as it is.
+const MAX_DRAWS_PER_PLAY: usize = 400;
 
-/// Besides the play so far, it has the state that the cluster should be in. That only guides the draws.
+/// Which node is the focus. The first node is preferred, because it leads a new cluster.
+const FOCUS_WEIGHTS: &Weights<usize> = &[(0, 2), (1, 1), (2, 1)];
+/// The chance of each of the system's variations. At one half, all their combinations are equally likely.
+const CHANCE_OF_VARIATION: f64 = 0.5;
+
+/// Some defects of elections need many partitions in a row, which a mixed play hardly ever has.
+const CHANCE_OF_ONLY_PARTITIONS: f64 = 0.2;
+/// Few plays have joins and removals, because those are slow and episodes concentrate on them.
+const CHANCE_OF_CHANGES: f64 = 0.15;
+/// Most plays have no background load, so that their moves alone decide what each node's log holds.
+const CHANCE_OF_LOAD: f64 = 0.3;
+/// Operations per second of that load. It is mostly light, since several labs share the machine.
+const RATE_WEIGHTS: &Weights<u32> = &[(10, 2), (100, 1)];
+
+/// The kinds of moves that a play may leave out. Faults and writes are the most frequent: a defect needs both.
+const OPTIONAL_MOVE_WEIGHTS: &Weights<MoveKind> = &[
+    (MoveKind::Write, 3),
+    (MoveKind::Fault, 4),
+    (MoveKind::Stall, 1),
+    (MoveKind::Heal, 2),
+    (MoveKind::Transfer, 1),
+    (MoveKind::Assign, 2),
+];
+/// A change fits only the few plays that have joins and removals, and there it should be a main move.
+const CHANGE_WEIGHT: u32 = 6;
+/// Partitions drive a play, since they replace the leader and leave logs that differ.
+const PARTITION_WEIGHT: u32 = 6;
+/// The chance that a play leaves out some optional kinds of moves, and the chance that it then keeps a given kind.
+const CHANCE_OF_FEWER_KINDS: f64 = 0.5;
+const CHANCE_TO_KEEP_KIND: f64 = 0.5;
+/// Little happens without a quorum, so the next move then often heals a fault.
+const CHANCE_TO_HEAL_WITHOUT_QUORUM: f64 = 0.5;
+
+/// Most plays first make each voter the leader once, so that all voters have connected to each other. Otherwise a
+/// node's first connection may have to wait behind connections that a partition blocks.
+const CHANCE_OF_OPENING_TRANSFERS: f64 = 0.8;
+/// A stall shows a defect only if other moves happen during it, so most plays begin with one.
+const CHANCE_OF_OPENING_STALL: f64 = 0.7;
+/// A play of partitions only would never end that stall, so it gets one less often.
+const CHANCE_OF_OPENING_STALL_AMONG_PARTITIONS: f64 = 0.3;
+/// Clusters of three voters and clusters in which all members vote are tried equally often.
+const CHANCE_OF_OPENING_PROMOTION: f64 = 0.5;
+
+/// Weights of the kinds of faults. Partitions and crashes take little time and force a recovery, so they come most.
+const PARTITION_OR_KILL_WEIGHT: u32 = 6;
+const POWER_CUT_WEIGHT: u32 = 4;
+const OTHER_FAULT_WEIGHT: u32 = 1;
+
+/// Which kinds of moves a play draws from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PlayStyle {
+    Mixed,
+    OnlyPartitions,
+}
+
+/// The state of drawing one play or one run of lanes.
 pub struct PlayDrawing<'a> {
     vocabulary: &'a Vocabulary,
+    /// Words in the names of the files that the system wrote in earlier runs.
     file_classes: Vec<String>,
     rng: &'a mut dyn RngCore,
+    /// What has been drawn so far.
     play: Play,
-    kinds: Vec<String>,
+    /// The kinds of faults that may still be drawn.
+    fault_kinds: Vec<String>,
+    /// The node that gets most of the faults that do not go to the leader.
     focus: usize,
-    members: Vec<usize>,
-    /// The first so many members.
-    voters: usize,
-    next_joiner: usize,
-    /// The targets of the faults in force.
-    active: Vec<(Lasting, Victim)>,
+    cluster: ExpectedCluster,
 }
 
 impl<'a> PlayDrawing<'a> {
+    /// `seed` is the seed of the run. The play itself is drawn from `rng`.
     pub fn new(
         vocabulary: &'a Vocabulary,
         file_classes: &BTreeSet<String>,
@@ -55,369 +122,176 @@ impl<'a> PlayDrawing<'a> {
                 seed,
                 ..Play::default()
             },
-            kinds: vocabulary.faults(),
-            // The first node leads at the start.
-            focus: [0, 0, 1, 2][rng.random_range(0..4)],
-            members: Vec::new(),
-            voters: 0,
-            next_joiner: 0,
-            active: Vec::new(),
+            fault_kinds: vocabulary.faults_of_plays(),
+            focus: draw_weighted(FOCUS_WEIGHTS, rng),
+            cluster: ExpectedCluster::default(),
             rng,
         }
     }
 
-    /// The data workloads take turns, and each has joins and removals in every other of its turns.
-    pub fn lanes(mut self, turn: usize) -> Play {
-        let workloads = &self.vocabulary.workloads;
-        let (round, at) = (turn / workloads.len().max(1), turn % workloads.len().max(1));
-        let workload = workloads.get(at).copied();
-        self.draw_cluster(workload, (round + at) % 2 == 1);
-        // Cheap writes, so that a log grows past the default limits of its snapshots.
-        self.play.rate = Some(if workload == Some(set::DESCRIPTOR.name) {
-            400
-        } else {
-            60
-        });
-        for except in [&[][..], &[WIPE]] {
-            let Some(kind) = self.fault_kind(except) else {
-                break;
-            };
-            self.kinds.retain(|other| {
-                *other != kind && kind != WIPE && !(needs_layer(other) && needs_layer(&kind))
-            });
-            let target = self.rng.random_bool(0.4).then_some(Victim::Leader);
-            let target = target.filter(|target| self.vocabulary.fits(&kind, *target));
-            let kind = self
-                .vocabulary
-                .draw_process(&kind, target.unwrap_or(Victim::All), self.rng);
-            // The longest outlasts the bounds of service.
-            let duration_s = [2, 2, 7, 7, 18][self.rng.random_range(0..5)];
-            self.play.moves.push(Move::Lane {
-                kind,
-                target,
-                duration_s,
-            });
-        }
-        self.play
-    }
-
     pub fn play(mut self) -> Play {
-        let workload =
-            Some(set::DESCRIPTOR.name).filter(|name| self.vocabulary.workloads.contains(name));
-        let workload = workload.or_else(|| self.vocabulary.workloads.choose(self.rng).copied());
-        let only_cuts = self.offers(CUT) && self.rng.random_bool(0.2);
-        let has_changes = !only_cuts && self.rng.random_bool(0.15);
-        self.draw_cluster(workload, has_changes);
-        // The lists of members are part of the load.
-        if self.play.has_changes || !self.play.can_send() || !only_cuts && self.rng.random_bool(0.3)
-        {
-            self.play.rate = [10, 10, 100].choose(self.rng).copied();
-        }
-        type Draw<T> = fn(&mut T) -> Option<Move>;
-        let mut draws: Vec<(Draw<Self>, u32)> = vec![
-            (Self::write, 3),
-            (Self::fault, 4),
-            (Self::stall, 1),
-            (Self::heal, 2),
-            (Self::transfer, 1),
-            (Self::assign, 2),
-        ];
-        if only_cuts {
-            draws.clear();
-        } else if self.rng.random_bool(0.5) {
-            draws.retain(|_| self.rng.random_bool(0.5));
-        }
-        draws.push((Self::change, 6));
-        draws.push((
-            if self.offers(CUT) {
-                Self::cut
-            } else {
-                Self::fault
-            },
-            6,
-        ));
-        self.open(only_cuts);
-        for _ in 0..ATTEMPTS {
-            if self.play.moves.len() == MOVES {
+        let workload = self.draw_workload();
+        let style = if self.offers(PARTITION) && self.chance(CHANCE_OF_ONLY_PARTITIONS) {
+            PlayStyle::OnlyPartitions
+        } else {
+            PlayStyle::Mixed
+        };
+        let wants_changes = style == PlayStyle::Mixed && self.chance(CHANCE_OF_CHANGES);
+        self.draw_cluster(workload, wants_changes);
+        self.play.rate = self.draw_rate(style);
+        let move_weights = self.draw_move_weights(style);
+
+        self.add_opening(style);
+        for _ in 0..MAX_DRAWS_PER_PLAY {
+            if self.play.moves.len() == MOVES_PER_PLAY {
                 break;
             }
-            let drawn = if !self.has_quorum() && self.rng.random_bool(0.5) {
-                self.heal()
-            } else {
-                let chosen = draws.choose_weighted(self.rng, |(_, weight)| *weight);
-                chosen.ok().and_then(|(draw, _)| draw(&mut self))
-            };
-            self.play.moves.extend(drawn);
+            if let Some(kind) = self.draw_move_kind(&move_weights) {
+                self.add_move_if_it_fits(kind);
+            }
         }
+        self.finish()
+    }
+
+    /// The drawn play, with the targets that `--nemesis` names.
+    fn finish(mut self) -> Play {
+        let given = &self.vocabulary.given_faults;
+        given.aim_play(&mut self.play, self.rng);
         self.play
     }
 
-    /// What only sets the scene is of most use at the start.
-    fn open(&mut self, only_cuts: bool) {
-        // Each has then connected to the others. A first connection may wait behind those that a cut blocks.
-        if self.vocabulary.capabilities.transfer.is_some() && self.rng.random_bool(0.8) {
-            let voters = (0..self.voters.min(self.members.len())).rev();
-            self.play
-                .moves
-                .push(Move::Request(Request::Transfer(voters.collect())));
+    /// Prefers `set`, the only workload whose single writes a step can send.
+    fn draw_workload(&mut self) -> Option<&'static str> {
+        let offered = &self.vocabulary.workloads;
+        if offered.contains(&set::DESCRIPTOR.name) {
+            return Some(set::DESCRIPTOR.name);
         }
-        let stall = (self.rng.random_bool(if only_cuts { 0.3 } else { 0.7 })
-            && !self.play.has_changes)
-            .then(|| self.stall());
-        let grow = (!only_cuts && self.voters == FIRST_VOTERS && self.rng.random_bool(0.5))
-            .then(|| self.assign());
-        self.play
-            .moves
-            .extend([stall, grow].into_iter().flatten().flatten());
-        if self.play.can_send() && self.has_quorum() {
-            self.play
-                .moves
-                .push(Move::Request(Request::Write(self.many_writes())));
-        }
+        offered.choose(self.rng).copied()
     }
 
-    fn draw_cluster(&mut self, workload: Option<&str>, has_changes: bool) {
+    /// Sets the workload and the first members, and draws the variations.
+    fn draw_cluster(&mut self, workload: Option<&str>, wants_changes: bool) {
         let vocabulary = self.vocabulary;
         self.play.workload = workload.map(str::to_owned);
-        self.play.has_changes = vocabulary.has_changes && (has_changes || workload.is_none());
-        self.next_joiner = if self.play.has_changes {
-            vocabulary.settings[0].initial
+        // Without a data workload, changes of membership are the only operations that a run can have.
+        self.play.has_changes = vocabulary.has_changes && (wants_changes || workload.is_none());
+        let members = if self.play.has_changes {
+            vocabulary.initial_members()
         } else {
             vocabulary.all_nodes.len()
         };
-        self.members = (0..self.next_joiner).collect();
-        self.voters = vocabulary.voters;
-        let (mut variations, mut taken) = (Vec::from_iter(&vocabulary.variations), BTreeSet::new());
+
+        let mut max_voters = vocabulary.voters;
+        let mut variations: Vec<_> = vocabulary.variations.iter().collect();
         variations.shuffle(self.rng);
+        let mut varied_options = BTreeSet::new();
         for variation in variations {
-            if self.rng.random_bool(0.5)
-                && (variation.allows_changes || !self.play.has_changes)
-                && variation.options.keys().all(|name| taken.insert(name))
-            {
+            let fits_play = variation.allows_changes || !self.play.has_changes;
+            if !self.chance(CHANCE_OF_VARIATION) || !fits_play {
+                continue;
+            }
+            // Two variations of one play must not set the same option.
+            let mut options = variation.options.keys();
+            if options.all(|name| varied_options.insert(name)) {
                 self.play.variations.push(variation.label.clone());
-                self.voters = self.voters.max(variation.voters);
+                max_voters = max_voters.max(variation.voters);
             }
         }
+        self.cluster = ExpectedCluster::new(members, max_voters);
     }
 
-    fn offers(&self, kind: &str) -> bool {
-        self.kinds.iter().any(|own| own == kind)
+    /// The rate of the background load, or `None` for no load.
+    fn draw_rate(&mut self, style: PlayStyle) -> Option<u32> {
+        // The load lists the members, which the checkers of changes need. It also writes where steps cannot.
+        let needs_load = self.play.has_changes || !self.play.can_send();
+        let has_load = needs_load || (style == PlayStyle::Mixed && self.chance(CHANCE_OF_LOAD));
+        has_load.then(|| draw_weighted(RATE_WEIGHTS, self.rng))
     }
 
-    fn exposes_raft(&self) -> bool {
-        let membership = self.vocabulary.capabilities.membership.as_ref();
-        membership.is_some_and(|membership| membership.exposes_raft())
-    }
-
-    fn has_quorum(&self) -> bool {
-        let voters = &self.members[..self.voters.min(self.members.len())];
-        let mut lost = BTreeSet::new();
-        for (at, (lasting, target)) in self.active.iter().enumerate() {
-            match target {
-                Victim::All | Victim::Majority => return false,
-                _ if *lasting == Lasting::Stall => {}
-                Victim::Node(node) => lost.extend(voters.iter().position(|voter| voter == node)),
-                // Each time another node leads.
-                _ => lost.extend([voters.len() + at]),
+    /// The kinds of moves that this play uses, with their weights.
+    fn draw_move_weights(&mut self, style: PlayStyle) -> Vec<(MoveKind, u32)> {
+        let mut weights = Vec::new();
+        if style == PlayStyle::Mixed {
+            weights.extend_from_slice(OPTIONAL_MOVE_WEIGHTS);
+            if self.chance(CHANCE_OF_FEWER_KINDS) {
+                weights.retain(|_| self.chance(CHANCE_TO_KEEP_KIND));
             }
         }
-        lost.len() * 2 < voters.len()
-    }
-
-    fn replace(&mut self, lasting: Lasting, targets: &[Victim]) {
-        self.active.retain(|(own, _)| *own != lasting);
-        self.active
-            .extend(targets.iter().map(|target| (lasting, *target)));
-    }
-
-    fn any_member(&mut self) -> usize {
-        self.members.choose(self.rng).copied().unwrap_or_default()
-    }
-
-    fn member(&mut self) -> usize {
-        if self.members.contains(&self.focus) && self.rng.random_bool(0.7) {
-            self.focus
+        // Where partitions are not offered, other faults take their place.
+        let main_fault = if self.offers(PARTITION) {
+            MoveKind::Partition
         } else {
-            self.any_member()
+            MoveKind::Fault
+        };
+        weights.push((MoveKind::Change, CHANGE_WEIGHT));
+        weights.push((main_fault, PARTITION_WEIGHT));
+        weights
+    }
+
+    fn draw_move_kind(&mut self, weights: &Weights<MoveKind>) -> Option<MoveKind> {
+        if !self.cluster.has_quorum() && self.chance(CHANCE_TO_HEAL_WITHOUT_QUORUM) {
+            return Some(MoveKind::Heal);
+        }
+        let chosen = weights.choose_weighted(self.rng, |(_, weight)| *weight);
+        chosen.ok().map(|(kind, _)| *kind)
+    }
+
+    /// Adds the moves that only prepare the cluster for later moves. They are of most use at the start.
+    fn add_opening(&mut self, style: PlayStyle) {
+        if self.can_transfer() && self.chance(CHANCE_OF_OPENING_TRANSFERS) {
+            // The first node comes last, so that it leads again afterwards.
+            let voters = self.cluster.voters().iter().rev().copied().collect();
+            self.add_request(PlayRequest::Transfer(voters));
+        }
+        let chance_of_stall = match style {
+            PlayStyle::Mixed => CHANCE_OF_OPENING_STALL,
+            PlayStyle::OnlyPartitions => CHANCE_OF_OPENING_STALL_AMONG_PARTITIONS,
+        };
+        // No change is drawn during a stall, so a play with changes does not begin with one.
+        if self.chance(chance_of_stall) && !self.play.has_changes {
+            self.add_move_if_it_fits(MoveKind::Stall);
+        }
+        let may_promote = style == PlayStyle::Mixed && self.cluster.max_voters == CORE_VOTERS;
+        if may_promote && self.chance(CHANCE_OF_OPENING_PROMOTION) {
+            self.add_move_if_it_fits(MoveKind::Assign);
+        }
+        if self.play.can_send() && self.cluster.has_quorum() {
+            self.add_request(PlayRequest::Write(self.burst_of_writes()));
         }
     }
 
-    /// Crashes and cuts are quick and go deep, so they come more often.
-    fn fault_kind(&mut self, except: &[&str]) -> Option<String> {
+    fn add_move_if_it_fits(&mut self, kind: MoveKind) {
+        if let Some(drawn) = self.draw_move(kind) {
+            self.play.moves.push(drawn);
+        }
+    }
+
+    fn add_request(&mut self, request: PlayRequest) {
+        self.play.moves.push(Move::Request(request));
+    }
+
+    /// Returns `None` if all remaining kinds are `excluded`.
+    fn draw_fault_kind(&mut self, excluded: &[&str]) -> Option<String> {
         let weight = |kind: &String| match kind.as_str() {
-            kind if except.contains(&kind) => 0u32,
-            CUT | "kill" => 6,
-            "lose-writes" | "power-cut" => 4,
-            _ => 1,
+            kind if excluded.contains(&kind) => 0,
+            PARTITION | KILL => PARTITION_OR_KILL_WEIGHT,
+            kind if POWER_CUTS.contains(&kind) => POWER_CUT_WEIGHT,
+            _ => OTHER_FAULT_WEIGHT,
         };
-        self.kinds.choose_weighted(self.rng, weight).ok().cloned()
+        let chosen = self.fault_kinds.choose_weighted(self.rng, weight);
+        chosen.ok().cloned()
     }
 
-    fn cut(&mut self) -> Option<Move> {
-        let (one, other) = (Victim::Node(self.member()), Victim::Node(self.any_member()));
-        let has_pairs = self.voters.min(self.members.len()) > FIRST_VOTERS;
-        let mut side = match self.rng.random_range(0..if has_pairs { 10 } else { 4 }) {
-            0..3 => vec![Victim::Leader],
-            3 => vec![one],
-            4..8 => vec![Victim::Leader, one],
-            _ => vec![one, other],
-        };
-        side.dedup_by_key(|node| match node {
-            Victim::Leader if self.vocabulary.capabilities.leader.is_none() => Victim::Node(0),
-            _ => *node,
-        });
-        if side[0] != Victim::Leader
-            && side
-                .iter()
-                .all(|node| self.active.contains(&(Lasting::Cut, *node)))
-        {
-            return None;
-        }
-        let request = match self.rng.random_range(0..10) {
-            _ if side[0] != Victim::Leader => None,
-            0..6 => self.play.can_send().then_some(Request::Write(1)),
-            6..8 if self.exposes_raft() && self.play.has_changes => {
-                self.leaver().map(Request::RemoveDirectly)
-            }
-            6..8 if self.exposes_raft() => Some(Request::Assign(
-                vec![*self.members.last()?],
-                self.lower_role(),
-            )),
-            _ => None,
-        };
-        self.replace(Lasting::Cut, &side);
-        Some(Move::Cut {
-            side,
-            request,
-            elects: self.has_quorum(),
-        })
+    /// Draws whether something with this probability happens.
+    fn chance(&mut self, probability: f64) -> bool {
+        self.rng.random_bool(probability)
     }
 
-    fn fault(&mut self) -> Option<Move> {
-        let kind = self.fault_kind(&[CUT, STALL, WIPE])?;
-        let is_crash =
-            kind == "kill" || harness_workloads::judges::CUTS.contains(&fault_of(&kind)?.name);
-        let target = match self.rng.random_range(0..if is_crash { 10 } else { 6 }) {
-            0..4 => Victim::Node(self.member()),
-            4..6 => Victim::Leader,
-            6 => Victim::Majority,
-            _ => Victim::All,
-        };
-        let stays =
-            !is_crash || (kind == "kill" && target != Victim::All && self.rng.random_bool(0.4));
-        self.replace(Lasting::Fault, stays.then_some(target).as_slice());
-        if ends_stall(&kind) {
-            self.replace(Lasting::Stall, &[]);
-        }
-        Some(Move::Fault {
-            kind: self.vocabulary.draw_process(&kind, target, self.rng),
-            target,
-            stays,
-            elects: self.has_quorum(),
-        })
+    fn offers(&self, fault_kind: &str) -> bool {
+        self.fault_kinds.iter().any(|kind| kind == fault_kind)
     }
 
-    fn stall(&mut self) -> Option<Move> {
-        self.offers(STALL).then_some(())?;
-        let class = self
-            .file_classes
-            .choose(self.rng)
-            .cloned()
-            .unwrap_or_default();
-        let target = match self.rng.random_range(0..10) {
-            0 => Victim::Majority,
-            1..5 => Victim::Leader,
-            _ => Victim::Node(self.member()),
-        };
-        self.replace(Lasting::Stall, &[target]);
-        Some(Move::Stall { class, target })
+    fn can_transfer(&self) -> bool {
+        self.vocabulary.capabilities.transfer.is_some()
     }
-
-    fn heal(&mut self) -> Option<Move> {
-        let (lasting, _) = *self.active.choose(self.rng)?;
-        // A stall pays by what happens while it lasts.
-        (lasting != Lasting::Stall || !self.has_quorum() || self.rng.random_bool(0.3))
-            .then_some(())?;
-        self.replace(lasting, &[]);
-        Some(Move::Heal(lasting))
-    }
-
-    /// Enough for a frequent snapshot, unless each write has to start a client program.
-    fn many_writes(&self) -> usize {
-        from_file::of(self.vocabulary.plain_run.config.system).map_or(10, |_| 2)
-    }
-
-    fn write(&mut self) -> Option<Move> {
-        self.play.can_send().then_some(())?;
-        let is_many = self.has_quorum() && self.rng.random_bool(0.6);
-        Some(Move::Request(Request::Write(if is_many {
-            self.many_writes()
-        } else {
-            1
-        })))
-    }
-
-    fn transfer(&mut self) -> Option<Move> {
-        self.vocabulary.capabilities.transfer.as_ref()?;
-        self.has_quorum()
-            .then(|| Move::Request(Request::Transfer(vec![self.member()])))
-    }
-
-    fn lower_role(&mut self) -> Role {
-        if self.rng.random_bool(0.6) {
-            Role::Spare
-        } else {
-            Role::StandBy
-        }
-    }
-
-    /// Goes from three voters to all, or back. The invariants of membership would blame the system for such roles.
-    fn assign(&mut self) -> Option<Move> {
-        (self.exposes_raft() && !self.play.has_changes && self.has_quorum()).then_some(())?;
-        let role;
-        (role, self.voters) = if self.voters > FIRST_VOTERS {
-            (self.lower_role(), FIRST_VOTERS)
-        } else {
-            (Role::Voter, self.members.len())
-        };
-        Some(Move::Request(Request::Assign(
-            self.members[FIRST_VOTERS..].to_vec(),
-            role,
-        )))
-    }
-
-    /// One of the first members, since a join may have failed. At most one of them leaves, and late: two voters
-    /// stand no fault.
-    fn leaver(&mut self) -> Option<usize> {
-        let is_whole = self.vocabulary.settings[0].initial == FIRST_VOTERS
-            && self.members.starts_with(&[0, 1, 2]);
-        (is_whole && self.play.moves.len() >= MOVES * 2 / 3)
-            .then(|| self.members.remove(self.rng.random_range(0..FIRST_VOTERS)))
-    }
-
-    /// No node joins twice, since only one that is certainly out may be wiped.
-    fn change(&mut self) -> Option<Move> {
-        // A change could wait for a stalled leader until its deadline, and the play with it. Episodes try that.
-        let is_stalled = self
-            .active
-            .iter()
-            .any(|(lasting, _)| *lasting == Lasting::Stall);
-        (self.play.has_changes && self.has_quorum() && !is_stalled).then_some(())?;
-        let joiner = self.next_joiner;
-        Some(Move::Request(match self.rng.random_range(0..6) {
-            0 => Request::Change(Change::Remove(self.leaver()?)),
-            1 if self.exposes_raft() => Request::RemoveDirectly(self.leaver()?),
-            1 if self.vocabulary.can_leave() => Request::Change(Change::Leave(self.leaver()?)),
-            _ => {
-                self.vocabulary.nodes.get(joiner)?;
-                self.next_joiner += 1;
-                self.members.push(joiner);
-                Request::Change(Change::Join(joiner, None))
-            }
-        }))
-    }
-}
-
-fn needs_layer(kind: &str) -> bool {
-    fault_of(kind).is_some_and(|fault| fault.needs.option.is_some())
 }

@@ -1,4 +1,14 @@
-//! A failure that a run found. A new one is replayed on fresh clusters and shrunk, by the search of `harness shrink`.
+//! A failure that a run of the search has found, and how it is shrunk.
+//!
+//! A new finding is replayed on fresh clusters and shrunk by the search of `harness shrink`. That search leaves out
+//! numbered faults and named operations, so the parts of a trial are handed to it in those two forms:
+//!
+//! | trial | numbered, as faults | named, as operations |
+//! | --- | --- | --- |
+//! | episode | its faults | its rounds, by their index, and its setting |
+//! | play | its moves | its variations, by their label |
+//!
+//! Only the tries are stored. The state of the shrinking is computed from them whenever it is needed.
 
 use harness_core::rate::Rate;
 use harness_report::signature::Signature;
@@ -11,32 +21,44 @@ use harness_run::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{base::Case, trial::Trial, vocabulary::Vocabulary};
+use super::{
+    base::Case,
+    episode::{Episode, PLAIN_SETTING},
+    play::Play,
+    trial::Trial,
+    vocabulary::Vocabulary,
+};
 
-/// Lower than those of `harness shrink`, since all findings share a third of the budget.
+/// These limits are lower than those of `harness shrink`, because all findings share a third of the budget.
 const LIMITS: SearchLimits = SearchLimits {
     confidence: 0.6,
     max_tries: 3,
     confirmations: 2,
 };
-/// Among a candidate's operations, beside the numbers of its rounds.
+/// The name of an episode's setting among the operations of a candidate.
 const SETTING: &str = "setting";
+/// The search can leave out a whole lane of faults at once. All numbered parts of a trial count as one lane.
+const ONLY_LANE: u32 = 0;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Finding {
+pub struct SearchFinding {
     pub signature: Signature,
+    /// Whether the failure is a known defect.
     pub is_known: bool,
+    /// The time since the start of the exploration.
     pub found_ms: u64,
+    /// The versions of the software that failed.
     pub versions: String,
     #[serde(rename = "episode")]
     pub trial: Trial,
+    /// The tries that replayed or shrank the trial.
     pub tries: Vec<FindingTry>,
-    /// Empty without a base.
+    /// The runs that are compared with the base. Empty without a base.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cases: Vec<Case>,
 }
 
-/// Older files have it as a list, in this order.
+/// Older files store this struct as a list, so the order of its fields must stay.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FindingTry {
     dimension: Dimension,
@@ -54,21 +76,34 @@ impl FindingTry {
     }
 }
 
+/// How far the shrinking of a finding has come.
 pub struct Progress {
-    /// The smallest trial that has failed so.
+    /// The smallest trial that has shown the failure.
     pub smallest: Trial,
+    /// How often tries of that trial have shown the failure.
     pub rate: Rate,
-    /// The next try; none once the search is finished.
+    /// The next try, or `None` once the shrinking is finished.
     pub next: Option<(Proposal, Trial)>,
 }
 
-impl Finding {
-    /// Whether the signature differs from this one's at most in its crash point. One defect often has many.
+impl SearchFinding {
+    /// Whether `other` differs from the finding's signature at most in its crash point. One defect often shows at
+    /// many crash points.
     pub fn covers(&self, other: &Signature) -> bool {
         let own = &self.signature;
-        (&own.checker, &own.kind, &own.detail) == (&other.checker, &other.kind, &other.detail)
+        own.checker == other.checker && own.kind == other.kind && own.detail == other.detail
     }
 
+    /// With a base, whether the change introduced the failure. Without a base, whether it is not a known defect.
+    pub fn is_new(&self) -> bool {
+        if self.cases.is_empty() {
+            !self.is_known
+        } else {
+            self.is_introduced()
+        }
+    }
+
+    /// The name of the finding's scenario in the exploration's folder.
     pub fn file(&self) -> String {
         format!(
             "finding-{}.yaml",
@@ -76,101 +111,138 @@ impl Finding {
         )
     }
 
-    /// `None` if it keeps a fault without its round.
-    fn trial_of(&self, candidate: &Candidate) -> Option<Trial> {
-        let has = |name: String| candidate.operations.contains(&name);
-        let kept = |index| u32::try_from(index).is_ok_and(|it| candidate.faults.contains(&it));
-        let mut episode = match &self.trial {
-            Trial::Episode(episode) => episode.with_faults(kept),
-            Trial::Play(play) => {
-                let (mut play, mut indices) = (play.clone(), 0..);
-                play.moves.retain(|_| indices.next().is_some_and(kept));
-                play.variations.retain(|label| has(label.clone()));
-                return (!play.moves.is_empty()).then_some(Trial::Play(play));
-            }
-        };
-        for at in (0..episode.rounds.len()).rev() {
-            if !has(at.to_string()) && !episode.rounds.remove(at).faults.is_empty() {
-                return None;
-            }
-        }
-        if !has(SETTING.to_owned()) {
-            episode.setting.clear();
-        }
-        Some(Trial::Episode(episode))
-    }
-
     pub fn progress(&self, vocabulary: &Vocabulary) -> Progress {
-        // The last fault and the last round are the most suspect.
-        let (count, operations) = match &self.trial {
-            Trial::Episode(episode) => {
-                let rounds = (0..episode.rounds.len()).rev().map(|at| at.to_string());
-                let setting = Some(SETTING.to_owned()).filter(|_| !episode.setting.is_empty());
-                (episode.faults().count(), rounds.chain(setting).collect())
-            }
-            Trial::Play(play) => (play.moves.len(), play.variations.clone()),
+        let runnable_trial = |candidate: &Candidate| {
+            let trial = reduced_trial(&self.trial, candidate)?;
+            trial.scenario(vocabulary).is_some().then_some(trial)
         };
-        let faults = Vec::from_iter((0..).take(count).map(|id| (id, 0)));
-        let offered = |candidate: &Candidate| {
-            self.trial_of(candidate)
-                .filter(|trial| trial.scenario(vocabulary).is_some())
-        };
-        let is_runnable = |candidate: &Candidate| offered(candidate).is_some();
-        let space = CandidateSpace {
-            original: Candidate {
-                faults: faults.iter().map(|(id, _)| *id).collect(),
-                operations: operations.iter().cloned().collect(),
-                clients: 1,
-                nodes: 1,
-                time_limit_s: 1,
-            },
-            faults: faults.into_iter().rev().collect(),
-            operations,
-            is_runnable: &is_runnable,
-        };
-        let mut search = ShrinkSearch::new(space, LIMITS);
+        let is_runnable = |candidate: &Candidate| runnable_trial(candidate).is_some();
+        let mut search = ShrinkSearch::new(space_of(&self.trial, &is_runnable), LIMITS);
         for done in &self.tries {
             search.record(done.dimension, &done.candidate, done.outcome);
         }
-        let smallest = search.best().and_then(offered);
-        let next = search.next(&[]);
+        let smallest = search.best().and_then(runnable_trial);
+        let next = search.next(&[]).and_then(|proposal| {
+            let trial = runnable_trial(&proposal.candidate)?;
+            Some((proposal, trial))
+        });
         Progress {
             smallest: smallest.unwrap_or_else(|| self.trial.clone()),
-            rate: self
-                .comparison()
-                .map_or(search.rate(), |found| found.change),
-            next: next.and_then(|it| offered(&it.candidate).map(|episode| (it, episode))),
+            rate: match self.comparison() {
+                Some(comparison) => comparison.change,
+                None => search.rate(),
+            },
+            next,
         }
     }
 
-    /// Whether it was found in this trial too, and its search would make this try next.
+    /// Whether a try that another finding made of `trial` counts for this finding too. It does if this finding has
+    /// the same trial, and would have made the same try next.
     pub fn shares_try(&self, trial: &Trial, tried: &Proposal, vocabulary: &Vocabulary) -> bool {
-        let is_same = |(next, _): (Proposal, Trial)| {
-            (next.dimension, &next.candidate) == (tried.dimension, &tried.candidate)
-        };
-        !self.is_known
-            && self.trial == *trial
-            && self.progress(vocabulary).next.is_some_and(is_same)
+        if self.is_known || self.trial != *trial {
+            return false;
+        }
+        self.progress(vocabulary).next.is_some_and(|(next, _)| {
+            next.dimension == tried.dimension && next.candidate == tried.candidate
+        })
     }
 
-    pub fn scenario(&self, vocabulary: &Vocabulary, progress: &Progress) -> Option<ScenarioFile> {
-        let steps = progress.smallest.scenario(vocabulary)?;
-        let rate = match progress.rate.tries {
+    /// Completes the scenario of the smallest trial, so that `harness scenario` can say whether the failure recurs.
+    pub fn scenario(&self, smallest: ScenarioFile, rate: Rate) -> ScenarioFile {
+        let replays = match rate.tries {
             0 => "It has not been replayed.".to_owned(),
-            _ => format!(
-                "Replays on fresh clusters reproduced it in {}.",
-                progress.rate
-            ),
+            _ => format!("Replays on fresh clusters reproduced it in {rate}."),
         };
-        Some(ScenarioFile {
+        ScenarioFile {
             title: self.signature.words.clone(),
-            summary: format!("Found by harness explore: {}. {rate}", steps.title),
+            summary: format!("Found by harness explore: {}. {replays}", smallest.title),
             versions: Versions {
                 affected: self.versions.clone(),
                 ..Versions::default()
             },
             reproduced: vec![Condition::of_signature(&self.signature)],
-            ..steps
-        })
+            ..smallest
+        }
     }
+}
+
+/// The parts of the trial that shrinking may leave out. The last fault and the last round are the most suspect.
+fn space_of<'a>(trial: &Trial, is_runnable: &'a dyn Fn(&Candidate) -> bool) -> CandidateSpace<'a> {
+    let (numbered_parts, named_parts) = match trial {
+        Trial::Episode(episode) => {
+            let rounds = (0..episode.rounds.len()).rev();
+            let mut names: Vec<String> = rounds.map(|index| index.to_string()).collect();
+            if !episode.has_plain_setting() {
+                names.push(SETTING.to_owned());
+            }
+            (episode.faults().count(), names)
+        }
+        Trial::Play(play) => (play.moves.len(), play.variations.clone()),
+    };
+    let numbers: Vec<u32> = (0..).take(numbered_parts).collect();
+    CandidateSpace {
+        original: Candidate {
+            faults: numbers.iter().copied().collect(),
+            operations: named_parts.iter().cloned().collect(),
+            // The search cannot go below 1, so it leaves these three alone.
+            clients: 1,
+            nodes: 1,
+            time_limit_s: 1,
+        },
+        faults: numbers
+            .iter()
+            .rev()
+            .map(|number| (*number, ONLY_LANE))
+            .collect(),
+        operations: named_parts,
+        is_runnable,
+    }
+}
+
+/// The trial with only the parts that the candidate keeps. `None` if those parts do not make a trial.
+fn reduced_trial(trial: &Trial, candidate: &Candidate) -> Option<Trial> {
+    match trial {
+        Trial::Episode(episode) => reduced_episode(episode, candidate).map(Trial::Episode),
+        Trial::Play(play) => reduced_play(play, candidate).map(Trial::Play),
+    }
+}
+
+/// `None` if the candidate keeps a fault but not the round of that fault.
+fn reduced_episode(original: &Episode, candidate: &Candidate) -> Option<Episode> {
+    let mut episode = original.with_faults(|position| keeps_number(candidate, position));
+    let mut rounds = Vec::new();
+    for (index, round) in episode.rounds.into_iter().enumerate() {
+        if keeps_name(candidate, &index.to_string()) {
+            rounds.push(round);
+        } else if !round.faults.is_empty() {
+            return None;
+        }
+    }
+    episode.rounds = rounds;
+    if !keeps_name(candidate, SETTING) {
+        episode.setting = PLAIN_SETTING.to_owned();
+    }
+    Some(episode)
+}
+
+/// `None` if the candidate keeps no move.
+fn reduced_play(original: &Play, candidate: &Candidate) -> Option<Play> {
+    let mut play = original.clone();
+    play.variations.retain(|label| keeps_name(candidate, label));
+    play.moves = original
+        .moves
+        .iter()
+        .enumerate()
+        .filter(|(position, _)| keeps_number(candidate, *position))
+        .map(|(_, kept)| kept.clone())
+        .collect();
+    (!play.moves.is_empty()).then_some(play)
+}
+
+fn keeps_number(candidate: &Candidate, position: usize) -> bool {
+    u32::try_from(position).is_ok_and(|number| candidate.faults.contains(&number))
+}
+
+fn keeps_name(candidate: &Candidate, name: &str) -> bool {
+    candidate.operations.iter().any(|kept| kept == name)
 }

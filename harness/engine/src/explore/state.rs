@@ -1,30 +1,34 @@
-//! `search.json` in an exploration's folder, and the file of `--kept`.
+//! The state of a search, which is `search.json` in the exploration's folder. The file of `--kept` has the same
+//! format, but holds only the knowledge.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fs, io::ErrorKind, path::Path};
 
 use harness_checkers::raft::SITUATIONS;
-use harness_core::{order::OrderBy, verdict::VerdictFile};
-use harness_report::campaign::exploration::{
-    Curve, ExplorationResult, FindingSummary, RunKind, Situation, Spending,
+use harness_core::{
+    campaign::exploration::{RunKind, Spending},
+    verdict::VerdictFile,
 };
 use harness_run::files::{self, FileOwner};
 use serde::{Deserialize, Serialize};
 
+mod result;
+
 use super::{
     STATE,
     episode::Episode,
-    finding::Finding,
+    finding::SearchFinding,
     knowledge::{FORMAT_VERSION, Knowledge},
-    vocabulary::Vocabulary,
 };
 use crate::{
-    campaign::stored::{StoredCampaign, read_json, unwritable},
-    failure::Failure,
+    failure::{Failure, unwritable},
+    stored_campaign::{StoredCampaign, read_json},
 };
 
 const MAX_FINDINGS: usize = 200;
 const MAX_NOTES: usize = 20;
-const MAX_FILE_BYTES: u64 = 64 << 20;
+/// A larger file is refused before it is read into memory.
+const MAX_FILE_MIB: u64 = 64;
+const MAX_FILE_BYTES: u64 = MAX_FILE_MIB << 20;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct SearchState {
@@ -34,30 +38,32 @@ pub struct SearchState {
     pub surveyed: Vec<Episode>,
     /// The labels of the settings with which no cluster could be made.
     pub broken_settings: Vec<String>,
-    pub findings: Vec<Finding>,
-    /// Time that labs have spent on replays and shrinking.
+    pub findings: Vec<SearchFinding>,
+    /// The time that the labs have spent on tries of findings.
     pub tries_ms: u64,
+    /// Problems of the search itself, which the page shows.
     pub notes: Vec<String>,
     #[serde(default)]
     pub spent: BTreeMap<RunKind, Spending>,
-    /// How many runs reached each, by the name of its figure. Empty if no run could tell.
+    /// For each situation of raft, the number of runs that reached it. The key is the name of the checker's figure.
+    /// Empty if no run had its raft logs checked.
     #[serde(default)]
     pub situations: BTreeMap<String, u64>,
 }
 
 impl SearchState {
-    /// Empty if there is no such file.
+    /// Returns an empty state if there is no such file, and fails if the file is about another system.
     pub fn read(path: &Path, system: &str) -> Result<Self, Failure> {
         let remedy = "move it away to start without it";
         let mut state = Self::default();
-        match fs::metadata(path).map(|file| file.len()) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+        match fs::metadata(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
                 system.clone_into(&mut state.knowledge.system);
             }
-            Ok(MAX_FILE_BYTES..) => {
-                let (path, mib) = (path.display(), MAX_FILE_BYTES >> 20);
+            Ok(file) if file.len() >= MAX_FILE_BYTES => {
                 return Err(Failure::usage(format!(
-                    "{path} has more than {mib} MiB; {remedy}"
+                    "{} has more than {MAX_FILE_MIB} MiB; {remedy}",
+                    path.display()
                 )));
             }
             _ => state = read_json(path, remedy)?,
@@ -74,11 +80,12 @@ impl SearchState {
     }
 
     pub fn of(campaign: &StoredCampaign) -> Result<Self, Failure> {
-        let system = campaign.plan.configurations.first().map(|it| &*it.system);
+        let configuration = campaign.plan.configurations.first();
+        let system = configuration.map(|configuration| configuration.system.as_str());
         Self::read(&campaign.folder.join(STATE), system.unwrap_or_default())
     }
 
-    /// Keeps only what a later exploration can use.
+    /// A state that has only the knowledge, which is all that a later exploration can use.
     pub fn carried(knowledge: Knowledge) -> Self {
         Self {
             knowledge,
@@ -89,132 +96,79 @@ impl SearchState {
     pub fn write(&self, path: &Path) -> Result<(), Failure> {
         let owner = FileOwner::from_sudo();
         let text = serde_json::to_vec(self).map_err(|error| Failure::because(STATE, &error))?;
-        let folder = path.parent().filter(|it| !it.as_os_str().is_empty());
-        let made = folder.map_or(Ok(()), |folder| files::make_folder(folder, owner));
-        made.and_then(|()| files::write_atomic(path, &text, owner))
-            .map_err(unwritable(path))
+        if let Some(folder) = path.parent()
+            && !folder.as_os_str().is_empty()
+        {
+            files::make_folder(folder, owner).map_err(unwritable(path))?;
+        }
+        files::write_atomic(path, &text, owner).map_err(unwritable(path))
     }
 
-    /// Returns whether the note is new.
+    /// Whether a run has ended. Older files record that only for the survey.
+    pub fn has_begun(&self) -> bool {
+        !self.surveyed.is_empty() || !self.spent.is_empty()
+    }
+
+    /// Adds the note if it is new and there is room. Returns whether it was added.
     pub fn add_note(&mut self, note: &str) -> bool {
-        let is_new = self.notes.len() < MAX_NOTES && self.notes.iter().all(|it| it != note);
-        self.notes.extend(is_new.then(|| note.to_owned()));
-        is_new
+        if self.notes.len() >= MAX_NOTES || self.notes.iter().any(|old| old == note) {
+            return false;
+        }
+        self.notes.push(note.to_owned());
+        true
     }
 
-    /// Returns whether the run was the first to reach one.
+    /// Counts the situations of raft that a run has reached. Returns whether no earlier run reached one of them.
     pub fn add_situations(&mut self, verdict: &VerdictFile) -> bool {
-        let mut is_first = false;
+        let mut has_new_situation = false;
         for (figure, _) in SITUATIONS {
-            if let Some(count) = verdict
-                .results
-                .iter()
-                .find_map(|result| result.figures.get(figure)?.as_u64())
-            {
-                let runs = self.situations.entry(figure.to_owned()).or_default();
-                is_first |= *runs == 0 && count > 0;
-                *runs = runs.saturating_add(count.min(1));
+            let mut results = verdict.results.iter();
+            let Some(times) = results.find_map(|result| result.figures.get(figure)?.as_u64())
+            else {
+                continue;
+            };
+            // A situation that was looked for gets an entry even if it was not reached, so the page can say so.
+            let runs = self.situations.entry(figure.to_owned()).or_default();
+            if times > 0 {
+                has_new_situation |= *runs == 0;
+                *runs = runs.saturating_add(1);
             }
         }
-        is_first
+        has_new_situation
     }
 
-    /// With a base, those that the change introduced.
     pub fn new_findings(&self) -> usize {
-        self.findings
-            .iter()
-            .filter(|finding| {
-                finding.is_introduced() || (finding.cases.is_empty() && !finding.is_known)
-            })
-            .count()
+        let findings = self.findings.iter();
+        findings.filter(|finding| finding.is_new()).count()
     }
 
-    /// Adds the finding unless an earlier one covers it.
-    pub fn add_finding(&mut self, new: Finding) {
-        let covers = |it: &Finding| it.is_known == new.is_known && it.covers(&new.signature);
-        if let Some(at) = self.findings.iter().position(covers) {
-            self.findings[at].add_cases(new.cases);
+    /// Adds the finding. If an earlier finding covers it, that finding only gets its cases.
+    pub fn add_finding(&mut self, new: SearchFinding) {
+        let covers_new =
+            |old: &SearchFinding| old.is_known == new.is_known && old.covers(&new.signature);
+        if let Some(index) = self.findings.iter().position(covers_new) {
+            self.findings[index].add_cases(new.cases);
         } else if self.findings.len() < MAX_FINDINGS {
             self.findings.push(new);
         }
     }
 
-    /// Writes the state and the scenarios of the findings, and puts what the page shows into the plan.
-    pub fn store(
-        &self,
-        campaign: &mut StoredCampaign,
-        vocabulary: &Vocabulary,
-    ) -> Result<(), Failure> {
-        let mut findings = Vec::new();
-        for finding in &self.findings {
-            // A signature that is known in only some runs has two findings, and one file.
-            let has_its_file = |other: &Finding| {
-                other.signature.id == finding.signature.id && other.is_introduced()
-            };
-            if !finding.is_introduced() && self.findings.iter().any(has_its_file) {
-                continue;
-            }
-            let progress = finding.progress(vocabulary);
-            let Some(smallest) = progress.smallest.scenario(vocabulary) else {
-                continue;
-            };
-            let mut scenario = finding.scenario(vocabulary, &progress);
-            if let Some(scenario) = &mut scenario {
-                scenario
-                    .options
-                    .extend(vocabulary.plain_run.portable_options(&campaign.folder)?);
-            }
-            let text = serde_yaml::to_string(&scenario);
-            let text = text.map_err(|error| Failure::because("encode the scenario", &error))?;
-            campaign.write(&finding.file(), &text)?;
-            findings.push(FindingSummary {
-                id: finding.signature.id.clone(),
-                words: finding.signature.words.clone(),
-                is_known: finding.is_known,
-                found_ms: finding.found_ms,
-                episode: smallest.title,
-                checker: finding.signature.checker.clone(),
-                rate: progress.rate,
-                comparison: finding.comparison(),
-                is_shrunk: progress.rate.seen > 0 && progress.next.is_none(),
-                scenario: crate::results::display_path(&campaign.folder.join(finding.file())),
-            });
+    /// Adds the knowledge, the counts and the notes of a shard. Findings are added later, in an order of their own.
+    pub fn merge_except_findings(&mut self, shard: Self) {
+        self.knowledge.system.clone_from(&shard.knowledge.system);
+        self.knowledge.format_version = shard.knowledge.format_version;
+        self.knowledge.merge(shard.knowledge);
+        self.surveyed = shard.surveyed;
+        for (kind, spent) in shard.spent {
+            let total = self.spent.entry(kind).or_default();
+            total.add(spent.runs, spent.spent_ms);
         }
-        findings.order_by_key(|finding| {
-            (
-                finding.answer(),
-                finding.is_known,
-                finding.rate.seen == 0,
-                finding.found_ms,
-            )
-        });
-        let knowledge = &self.knowledge;
-        let curves = [
-            ("states of membership", &knowledge.reached.states),
-            ("functions", &knowledge.reached.functions),
-        ]
-        .into_iter();
-        let never = knowledge
-            .watched
-            .iter()
-            .filter(|it| !knowledge.reached.functions.contains_key(*it));
-        let result = ExplorationResult {
-            curves: curves
-                .map(|(name, all)| Curve::new(name, all.values().copied()))
-                .collect(),
-            kept: knowledge.kept.len(),
-            watched: knowledge.watched.len(),
-            never_entered: never.cloned().collect(),
-            findings,
-            notes: self.notes.clone(),
-            spent: self.spent.clone(),
-            situations: Vec::from_iter(SITUATIONS.iter().filter_map(|(figure, words)| {
-                Some(Situation::new(words, *self.situations.get(*figure)?))
-            })),
-        };
-        if let Some(exploration) = &mut campaign.plan.exploration {
-            exploration.result = result;
+        for (figure, runs) in shard.situations {
+            let total = self.situations.entry(figure).or_default();
+            *total = total.saturating_add(runs);
         }
-        self.write(&campaign.folder.join(STATE))
+        for note in &shard.notes {
+            self.add_note(note);
+        }
     }
 }

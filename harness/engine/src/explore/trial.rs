@@ -1,24 +1,37 @@
-//! The kinds of runs of an exploration, and how they share the labs' time.
+//! The three kinds of runs of an exploration, and how they share the labs' time.
 
 use std::collections::BTreeMap;
 
-use harness_report::campaign::exploration::{RunKind, Spending};
+use harness_core::campaign::exploration::{RunKind, Spending};
 use harness_run::scenario::file::ScenarioFile;
 use serde::{Deserialize, Serialize};
 
 use super::{episode::Episode, play::Play, vocabulary::Vocabulary};
 
-/// Assumed for a run until one of its kind has ended.
-const USUAL_MS: u64 = 30_000;
+/// The percent of the labs' time that each kind of run gets. Most goes to plays, which aim at the consensus protocol.
+const USUAL_SHARES: [(RunKind, u64); 3] = [
+    (RunKind::Episodes, 25),
+    (RunKind::Plays, 60),
+    (RunKind::Lanes, 15),
+];
+/// A system that reverts failed joins has much code of its own for changes. Episodes aim at that code, so they get most.
+const SHARES_WITH_REVERTS: [(RunKind, u64); 3] = [
+    (RunKind::Episodes, 65),
+    (RunKind::Plays, 20),
+    (RunKind::Lanes, 15),
+];
 
-/// Charged for a run at least, so that a kind whose runs fail at once does not get every turn.
-const SHORTEST_MS: u64 = 10_000;
+/// The time that a run is assumed to take, until a run of its kind has ended.
+const ASSUMED_RUN_MS: u64 = 30_000;
+/// Each run is charged at least this time, so that a kind whose runs fail at once does not get every turn.
+const MIN_CHARGE_MS: u64 = 10_000;
 
-/// What one run does.
+/// What one run of the search does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Trial {
     Episode(Episode),
+    /// A play, or a run of lanes.
     Play(Play),
 }
 
@@ -31,7 +44,15 @@ impl Trial {
         }
     }
 
-    /// Without conditions; its title describes the trial. `None` if it cannot run here.
+    pub fn as_episode(&self) -> Option<&Episode> {
+        match self {
+            Self::Episode(episode) => Some(episode),
+            Self::Play(_) => None,
+        }
+    }
+
+    /// The trial as a scenario whose title describes it, still without the conditions that say when it has failed.
+    /// `None` if the trial cannot run on this system and lab.
     pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
         match self {
             Self::Episode(episode) => vocabulary.scenario(episode),
@@ -40,37 +61,35 @@ impl Trial {
     }
 }
 
-/// Among `wanted`, or else all kinds, the one that is furthest behind its share.
+/// The kind that is furthest behind its share of the time. If `wanted` names some kinds, only they are considered.
 pub fn next_kind(
     vocabulary: &Vocabulary,
     wanted: &[RunKind],
     spent: &BTreeMap<RunKind, Spending>,
     running: &[RunKind],
 ) -> RunKind {
-    // A system that reverts failed joins has much code of its own for changes, and episodes aim at that.
-    let (episodes, plays) = if vocabulary.join_failures.is_empty() {
-        (25, 60)
+    let shares = if vocabulary.join_failures.is_empty() {
+        USUAL_SHARES
     } else {
-        (65, 20)
+        SHARES_WITH_REVERTS
     };
-    let shares = [
-        (RunKind::Episodes, episodes),
-        (RunKind::Plays, plays),
-        (RunKind::Lanes, 15),
-    ];
-    let progress = |(kind, percent): &(RunKind, u64)| {
-        let own = spent.get(kind).copied().unwrap_or_default();
-        let usual_ms = own.spent_ms.checked_div(own.runs).unwrap_or(USUAL_MS);
-        let count = running.iter().filter(|other| *other == kind).count() as u64;
-        own.spent_ms
-            .max(own.runs.saturating_mul(SHORTEST_MS))
-            .saturating_add(usual_ms.saturating_mul(count))
-            / percent
-    };
-    let shares = shares
+    let furthest_behind = shares
         .into_iter()
-        .filter(|(kind, _)| wanted.is_empty() || wanted.contains(kind));
-    shares
-        .min_by_key(progress)
-        .map_or(RunKind::Episodes, |(kind, _)| kind)
+        .filter(|(kind, _)| wanted.is_empty() || wanted.contains(kind))
+        .min_by_key(|(kind, percent)| {
+            let ended = spent.get(kind).copied().unwrap_or_default();
+            let running_count = running.iter().filter(|other| *other == kind).count();
+            charged_ms(ended, running_count as u64) / percent
+        });
+    furthest_behind.map_or(RunKind::Episodes, |(kind, _)| kind)
+}
+
+/// The time that counts against a kind's share: that of its ended runs, and an estimate for each running one.
+fn charged_ms(ended: Spending, running_count: u64) -> u64 {
+    let mean_ms = ended.spent_ms.checked_div(ended.runs);
+    let running_ms = mean_ms
+        .unwrap_or(ASSUMED_RUN_MS)
+        .saturating_mul(running_count);
+    let ended_ms = ended.spent_ms.max(ended.runs.saturating_mul(MIN_CHARGE_MS));
+    ended_ms.saturating_add(running_ms)
 }

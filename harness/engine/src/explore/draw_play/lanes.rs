@@ -1,0 +1,77 @@
+//! Draws a run of lanes: a data workload under load, beside one or two faults that repeat on a schedule.
+//!
+//! This is the classic run of Jepsen. It covers the workloads and the rates of writes that plays and episodes lack.
+
+use harness_workloads::workload::set;
+
+use super::PlayDrawing;
+use crate::explore::{
+    episode::Victim,
+    play::{Move, Play},
+    vocabulary::{WIPE, fault_of},
+    weights::{Weights, draw_weighted},
+};
+
+/// Operations per second of `set`. Its writes are cheap, so the log can grow past the default limits of snapshots.
+const RATE_OF_SET: u32 = 400;
+/// Operations per second of the other workloads, whose operations cost more to run and to check.
+const RATE_OF_OTHER_WORKLOADS: u32 = 60;
+/// A random target seldom is the leader, whose faults matter most. So this share of the lanes always hits the leader.
+const CHANCE_OF_LEADER_LANE: f64 = 0.4;
+/// How long each fault of a lane lasts: about an election, several elections, or longer than the bounds of service.
+const DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 2), (7, 2), (18, 1)];
+
+impl PlayDrawing<'_> {
+    /// `turn` counts the earlier runs of lanes. The data workloads take turns, and each workload has joins and
+    /// removals in every second of its turns.
+    pub fn lanes(mut self, turn: usize) -> Play {
+        let workloads = &self.vocabulary.workloads;
+        let turns_per_round = workloads.len().max(1);
+        let (round, position) = (turn / turns_per_round, turn % turns_per_round);
+        let workload = workloads.get(position).copied();
+        let wants_changes = (round + position) % 2 == 1;
+        self.draw_cluster(workload, wants_changes);
+        self.play.rate = Some(if workload == Some(set::DESCRIPTOR.name) {
+            RATE_OF_SET
+        } else {
+            RATE_OF_OTHER_WORKLOADS
+        });
+
+        if let Some(first) = self.draw_fault_kind(&[]) {
+            self.add_lane(&first);
+            self.fault_kinds.retain(|kind| can_combine(&first, kind));
+            if let Some(second) = self.draw_fault_kind(&[WIPE]) {
+                self.add_lane(&second);
+            }
+        }
+        self.finish()
+    }
+
+    fn add_lane(&mut self, kind: &str) {
+        let hits_leader =
+            self.chance(CHANCE_OF_LEADER_LANE) && self.vocabulary.fits(kind, Victim::Leader);
+        let (target, possible_victims) = if hits_leader {
+            (Some(Victim::Leader), Victim::Leader)
+        } else {
+            (None, Victim::All)
+        };
+        let vocabulary = self.vocabulary;
+        let kind = vocabulary.draw_process(kind, possible_victims, self.rng);
+        self.play.moves.push(Move::Lane {
+            kind,
+            target,
+            duration_s: draw_weighted(DURATION_WEIGHTS_S, self.rng),
+        });
+    }
+}
+
+/// Whether a lane of `second` may run beside a lane of `first`. A wipe is always the only fault of its run, and two
+/// faults of one disk exclude each other.
+fn can_combine(first: &str, second: &str) -> bool {
+    let share_data_layer = needs_data_layer(first) && needs_data_layer(second);
+    first != second && first != WIPE && !share_data_layer
+}
+
+fn needs_data_layer(kind: &str) -> bool {
+    fault_of(kind).is_some_and(|fault| fault.needs.option.is_some())
+}

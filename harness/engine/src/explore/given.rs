@@ -1,0 +1,73 @@
+//! How the user narrows a search: the targets in `--nemesis`, and the change of `--only`.
+//!
+//! Episodes and plays are drawn as if nothing were given. The given targets then replace the drawn ones, and the
+//! vocabulary offers no episode that contradicts them. A search without targets makes no further random draws here.
+
+use harness_nemesis::targeting::NodeAlias;
+use harness_report::campaign::exploration::RunKind;
+
+mod change;
+mod faults;
+#[cfg(test)]
+mod tests;
+
+use self::faults::refusal;
+pub use self::{
+    change::{CHANGE_OPTIONS, GivenChange, without_change},
+    faults::{GivenFaults, TargetText, can_have_crash_point},
+};
+use super::{
+    episode::{DrawnChange, FIRST_LEADER},
+    vocabulary::Vocabulary,
+};
+use crate::failure::Failure;
+
+/// Refuses a given change or target that no run of the exploration could have.
+pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
+    let given = &vocabulary.given_faults;
+    if let Some(change) = vocabulary.given_change {
+        let survey = vocabulary.survey();
+        let mut rounds = survey.iter().flat_map(|episode| &episode.rounds);
+        if rounds.all(|round| round.change == DrawnChange::Idle) {
+            return Err(Failure::usage(format!(
+                "only: the lab is too small for a {} that leaves enough members; give it more with --nodes",
+                change.name
+            )));
+        }
+    }
+    let changes = Vec::from_iter(vocabulary.changes_of(FIRST_LEADER));
+    if let Some(kind) = given.kind_without_subject(&changes) {
+        return Err(refusal(format!(
+            "no change of this exploration has the node that {kind} targets; write {kind}:leader, or leave the target out"
+        )));
+    }
+    for (_, lane) in &given.with_target {
+        let is_follower = lane.target.alias(&vocabulary.all_nodes) == Some(NodeAlias::Follower);
+        let needs_leader = is_follower || lane.target.needs_leader();
+        if needs_leader && vocabulary.capabilities.leader.is_none() {
+            return Err(refusal(format!(
+                "the system does not say which node leads, so {lane} has no node; name a node, or leave the target out"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The kinds of runs that can keep to what the user has given, among those that `--kinds` names.
+pub fn run_kinds(vocabulary: &Vocabulary, wanted: &[RunKind]) -> Result<Vec<RunKind>, Failure> {
+    let has_faults_but_none_for_plays =
+        !vocabulary.faults().is_empty() && vocabulary.faults_of_plays().is_empty();
+    let reason = if vocabulary.given_change.is_some() {
+        "only episodes keep to the one change of --only"
+    } else if has_faults_but_none_for_plays {
+        "only episodes aim a fault at the subject of a change"
+    } else {
+        return Ok(wanted.to_vec());
+    };
+    if wanted.iter().any(|kind| *kind != RunKind::Episodes) {
+        return Err(Failure::usage(format!(
+            "kinds: {reason}; leave --kinds out"
+        )));
+    }
+    Ok(vec![RunKind::Episodes])
+}

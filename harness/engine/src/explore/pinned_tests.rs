@@ -1,0 +1,52 @@
+//! Pins what a seed draws, so that a change of the code cannot change the search by accident.
+//!
+//! A digest also changes if one of these systems gets another setting, fault or workload. If the change is intended,
+//! copy the new digests from the failure's message.
+
+use harness_workloads::membership::digest;
+use serde_json::json;
+
+use super::{
+    tests::{play, search, vocabulary},
+    trial::Trial,
+    vocabulary::Vocabulary,
+};
+
+const TRIALS_OF_EACH_KIND: u8 = 100;
+
+/// The digest of the trials as they are stored, and of their scenarios' titles, steps and lanes.
+fn digest_of(trials: impl Iterator<Item = Trial>, vocabulary: &Vocabulary) -> String {
+    let texts: Vec<String> = trials
+        .map(|trial| {
+            let scenario = trial.scenario(vocabulary).unwrap();
+            json!([trial, scenario.title, scenario.steps, scenario.lanes]).to_string()
+        })
+        .collect();
+    digest(&texts.join("\n"))
+}
+
+/// The system's name, and the digests of its episodes, its plays and its runs of lanes.
+fn digests(system: &str) -> String {
+    let vocabulary = vocabulary(system);
+    let (_, episodes) = search(&vocabulary, TRIALS_OF_EACH_KIND.into(), |number| {
+        number.to_string()
+    });
+    let of_episodes = digest_of(episodes.into_iter().map(Trial::Episode), &vocabulary);
+    let [of_plays, of_lanes] = [false, true].map(|has_lanes| {
+        let plays = (0..TRIALS_OF_EACH_KIND).map(|number| play(&vocabulary, number, has_lanes));
+        digest_of(plays.map(Trial::Play), &vocabulary)
+    });
+    format!("{system} {of_episodes} {of_plays} {of_lanes}")
+}
+
+#[test]
+fn a_seed_draws_the_same_episodes_plays_and_lanes_as_before() {
+    assert_eq!(
+        ["dqlite@app", "microcluster", "valkey"].map(digests),
+        [
+            "dqlite@app 8a603fe929b0617c cf97cbfbc4c2d021 50094cda4e6926e4",
+            "microcluster 392c2865cf947a15 5cf13987b4982ccb 1bf1fb5cd2b0eb26",
+            "valkey a830ca470b23433b 34d76df00df81808 ae05b6b2c4c1b5f6"
+        ]
+    );
+}

@@ -1,0 +1,151 @@
+//! Makes the plan of an exploration: the options that all its runs have in common, and how many run at once.
+
+use std::{collections::BTreeMap, path::Path};
+
+use harness_config::options::unquoted;
+use harness_core::campaign::{
+    CampaignPlan, Configuration, FORMAT_VERSION, exploration::Exploration,
+};
+use harness_workloads::{
+    systems::from_file,
+    workload::{membership, set},
+};
+
+use super::{given, open, state::SearchState, vocabulary::with_options};
+use crate::{
+    failure::Failure,
+    options::declared,
+    paths::absolute,
+    pool::{Labs, MAX_JOBS},
+    request::RunRequest,
+    run::PreparedRun,
+};
+
+/// A light load, with the fewest clients that the workload takes. A service that exceeds its bounds is a finding.
+const LOAD: [(&str, &str); 3] = [
+    ("strict-service", "true"),
+    ("rate", "5"),
+    ("concurrency", "4"),
+];
+/// The workloads that an exploration prefers, the best first. With `membership` it can make changes, and with `set`
+/// its steps can send single writes.
+const PREFERRED_WORKLOADS: [&str; 2] = [membership::DESCRIPTOR.name, set::DESCRIPTOR.name];
+/// The deadline of a change on containers. It is shorter than the default, since a change that a fault has left
+/// waiting takes all of it. But raft needs 50 s to give up the promotion of a member that is down, and a join that
+/// waits for that does not hang.
+const CHANGE_TIMEOUT: &str = "75s";
+/// Runs of a system that is cheap to sample mostly wait for elections, so the machine can take more of them at once.
+const JOBS_OF_CHEAP_SYSTEM_PERCENT: usize = 160;
+
+/// The plan of an exploration. `given` has the options that choose the system and the lab; they are not varied.
+pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<CampaignPlan, Failure> {
+    let mut request = with_load(given)?;
+    let prepared = PreparedRun::new(&request)?;
+    let system = prepared.config.system;
+    let Some(lab) = &prepared.lab else {
+        return Err(Failure::usage(
+            "system: an exploration injects faults, which a simulation does not take; choose another --system",
+        ));
+    };
+    if prepared.config.workload.membership().is_none() {
+        request = request.with("concurrency", "1n");
+    } else if !lab.traits().has_machines && !given.options.contains_key("change-timeout") {
+        request = request.with("change-timeout", CHANGE_TIMEOUT);
+    }
+    for (name, value) in system.short_timers {
+        let shorter = request.clone().with(name, *value);
+        if !request.options.contains_key(*name) && PreparedRun::new(&shorter).is_ok() {
+            request = shorter;
+            exploration.short_timers.push((*name).to_owned());
+        }
+    }
+    for name in given::CHANGE_OPTIONS {
+        request = request.with_given(name, given.options.get(name).cloned());
+    }
+    let mut plan = plan_of(request, &prepared, exploration);
+    // Opening the plan and the file of `--kept` refuses a mistake before any lab is made.
+    let (mut exploration, vocabulary) = open(&plan)?;
+    if let Some(file) = &exploration.kept_file {
+        SearchState::read(file, system.name)?;
+    }
+    exploration.kinds = given::run_kinds(&vocabulary, &exploration.kinds)?;
+    plan.exploration = Some(exploration);
+    Ok(plan)
+}
+
+/// Adds the exploration's load, and the best workload that the system offers.
+fn with_load(given: &RunRequest) -> Result<RunRequest, Failure> {
+    let request = RunRequest {
+        in_pool: true,
+        ..with_options(&given::without_change(given), &LOAD)
+    };
+    let system = PreparedRun::new(&request)?.config.system;
+    let offered = system.offered_workloads();
+    let offered: Vec<&str> = offered.iter().map(|workload| workload.name).collect();
+    let preferred = PREFERRED_WORKLOADS
+        .into_iter()
+        .find(|name| offered.contains(name));
+    Ok(request.with_given("workload", preferred.or(offered.first().copied())))
+}
+
+/// A campaign whose only configuration has the request's options.
+fn plan_of(
+    mut request: RunRequest,
+    prepared: &PreparedRun,
+    exploration: Exploration,
+) -> CampaignPlan {
+    let lab_file = request.options.remove("lab");
+    let options: BTreeMap<String, String> = request
+        .options
+        .iter()
+        .map(|(name, value)| (name.clone(), unquoted(value)))
+        .collect();
+    let files = options.iter().filter_map(|(name, value)| {
+        let with_absolute_paths = declared::with_paths(name, value, absolute)?;
+        Some((name.clone(), with_absolute_paths))
+    });
+
+    // The name has the system as it was typed, unless that is a path. On the user's own lab, the suite is unknown.
+    let system = prepared.config.system.name;
+    let mut name_parts = match options.get("system") {
+        Some(typed) if !from_file::is_path(typed) => vec![typed.clone()],
+        _ => vec![system.to_owned()],
+    };
+    if lab_file.is_none() {
+        name_parts.push(prepared.column());
+    }
+    CampaignPlan {
+        format_version: FORMAT_VERSION,
+        name: format!("explore {}", name_parts.join(" ")),
+        configurations: vec![Configuration {
+            label: name_parts.join(" · "),
+            system: system.to_owned(),
+            simulated: false,
+            files: files.collect(),
+            options,
+        }],
+        lab: lab_file.map(|file| absolute(Path::new(&unquoted(&file)))),
+        fail_on_known: true,
+        exploration: Some(exploration),
+        ..CampaignPlan::default()
+    }
+}
+
+/// How many runs of this plan the machine takes at once.
+pub fn default_jobs(plan: &CampaignPlan, labs: Labs) -> usize {
+    let containers = Labs::PerSlot {
+        are_machines: false,
+    };
+    if labs == containers && is_cheap_to_sample(plan) {
+        return (labs.default_jobs() * JOBS_OF_CHEAP_SYSTEM_PERCENT / 100).min(MAX_JOBS);
+    }
+    labs.default_jobs()
+}
+
+/// Whether the system's members can be read so cheaply that the sampler needs no longer interval for more nodes.
+fn is_cheap_to_sample(plan: &CampaignPlan) -> bool {
+    open(plan).is_ok_and(|(_, vocabulary)| {
+        let system = vocabulary.plain_run.config.system;
+        system.sample_interval_per_node.is_zero()
+    })
+}

@@ -1,0 +1,187 @@
+//! Chooses the task for a free lab.
+//!
+//! Tries of findings come first, as far as their share of the labs allows. All other time goes to the search, in which
+//! the episodes of the survey alternate with drawn episodes, plays and runs of lanes.
+
+use harness_core::{
+    campaign::{
+        CampaignRun,
+        exploration::{RunKind, Strategy},
+    },
+    order::OrderBy,
+    seed::Seed,
+};
+use harness_run::clock;
+use rand::Rng;
+
+use super::{Explorer, ExplorerTask, ONLY_SHARD};
+use crate::explore::{
+    MAX_EPISODES, base,
+    draw::Drawing,
+    draw_play::PlayDrawing,
+    episode::Episode,
+    finding::SearchFinding,
+    trial::{Trial, next_kind},
+};
+
+/// Tries get at most a third of the labs and of their time, so that a noisy system cannot bring the search to a halt.
+const TRIES_GET_ONE_IN: usize = 3;
+/// Until the survey has tried the plain setting, few points are known, so only one episode in four is drawn.
+const EARLY_DRAWN_ONE_IN: usize = 4;
+/// After that, the rest of the survey and the drawn episodes take turns.
+const LATER_DRAWN_ONE_IN: usize = 2;
+
+impl Explorer<'_> {
+    pub(super) fn next_task(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
+        self.next_comparison(running)
+            .or_else(|| self.next_shrink(running))
+            .or_else(|| self.next_search(running))
+    }
+
+    /// Whether one more try beside the running tries stays within their share of the labs and of the budget.
+    fn has_share_for_try(&self, running_tries: usize) -> bool {
+        let labs = self.pool.jobs();
+        let budget_ms = self.recorder.campaign.plan.budget_ms.unwrap_or(0);
+        let share_ms = budget_ms.saturating_mul(labs as u64) / TRIES_GET_ONE_IN as u64;
+        let needed_ms = self.state.tries_ms + self.longest_run_ms * (running_tries as u64 + 1);
+        running_tries < labs.div_ceil(TRIES_GET_ONE_IN) && needed_ms <= share_ms
+    }
+
+    fn next_comparison(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
+        let comparing: Vec<(&Trial, usize)> = running
+            .iter()
+            .filter_map(|task| match task {
+                ExplorerTask::Compare { trial, turn, .. } => Some((trial, *turn)),
+                _ => None,
+            })
+            .collect();
+        let has_share = self.has_share_for_try(comparing.len());
+        let (trial, turn) = base::next_turn(&self.state.findings, &comparing, has_share)?;
+        self.comparisons_started += 1;
+        Some(ExplorerTask::Compare {
+            trial: trial.clone(),
+            turn,
+            serial: self.comparisons_started,
+        })
+    }
+
+    /// The next try of the new finding that has had the fewest tries.
+    fn next_shrink(&self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
+        let findings = &self.state.findings;
+        let shrinking: Vec<&Trial> = running
+            .iter()
+            .filter_map(|task| match task {
+                ExplorerTask::Shrink { finding, .. } => Some(&findings[*finding].trial),
+                _ => None,
+            })
+            .collect();
+        if !self.exploration.shrinks || !self.has_share_for_try(shrinking.len()) {
+            return None;
+        }
+        // Findings of one trial share their tries, so they get only one lab at a time.
+        let mut waiting: Vec<(usize, &SearchFinding)> = findings.iter().enumerate().collect();
+        waiting.retain(|(_, finding)| !finding.is_known && !shrinking.contains(&&finding.trial));
+        waiting.order_by_key(|(_, finding)| finding.tries.len());
+        waiting.into_iter().find_map(|(index, finding)| {
+            let (proposal, trial) = finding.progress(&self.vocabulary).next?;
+            Some(ExplorerTask::Shrink {
+                finding: index,
+                proposal,
+                trial,
+            })
+        })
+    }
+
+    fn next_search(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
+        let number = self.next_number;
+        let last_number = self.exploration.max_episodes.unwrap_or(MAX_EPISODES);
+        if number > last_number || self.is_blocked() {
+            return None;
+        }
+        let searching: Vec<&Trial> = running
+            .iter()
+            .filter(|task| matches!(task, ExplorerTask::Search { .. }))
+            .map(|task| task.trial())
+            .collect();
+        let run_seed = self.exploration.seed.wrapping_add(number as u64);
+        let trial = self.draw_trial(&searching, run_seed);
+        let run = Box::new(CampaignRun {
+            number,
+            seed: Seed(run_seed).to_string(),
+            episode: Some(trial.scenario(&self.vocabulary)?.title),
+            started_wall_ns: clock::wall_ns(),
+            ..CampaignRun::default()
+        });
+        let shard = self.recorder.campaign.plan.shard.unwrap_or(ONLY_SHARD);
+        self.next_number += shard.of;
+        Some(ExplorerTask::Search { run, trial })
+    }
+
+    /// Each run's number has random draws of its own, so shards do not repeat each other.
+    fn draw_trial(&mut self, running: &[&Trial], run_seed: u64) -> Trial {
+        let running_kinds: Vec<RunKind> = running.iter().map(|trial| trial.kind()).collect();
+        let (wanted, spent) = (&self.exploration.kinds, &self.state.spent);
+        let kind = next_kind(&self.vocabulary, wanted, spent, &running_kinds);
+        let turn = self.started_runs_of(kind, &running_kinds);
+        let stream = Seed(self.exploration.seed).stream("explore");
+        let mut rng = stream.draw(self.next_number as u64);
+        if kind == RunKind::Episodes {
+            return Trial::Episode(self.next_episode(running, turn, rng));
+        }
+        let file_classes = &self.state.knowledge.file_classes;
+        let drawing = PlayDrawing::new(&self.vocabulary, file_classes, run_seed, &mut rng);
+        Trial::Play(if kind == RunKind::Lanes {
+            drawing.lanes(turn)
+        } else {
+            drawing.play()
+        })
+    }
+
+    fn started_runs_of(&self, kind: RunKind, running: &[RunKind]) -> usize {
+        let ended = self.state.spent.get(&kind).map_or(0, |spent| spent.runs);
+        // The count comes from a file, so it is limited before anything is added to it.
+        let ended = ended.min(MAX_EPISODES as u64) as usize;
+        ended + running.iter().filter(|other| **other == kind).count()
+    }
+
+    /// `turn` counts the episodes that were started before this one.
+    fn next_episode(&mut self, running: &[&Trial], turn: usize, rng: impl Rng) -> Episode {
+        if let Some(episode) = self.next_of_survey(running, turn) {
+            return episode.clone();
+        }
+        let mut drawing = Drawing {
+            vocabulary: &self.vocabulary,
+            knowledge: &mut self.state.knowledge,
+            rng,
+        };
+        match self.exploration.strategy {
+            Strategy::Random => drawing.random(),
+            Strategy::Guided => drawing.guided(),
+        }
+    }
+
+    /// `None` if the survey has no episode left, or if this turn belongs to a drawn episode.
+    fn next_of_survey(&self, running: &[&Trial], turn: usize) -> Option<&Episode> {
+        let is_running = |episode: &Episode| {
+            let mut episodes = running.iter().filter_map(|trial| trial.as_episode());
+            episodes.any(|other| other == episode)
+        };
+        let remaining: Vec<&Episode> = self
+            .survey
+            .iter()
+            .filter(|episode| !self.state.surveyed.contains(episode) && !is_running(episode))
+            .filter(|episode| self.vocabulary.offers(episode))
+            .collect();
+        let drawn_one_in = if remaining.iter().any(|episode| episode.has_plain_setting()) {
+            EARLY_DRAWN_ONE_IN
+        } else {
+            LATER_DRAWN_ONE_IN
+        };
+        // Before the first episode of the survey has ended, there is nothing to draw from.
+        let can_draw = !self.state.surveyed.is_empty();
+        if can_draw && (turn + 1).is_multiple_of(drawn_one_in) {
+            return None;
+        }
+        remaining.first().copied()
+    }
+}

@@ -1,0 +1,83 @@
+//! Turns a task into the request for a run. The task's trial goes to the run as a scenario in the campaign's folder.
+
+use std::path::PathBuf;
+
+use harness_run::scenario::file::{Condition, ScenarioFile};
+
+use super::{Explorer, ExplorerTask};
+use crate::{
+    explore::{TRIES, episode::Episode},
+    failure::Failure,
+    paired::Side,
+    request::RunRequest,
+};
+
+impl ExplorerTask {
+    /// No two tasks that run at the same time have the same name.
+    fn scenario_name(&self) -> String {
+        match self {
+            Self::Search { run, .. } => format!("episode-{}.yaml", run.number),
+            Self::Shrink { finding, .. } => format!("try-{finding}.yaml"),
+            Self::Compare { serial, .. } => format!("turn-{serial}.yaml"),
+        }
+    }
+}
+
+impl Explorer<'_> {
+    pub(super) fn scenario_path(&self, task: &ExplorerTask) -> PathBuf {
+        self.recorder.campaign.folder.join(task.scenario_name())
+    }
+
+    /// Writes the task's scenario, and returns the request that runs it.
+    pub(super) fn request_for(&self, task: &ExplorerTask) -> Result<RunRequest, Failure> {
+        self.write_scenario(task)?;
+        let campaign = &self.recorder.campaign;
+        let scenario = self.scenario_path(task);
+        let mut request = RunRequest::default().with("scenario", scenario.to_string_lossy());
+        if let Some(lab) = &campaign.plan.lab {
+            request = request.with("lab", lab.to_string_lossy());
+        }
+        if let ExplorerTask::Compare { turn, .. } = task
+            && Side::of_turn(*turn) == Side::Base
+            && let Some(base) = &self.exploration.base
+        {
+            request = request.on_base(base);
+        }
+        let ExplorerTask::Search { run, trial } = task else {
+            return Ok(request.with("results", campaign.folder.join(TRIES).to_string_lossy()));
+        };
+        // A lab has only one saved cluster, and a run of another setting would replace it.
+        let is_plain_episode = trial.as_episode().is_some_and(Episode::has_plain_setting);
+        Ok(request
+            .with("seed", run.seed.as_str())
+            .with("coverage", true)
+            .with(
+                "saved-cluster",
+                self.vocabulary.restores && is_plain_episode,
+            )
+            .with("results", campaign.results().to_string_lossy()))
+    }
+
+    fn write_scenario(&self, task: &ExplorerTask) -> Result<(), Failure> {
+        let condition = match task {
+            ExplorerTask::Shrink { finding, .. } => Condition {
+                signature: Some(self.state.findings[*finding].signature.id.clone()),
+                ..Condition::default()
+            },
+            // A scenario must have a condition. Any will do here, because the explorer reads the whole verdict.
+            ExplorerTask::Search { .. } | ExplorerTask::Compare { .. } => Condition {
+                checker: Some("availability".to_owned()),
+                ..Condition::default()
+            },
+        };
+        let scenario = task.trial().scenario(&self.vocabulary);
+        let scenario = scenario.map(|scenario| ScenarioFile {
+            reproduced: vec![condition],
+            ..scenario
+        });
+        let text = serde_yaml::to_string(&scenario)
+            .map_err(|error| Failure::because("encode the episode", &error))?;
+        self.recorder.campaign.write(&task.scenario_name(), &text)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,121 @@
+//! Turns the state of a search into what a user reads: a scenario for each finding, and the figures of the page.
+
+use harness_checkers::raft::SITUATIONS;
+use harness_core::{
+    campaign::{
+        comparison::Answer,
+        exploration::{Curve, ExplorationResult, FindingSummary, Situation},
+    },
+    order::OrderBy,
+};
+
+use super::SearchState;
+use crate::{
+    explore::{STATE, finding::SearchFinding, vocabulary::Vocabulary},
+    failure::Failure,
+    results::display_path,
+    stored_campaign::StoredCampaign,
+};
+
+/// The order in which findings are listed: the lowest rank first. An earlier field outweighs all later ones.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ListingRank {
+    /// With a base, what the change introduced comes first.
+    answer: Option<Answer>,
+    is_known: bool,
+    /// A failure that no replay has shown may be due to a busy machine.
+    is_unconfirmed: bool,
+    found_ms: u64,
+}
+
+impl SearchState {
+    /// Writes the state and the scenarios of the findings, and puts what the page shows into the campaign's plan.
+    pub fn store(
+        &self,
+        campaign: &mut StoredCampaign,
+        vocabulary: &Vocabulary,
+    ) -> Result<(), Failure> {
+        let mut summaries = Vec::new();
+        for finding in &self.findings {
+            if !self.yields_its_file(finding) {
+                summaries.extend(write_finding(finding, campaign, vocabulary)?);
+            }
+        }
+        summaries.order_by_key(|summary| ListingRank {
+            answer: summary.answer(),
+            is_known: summary.is_known,
+            is_unconfirmed: summary.rate.seen == 0,
+            found_ms: summary.found_ms,
+        });
+        if let Some(exploration) = &mut campaign.plan.exploration {
+            exploration.result = self.result(summaries);
+        }
+        self.write(&campaign.folder.join(STATE))
+    }
+
+    /// A signature that is a known defect in only some runs has two findings, but only one file. If the change
+    /// introduced one of the two findings, the other finding is left out.
+    fn yields_its_file(&self, finding: &SearchFinding) -> bool {
+        let takes_file = |other: &SearchFinding| {
+            other.signature.id == finding.signature.id && other.is_introduced()
+        };
+        !finding.is_introduced() && self.findings.iter().any(takes_file)
+    }
+
+    fn result(&self, findings: Vec<FindingSummary>) -> ExplorationResult {
+        let knowledge = &self.knowledge;
+        let reached = &knowledge.reached;
+        let never_entered = knowledge
+            .watched
+            .iter()
+            .filter(|function| !reached.functions.contains_key(*function));
+        let situations = SITUATIONS.iter().filter_map(|(figure, words)| {
+            let runs = self.situations.get(*figure)?;
+            Some(Situation::new(words, *runs))
+        });
+        ExplorationResult {
+            curves: vec![
+                Curve::new("states of membership", reached.states.values().copied()),
+                Curve::new("functions", reached.functions.values().copied()),
+            ],
+            kept: knowledge.kept.len(),
+            watched: knowledge.watched.len(),
+            never_entered: never_entered.cloned().collect(),
+            findings,
+            notes: self.notes.clone(),
+            spent: self.spent.clone(),
+            situations: situations.collect(),
+        }
+    }
+}
+
+/// Writes the scenario of the finding's smallest trial. Returns `None` if that trial cannot run here.
+fn write_finding(
+    finding: &SearchFinding,
+    campaign: &StoredCampaign,
+    vocabulary: &Vocabulary,
+) -> Result<Option<FindingSummary>, Failure> {
+    let progress = finding.progress(vocabulary);
+    let Some(smallest) = progress.smallest.scenario(vocabulary) else {
+        return Ok(None);
+    };
+    let episode = smallest.title.clone();
+    let mut scenario = finding.scenario(smallest, progress.rate);
+    let portable = vocabulary.plain_run.portable_options(&campaign.folder)?;
+    scenario.options.extend(portable);
+    let text = serde_yaml::to_string(&scenario)
+        .map_err(|error| Failure::because("encode the scenario", &error))?;
+    campaign.write(&finding.file(), &text)?;
+    Ok(Some(FindingSummary {
+        id: finding.signature.id.clone(),
+        words: finding.signature.words.clone(),
+        is_known: finding.is_known,
+        found_ms: finding.found_ms,
+        episode,
+        checker: finding.signature.checker.clone(),
+        rate: progress.rate,
+        comparison: finding.comparison(),
+        is_shrunk: progress.rate.seen > 0 && progress.next.is_none(),
+        scenario: display_path(&campaign.folder.join(finding.file())),
+    }))
+}

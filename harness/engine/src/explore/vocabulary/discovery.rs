@@ -1,0 +1,324 @@
+//! Finds out what a system and a lab offer to an exploration.
+//!
+//! Nothing here knows a system. Each setting, fault, procedure and workload is put into a request for a run, and is
+//! offered if `harness run` would accept that request. No run is made.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc};
+
+use harness_core::{
+    campaign::{Configuration, exploration::Exploration},
+    membership::FailBy,
+};
+use harness_workloads::{
+    systems::{OptionValues, from_file},
+    workload::membership,
+};
+use serde_json::Value;
+
+use super::{
+    EpisodeSetting, USUAL_INITIAL_MEMBERS, Variation, Vocabulary,
+    kinds::{DEFAULT_FAULTS, WIPE, fault_of},
+};
+use crate::{
+    explore::{
+        given::{self, GivenChange, GivenFaults},
+        procedure::NamedProcedure,
+    },
+    failure::Failure,
+    options::declared,
+    request::RunRequest,
+    run::PreparedRun,
+    stored_campaign::requests,
+};
+
+/// The option for the number of members that a cluster starts with.
+const INITIAL: &str = "initial";
+/// Faults of the disk need the data layer, so each of a system's own settings is also tried with the layer.
+const DATA_LAYER: OptionValues = &[("data-layer", "true")];
+/// The settings that are tried on every system.
+const COMMON_SETTINGS: [OptionValues; 3] = [DATA_LAYER, &[(INITIAL, "1")], &[(INITIAL, "2")]];
+/// Two members and a joiner, or three fixed members. If members can change, the canary needs one more node.
+const MIN_NODES: usize = 3;
+/// The options of a request that stay out of a scenario, so that the scenario can run on any lab and with any seed.
+const OPTIONS_OF_ONE_RUN: [&str; 2] = ["lab", "seed"];
+
+impl Vocabulary {
+    /// Fails if a run with the configuration's options is refused, or if a fault that the exploration names is.
+    pub fn new(
+        configuration: &Configuration,
+        lab: Option<&Path>,
+        exploration: &Exploration,
+    ) -> Result<Self, Failure> {
+        let with_change = requests::request(configuration, 0, lab);
+        let given_change = GivenChange::of(&with_change)?;
+        if given_change.is_some() {
+            // A run with `--only` refuses a change that the system or the lab lacks.
+            PreparedRun::new(&with_change)?;
+        }
+        let request = given::without_change(&with_change);
+        let discovery = Discovery::new(request, configuration, exploration)?;
+        let all_nodes = discovery.plain_run.node_names();
+        let given_faults = GivenFaults::parse(&exploration.faults, &discovery.nodes, &all_nodes)?;
+
+        let own_settings = discovery.own_settings()?;
+        let settings = discovery.settings(&own_settings, &given_faults.kinds)?;
+        for kind in &given_faults.kinds {
+            if !settings.iter().any(|setting| setting.faults.contains(kind)) {
+                discovery.refuse_fault(kind)?;
+            }
+        }
+        let config = &discovery.plain_run.config;
+        let vocabulary = Self {
+            all_nodes,
+            settings,
+            variations: own_settings.into_iter().map(|own| own.variation).collect(),
+            workloads: discovery.data_workloads(),
+            voters: max_voters(&discovery.plain_run),
+            capabilities: config.configured.on(&[]).capabilities(),
+            has_changes: discovery.has_changes,
+            join_failures: discovery.join_failures(),
+            procedures: discovery.procedures(),
+            given_faults,
+            given_change,
+            restores: config.gains_by_restoring(),
+            nodes: discovery.nodes,
+            plain_run: Arc::new(discovery.plain_run),
+        };
+        given::check(&vocabulary)?;
+        Ok(vocabulary)
+    }
+}
+
+/// A setting that the system declares and that a run accepts.
+struct OwnSetting {
+    options: OptionValues,
+    variation: Variation,
+}
+
+struct Discovery<'a> {
+    /// The request for a run of the plain setting. Each candidate is added to a copy of it.
+    request: RunRequest,
+    plain_run: PreparedRun,
+    has_changes: bool,
+    /// The lab's nodes without the canary.
+    nodes: Vec<String>,
+    initial_members: usize,
+    /// The options that the user gave, or that the exploration depends on. No setting may vary them.
+    fixed_options: Vec<&'a str>,
+}
+
+impl<'a> Discovery<'a> {
+    fn new(
+        mut request: RunRequest,
+        configuration: &'a Configuration,
+        exploration: &Exploration,
+    ) -> Result<Self, Failure> {
+        let plain_run = PreparedRun::new(&request)?;
+        let has_changes = plain_run.config.workload.membership().is_some();
+        let mut nodes = plain_run.node_names();
+        let needed = MIN_NODES + usize::from(has_changes);
+        if nodes.len() < needed {
+            return Err(Failure::usage(format!(
+                "nodes: an exploration needs at least {needed}, and the lab has {}; give it more",
+                nodes.len()
+            )));
+        }
+        let mut initial_members = nodes.len();
+        if has_changes {
+            // The last node is the canary, and at least one other node must be free to join.
+            nodes.pop();
+            initial_members = USUAL_INITIAL_MEMBERS.min(nodes.len() - 1);
+            request = request.with(INITIAL, initial_members);
+        }
+        let names = configuration.options.keys();
+        let fixed = names.filter(|name| !exploration.short_timers.contains(name));
+        Ok(Self {
+            request,
+            plain_run,
+            has_changes,
+            nodes,
+            initial_members,
+            fixed_options: fixed.map(String::as_str).collect(),
+        })
+    }
+
+    /// Whether a run of the plain setting accepts this value of the option.
+    fn accepts(&self, option: &str, value: &str) -> bool {
+        PreparedRun::new(&self.request.clone().with(option, value)).is_ok()
+    }
+
+    /// A run with these further options. `None` if it is refused, or if the options would vary a fixed option.
+    fn prepare_with(&self, options: &[(&str, &str)]) -> Option<PreparedRun> {
+        let mut names = options.iter().map(|(name, _)| name);
+        if names.any(|name| self.fixed_options.contains(name)) {
+            return None;
+        }
+        PreparedRun::new(&with_options(&self.request, options)).ok()
+    }
+
+    fn own_settings(&self) -> Result<Vec<OwnSetting>, Failure> {
+        let mut accepted = Vec::new();
+        for &options in self.plain_run.config.system.settings {
+            let Some(run) = self.prepare_with(options) else {
+                continue;
+            };
+            let variation = Variation {
+                label: label(options),
+                options: scenario_options(&with_options(&RunRequest::default(), options))?,
+                voters: max_voters(&run),
+                allows_changes: spreads_changes_in_time(&run),
+            };
+            accepted.push(OwnSetting { options, variation });
+        }
+        Ok(accepted)
+    }
+
+    /// The plain setting, the common settings, the system's own, and the system's own with the data layer.
+    fn settings(
+        &self,
+        own_settings: &[OwnSetting],
+        given_kinds: &[String],
+    ) -> Result<Vec<EpisodeSetting>, Failure> {
+        let own: Vec<OptionValues> = own_settings
+            .iter()
+            .filter(|own| own.variation.allows_changes)
+            .map(|own| own.options)
+            .collect();
+        let plain = Vec::new();
+        let mut candidates = vec![plain];
+        candidates.extend(COMMON_SETTINGS.iter().map(|options| options.to_vec()));
+        candidates.extend(own.iter().map(|options| options.to_vec()));
+        candidates.extend(own.iter().map(|options| [*options, DATA_LAYER].concat()));
+
+        let kinds = match given_kinds {
+            [] => self.default_faults(),
+            given => given.to_vec(),
+        };
+        let mut settings = Vec::new();
+        for options in candidates {
+            settings.extend(self.setting(&options, &kinds)?);
+        }
+        Ok(settings)
+    }
+
+    /// The setting with these options, and with those of the `kinds` of faults that it accepts. `None` if the options
+    /// make no setting here.
+    fn setting(
+        &self,
+        options: &[(&str, &str)],
+        kinds: &[String],
+    ) -> Result<Option<EpisodeSetting>, Failure> {
+        let own_initial = options.iter().find(|(name, _)| *name == INITIAL);
+        let own_initial = own_initial.and_then(|(_, count)| count.parse::<usize>().ok());
+        // A setting may only lower the number of members. On a small lab, the plain setting is that small already.
+        let is_no_smaller = own_initial.is_some_and(|count| count >= self.initial_members);
+        if is_no_smaller || self.prepare_with(options).is_none() {
+            return Ok(None);
+        }
+        let request = with_options(&self.request, options);
+        let accepted = kinds
+            .iter()
+            .filter(|kind| prepare_with_fault(&request, kind).is_ok());
+        Ok(Some(EpisodeSetting {
+            label: label(options),
+            faults: accepted.cloned().collect(),
+            options: scenario_options(&request)?,
+            initial: own_initial.unwrap_or(self.initial_members),
+        }))
+    }
+
+    fn default_faults(&self) -> Vec<String> {
+        let mut kinds = Vec::from(DEFAULT_FAULTS.map(str::to_owned));
+        let file = from_file::of(self.plain_run.config.system);
+        let can_rejoin = file.is_some_and(|loaded| loaded.definition.file.rejoin.is_some());
+        if can_rejoin {
+            kinds.push(WIPE.to_owned());
+        }
+        kinds
+    }
+
+    /// Fails with the reason why no setting has this kind of fault, which the user has named.
+    fn refuse_fault(&self, kind: &str) -> Result<(), Failure> {
+        if self.has_changes && fault_of(kind).is_some_and(|fault| fault.changes_membership) {
+            return Err(Failure::usage(format!(
+                "nemesis: {kind} changes the membership, as the exploration does itself; leave it out"
+            )));
+        }
+        // The refusal quotes the fault, so the fault is first tried as it was typed.
+        PreparedRun::new(&self.request.clone().with("nemesis", kind))?;
+        prepare_with_fault(&self.request, kind)?;
+        Ok(())
+    }
+
+    /// The system offers these workloads, but a run may still refuse one, for example because of `--model`.
+    fn data_workloads(&self) -> Vec<&'static str> {
+        let option = if self.has_changes {
+            membership::data::OPTION
+        } else {
+            "workload"
+        };
+        let offered = self.plain_run.config.system.offered_workloads();
+        let names = offered.into_iter().map(|workload| workload.name);
+        names
+            .filter(|name| *name != membership::DESCRIPTOR.name && self.accepts(option, name))
+            .collect()
+    }
+
+    /// A join with an unreachable member is left out. It may wait for minutes without hanging, and a partition tries
+    /// the same thing as a fault that the checkers know of.
+    fn join_failures(&self) -> Vec<FailBy> {
+        let mut ways = self.plain_run.config.system.join_failures.to_vec();
+        ways.retain(|fail_by| *fail_by != FailBy::UnreachableMember);
+        ways
+    }
+
+    fn procedures(&self) -> Vec<NamedProcedure> {
+        NamedProcedure::all()
+            .filter(|procedure| self.accepts("changes", procedure.as_str()))
+            .collect()
+    }
+}
+
+fn prepare_with_fault(request: &RunRequest, kind: &str) -> Result<PreparedRun, Failure> {
+    PreparedRun::new(&request.clone().with("nemesis", format!("{kind}:one")))
+}
+
+/// The most voters that the run's cluster can have. If the system names no limit, every member votes.
+fn max_voters(run: &PreparedRun) -> usize {
+    let timing = run.config.configured.on(&[]).timing();
+    let limit = timing.and_then(|timing| timing.max_voters);
+    limit.unwrap_or(usize::MAX)
+}
+
+/// Whether the system's heartbeat spreads a change within the time in which its sources must agree.
+fn spreads_changes_in_time(run: &PreparedRun) -> bool {
+    let timing = run.config.configured.on(&[]).timing();
+    timing.is_none_or(|timing| timing.heartbeat <= timing.settle)
+}
+
+pub fn with_options(request: &RunRequest, options: &[(&str, &str)]) -> RunRequest {
+    let mut request = request.clone();
+    for (name, value) in options {
+        request = request.with(name, *value);
+    }
+    request
+}
+
+/// The options as one line, such as `initial 2, data-layer true`.
+fn label(options: &[(&str, &str)]) -> String {
+    let pairs = options
+        .iter()
+        .map(|(name, value)| format!("{name} {value}"));
+    pairs.collect::<Vec<_>>().join(", ")
+}
+
+/// The request's options as a scenario has them, each with its declared type.
+fn scenario_options(request: &RunRequest) -> Result<BTreeMap<String, Value>, Failure> {
+    let mut options = BTreeMap::new();
+    for option in declared::all().filter(|option| !OPTIONS_OF_ONE_RUN.contains(&option.name)) {
+        if let Some(given) = request.options.get(option.name) {
+            options.insert(option.name.to_owned(), option.typed(given)?);
+        }
+    }
+    Ok(options)
+}

@@ -1,0 +1,70 @@
+//! Kinds of faults. A kind is the text that `--nemesis` takes before the target, such as `kill/process=server`.
+
+use harness_nemesis::{
+    fault::{AtFunction, Fault, options::PROCESS},
+    faults,
+};
+use harness_workloads::judges::POWER_CUTS;
+
+pub const KILL: &str = "kill";
+pub const PAUSE: &str = "pause";
+pub const PARTITION: &str = "partition";
+pub const STALL: &str = "stall-io";
+/// A wiped member forgets what it has promised, which may cost data if another node fails too. So a wipe is always the
+/// only fault of its run. It is used only with fixed members.
+pub const WIPE: &str = "wipe";
+
+/// The faults of an exploration without `--nemesis`, as far as the system, the lab and the setting allow them.
+pub const DEFAULT_FAULTS: [&str; 7] = [
+    KILL,
+    PARTITION,
+    PAUSE,
+    "stop",
+    STALL,
+    "lose-writes",
+    "power-cut",
+];
+
+const PROCESS_OPTION: &str = "/process=";
+
+pub fn fault_of(kind: &str) -> Option<&'static Fault> {
+    kind.split('/').next().and_then(faults::named)
+}
+
+/// Whether the fault cuts the power, or simulates that.
+pub fn is_power_cut(kind: &str) -> bool {
+    fault_of(kind).is_some_and(|fault| POWER_CUTS.contains(&fault.name))
+}
+
+/// Splits `kill/process=server` into `kill` and `server`. The process is found only if it is the last option.
+pub fn split_process(kind: &str) -> (&str, Option<&str>) {
+    match kind.split_once(PROCESS_OPTION) {
+        Some((rest, process)) if !process.contains('/') => (rest, Some(process)),
+        _ => (kind, None),
+    }
+}
+
+/// Limits the fault to the process, unless the kind already names a process.
+pub fn with_process(kind: &str, process: Option<&str>) -> String {
+    match process {
+        Some(name) if !kind.contains(PROCESS_OPTION) => format!("{kind}{PROCESS_OPTION}{name}"),
+        _ => kind.to_owned(),
+    }
+}
+
+/// Whether an episode may inject the fault while a process is held at the entry of a function.
+pub fn acts_at_entries(kind: &str) -> bool {
+    let Some(fault) = fault_of(kind) else {
+        return false;
+    };
+    let is_refused = matches!(fault.at_function, AtFunction::Refused(_));
+    // A point in a named process needs a fault that can name that process.
+    let can_name_process = fault
+        .options
+        .iter()
+        .any(|option| option.name == PROCESS.name);
+    let fits_process = can_name_process || split_process(kind).1.is_none();
+    // A stall holds every write until the heal, wherever it begins. Episodes spend their points on other faults.
+    let is_stall = fault.name == STALL;
+    !is_refused && fits_process && !is_stall
+}
