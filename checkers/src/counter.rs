@@ -10,9 +10,9 @@
 //! the latter; the upper bound takes the positive ones instead. Based on Jepsen's counter, extended to
 //! negative adds. Reads are checked one at a time, which is necessary but not sufficient for linearizability.
 //!
-//! With `linearizable: false` a stale read is a warning, unless it is a member's last of the run, or a process's
-//! last with Jepsen's `:final?`. Without such final reads, a stale read cannot be told from a loss, and the verdict
-//! is unknown.
+//! With `linearizable: false` a stale read is only a warning, unless it is a final read. A final read is a member's
+//! last read of the run, or a process's last read with Jepsen's `:final?`. Without final reads, a stale read cannot be
+//! distinguished from a loss, and the verdict is unknown.
 //!
 //! A history with adds but no attempt to read is valid, as in Jepsen, with a warning. The verdict is unknown
 //! if all reads failed or a value is not an integer. `[key, n]` pairs are checked per key (see `keyed`).
@@ -68,7 +68,7 @@ struct OutOfBounds<'a> {
     read: &'a Operation,
     seen: i64,
     bounds: Bounds,
-    /// Leaving out acknowledged adds explains it.
+    /// Whether the value would be possible if some acknowledged adds were left out.
     lacks_adds: bool,
 }
 
@@ -82,14 +82,15 @@ impl OutOfBounds<'_> {
     }
 }
 
-/// The first read that lacked adds, and the last that lacked another amount than the final read. A sum does not show
-/// which adds it has lost, but these two show when.
+/// The first read that lacked adds, and the last read that lacked another amount than the final read does. A sum does
+/// not show which adds it has lost, but these two reads show when it lost them.
 fn reads_around_loss<'a>(
     loss: &OutOfBounds<'a>,
     stale: &[OutOfBounds<'a>],
 ) -> Option<[&'a Operation; 2]> {
     let lost = loss.lack();
-    let differs = |one: &&OutOfBounds<'a>| one.lack().high < lost.low || lost.high < one.lack().low;
+    let differs =
+        |read: &&OutOfBounds<'a>| read.lack().high < lost.low || lost.high < read.lack().low;
     let first = stale.first()?;
     let last = stale.iter().rfind(differs).unwrap_or(first);
     Some([first.read, last.read])
@@ -110,19 +111,27 @@ enum CounterEvent<'a> {
     ReadEnds(usize, &'a Operation, i64),
 }
 
-/// The change to the counter. `None`: not an update. `Some(None)`: the amount is not an integer.
-fn amount(operation: &Operation) -> Option<Option<i64>> {
+/// What an operation other than a read does to the counter.
+enum Update {
+    By(i64),
+    /// The amount is not a whole number.
+    Unreadable,
+}
+
+/// `None` if the operation does not change the counter.
+fn update_of(operation: &Operation) -> Option<Update> {
     let given = operation.input.read();
-    let by = match &*given {
+    let given_or_one = match &*given {
         Value::Null => Some(1),
         given => words::whole(given),
     };
-    match &*operation.f {
-        "add" => Some(words::whole(&given)),
-        "increment" => Some(by),
-        "decrement" => Some(by.and_then(i64::checked_neg)),
-        _ => None,
-    }
+    let amount = match &*operation.f {
+        "add" => words::whole(&given),
+        "increment" => given_or_one,
+        "decrement" => given_or_one.and_then(i64::checked_neg),
+        _ => return None,
+    };
+    Some(amount.map_or(Update::Unreadable, Update::By))
 }
 
 impl Checker for Counter {
@@ -153,156 +162,244 @@ impl Checker for Options {
     }
 }
 
-fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) -> CheckResult {
-    let operations = &input.history.operations;
-    let mut steps: Vec<(u64, CounterEvent<'_>)> = Vec::new();
-    let (mut reads, mut adds, mut read_attempted) = (0, 0_u64, false);
-    let mut malformed: Vec<&Operation> = Vec::new();
-    for operation in operations {
-        let begin = operation.index;
-        let ok = operation.outcome == Outcome::Ok;
-        if &*operation.f == "read" {
-            read_attempted = true;
-            let seen = words::whole(&operation.output.read());
-            match (seen, operation.completed_index) {
-                _ if !ok => {}
-                (Some(seen), Some(end)) => {
-                    steps.push((begin, CounterEvent::ReadBegins(reads)));
-                    steps.push((end, CounterEvent::ReadEnds(reads, operation, seen)));
-                    reads += 1;
+/// The events of one counter's history, and the counts of its operations.
+#[derive(Default)]
+struct CounterHistory<'a> {
+    /// Each event with its index in the history.
+    events: Vec<(u64, CounterEvent<'a>)>,
+    /// The reads that returned a whole number.
+    reads: usize,
+    acknowledged_adds: u64,
+    was_read_attempted: bool,
+    /// The reads that returned something else than a whole number.
+    malformed_reads: Vec<&'a Operation>,
+}
+
+impl<'a> CounterHistory<'a> {
+    /// Fails with the first update that may have taken effect, and whose amount is not a whole number.
+    fn of(operations: &'a [Operation]) -> Result<Self, &'a Operation> {
+        let mut history = Self::default();
+        for operation in operations {
+            if &*operation.f == "read" {
+                history.add_read(operation);
+            } else if operation.outcome != Outcome::Fail {
+                match update_of(operation) {
+                    Some(Update::By(amount)) => history.add_update(operation, amount),
+                    Some(Update::Unreadable) => return Err(operation),
+                    None => {}
                 }
-                _ => malformed.push(operation),
-            }
-        } else if let Some(amount) = amount(operation) {
-            let Some(amount) = amount else {
-                if operation.outcome == Outcome::Fail {
-                    continue;
-                }
-                let why = format!(
-                    "operation {} changes the counter by {}, which is not a whole number: any sum may be right",
-                    operation.index,
-                    words::show(&operation.input)
-                );
-                let mut result = CheckResult::unknown(CHECKER.name, &*why);
-                result.note("unreadable", Severity::Error, why);
-                return result;
-            };
-            adds += u64::from(ok);
-            if operation.outcome != Outcome::Fail {
-                steps.push((begin, CounterEvent::AddInvoked(amount)));
-            }
-            if let Some(end) = operation.completed_index.filter(|_| ok) {
-                steps.push((end, CounterEvent::AddAcknowledged(amount)));
             }
         }
+        Ok(history)
     }
-    if let Err(limit) = budget.spend((steps.len() * size_of::<(u64, CounterEvent<'_>)>()) as u64) {
+
+    fn add_read(&mut self, read: &'a Operation) {
+        self.was_read_attempted = true;
+        if read.outcome != Outcome::Ok {
+            return;
+        }
+        let (Some(seen), Some(end)) = (words::whole(&read.output.read()), read.completed_index)
+        else {
+            self.malformed_reads.push(read);
+            return;
+        };
+        let number = self.reads;
+        self.events
+            .push((read.index, CounterEvent::ReadBegins(number)));
+        self.events
+            .push((end, CounterEvent::ReadEnds(number, read, seen)));
+        self.reads += 1;
+    }
+
+    fn add_update(&mut self, update: &Operation, amount: i64) {
+        self.events
+            .push((update.index, CounterEvent::AddInvoked(amount)));
+        if update.outcome != Outcome::Ok {
+            return;
+        }
+        self.acknowledged_adds += 1;
+        if let Some(end) = update.completed_index {
+            self.events
+                .push((end, CounterEvent::AddAcknowledged(amount)));
+        }
+    }
+}
+
+/// The reads that are out of bounds, by what they mean.
+#[derive(Default)]
+struct WrongReads<'a> {
+    /// Final reads that lack acknowledged adds.
+    losses: Vec<OutOfBounds<'a>>,
+    /// Other reads that lack acknowledged adds, if stale reads are allowed.
+    stale: Vec<OutOfBounds<'a>>,
+    others: Vec<OutOfBounds<'a>>,
+}
+
+impl<'a> WrongReads<'a> {
+    fn classify(all: Vec<OutOfBounds<'a>>, last_reads: &LastReads, allows_stale: bool) -> Self {
+        let mut wrong = Self::default();
+        for read in all {
+            if read.lacks_adds && last_reads.indices.contains(&read.read.index) {
+                wrong.losses.push(read);
+            } else if read.lacks_adds && allows_stale {
+                wrong.stale.push(read);
+            } else {
+                wrong.others.push(read);
+            }
+        }
+        wrong
+    }
+
+    fn violations(&self) -> usize {
+        self.losses.len() + self.others.len()
+    }
+}
+
+fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) -> CheckResult {
+    let mut history = match CounterHistory::of(&input.history.operations) {
+        Ok(history) => history,
+        Err(update) => return unknown_because_of(update),
+    };
+    let mut events = std::mem::take(&mut history.events);
+    if let Err(limit) = budget.spend(size_of_val(events.as_slice()) as u64) {
         return CheckResult::unknown(CHECKER.name, format!("{limit} while collecting reads"));
     }
-    steps.order_by_key(|(index, _)| *index);
-    let (outside, largest) = walk(steps, reads);
+    events.order_by_key(|(index, _)| *index);
+    let (outside, largest_span) = walk(events, history.reads);
     let last_reads = last_reads(input);
-    let last = &last_reads.indices;
-    let is_loss = |one: &OutOfBounds<'_>| one.lacks_adds && last.contains(&one.read.index);
-    let (stale, mut violations): (Vec<_>, Vec<_>) = outside
-        .into_iter()
-        .partition(|one| allows_stale && one.lacks_adds && !is_loss(one));
-    violations.order_by_key(|one| !is_loss(one));
-    let shown = words::plural(reads, "read", "reads");
-    let (verdict, summary) = if let Some(loss) = violations.first().filter(|one| is_loss(one)) {
-        let (seen, least) = (loss.seen, loss.bounds.low);
-        (
-            Verdict::Invalid,
-            format!("the counter ends at {seen}, but adds of {least} were acknowledged"),
-        )
-    } else if !violations.is_empty() {
-        (
-            Verdict::Invalid,
-            format!(
-                "{} of {shown} out of bounds",
-                words::count(violations.len() as u64)
-            ),
-        )
-    } else if reads == 0 && adds > 0 && !read_attempted {
-        (
-            Verdict::Valid,
-            "no read was attempted, so the adds were not checked".to_owned(),
-        )
-    } else if reads == 0 {
-        (Verdict::Unknown, "no read succeeded".to_owned())
-    } else if !stale.is_empty() && last.is_empty() {
-        (
-            Verdict::Unknown,
-            "reads lack acknowledged adds, and no final read shows whether those are lost"
-                .to_owned(),
-        )
-    } else if !stale.is_empty() {
-        let count = words::count(stale.len() as u64);
-        (
-            Verdict::Valid,
-            format!("{count} of {shown} lacked acknowledged adds, which the final reads have"),
-        )
-    } else {
-        (Verdict::Valid, format!("{shown} within bounds"))
-    };
+    let wrong = WrongReads::classify(outside, &last_reads, allows_stale);
+
+    let (verdict, summary) = verdict_of(&history, &wrong, &last_reads);
     let mut result = CheckResult::new(CHECKER.name, verdict, summary);
-    result.looked_at = reads as u64 + adds;
-    for one in &violations {
-        let OutOfBounds {
-            read, seen, bounds, ..
-        } = one;
-        let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
-        let mut story = format!(
-            "Process {} read {seen} between {} and {}; what was added allows {} to {}.",
-            words::process(read),
-            clock.at(read.invoked_ns),
-            clock.at(end_ns(read)),
-            bounds.low,
-            bounds.high
-        );
-        let mut shown = vec![*read];
-        let (kind, title) = if is_loss(one) {
-            if let Some([first, last]) = reads_around_loss(one, &stale) {
-                story += &format!(
-                    " Reads began to lack adds at {}, and their lack last changed at {}.",
-                    words::seconds(first.invoked_ns),
-                    words::seconds(last.invoked_ns)
-                );
-                shown.splice(..0, [first, last]);
-                shown.dedup_by_key(|read| read.index);
-            }
-            ("lost", "The counter has lost acknowledged adds.")
-        } else {
-            ("out-of-bounds", "A read of the counter is out of bounds.")
-        };
-        words::add_anomaly(&mut result, kind, title, story, &shown);
+    result.looked_at = history.reads as u64 + history.acknowledged_adds;
+    add_witnesses(&mut result, &wrong);
+    if !wrong.stale.is_empty() {
+        note_stale_reads(&mut result, &last_reads);
     }
-    if !stale.is_empty() && !last_reads.unread.is_empty() {
+    if !history.was_read_attempted {
+        let text = "no read was attempted, so a wrong sum could not be detected";
+        result.note("no-read", Severity::Warning, text);
+    }
+    if let Some(first) = history.malformed_reads.first() {
+        let count = history.malformed_reads.len();
+        words::unreadable(&mut result, count, first, "a whole number");
+    } else if result.verdict == Verdict::Unknown && wrong.stale.is_empty() {
+        words::nothing_judged(&mut result, input.history);
+    }
+    result.set_figure("read_count", history.reads);
+    result.set_figure("add_count", history.acknowledged_adds);
+    result.set_figure("out_of_bounds_count", wrong.violations());
+    result.set_figure(
+        "largest_span",
+        u64::try_from(largest_span).unwrap_or(u64::MAX),
+    );
+    words::finish(result)
+}
+
+fn unknown_because_of(unreadable_update: &Operation) -> CheckResult {
+    let why = format!(
+        "operation {} changes the counter by {}, which is not a whole number: any sum may be right",
+        unreadable_update.index,
+        words::show(&unreadable_update.input)
+    );
+    let mut result = CheckResult::unknown(CHECKER.name, &*why);
+    result.note("unreadable", Severity::Error, why);
+    result
+}
+
+/// The verdict and its summary.
+fn verdict_of(
+    history: &CounterHistory<'_>,
+    wrong: &WrongReads<'_>,
+    last_reads: &LastReads,
+) -> (Verdict, String) {
+    let all_reads = words::plural(history.reads, "read", "reads");
+    if let Some(loss) = wrong.losses.first() {
+        let (seen, least) = (loss.seen, loss.bounds.low);
+        let summary = format!("the counter ends at {seen}, but adds of {least} were acknowledged");
+        return (Verdict::Invalid, summary);
+    }
+    if !wrong.others.is_empty() {
+        let count = words::count(wrong.others.len() as u64);
+        return (
+            Verdict::Invalid,
+            format!("{count} of {all_reads} out of bounds"),
+        );
+    }
+    if !history.was_read_attempted && history.acknowledged_adds > 0 {
+        let summary = "no read was attempted, so the adds were not checked";
+        return (Verdict::Valid, summary.to_owned());
+    }
+    if history.reads == 0 {
+        return (Verdict::Unknown, "no read succeeded".to_owned());
+    }
+    if wrong.stale.is_empty() {
+        return (Verdict::Valid, format!("{all_reads} within bounds"));
+    }
+    if last_reads.indices.is_empty() {
+        let summary =
+            "reads lack acknowledged adds, and no final read shows whether those are lost";
+        return (Verdict::Unknown, summary.to_owned());
+    }
+    let count = words::count(wrong.stale.len() as u64);
+    let summary =
+        format!("{count} of {all_reads} lacked acknowledged adds, which the final reads have");
+    (Verdict::Valid, summary)
+}
+
+fn add_witnesses(result: &mut CheckResult, wrong: &WrongReads<'_>) {
+    for loss in &wrong.losses {
+        let mut story = story_of(loss);
+        let mut shown = vec![loss.read];
+        if let Some([first, last]) = reads_around_loss(loss, &wrong.stale) {
+            story += &format!(
+                " Reads began to lack adds at {}, and their lack last changed at {}.",
+                words::seconds(first.invoked_ns),
+                words::seconds(last.invoked_ns)
+            );
+            shown = vec![first, last, loss.read];
+            shown.dedup_by_key(|read| read.index);
+        }
+        let title = "The counter has lost acknowledged adds.";
+        words::add_anomaly(result, "lost", title, story, &shown);
+    }
+    for other in &wrong.others {
+        let title = "A read of the counter is out of bounds.";
+        words::add_anomaly(
+            result,
+            "out-of-bounds",
+            title,
+            story_of(other),
+            &[other.read],
+        );
+    }
+}
+
+fn story_of(wrong: &OutOfBounds<'_>) -> String {
+    let read = wrong.read;
+    let clock = TimeFormatter::spanning([read.invoked_ns, end_ns(read)]);
+    format!(
+        "Process {} read {} between {} and {}; what was added allows {} to {}.",
+        words::process(read),
+        wrong.seen,
+        clock.at(read.invoked_ns),
+        clock.at(end_ns(read)),
+        wrong.bounds.low,
+        wrong.bounds.high
+    )
+}
+
+/// Stale reads are harmless only if the final reads show that nothing was lost.
+fn note_stale_reads(result: &mut CheckResult, last_reads: &LastReads) {
+    if !last_reads.unread.is_empty() {
         let readers = words::list(last_reads.unread.iter().cloned());
         let text =
             format!("no final read through {readers} succeeded: a loss there could not be seen");
-        words::left_out(&mut result, "not-read", text);
+        words::left_out(result, "not-read", text);
     }
-    if result.verdict == Verdict::Valid && !stale.is_empty() {
+    if result.verdict == Verdict::Valid {
         result.note("stale", Severity::Warning, result.summary.clone());
     }
-    if !read_attempted {
-        result.note(
-            "no-read",
-            Severity::Warning,
-            "no read was attempted, so a wrong sum could not be detected",
-        );
-    }
-    if let Some(first) = malformed.first() {
-        words::unreadable(&mut result, malformed.len(), first, "a whole number");
-    } else if result.verdict == Verdict::Unknown && stale.is_empty() {
-        words::nothing_judged(&mut result, input.history);
-    }
-    result.set_figure("read_count", reads);
-    result.set_figure("add_count", adds);
-    result.set_figure("out_of_bounds_count", violations.len());
-    result.set_figure("largest_span", u64::try_from(largest).unwrap_or(u64::MAX));
-    words::finish(result)
 }
 
 /// The reads that must have every acknowledged add. In a run, `final-reads` reports the members that were not read.
@@ -321,7 +418,7 @@ fn last_reads(input: &CheckInput<'_>) -> LastReads {
     }
 }
 
-/// Reads out of bounds, and the largest distance between bounds.
+/// Goes through the events in order. Returns the reads that are out of bounds, and the widest bounds of any read.
 fn walk(steps: Vec<(u64, CounterEvent<'_>)>, reads: usize) -> (Vec<OutOfBounds<'_>>, i128) {
     // Sums of the negative (`low`) and positive (`high`) adds that must count, and of those that may.
     let (mut sure, mut possible) = (Bounds::default(), Bounds::default());

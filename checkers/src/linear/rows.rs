@@ -257,11 +257,9 @@ impl Linearizable {
         let compact = compact::read(source.bytes, source.format, &reading)?;
         let lens = RowInterpreter::new(self, &compact)?;
         // The general path explains an empty check. This scan usually stops within the first rows.
-        compact
-            .rows
-            .iter()
-            .any(|row| lens.judges(row))
-            .then_some(())?;
+        if !compact.rows.iter().any(|row| lens.judges(row)) {
+            return None;
+        }
         let mut tally = KeyTally::new(compact.rows.len());
         let (keys, mut clusters) = lens.clusters()?;
         let positions = compact.event_count as usize + 1;

@@ -20,137 +20,139 @@ enum ElementOutcome {
     Absent,
 }
 
-impl SetFull {
-    pub(super) fn judge(&self, analysis: &SetAnalysis<'_>) -> CheckResult {
-        let mut fates: Vec<(ElementOutcome, usize)> = Vec::with_capacity(analysis.elements.len());
-        let (mut stale, mut duplicated) = (Vec::new(), Vec::new());
-        let (mut cost, mut is_cost_unread) = (0, false);
+/// The positions of the elements in the analysis, by what became of them.
+#[derive(Default)]
+struct ElementsByOutcome {
+    lost: Vec<usize>,
+    failed_present: Vec<usize>,
+    unexpected: Vec<usize>,
+    never_read: Vec<usize>,
+    stable_count: usize,
+    /// Stable elements that an earlier read lacked.
+    stale: Vec<usize>,
+    /// Elements that some read had twice, whatever else became of them.
+    duplicated: Vec<usize>,
+    /// The number of lost elements that are excused, because a recovery went on from a survivor without them.
+    recovery_cost: usize,
+    /// Whether the survivor's data could not be read before such a recovery, so that the excuse is unproven.
+    is_cost_unproven: bool,
+    acknowledged_count: usize,
+}
+
+impl ElementsByOutcome {
+    fn of(analysis: &SetAnalysis<'_>) -> Self {
+        let mut sorted = Self::default();
         for (at, element) in analysis.elements.iter().enumerate() {
-            let fate = fate(element, analysis);
-            if fate == ElementOutcome::Lost
-                && let Some(recovery) = analysis.recovery_without(element)
-            {
-                cost += 1;
-                is_cost_unread |= recovery.value.held.is_none();
-                continue;
-            }
-            if fate == ElementOutcome::Stable && element.last_stale != NONE {
-                stale.push(at);
+            sorted.acknowledged_count += usize::from(element.acknowledged);
+            match fate(element, analysis) {
+                ElementOutcome::Lost => {
+                    if let Some(recovery) = analysis.recovery_without(element) {
+                        sorted.recovery_cost += 1;
+                        sorted.is_cost_unproven |= recovery.value.held.is_none();
+                        continue;
+                    }
+                    sorted.lost.push(at);
+                }
+                ElementOutcome::FailedPresent => sorted.failed_present.push(at),
+                ElementOutcome::Unexpected => sorted.unexpected.push(at),
+                ElementOutcome::NeverRead => sorted.never_read.push(at),
+                ElementOutcome::Stable => {
+                    sorted.stable_count += 1;
+                    if element.last_stale != NONE {
+                        sorted.stale.push(at);
+                    }
+                }
+                ElementOutcome::Absent => {}
             }
             if element.duplicated_in != NONE {
-                duplicated.push(at);
+                sorted.duplicated.push(at);
             }
-            fates.push((fate, at));
         }
-        let of = |wanted: ElementOutcome| -> Vec<usize> {
-            fates
-                .iter()
-                .filter(|(fate, _)| *fate == wanted)
-                .map(|(_, at)| *at)
-                .collect()
-        };
-        let (lost, failed, unexpected, never, stable) = (
-            of(ElementOutcome::Lost),
-            of(ElementOutcome::FailedPresent),
-            of(ElementOutcome::Unexpected),
-            of(ElementOutcome::NeverRead),
-            of(ElementOutcome::Stable),
-        );
-        let last_known = analysis.last_add();
-        let final_read =
-            last_known.is_none_or(|known| analysis.reads.iter().any(|read| read.index > known));
-        let stale_counts = self.options.linearizable && !stale.is_empty();
-        let broken = !lost.is_empty()
-            || !failed.is_empty()
-            || !unexpected.is_empty()
-            || !duplicated.is_empty()
-            || stale_counts;
-        let acknowledged = analysis
-            .elements
-            .iter()
-            .filter(|element| element.acknowledged)
-            .count();
-        let elements = words::plural(
-            acknowledged,
-            "acknowledged element",
-            "acknowledged elements",
-        );
-        let (verdict, summary) = if broken {
-            let found = words::tally(&[
-                (lost.len(), "lost"),
-                (failed.len(), "present although their add failed"),
-                (unexpected.len(), "never added"),
-                (duplicated.len(), "duplicated"),
-                (if stale_counts { stale.len() } else { 0 }, "stale"),
-            ]);
-            (Verdict::Invalid, format!("{found} of {elements}"))
-        } else if is_cost_unread {
-            let gone = words::plural(cost, "element is", "elements are");
-            let why = "whose survivor's data could not be read first";
-            (
-                Verdict::Unknown,
-                format!("{gone} gone after a recovery, {why}"),
-            )
-        } else if acknowledged == 0 {
-            (Verdict::Unknown, "no add was acknowledged".to_owned())
-        } else if analysis.reads.is_empty() || !final_read {
-            (
-                Verdict::Unknown,
-                "no read succeeded after the last acknowledged add: a loss could not be seen"
-                    .to_owned(),
-            )
-        } else if cost > 0 {
-            let text = format!(
-                "recovery cost {cost} of {elements}, which no survivor had; the others are still there"
-            );
-            (Verdict::Valid, text)
-        } else {
-            (
-                Verdict::Valid,
-                format!(
-                    "all {elements} are still there in {}",
-                    words::plural(analysis.reads.len(), "read", "reads")
-                ),
-            )
-        };
+        sorted
+    }
+}
+
+impl SetFull {
+    pub(super) fn judge(&self, analysis: &SetAnalysis<'_>) -> CheckResult {
+        let elements = ElementsByOutcome::of(analysis);
+        let (verdict, summary) = self.verdict_of(analysis, &elements);
         let mut result = CheckResult::new(self.name(), verdict, summary);
         result.looked_at = (analysis.reads.len() + analysis.elements.len()) as u64;
-        self.report(
-            &mut result,
-            analysis,
-            [&lost, &failed, &unexpected, &duplicated, &stale, &never],
-        );
-        let latencies = stale_latencies_ms(analysis, &stale);
-        let attempts = analysis.elements.iter().filter_map(|element| element.add);
-        result.set_figure("attempt_count", attempts.count());
-        result.set_figure("acknowledged_count", acknowledged);
-        result.set_figure("stable_count", stable.len());
-        result.set_figure("lost_count", lost.len());
-        result.set_figure("stale_count", stale.len());
-        result.set_figure("never_read_count", never.len());
-        result.set_figure("duplicated_count", duplicated.len());
-        result.set_figure("failed_present_count", failed.len());
-        result.set_figure("unexpected_count", unexpected.len());
-        result.set_figure("read_count", analysis.reads.len());
-        result.set_figure("stale_max_ms", latencies);
-        if cost > 0 {
-            let text = format!(
-                "{} that no survivor had went with a recovery",
-                words::plural(cost, "element", "elements")
-            );
+        self.report(&mut result, analysis, &elements);
+        set_figures(&mut result, analysis, &elements);
+        if elements.recovery_cost > 0 {
+            let gone = words::plural(elements.recovery_cost, "element", "elements");
+            let text = format!("{gone} that no survivor had went with a recovery");
             result.note("cost-of-recovery", Severity::Warning, text);
-            result.set_figure("recovery_cost_count", cost);
+            result.set_figure("recovery_cost_count", elements.recovery_cost);
         }
         result
     }
 
+    /// The verdict and its summary.
+    fn verdict_of(
+        &self,
+        analysis: &SetAnalysis<'_>,
+        elements: &ElementsByOutcome,
+    ) -> (Verdict, String) {
+        let acknowledged = words::plural(
+            elements.acknowledged_count,
+            "acknowledged element",
+            "acknowledged elements",
+        );
+        let forbidden_stale = if self.options.linearizable {
+            elements.stale.len()
+        } else {
+            0
+        };
+        let violations = [
+            (elements.lost.len(), "lost"),
+            (
+                elements.failed_present.len(),
+                "present although their add failed",
+            ),
+            (elements.unexpected.len(), "never added"),
+            (elements.duplicated.len(), "duplicated"),
+            (forbidden_stale, "stale"),
+        ];
+        if violations.iter().any(|(count, _)| *count > 0) {
+            let found = words::tally(&violations);
+            return (Verdict::Invalid, format!("{found} of {acknowledged}"));
+        }
+        let cost = elements.recovery_cost;
+        if elements.is_cost_unproven {
+            let gone = words::plural(cost, "element is", "elements are");
+            let summary = format!(
+                "{gone} gone after a recovery, whose survivor's data could not be read first"
+            );
+            return (Verdict::Unknown, summary);
+        }
+        if elements.acknowledged_count == 0 {
+            return (Verdict::Unknown, "no add was acknowledged".to_owned());
+        }
+        if !has_read_after_last_add(analysis) {
+            let summary =
+                "no read succeeded after the last acknowledged add: a loss could not be seen";
+            return (Verdict::Unknown, summary.to_owned());
+        }
+        let summary = if cost > 0 {
+            format!(
+                "recovery cost {cost} of {acknowledged}, which no survivor had; the others are still there"
+            )
+        } else {
+            let reads = words::plural(analysis.reads.len(), "read", "reads");
+            format!("all {acknowledged} are still there in {reads}")
+        };
+        (Verdict::Valid, summary)
+    }
+
+    /// Adds a note for each kind of outcome that occurred, and witnesses for the kinds that are errors.
     fn report(
         &self,
         result: &mut CheckResult,
         analysis: &SetAnalysis<'_>,
-        kinds: [&Vec<usize>; 6],
+        sorted: &ElementsByOutcome,
     ) {
-        let [lost, failed, unexpected, duplicated, stale, never] = kinds;
         let stale_severity = if self.options.linearizable {
             Severity::Error
         } else {
@@ -182,18 +184,47 @@ impl SetFull {
             }
         };
         let words = "acknowledged or read, then lost";
-        report("lost", lost, Severity::Error, words);
+        report("lost", &sorted.lost, Severity::Error, words);
         let words = "present although the add failed";
-        report("failed-present", failed, Severity::Error, words);
+        report(
+            "failed-present",
+            &sorted.failed_present,
+            Severity::Error,
+            words,
+        );
         let words = "present without a preceding add";
-        report("unexpected", unexpected, Severity::Error, words);
+        report("unexpected", &sorted.unexpected, Severity::Error, words);
         let words = "more than once in one read";
-        report("duplicated", duplicated, Severity::Error, words);
+        report("duplicated", &sorted.duplicated, Severity::Error, words);
         let words = "missing from a read after being acknowledged or read, but present later";
-        report("stale", stale, stale_severity, words);
+        report("stale", &sorted.stale, stale_severity, words);
         let words = "acknowledged, but not covered by a later read";
-        report("never-read", never, Severity::Info, words);
+        report("never-read", &sorted.never_read, Severity::Info, words);
     }
+}
+
+fn has_read_after_last_add(analysis: &SetAnalysis<'_>) -> bool {
+    let last_add = analysis.last_add();
+    let mut reads = analysis.reads.iter();
+    reads.any(|read| last_add.is_none_or(|added| read.index > added))
+}
+
+fn set_figures(result: &mut CheckResult, analysis: &SetAnalysis<'_>, elements: &ElementsByOutcome) {
+    let attempts = analysis.elements.iter().filter_map(|element| element.add);
+    result.set_figure("attempt_count", attempts.count());
+    result.set_figure("acknowledged_count", elements.acknowledged_count);
+    result.set_figure("stable_count", elements.stable_count);
+    result.set_figure("lost_count", elements.lost.len());
+    result.set_figure("stale_count", elements.stale.len());
+    result.set_figure("never_read_count", elements.never_read.len());
+    result.set_figure("duplicated_count", elements.duplicated.len());
+    result.set_figure("failed_present_count", elements.failed_present.len());
+    result.set_figure("unexpected_count", elements.unexpected.len());
+    result.set_figure("read_count", analysis.reads.len());
+    result.set_figure(
+        "stale_max_ms",
+        stale_latencies_ms(analysis, &elements.stale),
+    );
 }
 
 fn fate(element: &SetElement<'_>, analysis: &SetAnalysis<'_>) -> ElementOutcome {

@@ -128,12 +128,19 @@ impl ParsedSteps {
         let mut first = true;
         while cursor.next_item(first, b']')? {
             first = false;
+            // A step has exactly three items: its name, its key and its value.
             cursor.eat(b'[')?;
-            cursor.next_item(true, b']')?.then_some(())?;
+            if !cursor.next_item(true, b']')? {
+                return None;
+            }
             let name = cursor.name()?;
-            cursor.next_item(false, b']')?.then_some(())?;
+            if !cursor.next_item(false, b']')? {
+                return None;
+            }
             let key = atoms.read(&mut cursor)?;
-            cursor.next_item(false, b']')?.then_some(())?;
+            if !cursor.next_item(false, b']')? {
+                return None;
+            }
             let step = match (name, shape) {
                 (b"append", DataType::Lists) | (b"w", DataType::Registers) => {
                     let element = atoms.read(&mut cursor)?;
@@ -159,7 +166,9 @@ impl ParsedSteps {
                 _ => return None,
             };
             self.steps.push(step);
-            (!cursor.next_item(false, b']')?).then_some(())?;
+            if cursor.next_item(false, b']')? {
+                return None;
+            }
         }
         text.is_over(&cursor).then_some(())
     }

@@ -25,21 +25,21 @@ use crate::{
     store::{RunFolder, plain_name},
 };
 
-/// In a run's folder; it has a folder for each node.
+/// The folder of the archives, in a run's folder. It has a folder for each node.
 pub const FOLDER: &str = "node-files";
-/// In a run's folder; see [`backtrace_file`].
+/// The folder of the backtraces, in a run's folder. See [`backtrace_file`].
 pub const BACKTRACES: &str = "backtraces";
 
 const DATA_LIMIT_BYTES: u64 = 64 * MIB;
 const CRASH_LIMIT_BYTES: u64 = 256 * MIB;
 const CRASHED_NODES_MAX: usize = 3;
 const CORES_PER_NODE_MAX: usize = 2;
-/// Separate debug symbols are packed only if the node has no more of them.
+/// Separate debug symbols are packed only if those on the node are no larger than this.
 const SYMBOLS_LIMIT_MIB: u64 = 64;
-/// For packing one archive, and for each program that reads it.
+/// The limit for packing one archive, and for each program that reads the archive.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Relative to the run's folder.
+/// The path of a node's backtrace, relative to the run's folder.
 pub fn backtrace_file(node: &str) -> String {
     format!("{BACKTRACES}/{}.txt", plain_name(node))
 }
@@ -66,7 +66,7 @@ impl NodeFiles {
             if let Some(data) = self.system.capabilities().data {
                 for (node, _) in self.reachable(meta) {
                     let folder = quote(&data.files_folder(node).to_string_lossy());
-                    // A node that never joined has none.
+                    // A node that never joined has no data folder.
                     let select = format!("[ -d {folder} ] || exit 0\nset -- -C {folder} .");
                     let (node, path) = (node.clone(), archive_path(run, node, "data"));
                     packing
@@ -81,62 +81,63 @@ impl NodeFiles {
         })
     }
 
-    /// Leaves the files of an earlier call as they are.
+    /// Keeps the cores, the program and a backtrace of each node that crashed. The files of an earlier call stay.
     pub(crate) async fn keep_crashes(&self, run: &RunFolder, meta: &Meta) {
-        let capabilities = self.system.capabilities();
-        let crashed = self
-            .reachable(meta)
+        let mut crashed = self.reachable(meta);
+        crashed.retain(|(_, end)| has_crashed(end));
+        let (with_core, without_core): (Vec<_>, Vec<_>) = crashed
             .into_iter()
-            .filter(|(_, end)| has_crashed(end));
-        let (with_core, others): (Vec<_>, Vec<_>) =
-            crashed.partition(|(_, end)| !end.core_dumps.is_empty());
-        // Without a core, one copy of the program is enough.
-        let archives = with_core.len().clamp(1, CRASHED_NODES_MAX);
-        for (index, (node, end)) in with_core.into_iter().chain(others).enumerate() {
-            // Of several processes, the first that dumped core, else the first that crashed.
-            let crashes = end.exits.iter().filter(|exit| is_crash(exit));
-            let name = crashes
-                .min_by_key(|exit| !exit.core)
-                .and_then(|exit| meta.process_of(exit));
-            let Some(program) = capabilities
-                .narrowed(capabilities.process(name).as_ref())
-                .program
-            else {
+            .partition(|(_, end)| !end.core_dumps.is_empty());
+        // If no node has a core, one archive with the program is enough.
+        let wanted_archives = with_core.len().clamp(1, CRASHED_NODES_MAX);
+        for (index, (node, end)) in with_core.into_iter().chain(without_core).enumerate() {
+            let Some(program) = self.crashed_program(end, meta) else {
                 return;
             };
-            let program = program.program().to_string_lossy().into_owned();
             let archive = archive_path(run, node, "crash");
             if archive.exists() {
                 continue;
             }
             let mut text = String::new();
-            let cores = &end.core_dumps[..end.core_dumps.len().min(CORES_PER_NODE_MAX)];
-            if index < archives
-                && let Some(path) = fetch(
-                    node,
-                    &select_crash(&program, cores),
-                    &archive,
-                    CRASH_LIMIT_BYTES,
-                )
-                .await
-            {
-                text = backtrace::of_cores(&archive, path.trim(), cores).await;
+            if index < wanted_archives {
+                let cores = &end.core_dumps[..end.core_dumps.len().min(CORES_PER_NODE_MAX)];
+                let select = select_crash(&program, cores);
+                if let Some(path) = fetch(node, &select, &archive, CRASH_LIMIT_BYTES).await {
+                    text = backtrace::of_cores(&archive, path.trim(), cores).await;
+                }
             }
             text += &backtrace::of_logs(&run.path("logs").join(plain_name(&end.name)));
             if !text.is_empty() {
-                let written = fs::create_dir_all(run.path(BACKTRACES))
-                    .and_then(|()| fs::write(run.path(&backtrace_file(&end.name)), text));
-                if let Err(error) = written {
-                    tracing::warn!("the backtrace of {} was not stored: {error}", end.name);
-                }
+                store_backtrace(run, &end.name, &text);
             }
         }
     }
 
+    /// The program of the node's first process that dumped core, or else of its first process that crashed. `None`
+    /// if the system does not name its program.
+    fn crashed_program(&self, node: &NodeMeta, meta: &Meta) -> Option<String> {
+        let crashes = || node.exits.iter().filter(|exit| is_crash(exit));
+        let crash = crashes().find(|exit| exit.core).or(crashes().next());
+        let name = crash.and_then(|exit| meta.process_of(exit));
+        let capabilities = self.system.capabilities();
+        let process = capabilities.process(name);
+        let program = capabilities.narrowed(process.as_ref()).program?;
+        Some(program.program().to_string_lossy().into_owned())
+    }
+
+    /// The nodes that were not lost at the end of the run, each with its record.
     fn reachable<'a>(&'a self, meta: &'a Meta) -> Vec<(&'a Node, &'a NodeMeta)> {
         let all = self.nodes.iter().zip(&meta.nodes);
         all.filter(|(_, end)| end.outages.iter().all(|outage| outage.until_ns.is_some()))
             .collect()
+    }
+}
+
+fn store_backtrace(run: &RunFolder, node: &str, text: &str) {
+    let written = fs::create_dir_all(run.path(BACKTRACES))
+        .and_then(|()| fs::write(run.path(&backtrace_file(node)), text));
+    if let Err(error) = written {
+        tracing::warn!("the backtrace of {node} was not stored: {error}");
     }
 }
 
@@ -170,7 +171,8 @@ set -- --dereference {cores} "$program" $symbols $(ldd "$program" 2>/dev/null | 
     )
 }
 
-/// `select` sets the arguments of tar. If it exits, the archive is empty. Code 1 of tar means that a file was changing.
+/// A script that packs an archive and prints its path. `select` is shell code that sets the arguments of tar. If it
+/// exits, the archive is empty. Exit code 1 of tar is accepted, since it only means that a file was changing.
 fn pack_script(select: &str, limit_bytes: u64) -> String {
     format!(
         r#"archive=$(mktemp /var/tmp/harness-files.XXXXXX) || exit; echo "$archive"
@@ -182,7 +184,8 @@ code=$({{ {{ tar --sparse --warning=none -I 'gzip -1' -cf - "$@"; echo $? >&3; }
     )
 }
 
-/// Returns what `select` printed, or leaves a note in the archive's place.
+/// Packs an archive on the node and downloads it. Returns what `select` printed. After an error, it leaves a note in
+/// the archive's place and returns `None`.
 async fn fetch(node: &Node, select: &str, local: &Path, limit_bytes: u64) -> Option<String> {
     let folder = local.parent()?;
     let fetching = async {

@@ -24,6 +24,24 @@ pub(super) const NEMESIS: u64 = u64::MAX;
 pub(super) const NO_INDEX: u64 = u64::MAX;
 const LENGTH_BITS: u32 = 26;
 
+/// One bit for each field of an event, to note which fields a line has had.
+mod field {
+    pub const INDEX: u32 = 1 << 0;
+    pub const TIME: u32 = 1 << 1;
+    pub const PROCESS: u32 = 1 << 2;
+    pub const TYPE: u32 = 1 << 3;
+    pub const F: u32 = 1 << 4;
+    pub const VALUE: u32 = 1 << 5;
+    pub const NODE: u32 = 1 << 6;
+    pub const ERROR: u32 = 1 << 7;
+    pub const EXCEPTION: u32 = 1 << 8;
+    pub const KEY: u32 = 1 << 9;
+
+    /// The fields that an event needs in any format.
+    pub const REQUIRED: u32 = PROCESS | TYPE | F;
+    pub const REQUIRED_IN_OUR_FORMAT: u32 = REQUIRED | INDEX | TIME;
+}
+
 /// A parsed event. Strings are ranges of the input.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RawEvent {
@@ -173,9 +191,10 @@ impl<'a> EventLines<'a> {
         let mut error: Option<OpError> = None;
         let mut exception = None;
         let mut found = 0_u32;
+        // A line that has a field twice is left to the general parser.
         let mut once = |bit: u32| {
-            let fresh = found & (1 << bit) == 0;
-            found |= 1 << bit;
+            let fresh = found & bit == 0;
+            found |= bit;
             fresh.then_some(())
         };
         loop {
@@ -186,21 +205,21 @@ impl<'a> EventLines<'a> {
             cursor.skip_space(false);
             match name.of(self.bytes) {
                 b"index" => {
-                    once(0)?;
+                    once(field::INDEX)?;
                     raw.index = u64::try_from(cursor.integer()?).ok()?;
                 }
                 b"time_ns" if ours => {
-                    once(1)?;
+                    once(field::TIME)?;
                     u64::try_from(cursor.integer()?).ok()?;
                     raw.has_time = true;
                 }
                 b"time" if !ours => {
-                    once(1)?;
+                    once(field::TIME)?;
                     cursor.integer()?;
                     raw.has_time = true;
                 }
                 b"process" => {
-                    once(2)?;
+                    once(field::PROCESS)?;
                     raw.process = if cursor.take(b"\"nemesis\"") {
                         NEMESIS
                     } else {
@@ -208,15 +227,15 @@ impl<'a> EventLines<'a> {
                     };
                 }
                 b"type" => {
-                    once(3)?;
+                    once(field::TYPE)?;
                     raw.kind = event_type(cursor.quoted()?.of(self.bytes))?;
                 }
                 b"f" => {
-                    once(4)?;
+                    once(field::F)?;
                     raw.f = cursor.quoted()?;
                 }
                 b"value" => {
-                    once(5)?;
+                    once(field::VALUE)?;
                     let start = cursor.at;
                     if json_value(cursor, raw).is_none() {
                         cursor.at = start;
@@ -225,7 +244,7 @@ impl<'a> EventLines<'a> {
                     }
                 }
                 b"node" => {
-                    once(6)?;
+                    once(field::NODE)?;
                     if ours || cursor.peek() == Some(b'"') {
                         cursor.quoted()?;
                     } else {
@@ -233,23 +252,23 @@ impl<'a> EventLines<'a> {
                     }
                 }
                 b"error" if ours => {
-                    once(7)?;
+                    once(field::ERROR)?;
                     error = skip_json::<Option<OpError>>(cursor)?;
                 }
                 b"error" => {
-                    once(7)?;
+                    once(field::ERROR)?;
                     error = Some(skip_json::<serde_json::Value>(cursor)?)
                         .filter(|value| !value.is_null())
                         .map(op_error);
                 }
                 b"exception" if !ours => {
-                    once(8)?;
+                    once(field::EXCEPTION)?;
                     exception = Some(skip_json::<serde_json::Value>(cursor)?)
                         .filter(|value| !value.is_null())
                         .map(op_error);
                 }
                 b"key" if !ours => {
-                    once(9)?;
+                    once(field::KEY)?;
                     key = Some(json_atom(cursor)?);
                 }
                 _ if ours => return None,
@@ -264,9 +283,14 @@ impl<'a> EventLines<'a> {
             cursor.expect(b'}')?;
             break;
         }
-        // Index and time are needed in our own format only, process, type and kind in both.
-        let needed = if ours { 0b11111 } else { 0b11100 };
-        (found & needed == needed).then_some(())?;
+        let required = if ours {
+            field::REQUIRED_IN_OUR_FORMAT
+        } else {
+            field::REQUIRED
+        };
+        if found & required != required {
+            return None;
+        }
         self.finish(raw, key, error.or(exception))
     }
 

@@ -65,7 +65,9 @@ impl<'a> Pairer<'a> {
         } else {
             raw.index
         };
-        (index >= after).then_some(())?;
+        if index < after {
+            return None;
+        }
         self.last_index = Some(index);
         self.without_time += u64::from(!raw.has_time);
         if raw.process == NEMESIS {
@@ -203,7 +205,9 @@ impl<'a> Pairer<'a> {
     }
 
     pub fn finish(mut self) -> Option<Compact<'a>> {
-        (self.events > 0).then_some(())?;
+        if self.events == 0 {
+            return None;
+        }
         self.rows.shrink_to_fit();
         let mut remarks = Vec::new();
         if self.without_time > 0 {

@@ -147,7 +147,9 @@ impl<'a> Cursor<'a> {
             Syntax::Edn => b"nil",
             Syntax::Json => b"null",
         };
-        self.bytes[self.at..].starts_with(word).then_some(())?;
+        if !self.bytes[self.at..].starts_with(word) {
+            return None;
+        }
         self.at += word.len();
         self.ended().then_some(())
     }

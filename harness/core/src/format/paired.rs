@@ -194,7 +194,9 @@ fn of_lines(bytes: &[u8], number: usize) -> Option<usize> {
 fn of_forms(bytes: &[u8], number: usize) -> Option<usize> {
     let (mut reader, mut around) = (EdnReader::new(bytes), EnclosingBrackets::default());
     for _ in 0..number {
-        around.find(&mut reader).ok()?.then_some(())?;
+        if !around.find(&mut reader).ok()? {
+            return None;
+        }
         operation(&mut reader).ok()?;
     }
     around.find(&mut reader).ok()?.then(|| reader.offset())

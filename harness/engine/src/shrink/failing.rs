@@ -1,8 +1,8 @@
 //! The run that is shrunk, and what each candidate means in options and faults.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
-use harness_core::meta::PlannedFault;
+use harness_core::{meta::PlannedFault, verdict::Verdict};
 use harness_nemesis::plan::lanes::recorded::awaited_phase;
 use harness_report::signature::with_witnesses;
 use harness_run::shrink::{candidate::Candidate, evidence};
@@ -24,7 +24,7 @@ pub struct FailingRun {
     /// Each fault's number and lane, the most suspect first.
     pub ranked_faults: Vec<(u32, u32)>,
     pub ranked_operations: Vec<String>,
-    /// Their parts take the place of the operations.
+    /// The steps of a scenario's run. The parts of these steps then take the place of the operations.
     pub(super) steps: Option<RecordedSteps>,
 }
 
@@ -32,7 +32,6 @@ impl FailingRun {
     /// `id` names one of the run's signatures; the default is its first.
     pub fn open(choice: &RecordedRunChoice, id: Option<&str>) -> Result<Self, Failure> {
         let recorded = RecordedRun::open(choice)?;
-
         let verdict = recorded.verdict()?;
         let (run, config) = (&recorded.run, &recorded.config);
         let failures = with_witnesses(&run.meta, &verdict, &run.faults);
@@ -40,43 +39,12 @@ impl FailingRun {
             .iter()
             .find(|(signature, _)| id.is_none_or(|id| signature.id.eq_ignore_ascii_case(id)));
         let Some((signature, witness)) = chosen.cloned() else {
-            let all: Vec<String> = failures
-                .iter()
-                .map(|(signature, _)| format!("{} ({})", signature.id, signature.words))
-                .collect();
-            return Err(Failure::usage(if all.is_empty() {
-                format!(
-                    "{} is {}, so there is no failure to shrink; harness list --failed{} shows runs that have one",
-                    run.meta.id,
-                    verdict.verdict.as_str(),
-                    harness_run::store::results_folder(run.folder.folder())
-                        .map(crate::results::flag)
-                        .unwrap_or_default()
-                )
-            } else {
-                format!(
-                    "signature: the run has no such failure; it has {}",
-                    all.join(", ")
-                )
-            }));
+            let all: Vec<&Signature> = failures.iter().map(|(signature, _)| signature).collect();
+            return Err(no_such_failure(&recorded, verdict.verdict, &all));
         };
         let faults = evidence::rank_faults(&run.plan, &run.faults, witness);
-        let kinds = data::operations(&*config.workload)
-            .into_iter()
-            .map(ToString::to_string);
-        let changes = config
-            .workload
-            .membership()
-            .into_iter()
-            .flat_map(|parameters| &parameters.changes);
-        let mut operations: Vec<String> = kinds
-            .filter(|kind| !config.skipped_operations.contains(kind))
-            .chain(changes.map(ToString::to_string))
-            .collect();
-        if let Some(only) = config.workload.membership().and_then(|it| it.only.as_ref()) {
-            operations = vec![only.f().to_owned()];
-        }
-        // The history only improves the order, so one that is too large or damaged is done without.
+        let mut operations = operations_of(&recorded);
+        // The history only improves the order, so shrinking goes on without a history that is too large or damaged.
         let store = results::store(&choice.results);
         let loaded = results::load(&store, &choice.run, CHECK_MEMORY_MIB, "--check-memory");
         let history = loaded.map(|run| run.history).unwrap_or_default();
@@ -91,8 +59,7 @@ impl FailingRun {
                 operations: operations.iter().cloned().collect(),
                 clients: config.concurrency.clients(recorded.nodes.len()) as u64,
                 nodes: recorded.nodes.len() as u64,
-                time_limit_s: config.time_limit.as_secs()
-                    + u64::from(config.time_limit.subsec_nanos() > 0),
+                time_limit_s: whole_seconds_up(config.time_limit),
             },
             ranked_faults: faults.iter().map(|fault| (fault.id, fault.lane)).collect(),
             ranked_operations: operations,
@@ -100,11 +67,10 @@ impl FailingRun {
         })
     }
 
+    /// The options of a run of the candidate.
     pub fn options(&self, candidate: &Candidate) -> OptionMap {
-        let (mut options, workload) = (
-            self.recorded.options.clone(),
-            &self.recorded.config.workload,
-        );
+        let mut options = self.recorded.options.clone();
+        let workload = &self.recorded.config.workload;
         options.remove("scenario");
         options.remove("variant");
         options.insert("concurrency".into(), candidate.clients.into());
@@ -166,30 +132,52 @@ impl FailingRun {
             .saturating_sub(candidate.time_limit_s * 1000)
     }
 
+    /// Whether the candidate makes sense as a run, and `harness run` would accept it.
     pub fn is_runnable(&self, candidate: &Candidate) -> bool {
-        if self.recorded.config.has_single_change() && candidate.operations.is_empty() {
+        let lacks_its_change =
+            self.recorded.config.has_single_change() && candidate.operations.is_empty();
+        if lacks_its_change || !self.has_runnable_steps(candidate) {
             return false;
         }
-        if let Some(steps) = &self.steps {
-            let sizes = |of: &Candidate| [of.clients, of.nodes, of.time_limit_s];
-            if sizes(candidate) != sizes(&self.original)
-                || !steps.is_runnable(&candidate.operations, &self.recorded)
-            {
-                return false;
-            }
-        }
         let faults = self.faults(candidate);
-        let nodes = match (&self.recorded.config.lab, usize::try_from(candidate.nodes)) {
-            _ if candidate.nodes == self.original.nodes => self.recorded.nodes.clone(),
-            (None, Ok(count)) => node_names(count),
-            _ => return false,
+        let fits_load = self.overhang_ms(&faults, candidate) == 0;
+        if !fits_load || self.awaits_dropped_operation(&faults, candidate) {
+            return false;
+        }
+        let Some(nodes) = self.nodes_of(candidate) else {
+            return false;
         };
+        configure(&self.options(candidate))
+            .is_ok_and(|config| self.recorded.check(&config, &faults, &nodes).is_ok())
+    }
+
+    /// A scenario's steps name their nodes and take their own time, so only the steps themselves can be reduced.
+    fn has_runnable_steps(&self, candidate: &Candidate) -> bool {
+        let Some(steps) = &self.steps else {
+            return true;
+        };
+        let sizes = |of: &Candidate| [of.clients, of.nodes, of.time_limit_s];
+        sizes(candidate) == sizes(&self.original)
+            && steps.is_runnable(&candidate.operations, &self.recorded)
+    }
+
+    /// Whether the trigger of a fault waits for an operation that the candidate has dropped.
+    fn awaits_dropped_operation(&self, faults: &[PlannedFault], candidate: &Candidate) -> bool {
         let mut awaited = faults.iter().filter_map(awaited_phase);
-        awaited.all(|phase| {
-            candidate.operations.contains(&phase.f) || !self.original.operations.contains(&phase.f)
-        }) && self.overhang_ms(&faults, candidate) == 0
-            && configure(&self.options(candidate))
-                .is_ok_and(|config| self.recorded.check(&config, &faults, &nodes).is_ok())
+        awaited.any(|phase| {
+            self.original.operations.contains(&phase.f) && !candidate.operations.contains(&phase.f)
+        })
+    }
+
+    /// The names of the candidate's nodes. `None` if it has fewer nodes than a lab that the user's file describes.
+    fn nodes_of(&self, candidate: &Candidate) -> Option<Vec<String>> {
+        if candidate.nodes == self.original.nodes {
+            return Some(self.recorded.nodes.clone());
+        }
+        if self.recorded.config.lab.is_some() {
+            return None;
+        }
+        usize::try_from(candidate.nodes).ok().map(node_names)
     }
 
     /// For example `lanes 1, faults 2, clients 4, nodes 5, 10 s of join+add`.
@@ -213,4 +201,48 @@ impl FailingRun {
             operations.join("+")
         )
     }
+}
+
+/// The names of the data operations and of the changes that the run's load could invoke.
+fn operations_of(recorded: &RecordedRun) -> Vec<String> {
+    let config = &recorded.config;
+    let membership = config.workload.membership();
+    if let Some(only) = membership.and_then(|parameters| parameters.only.as_ref()) {
+        return vec![only.f().to_owned()];
+    }
+    let mut operations: Vec<String> = data::operations(&*config.workload)
+        .into_iter()
+        .map(ToString::to_string)
+        .filter(|kind| !config.skipped_operations.contains(kind))
+        .collect();
+    if let Some(parameters) = membership {
+        operations.extend(parameters.changes.iter().map(ToString::to_string));
+    }
+    operations
+}
+
+/// The error for a run that lacks the wanted failure. `all` has the failures that the run does have.
+fn no_such_failure(recorded: &RecordedRun, verdict: Verdict, all: &[&Signature]) -> Failure {
+    let run = &recorded.run;
+    if all.is_empty() {
+        let results = harness_run::store::results_folder(run.folder.folder());
+        let flag = results.map(results::flag).unwrap_or_default();
+        return Failure::usage(format!(
+            "{} is {}, so there is no failure to shrink; harness list --failed{flag} shows runs that have one",
+            run.meta.id,
+            verdict.as_str(),
+        ));
+    }
+    let all: Vec<String> = all
+        .iter()
+        .map(|signature| format!("{} ({})", signature.id, signature.words))
+        .collect();
+    Failure::usage(format!(
+        "signature: the run has no such failure; it has {}",
+        all.join(", ")
+    ))
+}
+
+fn whole_seconds_up(time: Duration) -> u64 {
+    time.as_secs() + u64::from(time.subsec_nanos() > 0)
 }

@@ -1,4 +1,5 @@
-//! The steps of a scenario as parts that a candidate keeps or drops: its phases, or without any, its single steps.
+//! Divides the steps of a scenario into parts that a candidate keeps or drops. A part is a phase, or a single step if
+//! the scenario has no phases.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use harness_run::scenario::{
 
 use crate::{failure::Failure, recorded::RecordedRun};
 
-/// With its variant and suite applied, and without options and lanes, which the run has recorded.
+/// The run's scenario with its variant and suite applied. It has no options and lanes, since the run has recorded those.
 pub(super) struct RecordedSteps(ScenarioFile);
 
 impl RecordedSteps {
@@ -22,10 +23,8 @@ impl RecordedSteps {
         else {
             return Ok(None);
         };
-        let (mut file, variant) = (
-            ScenarioFile::clone(&scenario.file),
-            scenario.variant().cloned().unwrap_or_default(),
-        );
+        let mut file = ScenarioFile::clone(&scenario.file);
+        let variant = scenario.variant().cloned().unwrap_or_default();
         let suite = recorded
             .config
             .values
@@ -47,17 +46,22 @@ impl RecordedSteps {
         })))
     }
 
-    /// Each step with the name of its part. Steps before the first phase have none, and stay.
+    /// Each step with the name of its part. Steps before the first phase belong to no part, and are always kept.
     fn named(&self) -> impl Iterator<Item = (Option<String>, &WrittenStep)> {
         let has_phases = self.0.steps.iter().any(|step| step.phase.is_some());
-        let (noun, mut number) = (if has_phases { "phase" } else { "step" }, 0);
+        let noun = if has_phases { "phase" } else { "step" };
+        let mut parts_begun = 0;
+        let mut part = None;
         self.0.steps.iter().map(move |step| {
-            number += usize::from(!has_phases || step.phase.is_some());
-            ((number > 0).then(|| format!("{noun}-{number:02}")), step)
+            if !has_phases || step.phase.is_some() {
+                parts_begun += 1;
+                part = Some(format!("{noun}-{parts_begun:02}"));
+            }
+            (part.clone(), step)
         })
     }
 
-    /// The last one first, as the most suspect.
+    /// The names of the parts. The last part comes first, because it is the most suspect.
     pub fn parts(&self) -> Vec<String> {
         let mut names = Vec::from_iter(self.named().filter_map(|(name, _)| name));
         names.dedup();
@@ -65,29 +69,28 @@ impl RecordedSteps {
         names
     }
 
-    /// A `heal` loses the names of the faults that were dropped.
+    /// The scenario with only these parts. A `heal` no longer names the faults that were dropped, and is dropped
+    /// itself if it names no other fault.
     pub fn with_parts(&self, parts: &BTreeSet<String>) -> ScenarioFile {
-        let (mut steps, mut dropped) = (Vec::new(), BTreeSet::new());
+        let mut steps = Vec::new();
+        // The names that steps have given with `as`. A dropped step and a kept step may give the same name.
+        let (mut dropped_names, mut kept_names) = (BTreeSet::new(), BTreeSet::new());
         for (part, step) in self.named() {
             if part.is_some_and(|part| !parts.contains(&part)) {
-                dropped.extend(step.r#as.as_deref());
+                dropped_names.extend(step.r#as.as_deref());
                 continue;
             }
-            let is_kept = |name: &&str| {
-                !dropped.contains(name)
-                    || steps
-                        .iter()
-                        .any(|kept: &WrittenStep| kept.r#as.as_deref() == Some(name))
-            };
-            let heal = step.heal.as_ref().map(|names| {
-                Vec::from_iter(names.split('+').map(str::trim).filter(is_kept)).join("+")
-            });
-            if heal.as_deref() != Some("") {
-                steps.push(WrittenStep {
-                    heal,
-                    ..step.clone()
-                });
+            let mut kept = step.clone();
+            if let Some(healed) = &step.heal {
+                let mut names: Vec<&str> = healed.split('+').map(str::trim).collect();
+                names.retain(|name| kept_names.contains(name) || !dropped_names.contains(name));
+                if names.is_empty() {
+                    continue;
+                }
+                kept.heal = Some(names.join("+"));
             }
+            kept_names.extend(step.r#as.as_deref());
+            steps.push(kept);
         }
         ScenarioFile {
             steps,
@@ -99,7 +102,7 @@ impl RecordedSteps {
         serde_yaml::to_string(&self.with_parts(parts)).unwrap_or_default()
     }
 
-    /// Whether steps are left, and none uses a name that a dropped one gave.
+    /// Whether any steps are left, and no kept step uses a name that only a dropped step gave.
     pub fn is_runnable(&self, parts: &BTreeSet<String>, recorded: &RecordedRun) -> bool {
         let nodes = Vec::from_iter(recorded.run.meta.nodes.iter().map(|node| node.name.clone()));
         let target = ScriptTarget {

@@ -88,7 +88,9 @@ pub fn beneath(path: &Path) -> PathBuf {
     let found = path.ancestors().find_map(|folder| {
         let descriptor = fs::read_link(state_path(folder, "beneath")).ok()?;
         // The link outlives its layer, whose process id may then be reused.
-        (fs::read_link(&descriptor).ok()? == folder).then_some(())?;
+        if fs::read_link(&descriptor).ok()? != folder {
+            return None;
+        }
         Some(descriptor.join(path.strip_prefix(folder).ok()?))
     });
     found.unwrap_or_else(|| path.to_owned())

@@ -1,6 +1,6 @@
 //! Lines of EDN, and of a log of etcd.
 
-use super::{EventLines, NEMESIS, RawEvent, event_type, piece, uninterned, value};
+use super::{EventLines, NEMESIS, RawEvent, event_type, field, piece, uninterned, value};
 use crate::{
     compact::{Atom, AtomShape, cursor::ByteCursor},
     event::{EventType, OpError},
@@ -31,7 +31,7 @@ impl EventLines<'_> {
                     raw.has_time = true;
                 }
                 b"process" => {
-                    found |= 1;
+                    found |= field::PROCESS;
                     raw.process = if cursor.peek()? == b':' {
                         cursor.at += 1;
                         (cursor.keyword()?.of(self.bytes) == b"nemesis").then_some(NEMESIS)?
@@ -40,12 +40,12 @@ impl EventLines<'_> {
                     };
                 }
                 b"type" => {
-                    found |= 2;
+                    found |= field::TYPE;
                     cursor.expect(b':')?;
                     raw.kind = event_type(cursor.keyword()?.of(self.bytes))?;
                 }
                 b"f" => {
-                    found |= 4;
+                    found |= field::F;
                     cursor.expect(b':')?;
                     raw.f = cursor.keyword()?;
                 }
@@ -73,7 +73,9 @@ impl EventLines<'_> {
                 }
             }
         }
-        (found == 7).then_some(())?;
+        if found != field::REQUIRED {
+            return None;
+        }
         self.finish(raw, key, error.or(exception))
     }
 

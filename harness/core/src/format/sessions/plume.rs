@@ -119,19 +119,28 @@ fn piece(bytes: &[u8], range: Range<usize>) -> PlumePiece {
 fn usual(bytes: &[u8], start: usize) -> Option<(u64, u64, KeyAccess, usize)> {
     let (first, open) = (*bytes.get(start)?, *bytes.get(start + 1)?);
     let write = first == b'w';
-    ((write || first == b'r') && open == b'(').then_some(())?;
+    let is_access = write || first == b'r';
+    if !is_access || open != b'(' {
+        return None;
+    }
     let mut at = start + 2;
     let mut numbers = [0_u64; 4];
     for (number, close) in numbers.iter_mut().zip([b',', b',', b',', b')']) {
         let (found, digits) = digits::leading(bytes, at)?;
         at += digits;
-        (digits > 0 && *bytes.get(at)? == close).then_some(())?;
+        if digits == 0 || *bytes.get(at)? != close {
+            return None;
+        }
         *number = found;
         at += 1;
     }
-    (*bytes.get(at)? == b'\n').then_some(())?;
+    if *bytes.get(at)? != b'\n' {
+        return None;
+    }
     let [key, value, session, number] = numbers;
-    (!write || value != 0).then_some(())?;
+    if write && value == 0 {
+        return None;
+    }
     let access = KeyAccess {
         write,
         key,
