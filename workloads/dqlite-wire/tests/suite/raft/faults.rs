@@ -16,7 +16,7 @@ use super::files::{
     snapshot_data, snapshot_meta, words,
 };
 
-use Severity::{AutoRecovery, Loss, Note, Odd, Refusal, Unread};
+use ProblemSeverity::{AutoRecovery, Loss, Note, Odd, Refusal, Unread};
 
 const CLOSED: &str = "0000000000011265-0000000000011270";
 const META: &str = "snapshot-3-11264-6983152.meta";
