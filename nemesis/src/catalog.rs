@@ -39,6 +39,10 @@ pub fn targets(fault: &Fault) -> Vec<TargetInfo> {
             meaning: Target::Groups(Vec::new()).meaning(kind),
         });
     }
+    targets.extend(kind.aliases().map(|alias| TargetInfo {
+        word: alias.to_string(),
+        meaning: alias.meaning(),
+    }));
     targets
 }
 
@@ -68,9 +72,10 @@ pub fn name_dependent_faults(checks: &mut [Check]) {
 pub const SYNTAX: &str = r#"Syntax of --nemesis:
   FAULT[/OPTION=VALUE...][:TARGET][@TRIGGER],...   or @FILE   or none
   Each item is a lane with its own schedule, and lanes may overlap. In @FILE,
-  lanes can also start and end relative to each other (see nemesis/faults.md).
+  lanes can also start and end relative to each other (see nemesis/lanes.md).
 
   partition,kill:leader           two lanes
+  kill:follower                   one voter that is not the leader
   'partition:n1+n2|n3+n4+n5'      named nodes
   slow/delay=50ms/jitter=5ms      options
   kill:subject@join+0ms..1500ms   the joining node, within 1.5 s of the request
@@ -90,6 +95,9 @@ Triggers:
   @join/fn=..., @join/log=... wait for the operation first. @log:n2=... watches
   one node. Double quotes protect a comma: @log="a, b". For a watch, the target
   "subject" is the node on which it fired; for a view, it is the member.
+
+harness sweep and harness explore take the same faults and targets, and choose
+the triggers themselves.
 
 Options, targets and requirements of one fault: harness faults NAME
 "#;

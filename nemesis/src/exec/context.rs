@@ -43,7 +43,7 @@ use crate::{
     plan::Planned,
     points::Functions,
     targeting::{
-        Selector, Target, Targets,
+        NodeAlias, Selector, Target, Targets,
         resolve::{ResolveError, Resolved, TargetFacts},
     },
 };
@@ -269,7 +269,9 @@ impl LaneContext {
             return (None, None);
         };
         let index = |node: &Node| self.cluster.index_of(node.name.as_str());
-        let needs_both = planned.kind.targets == Targets::Successor;
+        let names = Vec::from_iter(nodes.iter().map(|node| node.name.as_str()));
+        let needs_both = planned.kind.targets == Targets::Successor
+            || planned.target.alias(&names) == Some(NodeAlias::Follower);
         let deadline = Instant::now() + LEADER_LIMIT;
         let (mut leader, mut voters) = (None, None);
         if needs_both || planned.target.needs_leader() {

@@ -83,6 +83,9 @@ impl Planned {
         else {
             return Ok(());
         };
+        if self.target.alias(nodes).is_some() {
+            return Ok(());
+        }
         let hosts = Vec::from_iter(
             (0..nodes.len())
                 .filter(|at| process.runs_on(*at))

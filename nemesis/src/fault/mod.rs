@@ -18,7 +18,7 @@ use self::{
     script::{Lack, Scripted},
 };
 use crate::{
-    cluster::{FaultCluster, action::Action, report::HealOutcome},
+    cluster::{FaultCluster, action::ProcessAction, report::HealOutcome},
     error::PrepareError,
     targeting::{
         Target, Targets,
@@ -92,7 +92,7 @@ impl Fault {
             changes_membership: false,
             explains_exit: |_| false,
             at_function: AtFunction::Refused(
-                "the signal that is sent there can only kill or freeze",
+                "the process stands still there, and this fault needs one that runs",
             ),
             heal_limit: LANE_HEAL_LIMIT,
             hatch: None,
@@ -371,7 +371,7 @@ pub(crate) trait Method: Sync {
 }
 
 /// The method of a fault that ends or freezes the system's process; the heal starts or resumes it.
-pub(crate) struct OnProcess(pub &'static dyn Action);
+pub(crate) struct OnProcess(pub &'static dyn ProcessAction);
 
 #[async_trait]
 impl Method for OnProcess {

@@ -8,7 +8,7 @@ use super::shared::{
     mount::{MOUNT, OPTION, TRIAL, check_own},
 };
 use crate::fault::{
-    Capability, Fault, FaultNeeds,
+    AtFunction, Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
@@ -30,6 +30,7 @@ pub static FAULT: Fault = Fault {
         "how many bytes are left free",
     )],
     exclusive: Some(MOUNT),
+    at_function: AtFunction::WhileFrozen,
     ..Fault::of_scripts("disk-full", &SCRIPTS)
 };
 

@@ -7,7 +7,7 @@ use super::shared::{
     met,
 };
 use crate::fault::{
-    Capability, Fault, FaultNeeds,
+    AtFunction, Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
@@ -38,6 +38,7 @@ pub static FAULT: Fault = Fault {
         option("share", OptionType::Share, "100%", "share of those calls"),
     ],
     exclusive: Some(LAYER),
+    at_function: AtFunction::WhileFrozen,
     ..Fault::of_scripts("io-error", &SCRIPTS)
 };
 

@@ -7,7 +7,7 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::traffic::{PRIORITY, apply, family, remove_table};
 use crate::fault::{
-    Fault, FaultNeeds,
+    AtFunction, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
@@ -28,6 +28,7 @@ pub static FAULT: Fault = Fault {
         "30%",
         "share of the packets",
     )],
+    at_function: AtFunction::WhileFrozen,
     ..Fault::of_scripts("loss", &SCRIPTS)
 };
 

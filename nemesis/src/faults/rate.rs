@@ -4,7 +4,7 @@ use harness_lab::doctor::KernelFeature;
 
 use super::shared::traffic::{BURST_BYTES, HtbClass, QUEUE, check_queue, queue};
 use crate::fault::{
-    Fault, FaultNeeds,
+    AtFunction, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
@@ -26,6 +26,7 @@ pub static FAULT: Fault = Fault {
         "total bandwidth to all other nodes",
     )],
     exclusive: Some(QUEUE),
+    at_function: AtFunction::WhileFrozen,
     ..Fault::of_scripts("rate", &SCRIPTS)
 };
 

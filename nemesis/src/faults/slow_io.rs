@@ -10,7 +10,7 @@ use super::shared::{
     mount::{MOUNT, OPTION, REMEDY, TRIAL, check_own},
 };
 use crate::fault::{
-    Capability, Fault, FaultNeeds,
+    AtFunction, Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts, seconds},
 };
@@ -40,6 +40,7 @@ pub static FAULT: Fault = Fault {
         ),
     ],
     exclusive: Some(MOUNT),
+    at_function: AtFunction::WhileFrozen,
     ..Fault::of_scripts("slow-io", &SCRIPTS)
 };
 

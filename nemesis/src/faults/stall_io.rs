@@ -7,7 +7,7 @@ use super::shared::{
     met,
 };
 use crate::fault::{
-    Capability, Fault, FaultNeeds,
+    AtFunction, Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
     script::{ScriptEnv, Scripted, Scripts},
 };
@@ -29,6 +29,7 @@ pub static FAULT: Fault = Fault {
         "the names of the files whose writes wait",
     )],
     exclusive: Some(LAYER),
+    at_function: AtFunction::WhileFrozen,
     ..Fault::of_scripts("stall-io", &SCRIPTS)
 };
 

@@ -336,11 +336,9 @@ impl LaneReader<'_> {
         } else if raw.target.as_deref() == Some("subject")
             && let Some(RawStart::With(_)) = &raw.start
         {
-            // The other fault supplies the subject. A dummy trigger makes the parser accept that target.
-            let mut lane = parse::parse_part(&format!("{part}@join"))
-                .map_err(|error| self.error("target", error))?;
-            lane.trigger = None;
-            return Ok(lane);
+            // The other fault supplies the subject.
+            return parse::parse_part_with(&part, parse::SubjectFrom::Caller)
+                .map_err(|error| self.error("target", error));
         }
         let field = match &raw.trigger {
             Some(_) => "trigger",

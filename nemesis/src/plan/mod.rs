@@ -12,7 +12,7 @@ pub mod trigger;
 pub mod watch;
 
 pub use lanes::{LaneFile, NamedLane, parse_lanes, schedule_lanes};
-pub use parse::{Lane, ParseError, check_nodes, parse};
+pub use parse::{Lane, ParseError, check_crash_point, check_nodes, parse, parse_for_change};
 pub use phase::PhaseTrigger;
 pub use planned::{Planned, Schedule};
 pub use schedule::{FaultTiming, ScheduleError, schedule};

@@ -1,4 +1,4 @@
-//! Parses `--nemesis`.
+//! Parses `--nemesis`, for `run`, `sweep`, `explore`, files of lanes and the steps of scenarios.
 //!
 //! The grammar; a value has no white space except around its parts:
 //!
@@ -7,9 +7,10 @@
 //! part    = kind { option } [ ":" target ] [ "@" trigger ]      without a target: random
 //! kind    = "partition" | "kill" | "stop" | "pause" | …      one of faults::FAULTS
 //! option  = "/" name "=" value                      see fault::options
-//! target  = word | group { "|" group }      several groups: partition only
-//!         | ( "mute:" | "deaf:" ) ( word | group )    one direction: partition only
+//! target  = word | alias | group { "|" group }      several groups: partition only
+//!         | ( "mute:" | "deaf:" ) ( word | alias | group )    one direction: partition only
 //! word    = one of Targets::words, such as "leader" or "nodes:majority"
+//! alias   = one of NodeAlias::ALL, such as "follower" or "joiner"
 //! group   = node { "+" node }
 //! node    = a name without any of  , : | + = @  and white space
 //! trigger = see [`super::trigger`]
@@ -18,8 +19,9 @@
 //! A comma separates faults, never nodes: `partition:n1+n2|n3+n4+n5,kill:leader`. In a trigger, double
 //! quotes protect a comma. Options follow the kind: `loss/share=30%:leader@join`.
 //!
-//! Keywords take precedence over nodes of the same name. Node names are known only once there is a lab, so
-//! [`check_nodes`] is a second step. It also catches a mistyped keyword, as an unknown node.
+//! A word takes precedence over a node of the same name, and a node over an alias. Node names are known only once
+//! there is a lab, so [`check_nodes`] is a second step. It checks the aliases, and catches a mistyped word as an
+//! unknown node.
 
 use std::fmt;
 
@@ -33,11 +35,13 @@ use crate::{
         options::{FaultOptionError, FaultOptions, enumerate},
     },
     faults,
-    targeting::{Selector, Target, Targets},
+    targeting::{NodeAlias, Selector, Target, Targets},
 };
 
 /// The maximum number of parts in one `--nemesis`.
 pub const MAX_LANES: usize = 16;
+/// The nodes that the target `follower` needs.
+const LEADER_AND_FOLLOWER: usize = 2;
 /// Separators, which a node name must not contain.
 const RESERVED: [char; 6] = [',', ':', '|', '+', '=', '@'];
 
@@ -49,6 +53,16 @@ pub struct Lane {
     pub target: Target,
     /// `None` if its faults are injected at their scheduled times.
     pub trigger: Option<TriggerSpec>,
+}
+
+impl Lane {
+    /// The lane without its option `process`, and the value of that option.
+    pub fn without_process(&self) -> (Self, Option<String>) {
+        let mut lane = self.clone();
+        let option = self.kind.options.iter().find(|option| option.is_process());
+        let process = option.and_then(|option| lane.options.given.remove(option.name));
+        (lane, process)
+    }
 }
 
 impl fmt::Display for Lane {
@@ -147,10 +161,43 @@ pub enum ParseError {
         "{part:?} names every node as one group, which leaves none for the other side; write groups as in n1+n2|n3"
     )]
     NoOtherSide { part: String },
+    /// `joiner` or `removed` without a trigger that waits for that operation.
+    #[error(
+        "{part:?} targets the subject of a {operation}, but does not wait for one; write {fault}@{operation}+300ms, or use --only {operation}"
+    )]
+    NoOperation {
+        part: String,
+        /// The part without its trigger.
+        fault: String,
+        operation: &'static str,
+    },
+    /// `issuer` where any member may issue a token.
+    #[error(
+        "{part:?} targets the issuer of a token, but any member may issue one; choose the issuer with --only join:NODE, or with via in a scenario's join, and name that node"
+    )]
+    NoIssuer { part: String },
+}
+
+/// What supplies the node of the target `subject`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SubjectFrom {
+    Trigger,
+    /// The caller knows the subject, so the fault needs no trigger.
+    Caller,
 }
 
 /// Parses a value of `--nemesis`. `none` gives no lanes.
 pub fn parse(value: &str) -> Result<Vec<Lane>, ParseError> {
+    parse_list(value, SubjectFrom::Trigger)
+}
+
+/// Like [`parse()`], for faults that accompany a change which the caller makes. The target `subject` then needs no
+/// trigger, and the caller replaces it by the node that the change is about.
+pub fn parse_for_change(value: &str) -> Result<Vec<Lane>, ParseError> {
+    parse_list(value, SubjectFrom::Caller)
+}
+
+fn parse_list(value: &str, subject: SubjectFrom) -> Result<Vec<Lane>, ParseError> {
     let parts: Vec<&str> = split(value).into_iter().map(str::trim).collect();
     if parts == ["none"] {
         return Ok(Vec::new());
@@ -173,7 +220,7 @@ pub fn parse(value: &str) -> Result<Vec<Lane>, ParseError> {
                     value: value.to_owned(),
                 });
             }
-            part => lanes.push(parse_part(part)?),
+            part => lanes.push(parse_part_with(part, subject)?),
         }
     }
     Ok(lanes)
@@ -193,6 +240,10 @@ fn split(value: &str) -> Vec<&str> {
 
 /// Reads one fault.
 pub(super) fn parse_part(whole: &str) -> Result<Lane, ParseError> {
+    parse_part_with(whole, SubjectFrom::Trigger)
+}
+
+pub(super) fn parse_part_with(whole: &str, subject: SubjectFrom) -> Result<Lane, ParseError> {
     let (part, trigger) = match whole.split_once('@') {
         Some((part, trigger)) => (part, Some(parse_trigger(trigger)?)),
         None => (whole, None),
@@ -212,7 +263,8 @@ pub(super) fn parse_part(whole: &str) -> Result<Lane, ParseError> {
         Some(text) => parse_target(kind, text)?,
         None => Target::Random,
     };
-    let has_subject = trigger.as_ref().is_some_and(TriggerSpec::has_subject);
+    let has_subject =
+        subject == SubjectFrom::Caller || trigger.as_ref().is_some_and(TriggerSpec::has_subject);
     if target.selector() == Some(&Selector::Subject) && !has_subject {
         return Err(ParseError::NoSubject {
             part: part.to_owned(),
@@ -229,7 +281,11 @@ pub(super) fn parse_part(whole: &str) -> Result<Lane, ParseError> {
     })
 }
 
-/// Checks that this fault and target can be used at a crash point.
+/// Checks that the lane's fault and target can be used at a crash point.
+pub fn check_crash_point(lane: &Lane) -> Result<(), ParseError> {
+    check_entry(lane.kind, &lane.target, &lane.to_string())
+}
+
 fn check_entry(kind: &'static Fault, target: &Target, part: &str) -> Result<(), ParseError> {
     let wrong = |reason: &str| {
         Err(ParseError::AtFunction {
@@ -248,7 +304,7 @@ fn check_entry(kind: &'static Fault, target: &Target, part: &str) -> Result<(), 
     match target.selector() {
         Some(Selector::One | Selector::Leader | Selector::Subject) => Ok(()),
         Some(Selector::List(names)) if names.len() == 1 => Ok(()),
-        _ => wrong("it is watched on one node: one, leader, subject, or a node's name"),
+        _ => wrong("it is watched on one node: one, leader, follower, subject, or a node's name"),
     }
 }
 
@@ -284,7 +340,7 @@ pub fn parse_target(kind: &'static Fault, text: &str) -> Result<Target, ParseErr
         return Ok(target);
     }
     let bad = |reason: &str| {
-        let words: Vec<String> = kind.targets.words().iter().map(Target::to_string).collect();
+        let words = target_words(kind);
         ParseError::BadTarget {
             kind,
             target: text.to_owned(),
@@ -363,6 +419,10 @@ pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
                 nodes: nodes.join(", "),
             });
         }
+        if let Some(alias) = lane.target.alias(nodes) {
+            check_alias(lane, alias, nodes.len())?;
+            continue;
+        }
         let named: Vec<&String> = match &lane.target {
             Target::Nodes(Selector::List(names))
             | Target::Mute(Selector::List(names))
@@ -385,14 +445,32 @@ pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
     Ok(())
 }
 
+/// Checks that the alias will stand for a node when the fault is injected.
+fn check_alias(lane: &Lane, alias: NodeAlias, nodes: usize) -> Result<(), ParseError> {
+    let part = lane.to_string();
+    // The subject of a watch is the node on which it fired, and not that of its operation.
+    let awaited = match &lane.trigger {
+        Some(TriggerSpec::Watch(_)) | None => None,
+        Some(trigger) => trigger.phase().map(|phase| phase.f.as_str()),
+    };
+    match (alias, alias.operation()) {
+        (NodeAlias::Issuer, _) => Err(ParseError::NoIssuer { part }),
+        (NodeAlias::Follower, _) if nodes < LEADER_AND_FOLLOWER => Err(ParseError::TooFewNodes {
+            part,
+            least: LEADER_AND_FOLLOWER,
+            nodes,
+        }),
+        (_, Some(operation)) if awaited != Some(operation) => Err(ParseError::NoOperation {
+            part,
+            fault: format!("{}{}:{}", lane.kind, lane.options, lane.target),
+            operation,
+        }),
+        _ => Ok(()),
+    }
+}
+
 fn unknown_node(name: &str, lane: &Lane, nodes: &[&str]) -> ParseError {
-    let words: Vec<String> = lane
-        .kind
-        .targets
-        .words()
-        .iter()
-        .map(Target::to_string)
-        .collect();
+    let words = target_words(lane.kind);
     // Suggest the nearest keyword or node name.
     let near = nearest(
         name,
@@ -425,8 +503,15 @@ fn possible_kinds() -> String {
     format!("{kinds}, none")
 }
 
+/// The words and aliases that the kind takes as a target.
+fn target_words(kind: &Fault) -> Vec<String> {
+    let words = kind.targets.words().iter().map(Target::to_string);
+    let aliases = kind.targets.aliases().map(|alias| alias.to_string());
+    words.chain(aliases).collect()
+}
+
 fn possible_targets(kind: &'static Fault) -> String {
-    let words: Vec<String> = kind.targets.words().iter().map(Target::to_string).collect();
+    let words = target_words(kind);
     let explicit = match kind.targets {
         Targets::Sides => "or nodes as in n1+n2 or n1+n2|n3",
         _ => "or nodes as in n1+n2",

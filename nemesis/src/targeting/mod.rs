@@ -3,10 +3,13 @@
 //! `majority` and `minority` count voters, because a quorum is made of voters: where three of five
 //! nodes vote, two nodes are a majority.
 
+mod alias;
 pub mod cut;
 pub mod resolve;
 
 use std::fmt;
+
+pub use alias::NodeAlias;
 
 /// The targets that a fault accepts, and how it interprets them. Node names are always accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +70,7 @@ pub enum Selector {
     Subject,
     /// A member without an active fault.
     Other,
-    /// These, by name.
+    /// These, by name. A single name may be a [`NodeAlias`].
     List(Vec<String>),
 }
 
@@ -176,7 +179,9 @@ impl Target {
     /// Whether it can select this node: false only if it lists other nodes by name.
     pub fn may_select(&self, node: &str) -> bool {
         match self.selector() {
-            Some(Selector::List(names)) => names.iter().any(|name| name == node),
+            Some(Selector::List(names)) => {
+                self.may_be_alias() || names.iter().any(|name| name == node)
+            }
             _ => true,
         }
     }

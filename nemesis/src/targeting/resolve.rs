@@ -2,12 +2,12 @@
 //!
 //! - Nothing is random here: nodes are taken in the order of the plan's permutation.
 //! - Targets select among the members. A cut still puts every node on a side, members first.
-//! - If no leader is known, `leader` takes the first voter. If the voters are unknown, every member
+//! - If no leader is known, `leader` and `follower` take the first voter. If the voters are unknown, every member
 //!   counts as one. The label states each such assumption.
 
 use thiserror::Error;
 
-use super::{Count, Selector, Target, Targets, cut::Cut};
+use super::{Count, NodeAlias, Selector, Target, Targets, cut::Cut};
 
 /// The known state of the cluster at the injection. Nodes are indices into `nodes`.
 #[derive(Clone, Copy, Debug)]
@@ -93,6 +93,8 @@ struct TargetResolver<'a> {
     voters: Vec<usize>,
     leader: Option<usize>,
     subject: Option<usize>,
+    /// Set if the target is an alias, and not the name of a node.
+    alias: Option<NodeAlias>,
     /// The assumptions made, for the label.
     notes: Vec<String>,
 }
@@ -104,6 +106,7 @@ impl<'a> TargetResolver<'a> {
         order: &[u32],
         facts: &TargetFacts<'a>,
     ) -> Result<Self, ResolveError> {
+        let alias = target.alias(facts.nodes);
         let count = facts.nodes.len();
         let order: Vec<usize> = order.iter().map(|at| *at as usize).collect();
         let mut sorted = order.clone();
@@ -133,7 +136,7 @@ impl<'a> TargetResolver<'a> {
         let voters = match known {
             Some(voters) if !voters.is_empty() => voters,
             _ => {
-                if target.needs_voters() {
+                if target.needs_voters() || alias == Some(NodeAlias::Follower) {
                     notes.push(format!(
                         "voters unknown, all {} counted as voters",
                         if others.is_empty() {
@@ -155,7 +158,11 @@ impl<'a> TargetResolver<'a> {
                 notes.insert(0, format!("leader unknown, took {}", facts.nodes[*first]));
             }
         }
+        if alias == Some(NodeAlias::Follower) && leader.is_none() {
+            notes.insert(0, "leader unknown, so this node may lead".to_owned());
+        }
         Ok(Self {
+            alias,
             kind,
             names: facts.nodes,
             order,
@@ -199,7 +206,33 @@ impl<'a> TargetResolver<'a> {
         Ok(chosen)
     }
 
+    /// The node that an alias stands for now.
+    fn aliased(&self, alias: NodeAlias) -> Result<usize, ResolveError> {
+        let (node, detail) = match alias {
+            NodeAlias::Follower => (self.follower(), "no voter is left besides the leader"),
+            NodeAlias::First => (self.members.iter().copied().min(), "there is no member"),
+            NodeAlias::Joiner | NodeAlias::Removed => {
+                (self.subject, "the operation is about no node of the lab")
+            }
+            NodeAlias::Issuer => (None, "the join does not name its issuer"),
+        };
+        node.ok_or_else(|| ResolveError::NoNode {
+            target: alias.to_string(),
+            detail: detail.to_owned(),
+        })
+    }
+
+    /// A voter that is not the leader. It is the subject of the trigger only if there is no other.
+    fn follower(&self) -> Option<usize> {
+        let followers = self.voters.iter().copied();
+        let followers = followers.filter(|at| Some(*at) != self.leader);
+        followers.min_by_key(|at| Some(*at) == self.subject)
+    }
+
     fn named(&self, names: &[String]) -> Result<Vec<usize>, ResolveError> {
+        if let Some(alias) = self.alias {
+            return Ok(vec![self.aliased(alias)?]);
+        }
         let index = |name: &String| {
             let found = self.names.iter().position(|node| node == name);
             found.ok_or_else(|| ResolveError::NoSuchNode(name.clone()))
@@ -230,7 +263,7 @@ impl<'a> TargetResolver<'a> {
     fn nodes(&self, selector: &Selector) -> Result<Resolved, ResolveError> {
         let nodes = self.select(selector)?;
         let label = match selector {
-            Selector::List(_) => format!("{} {selector}", self.kind),
+            Selector::List(_) if self.alias.is_none() => format!("{} {selector}", self.kind),
             _ => self.label(&selector.to_string(), &self.list(&nodes)),
         };
         Ok(Resolved {
@@ -285,6 +318,7 @@ impl<'a> TargetResolver<'a> {
         }
         // A list of names is in the label as the groups themselves.
         let word = match target {
+            _ if self.alias.is_some() => target.to_string(),
             Target::Groups(_) | Target::Nodes(Selector::List(_)) => String::new(),
             Target::Mute(Selector::List(_)) => "mute".to_owned(),
             Target::Deaf(Selector::List(_)) => "deaf".to_owned(),

@@ -41,6 +41,49 @@ fn five(
 }
 
 #[test]
+fn a_follower_is_a_voter_that_does_not_lead() {
+    let (kill, partition) = (&faults::kill::FAULT, &faults::partition::FAULT);
+    let voters: Option<&[usize]> = Some(&[0, 1, 2]);
+    for (kind, target, leader, label) in [
+        (kill, "follower", Some(0), "kill follower: n3"),
+        (kill, "follower", Some(2), "kill follower: n1"),
+        (
+            kill,
+            "follower",
+            None,
+            "kill follower: n3 (leader unknown, so this node may lead)",
+        ),
+        (kill, "first", Some(2), "kill first: n1"),
+        (
+            partition,
+            "mute:follower",
+            Some(2),
+            "partition mute:follower: n1 not heard by n2 n3 n4 n5",
+        ),
+    ] {
+        assert_eq!(five(kind, target, leader, voters).unwrap().label, label);
+    }
+    let alone = five(kill, "follower", Some(0), Some(&[0]));
+    assert!(matches!(alone, Err(ResolveError::NoNode { .. })));
+}
+
+#[test]
+fn a_node_that_is_called_like_an_alias_is_meant_itself() {
+    let nodes = ["follower", "b", "c"].map(str::to_owned);
+    let facts = TargetFacts {
+        nodes: &nodes,
+        leader: Some(0),
+        voters: Some(&[0, 1, 2]),
+        subject: None,
+        members: None,
+    };
+    let kill = &faults::kill::FAULT;
+    let target = parse_target(kill, "follower").expect("a target");
+    let resolved = kill.resolve(&target, &[1, 2, 0], &facts).expect("a node");
+    assert_eq!(resolved.nodes, [0]);
+}
+
+#[test]
 fn partitions_mean_what_help_says() {
     let voters: &[usize] = &[0, 1, 2];
     for (target, leader, voters, label) in [

@@ -12,7 +12,7 @@ use super::traffic::{
     BURST_BYTES, HtbClass, QUEUE, apply, can_queue, check_queue, find_device, queue, remove_table,
 };
 use crate::fault::{
-    Fault, FaultNeeds,
+    AtFunction, Fault, FaultNeeds,
     options::{FaultOptions, OptionInfo, OptionType, option},
     script::{START_TIME, STARTER, ScriptEnv, Scripted, Scripts},
 };
@@ -29,6 +29,7 @@ pub(crate) const fn fault(name: &'static str, scripts: &'static Scripted) -> Fau
             ..FaultNeeds::NOTHING
         },
         exclusive: Some(QUEUE),
+        at_function: AtFunction::WhileFrozen,
         ..Fault::new(name, scripts)
     }
 }

@@ -77,6 +77,9 @@ fn lanes_round_trip() {
         "bitflip/at=10%/file=open-*/kill=no:n1+n2",
         "truncate/file=member/wal/*.wal/keep=10%:n1",
         "clock/by=-2s:subject@remove.done",
+        "kill:follower",
+        "partition:deaf:follower@fn=main.run",
+        "io-error/ops=sync:joiner@join/fn=main.run",
     ] {
         assert_eq!(parse(text).unwrap()[0].to_string(), text);
     }
@@ -137,7 +140,7 @@ fn errors_list_the_alternatives() {
         ),
         (
             "reboot:n1@fn=main.run",
-            &["only kill or freeze", "use partition, kill, pause, "],
+            &["needs one that runs", "use partition, kill, pause, "],
         ),
         ("wipe:all", &["only other faults", "minority"]),
         ("leader-transfer:leader", &["only other faults", "one"]),
@@ -169,6 +172,36 @@ fn errors_list_the_alternatives() {
         parse(&"kill,".repeat(20)),
         Err(ParseError::TooMany { .. })
     ));
+}
+
+#[test]
+fn an_alias_of_an_operation_needs_that_operation() {
+    let check = |text: &str, nodes: &[&str]| {
+        let checked = check_nodes(&parse(text).unwrap(), nodes);
+        checked.map_err(|error| error.to_string())
+    };
+    let nodes = ["n1", "n2", "n3"];
+    for text in [
+        "kill:follower",
+        "leader-transfer:follower",
+        "partition:mute:first",
+        "kill:joiner@join+300ms",
+        "kill:removed@remove/fn=main.run",
+    ] {
+        assert_eq!(check(text, &nodes), Ok(()), "{text}");
+    }
+    for (text, fragment) in [
+        ("kill:joiner", "write kill:joiner@join+300ms"),
+        ("kill:removed@join", "write kill:removed@remove+300ms"),
+        ("kill:joiner@join/log=ready", "subject of a join"),
+        ("kill:issuer@join", "--only join:NODE"),
+        ("kill:folower", "did you mean \"follower\"?"),
+    ] {
+        let message = check(text, &nodes).unwrap_err();
+        assert!(message.contains(fragment), "{text}: {message}");
+    }
+    assert!(check("kill:follower", &["n1"]).is_err());
+    assert_eq!(check("kill:joiner", &["joiner", "n2"]), Ok(()));
 }
 
 #[test]
