@@ -6,7 +6,7 @@
 //! per point:  restore ──► operation with fault ──► recover ──► settle ──► check ──► repair ──► journal
 //! ```
 //!
-//! 1. Each point is an ordinary run with `--only`, in a folder below the sweep's.
+//! 1. Each point is an ordinary run with `--only` and one fault of the nemesis, in a folder below the sweep's.
 //! 2. A point is finished once its journal line is synced. A resumed sweep runs only the unfinished points.
 //! 3. A point that is armed but never entered in two attempts is recorded as such.
 //! 4. Cells (clusters on separate nodes) run concurrently and share only the journal.
@@ -28,29 +28,35 @@ use harness_lab::{lab::Lab, state::StateFolder};
 use harness_run::{cancel::Cancel, store::RunFolder};
 use tokio::{sync::mpsc, task::JoinSet};
 
+mod attempt;
 mod cell;
+mod choice;
 mod context;
 mod files;
 mod folder;
 mod inspect;
 mod journal;
+mod plan;
 mod point;
 mod repair;
 mod request;
+mod support;
 mod trace;
 
 use self::{
     cell::Cell,
     context::{SweepContext, SweepError, needed},
+    plan::SweepPlan,
 };
 use crate::{
     failure::{Failure, chain},
     lab::{self, heal},
     observer, results,
 };
+pub use choice::{SweepChoice, needs_layer};
 pub use folder::{StoredSweep, resume_command, warnings};
 pub use journal::{Journal, JournalError};
-pub use request::{ClusterCount, PointSelection, SweepChoice, SweepRequest};
+pub use request::{ClusterCount, PointSelection, SweepRequest};
 pub use trace::{EnteredFunction, OperationTrace, TracedNode};
 
 /// Attempts per point before it is reported as never entered or as failed.
@@ -77,6 +83,7 @@ pub fn sweep(
     on_end: &mut dyn FnMut(&SweepEnd),
 ) -> Result<Exit, Failure> {
     let (spec, clusters) = request.lab_for(clusters)?;
+    let plan = request.plan()?;
     let inventory = request.lab.lab.clone();
     let session = lab::LabRequest {
         command: "sweep",
@@ -95,8 +102,8 @@ pub fn sweep(
             "sweep {}",
             results::display_path(&folder).display()
         ));
-        let cells = cell::cells(&request, up, clusters, Some(state));
-        let context = SweepContext::new(request, &spec, up, &folder, cancel);
+        let cells = cell::cells(&request, &plan, up, clusters, Some(state));
+        let context = SweepContext::new(request, plan, &spec, up, &folder, cancel);
         let (sweep, unfinished) = Box::pin(run_points(Arc::new(context), cells, journal)).await?;
         observer::clear();
         let written = folder::write_results(&folder, &sweep);
@@ -124,6 +131,7 @@ pub fn trace(
     on_end: &mut dyn FnMut(&SweepHead, &OperationTrace) -> Exit,
 ) -> Result<Exit, Failure> {
     let spec = request.lab_for_trace()?;
+    let plan = request.plan()?;
     let inventory = request.lab.lab.clone();
     let session = lab::LabRequest {
         command: "trace",
@@ -136,8 +144,15 @@ pub fn trace(
         request.head.system_versions = request.versions(up).await?;
         let folder = tempfile::tempdir()
             .map_err(|error| Failure::because("a temporary folder cannot be made", &error))?;
-        let cells = cell::cells(&request, up, 1, None);
-        let context = Arc::new(SweepContext::new(request, &spec, up, folder.path(), cancel));
+        let cells = cell::cells(&request, &plan, up, 1, None);
+        let context = Arc::new(SweepContext::new(
+            request,
+            plan,
+            &spec,
+            up,
+            folder.path(),
+            cancel,
+        ));
         let cells = cell::make_ready(&context, cells).await?;
         let traced = Box::pin(trace::on_all_nodes(&context, &cells[0], keep_idle)).await?;
         observer::clear();
@@ -186,7 +201,7 @@ async fn run_points(
     let mut working = JoinSet::new();
     for cell in cells {
         let (context, queue) = (Arc::clone(&context), Arc::clone(&queue));
-        working.spawn(work(context, cell, queue, sender.clone()));
+        working.spawn(work_off(context, cell, queue, sender.clone()));
     }
     drop(sender);
     let (began, total, mut finished_here) = (Instant::now(), trace.points.len(), 0);
@@ -231,8 +246,8 @@ fn show_point(result: &PointResult, done: usize, total: usize, left: Duration) {
     ));
 }
 
-/// Runs points on one cell until the queue is empty.
-async fn work(
+/// Runs points on one cell until the queue is empty or the sweep is interrupted.
+async fn work_off(
     context: Arc<SweepContext>,
     cell: Cell,
     queue: Arc<Mutex<VecDeque<CrashPoint>>>,
@@ -240,37 +255,44 @@ async fn work(
 ) {
     loop {
         let next = queue.locked().pop_front();
-        let Some(next) = next else { return };
-        let mut last = None;
-        for _ in 0..TRIES {
-            if context.cancel.is_raised() {
-                return;
-            }
-            match point::attempt(&context, &cell, &next).await {
-                Ok(result) => {
-                    let again = !result.struck;
-                    last = Some(Ok(result));
-                    if !again {
-                        break;
-                    }
-                }
-                Err(SweepError::Interrupted) => return,
-                Err(error) => {
-                    let message = chain(&error);
-                    tracing::warn!("{}: {message}", next.function);
-                    // Prefer the result of an earlier attempt to a harness failure.
-                    last = Some(last.and_then(Result::ok).ok_or(message));
-                }
-            }
-        }
-        match last {
-            Some(Ok(result)) => {
+        let Some(point) = next else { return };
+        match try_point(&context, &cell, &point).await {
+            Ok(result) => {
                 if context.cancel.is_raised() || finished.send(result).await.is_err() {
                     return;
                 }
             }
-            Some(Err(why)) => observer::note(&format!("unfinished: {}: {why}", next.function)),
-            None => return,
+            Err(SweepError::Interrupted) => return,
+            Err(error) => observer::note(&format!(
+                "unfinished: {}: {}",
+                point.function,
+                chain(&error)
+            )),
+        }
+    }
+}
+
+/// Tries a point until its fault was injected, at most [`TRIES`] times.
+async fn try_point(
+    context: &SweepContext,
+    cell: &Cell,
+    point: &CrashPoint,
+) -> Result<PointResult, SweepError> {
+    let mut not_injected = None;
+    let mut tries = 0;
+    loop {
+        tries += 1;
+        match attempt::attempt(context, cell, point).await {
+            Ok(result) if result.struck || tries == TRIES => return Ok(result),
+            Ok(result) => not_injected = Some(result),
+            Err(SweepError::Interrupted) => return Err(SweepError::Interrupted),
+            Err(error) => {
+                tracing::warn!("{}: {}", point.function, chain(&error));
+                if tries == TRIES {
+                    // The result of an earlier attempt says more than a failure of the harness.
+                    return not_injected.ok_or(error);
+                }
+            }
         }
     }
 }

@@ -133,9 +133,9 @@ fn complete(line: &str) -> Exit {
             .iter()
             .for_each(|it| offer(&it.name)),
         (_, Some("checker")) => registry::all().for_each(|it| offer(it.name)),
-        ("sweep", Some("nemesis")) => harness_core::sweep::SweepFault::ALL
-            .iter()
-            .for_each(|fault| offer(fault.as_str())),
+        (_, Some("only")) => {
+            workload::membership::ChangeName::all().for_each(|change| offer(change.as_str()));
+        }
         (_, Some("nemesis")) => nemesis_items(item).iter().for_each(|it| offer(it)),
         (name, flag)
             if flag == Some("scenario")

@@ -7,7 +7,9 @@ use harness_engine::{
     failure::Failure,
     options::{ChosenSystem, parse_time},
     results::{PAGE, display_path},
-    sweep::{ClusterCount, StoredSweep, SweepChoice, SweepEnd, SweepRequest, warnings},
+    sweep::{
+        ClusterCount, StoredSweep, SweepChoice, SweepEnd, SweepRequest, needs_layer, warnings,
+    },
 };
 use harness_nemesis::faults::LAYER_OPTION;
 use harness_report::sweep::{minimal, table};
@@ -67,10 +69,7 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
     let lab = args.choice.clone().into();
     let Some(stored) = resumed else {
         let (fault, victim) = match args.nemesis.as_deref() {
-            Some(text) => match text.split_once(':') {
-                Some((fault, target)) => (Some(fault), Some(target)),
-                None => (Some(text), None),
-            },
+            Some(text) => (Some(text), None),
             None if args.change.op.is_some() && args.victim.is_none() && args.at.is_none() => {
                 return Err(Failure::usage(
                     "op: needs --victim; or write --only, whose target has a default",
@@ -89,10 +88,7 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
         return SweepRequest::new(system(&args.system, choice.needs_layer()?)?, &choice, lab);
     };
     let head = stored.journal.head();
-    let mut system = system(
-        &args.system,
-        head.is_at_files() || head.fault.is_simulated_cut(),
-    )?;
+    let mut system = system(&args.system, needs_layer(head)?)?;
     if let Some(configured) = (system.descriptor.restore)(&head.system_config) {
         let mut effects = StoredEffects::of(&stored.folder);
         effects.add_system(&configured.stored, &system.configured.stored);
@@ -116,19 +112,17 @@ fn print_plan(
         "functions"
     };
     let options = json!({
-        "system": head.system, "only": head.operation(), "fail-by": head.fail_by, "initial": head.members,
-        "nemesis": format!("{}:{}", head.nemesis(), head.victim), "interval": length::write(request.fault_on),
+        "system": head.system, "only": head.change(), "fail-by": head.fail_by, "initial": head.members,
+        "nemesis": format!("{}:{}", head.nemesis(), head.target()), "interval": length::write(request.fault_on),
         "change-timeout": length::write(request.op_timeout), "settle-limit": length::write(request.settle_limit),
         "sample-interval": length::write(request.sample_interval), "no-repairs": !request.try_repairs,
         "at": at, "match": head.pattern, "first": request.first, "jobs": jobs,
     });
     let mut options = options.as_object().cloned().unwrap_or_default();
     options.retain(|_, value| !value.is_null());
-    options.extend(
-        request
-            .options()
-            .map(|(name, value)| (name.to_owned(), value.into())),
-    );
+    for (name, value) in request.options() {
+        options.entry(name).or_insert(value.into());
+    }
     let named = &head.named[..head.named.len().min(request.first.unwrap_or(usize::MAX))];
     if as_json {
         crate::json::print(json!({ "options": options, "lab": lab.summary(), "points": named }));

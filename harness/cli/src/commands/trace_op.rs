@@ -5,13 +5,14 @@ use std::time::Duration;
 use harness_core::{
     event::ANSWERED_ERROR,
     exit::Exit,
-    sweep::{OpEnd, SweepHead, SweepOp},
+    sweep::{OpEnd, SweepHead},
 };
 use harness_engine::{
     failure::Failure,
     options::default_restorable_system,
     sweep::{self, OperationTrace, SweepChoice, SweepRequest},
 };
+use harness_workloads::{procedures, workload::membership::ChangeName};
 use serde_json::json;
 
 use crate::{args::TraceArgs, terminal};
@@ -41,7 +42,7 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
         for line in remarks(head, traced) {
             terminal::eprint(&line);
         }
-        if has_intended_outcome(head.op, &traced.outcome) {
+        if has_intended_outcome(head.operation(), &traced.outcome) {
             Exit::Valid
         } else {
             Exit::Unknown
@@ -51,14 +52,14 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
 
 /// Whether the operation had the intended outcome. For `failed-join`, an error response counts as a failure
 /// even though its effect is indeterminate.
-fn has_intended_outcome(op: SweepOp, end: &OpEnd) -> bool {
-    match op {
-        SweepOp::FailedJoin => {
-            end.end == "fail" || (end.end == "info" && end.kind.as_deref() == Some(ANSWERED_ERROR))
-        }
-        SweepOp::Rebuild => end.end != "info" || end.kind.as_deref() == Some(ANSWERED_ERROR),
-        _ => end.end == "ok",
+fn has_intended_outcome(change: &str, end: &OpEnd) -> bool {
+    let is_error_answer = end.end == "info" && end.kind.as_deref() == Some(ANSWERED_ERROR);
+    let was_refused = end.end == "fail" || is_error_answer;
+    if change == ChangeName::FailedJoin.as_str() {
+        return was_refused;
     }
+    let may_be_refused = procedures::named(change).is_some_and(|it| it.may_be_refused);
+    end.end == "ok" || (may_be_refused && was_refused)
 }
 
 fn ms(ns: u64) -> f64 {
@@ -142,7 +143,7 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
             }
         }
     }
-    if !has_intended_outcome(head.op, &traced.outcome) {
+    if !has_intended_outcome(head.operation(), &traced.outcome) {
         lines.push(format!(
             "the {} had an unexpected outcome; the trace shows what happened instead",
             head.operation()
@@ -163,13 +164,13 @@ mod tests {
             message: None,
         };
         for (op, ended, kind, meant) in [
-            (SweepOp::Join, "ok", None, true),
-            (SweepOp::Join, "fail", Some(ANSWERED_ERROR), false),
-            (SweepOp::Remove, "info", Some(ANSWERED_ERROR), false),
-            (SweepOp::FailedJoin, "ok", None, false),
-            (SweepOp::FailedJoin, "fail", Some("not-sent"), true),
-            (SweepOp::FailedJoin, "info", Some(ANSWERED_ERROR), true),
-            (SweepOp::FailedJoin, "info", Some("timeout"), false),
+            ("join", "ok", None, true),
+            ("join", "fail", Some(ANSWERED_ERROR), false),
+            ("remove", "info", Some(ANSWERED_ERROR), false),
+            ("failed-join", "ok", None, false),
+            ("failed-join", "fail", Some("not-sent"), true),
+            ("failed-join", "info", Some(ANSWERED_ERROR), true),
+            ("failed-join", "info", Some("timeout"), false),
         ] {
             assert_eq!(
                 has_intended_outcome(op, &end(ended, kind)),

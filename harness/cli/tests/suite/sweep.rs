@@ -123,7 +123,7 @@ fn a_dry_run_refuses_what_the_sweep_would() {
             "cannot be used with",
         ),
         ("--only join --change-timeout soon", "change-timeout: "),
-        ("--only join --nemesis slow", "nemesis: unknown value"),
+        ("--only join --nemesis stop", "at a function entry"),
         ("--only join --nemesis power-cut", "--provider qemu"),
         (
             "--only remove --nemesis kill:issuer",

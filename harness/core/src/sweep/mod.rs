@@ -10,20 +10,19 @@
 //! {"point":{"number":1,"function":"main.clusterPutJoin","struck":true,"outcome":{"type":"info","kind":"answered-error"},"left":{"database":{"holds":"nobody"}}}}
 //! ```
 
-use std::{collections::BTreeMap, fmt};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 pub use crate::membership::FailBy;
-use crate::{
-    history::Outcome, membership::procedure::Procedure, named::words, order::OrderBy,
-    verdict::Verdict,
-};
+use crate::{history::Outcome, named::words, order::OrderBy, verdict::Verdict};
 
 mod fold;
+mod head;
 mod remains;
 
 pub use fold::{PointRange, PointSummary, fold};
+pub use head::{AT_FILES, RESTART, SweepFault, SweepHead, SweepOp, Victim};
 pub use remains::{
     LabelledSource, ListedOn, Remains, SubjectEntry, SubjectStatus, SweepNode, remains,
 };
@@ -31,85 +30,8 @@ pub use remains::{
 /// The version of `sweep.jsonl` and `sweep.json`.
 pub const FORMAT_VERSION: u32 = 1;
 
-words! {
-    /// The operation whose functions are the crash points.
-    SweepOp {
-        /// A node joins.
-        Join = "join",
-        /// A member is removed.
-        Remove = "remove",
-        /// A node joins in a way that fails, so that its revert runs.
-        FailedJoin = "failed-join",
-        /// An empty node starts and becomes a cluster of one.
-        Form = "form",
-        Upgrade = "upgrade",
-        Lose = "lose",
-        Rebuild = "rebuild",
-        Recover = "recover",
-        Readdress = "readdress",
-        Rename = "rename",
-        RotateCertificate = "rotate-certificate",
-    }
-}
-
-impl SweepOp {
-    pub fn procedure(self) -> Option<Procedure> {
-        Procedure::from_word(self.as_str())
-    }
-}
-
-words! {
-    /// The target of the fault.
-    Victim {
-        /// The node that joins.
-        Joiner = "joiner",
-        /// The member that issues the join token: a follower that votes.
-        Issuer = "issuer",
-        /// The member that leads.
-        Leader = "leader",
-        /// A voter that is neither the leader nor the subject of the operation.
-        Follower = "follower",
-        /// The member that is removed.
-        Removed = "removed",
-        /// The node that forms the cluster.
-        First = "first",
-        /// The member that a procedure is about.
-        Subject = "subject",
-    }
-}
-
-words! {
-    /// The fault injected at the crash point.
-    SweepFault {
-        /// SIGKILL at the instruction.
-        Kill = "kill",
-        /// SIGSTOP at the instruction, the node is cut off from all others, SIGCONT.
-        PausePartition = "pause+partition",
-        /// A simulated power cut that keeps all names.
-        LoseWrites = "lose-writes",
-        /// The same, and the changes of folders that were not synced are lost.
-        LoseNames = "lose-writes+names",
-        /// The same as `lose-writes`, and the last write to each file is torn.
-        TearWrites = "lose-writes+tear",
-        /// A real power cut of a virtual machine.
-        PowerCut = "power-cut",
-    }
-}
-
-impl SweepFault {
-    /// Whether it loses what POSIX allows a power cut to lose, which can be more than a real file system does.
-    pub fn is_simulated_cut(self) -> bool {
-        matches!(self, Self::LoseWrites | Self::LoseNames | Self::TearWrites)
-    }
-}
-
-/// Among the [`SweepHead::system_arguments`] of a sweep whose points are file operations.
-pub const AT_FILES: [&str; 2] = ["--at", "files"];
-/// The last point of such a sweep: just after the operation has completed.
+/// The last point of a sweep over file operations: just after the operation has completed.
 pub const ACKNOWLEDGED: &str = "acknowledged";
-
-/// An operation that [`SweepOp`] does not name. It follows `--only` among those arguments.
-pub const RESTART: &str = "restart";
 
 words! {
     /// Repairs, in the order in which they are tried. Every point includes the restart.
@@ -122,115 +44,6 @@ words! {
         ForcedRemoval = "forced removal",
         /// The node is wiped and joins.
         FreshJoin = "fresh join",
-    }
-}
-
-/// The parameters of a sweep.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
-pub struct SweepHead {
-    /// [`FORMAT_VERSION`].
-    pub format_version: u32,
-    /// The system under test.
-    pub system: String,
-    /// The flags that chose the system, its version, its options, the lab and the kind of points; empty in older files.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub system_arguments: Vec<String>,
-    /// The system's options as it stores them, for `--resume`; null in older files.
-    #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
-    pub system_config: serde_json::Value,
-    /// Its versions, by package.
-    #[serde(default)]
-    pub system_versions: BTreeMap<String, String>,
-    /// Suite of the nodes' image; empty if they have none of ours.
-    #[serde(default)]
-    pub suite: String,
-    /// Also [`SweepOp::Form`] for a restart: see [`SweepHead::operation`].
-    pub op: SweepOp,
-    /// How the join is made to fail; `None` for other operations. Absent in older files, which used
-    /// [`FailBy::NameClash`]: see [`SweepHead::fails_by`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fail_by: Option<FailBy>,
-    pub victim: Victim,
-    pub fault: SweepFault,
-    /// Initial cluster size.
-    pub members: usize,
-    /// The filter on function names, if given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pattern: Option<String>,
-    /// The points, if they were named by hand.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub named: Vec<String>,
-    /// Nanoseconds since 1970 when it started.
-    #[serde(default)]
-    pub started_wall_ns: u64,
-    /// How long all sources must stay unchanged to count as settled.
-    #[serde(default)]
-    pub unchanged_ms: u64,
-}
-
-impl Serialize for SweepHead {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.operation() != RESTART {
-            return Self::serialize(self, serializer);
-        }
-        let mut head = Self::serialize(self, serde_json::value::Serializer)
-            .map_err(serde::ser::Error::custom)?;
-        head["op"] = RESTART.into();
-        head.serialize(serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for SweepHead {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut head = serde_json::Value::deserialize(deserializer)?;
-        if head["op"] == RESTART {
-            head["op"] = SweepOp::Form.as_str().into();
-        }
-        Self::deserialize(head).map_err(serde::de::Error::custom)
-    }
-}
-
-impl SweepHead {
-    fn argument(&self, flag: &str) -> Option<&str> {
-        let mut pairs = self.system_arguments.as_chunks().0.iter();
-        pairs.find_map(|[own, value]| (own == flag).then_some(value.as_str()))
-    }
-
-    /// The value of `--only`.
-    pub fn operation(&self) -> &'static str {
-        match self.argument("--only") {
-            Some(RESTART) => RESTART,
-            _ => self.op.as_str(),
-        }
-    }
-
-    /// The data workload, if the members are fixed and the points are judged by their data.
-    pub fn workload(&self) -> Option<&str> {
-        self.argument("--workload")
-    }
-
-    /// The named process that has the points; `None` for the first or only one.
-    pub fn process(&self) -> Option<&str> {
-        self.argument("--process")
-    }
-
-    /// The value of `--nemesis`, without the target.
-    pub fn nemesis(&self) -> String {
-        self.process().map_or_else(
-            || self.fault.to_string(),
-            |name| format!("{}/process={name}", self.fault),
-        )
-    }
-
-    /// Whether its points are file operations.
-    pub fn is_at_files(&self) -> bool {
-        self.system_arguments.chunks(2).any(|pair| pair == AT_FILES)
-    }
-
-    /// How the join is made to fail; `None` for other operations.
-    pub fn fails_by(&self) -> Option<FailBy> {
-        (self.op == SweepOp::FailedJoin).then(|| self.fail_by.unwrap_or(FailBy::NameClash))
     }
 }
 
@@ -588,24 +401,5 @@ mod tests {
         let one = Trace::union(vec![trace(&["a"], 1, 0)]).expect("a trace");
         assert!(one.points[0].traced.is_some_and(TraceCoverage::always));
         assert_eq!(Trace::union(Vec::new()), None);
-    }
-
-    #[test]
-    fn a_failed_join_of_a_file_without_a_reason_is_a_name_clash() {
-        let head = |op: &str, more: &str| -> SweepHead {
-            let text = format!(
-                r#"{{"format_version":1,"system":"lxd","op":"{op}","victim":"joiner","fault":"kill","members":3{more}}}"#
-            );
-            serde_json::from_str(&text).expect("a head")
-        };
-        assert_eq!(head("failed-join", "").fails_by(), Some(FailBy::NameClash));
-        assert_eq!(head("join", "").fails_by(), None);
-        for by in FailBy::ALL {
-            let more = format!(r#","fail_by":"{by}""#);
-            let head = head("failed-join", &more);
-            assert_eq!(head.fails_by(), Some(*by));
-            let text = serde_json::to_string(&head).expect("JSON");
-            assert!(text.contains(&format!(r#""fail_by":"{by}""#)), "{text}");
-        }
     }
 }

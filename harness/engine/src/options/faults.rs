@@ -9,15 +9,18 @@ use harness_nemesis::{
     fault::Fault,
     faults,
     plan::{self, FaultTiming, Lane, LaneFile, Schedule, TriggerSpec},
-    targeting::Selector,
+    targeting::{NodeAlias, Selector},
 };
 use harness_workloads::{
     systems::{self, SystemDescriptor},
-    workload::{Workload, membership::data},
+    workload::{
+        Workload,
+        membership::{ChangeName, data},
+    },
 };
 use serde_json::Value;
 
-use super::RunConfig;
+use super::{RunConfig, change::Participants};
 use crate::failure::{Failure, chain};
 
 pub struct RequestedFaults {
@@ -57,6 +60,34 @@ impl RequestedFaults {
             return Ok(Self { lanes, file: None });
         };
         Self::of_document(Document::read(Path::new(path)))
+    }
+
+    /// Reads the `--nemesis` of a run. With `--only`, [`Self::name_participants`] must follow.
+    pub(crate) fn of_config(config: &RunConfig) -> Result<Self, Failure> {
+        if !config.has_single_change() || config.nemesis.starts_with('@') {
+            return Self::read(&config.nemesis);
+        }
+        let lanes = plan::parse_for_change(&config.nemesis);
+        let lanes = lanes.map_err(|error| Failure::usage(format!("nemesis: {}", chain(&error))))?;
+        Ok(Self::of_lanes(lanes))
+    }
+
+    /// Replaces `subject`, `joiner`, `removed` and `issuer` by the nodes that have those parts in the run's only change.
+    /// A file of lanes is left as it is.
+    pub(crate) fn name_participants(
+        &mut self,
+        participants: &Participants,
+        nodes: &[String],
+    ) -> Result<(), Failure> {
+        if self.file.is_some() {
+            return Ok(());
+        }
+        for lane in &mut self.lanes {
+            if let Some(name) = participant(lane, participants, nodes)? {
+                lane.target = lane.target.with_selector(Selector::named(name));
+            }
+        }
+        Ok(())
     }
 
     /// The lanes of a [`RunRequest`](crate::request::RunRequest).
@@ -107,8 +138,6 @@ impl RequestedFaults {
         workload: &dyn Workload,
         single: Option<&'static str>,
     ) -> Result<(), Failure> {
-        let operations = single.map_or_else(|| data::operations(workload), |f| vec![f]);
-        let name = workload.name();
         for lane in &self.lanes {
             if lane.kind.changes_membership && workload.membership().is_some() {
                 let error = PrepareError::WipeAmongChanges {
@@ -116,78 +145,23 @@ impl RequestedFaults {
                 };
                 return Err(Failure::usage(format!("nemesis: {error}")));
             }
-            let Some((trigger, phase)) = lane
-                .trigger
-                .as_ref()
-                .and_then(|trigger| Some((trigger, trigger.phase()?)))
-            else {
-                continue;
-            };
-            let f = phase.f.as_str();
-            let only = workload.membership().and_then(|it| it.only.as_ref());
-            let is_procedure =
-                workload.membership().is_some() && membership::procedure::named(f).is_some();
-            if !operations.contains(&f) && !is_procedure && only.is_none_or(|only| only.f() != f) {
-                return Err(Failure::usage(format!(
-                    "nemesis: {lane}: the workload {name} has no operation {f:?} that a fault could wait for; it has {}",
-                    operations.join(", ")
-                )));
-            }
-            // For a watch trigger, the subject is the node on which it fired.
-            let watched = matches!(trigger, TriggerSpec::Watch(_));
-            let subject = lane.target.selector() == Some(&Selector::Subject);
-            if subject && !watched && !membership::is_change_or_procedure(f) {
-                return Err(Failure::usage(format!(
-                    "nemesis: {lane}: the operation {f:?} does not act on a node, so it has no subject; name nodes, as in {}:one@{f}",
-                    lane.kind
-                )));
-            }
+            check_awaited_operation(lane, workload, single)?;
         }
         Ok(())
     }
 
     /// Refuses faults that need an option which the run lacks.
     pub fn check_options(&self, config: &RunConfig) -> Result<(), Failure> {
-        let is_set = |name| !matches!(config.values.get(name), None | Some(Value::Bool(false)));
         let layer = faults::LAYER_OPTION;
         for lane in &self.lanes {
-            if matches!(&lane.trigger, Some(TriggerSpec::Entry(entry)) if entry.is_file_operation())
-                && !is_set(layer.name)
-            {
+            let waits_for_file = matches!(&lane.trigger, Some(TriggerSpec::Entry(entry)) if entry.is_file_operation());
+            if waits_for_file && !is_set(config, layer.name) {
                 return Err(Failure::usage(format!(
                     "nemesis: {lane}: only a layer over the data folder sees file operations; give the run {}",
                     layer.example
                 )));
             }
-            let kind = lane.kind;
-            let Some(needed) = kind.needs.option.filter(|needed| !is_set(needed.name)) else {
-                continue;
-            };
-            // All such options provide the data folder, so a run can have only one of them.
-            let mut options = faults::FAULTS
-                .all()
-                .iter()
-                .filter_map(|other| other.needs.option);
-            let (reason, remedy) = match (
-                lacking_option(config.system, kind),
-                options.find(|other| is_set(other.name)),
-            ) {
-                (Some(lack), _) => lack,
-                (None, Some(other)) => (
-                    format!(
-                        "it needs --{}, which excludes --{}",
-                        needed.name, other.name
-                    ),
-                    format!("test it in a separate run, with only {}", needed.example),
-                ),
-                (None, None) => (
-                    format!("it needs --{}", needed.name),
-                    format!("give the run {}", needed.example),
-                ),
-            };
-            return Err(Failure::usage(format!(
-                "nemesis: {kind} is not supported here: {reason}; {remedy}"
-            )));
+            check_needed_option(lane.kind, config)?;
         }
         Ok(())
     }
@@ -230,4 +204,98 @@ impl RequestedFaults {
         let file = self.file.as_ref()?;
         Some(file.lanes().get(lane as usize)?.name.as_str())
     }
+}
+
+/// The node that the lane's target stands for in a run's only change. `None` if the nemesis resolves the target.
+fn participant<'a>(
+    lane: &Lane,
+    participants: &'a Participants,
+    nodes: &[String],
+) -> Result<Option<&'a str>, Failure> {
+    let Participants {
+        change,
+        subject,
+        issuer,
+    } = participants;
+    if lane.target.selector() == Some(&Selector::Subject) {
+        let is_from_trigger = lane.trigger.as_ref().is_some_and(TriggerSpec::has_subject);
+        return Ok((!is_from_trigger).then_some(subject.as_str()));
+    }
+    match lane.target.alias(nodes) {
+        Some(NodeAlias::Joiner) if change.is_join() => Ok(Some(subject.as_str())),
+        Some(NodeAlias::Removed) if *change == ChangeName::Remove => Ok(Some(subject.as_str())),
+        Some(NodeAlias::Issuer) if change.is_join() => Ok(issuer.as_deref()),
+        Some(alias) if alias.operation().is_some() => Err(Failure::usage(format!(
+            "nemesis: a {change} has no {alias}; write subject for the node that it is about"
+        ))),
+        _ => Ok(None),
+    }
+}
+
+/// Refuses a trigger that waits for an operation which the run never makes, or which has no subject to target.
+fn check_awaited_operation(
+    lane: &Lane,
+    workload: &dyn Workload,
+    single: Option<&'static str>,
+) -> Result<(), Failure> {
+    let Some(phase) = lane.trigger.as_ref().and_then(TriggerSpec::phase) else {
+        return Ok(());
+    };
+    let f = phase.f.as_str();
+    let operations = single.map_or_else(|| data::operations(workload), |f| vec![f]);
+    // The check of procedures refuses one that the run does not plan.
+    let is_procedure = workload.membership().is_some() && membership::procedure::named(f).is_some();
+    let only = workload.membership().and_then(|it| it.only.as_ref());
+    let is_only_change = only.is_some_and(|only| only.f() == f);
+    if !(operations.contains(&f) || is_procedure || is_only_change) {
+        return Err(Failure::usage(format!(
+            "nemesis: {lane}: the workload {} has no operation {f:?} that a fault could wait for; it has {}",
+            workload.name(),
+            operations.join(", ")
+        )));
+    }
+    // The subject of a watch is the node on which it fired, whatever the operation is.
+    let is_watch = matches!(lane.trigger, Some(TriggerSpec::Watch(_)));
+    let targets_subject = lane.target.selector() == Some(&Selector::Subject);
+    if targets_subject && !is_watch && !membership::is_change_or_procedure(f) {
+        return Err(Failure::usage(format!(
+            "nemesis: {lane}: the operation {f:?} does not act on a node, so it has no subject; name nodes, as in {}:one@{f}",
+            lane.kind
+        )));
+    }
+    Ok(())
+}
+
+fn is_set(config: &RunConfig, option: &str) -> bool {
+    !matches!(config.values.get(option), None | Some(Value::Bool(false)))
+}
+
+fn check_needed_option(kind: &Fault, config: &RunConfig) -> Result<(), Failure> {
+    let Some(needed) = kind.needs.option else {
+        return Ok(());
+    };
+    if is_set(config, needed.name) {
+        return Ok(());
+    }
+    // Each option that a fault can need provides the data folder, so a run can have only one of them.
+    let all = faults::FAULTS.all().iter();
+    let mut options = all.filter_map(|other| other.needs.option);
+    let conflicting = options.find(|other| is_set(config, other.name));
+    let (reason, remedy) = match (lacking_option(config.system, kind), conflicting) {
+        (Some(lack), _) => lack,
+        (None, Some(other)) => (
+            format!(
+                "it needs --{}, which excludes --{}",
+                needed.name, other.name
+            ),
+            format!("test it in a separate run, with only {}", needed.example),
+        ),
+        (None, None) => (
+            format!("it needs --{}", needed.name),
+            format!("give the run {}", needed.example),
+        ),
+    };
+    Err(Failure::usage(format!(
+        "nemesis: {kind} is not supported here: {reason}; {remedy}"
+    )))
 }

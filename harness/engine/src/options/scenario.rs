@@ -191,6 +191,48 @@ fn require_built_in(lab: &Value) -> Result<(), String> {
     Err(format!("{problem}; give --lab to the command"))
 }
 
+/// The Debian suite whose options a scenario adds.
+enum SuiteOfRun<'a> {
+    /// An option or the file of the lab names it.
+    Named(&'a str),
+    DefaultOfSystem(&'static str),
+    /// The nodes have no image of ours, or the system or the lab is invalid, which the run then reports.
+    Unknown,
+}
+
+impl<'a> SuiteOfRun<'a> {
+    /// `values` has the flags and the scenario's options, and `configured` has the flags and `harness.yaml`.
+    fn of(values: &'a Values, configured: &'a Values) -> Self {
+        if let Some(suite) = values.text("suite").or(configured.text("suite")) {
+            return Self::Named(suite);
+        }
+        let system = values.text("system").or(configured.text("system"));
+        let system = systems::given(system.unwrap_or(default_system())).ok();
+        let software = system.and_then(|system| system.software_for(values));
+        let Some(file) = configured.text("lab").or(values.text("lab")) else {
+            return software.map_or(Self::Unknown, |software| {
+                Self::DefaultOfSystem(software.default_suite().name())
+            });
+        };
+        let choice = LabChoice {
+            lab: Some(file.into()),
+            ..LabChoice::default()
+        };
+        let spec = spec_with(&choice, software).or_else(|_| spec_with(&choice, None));
+        let recipe = spec.as_ref().ok().and_then(|spec| spec.recipe());
+        recipe.map_or(Self::Unknown, |recipe| Self::Named(recipe.suite().name()))
+    }
+
+    /// Its key under `suites` in a scenario. No key is empty.
+    fn name(&self) -> &'a str {
+        match *self {
+            Self::Named(name) => name,
+            Self::DefaultOfSystem(name) => name,
+            Self::Unknown => "",
+        }
+    }
+}
+
 /// Adds the options of the scenario that `configured` names, if any. `configured` is `values` with `harness.yaml`,
 /// which the scenario overrides.
 pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedScenario>, Failure> {
@@ -208,37 +250,12 @@ pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedSce
     if let Some(variant) = named.scenario.variant() {
         values.set("variant", variant.name.as_str());
     }
-    let mut general = values.clone();
-    named.add_options(&mut general, "", configured)?;
-    let mut suite = general.text("suite").or(configured.text("suite"));
-    let mut default_suite = None;
-    if suite.is_none() {
-        let system = general
-            .text("system")
-            .or(configured.text("system"))
-            .unwrap_or(default_system());
-        let software = systems::given(system)
-            .ok()
-            .and_then(|system| system.software_for(&general));
-        suite = match configured.text("lab").or(general.text("lab")) {
-            Some(file) => {
-                let choice = LabChoice {
-                    lab: Some(file.into()),
-                    ..LabChoice::default()
-                };
-                // The run reports a file that cannot be read.
-                let spec = spec_with(&choice, software).or_else(|_| spec_with(&choice, None));
-                spec.ok()
-                    .and_then(|spec| Some(spec.recipe()?.suite().name()))
-            }
-            None => {
-                default_suite = software.map(|software| software.default_suite().name());
-                default_suite
-            }
-        };
-    }
-    named.add_options(values, suite.unwrap_or_default(), configured)?;
-    if let Some(suite) = default_suite {
+    // The scenario's options depend on the suite, which its options for all suites may choose.
+    let mut of_all_suites = values.clone();
+    named.add_options(&mut of_all_suites, "", configured)?;
+    let suite = SuiteOfRun::of(&of_all_suites, configured);
+    named.add_options(values, suite.name(), configured)?;
+    if let SuiteOfRun::DefaultOfSystem(suite) = suite {
         // Otherwise a lab that is up would decide, and the options might be those of another suite.
         values.set_default("suite", suite);
     }

@@ -10,7 +10,6 @@ use harness_core::{
     fault::{self, FaultRecord},
     meta::NodeMeta,
     order::OrderBy,
-    sweep::Victim,
 };
 use harness_lab::{Node, lab::Lab, state::StateFolder};
 use harness_nemesis::exec::{JournalClock, Ledger, heal_ledger};
@@ -23,14 +22,14 @@ use harness_run::{
 use harness_workloads::systems::System;
 use tokio::task::JoinSet;
 
-use super::{SweepContext, SweepError, SweepRequest, needed};
+use super::{SweepContext, SweepError, SweepPlan, SweepRequest, needed, plan::VictimChoice};
 use crate::{lab::heal, observer};
 
 pub(super) struct Cell {
     /// Members first, then the node that will join.
     pub nodes: Vec<Node>,
     pub system: Arc<dyn System>,
-    /// The mirror of its runs' ledgers.
+    /// The copy of the current run's ledger in the state folder, where `harness lab heal` finds it.
     pub active_ledger: Option<PathBuf>,
     /// Node metadata, read when the cell was prepared.
     pub described: Vec<NodeMeta>,
@@ -39,77 +38,77 @@ pub(super) struct Cell {
 }
 
 impl Cell {
-    pub(super) fn members(&self, request: &SweepRequest) -> &[Node] {
-        &self.nodes[..request.head.members.min(self.nodes.len())]
+    pub(super) fn members(&self, plan: &SweepPlan) -> &[Node] {
+        &self.nodes[..plan.members.min(self.nodes.len())]
     }
 
-    /// The members other than the operation's subject.
-    pub(super) fn others(&self, request: &SweepRequest) -> Vec<Node> {
-        let subject = &request.subject(&self.nodes).name;
-        let others = self
-            .members(request)
-            .iter()
-            .filter(|node| node.name != *subject);
-        others.cloned().collect()
+    /// The members other than the subject of the change.
+    pub(super) fn others(&self, plan: &SweepPlan) -> Vec<Node> {
+        let subject = &plan.subject(&self.nodes).name;
+        let mut others = self.members(plan).to_vec();
+        others.retain(|node| node.name != *subject);
+        others
     }
 
-    pub(super) async fn leader(&self, request: &SweepRequest) -> Result<Node, SweepError> {
+    pub(super) async fn leader(&self, plan: &SweepPlan) -> Result<Node, SweepError> {
         let leadership = needed("leader", &*self.system, self.system.capabilities().leader)?;
-        let leader = leadership.leader(self.members(request)).await;
+        let leader = leadership.leader(self.members(plan)).await;
         leader.ok_or_else(|| SweepError::Refused("the fresh cluster has no leader".to_owned()))
     }
 
-    /// The target of the fault.
-    pub(super) async fn victim(&self, request: &SweepRequest) -> Result<Node, SweepError> {
-        let subject = request.subject(&self.nodes);
-        let (victim, system) = (request.head.victim, &*self.system);
-        if request.forms()
-            || matches!(
-                victim,
-                Victim::Joiner | Victim::Removed | Victim::First | Victim::Subject
-            )
-        {
-            return Ok(subject.clone());
+    /// The target of the fault. A leader or a follower is looked up anew for each point.
+    pub(super) async fn victim(&self, plan: &SweepPlan) -> Result<Node, SweepError> {
+        let subject = plan.subject(&self.nodes);
+        match (&plan.victim, &plan.change.node) {
+            (VictimChoice::Named(name), _) | (VictimChoice::Issuer, Some(name)) => {
+                self.node_shown_as(name).cloned()
+            }
+            (VictimChoice::Subject, Some(name)) if plan.restarts() => {
+                self.node_shown_as(name).cloned()
+            }
+            (VictimChoice::Subject, _) => Ok(subject.clone()),
+            (VictimChoice::Follower, _) if plan.forms() => Ok(subject.clone()),
+            (VictimChoice::First, _) => Ok(plan.first_host(&self.nodes).clone()),
+            (VictimChoice::Leader, _) => self.leader(plan).await,
+            (VictimChoice::Follower | VictimChoice::Issuer, _) => self.follower(plan).await,
         }
-        let leadership = needed("leader", system, system.capabilities().leader)?;
-        let missing = |what: &str| SweepError::Refused(format!("the fresh cluster has no {what}"));
-        let leader = self.leader(request).await?;
-        if victim == Victim::Leader {
-            return Ok(leader);
-        }
-        let voters = leadership
-            .voters(self.members(request))
-            .await
-            .unwrap_or_else(|| {
-                request
-                    .head
-                    .workload()
-                    .map_or_else(Vec::new, |_| self.nodes.clone())
-            });
-        voters
-            .into_iter()
-            .find(|voter| voter.name != leader.name && voter.name != subject.name)
-            .ok_or_else(|| missing("follower that votes"))
+    }
+
+    /// A voter that is neither the leader nor the subject.
+    async fn follower(&self, plan: &SweepPlan) -> Result<Node, SweepError> {
+        let leadership = needed("leader", &*self.system, self.system.capabilities().leader)?;
+        let (leader, subject) = (self.leader(plan).await?, plan.subject(&self.nodes));
+        let voters = match leadership.voters(self.members(plan)).await {
+            Some(voters) => voters,
+            // Such a system need not say which members vote, so all count.
+            None if plan.has_fixed_members() => self.nodes.clone(),
+            None => Vec::new(),
+        };
+        let mut voters = voters.into_iter();
+        let follower = voters.find(|voter| voter.name != leader.name && voter.name != subject.name);
+        follower.ok_or_else(|| {
+            SweepError::Refused("the fresh cluster has no follower that votes".to_owned())
+        })
     }
 
     /// Restores the saved cluster and tries to make the first node its leader. Returns the time taken.
-    pub(super) async fn restore(&self, request: &SweepRequest) -> Result<Duration, SweepError> {
+    pub(super) async fn restore(&self, plan: &SweepPlan) -> Result<Duration, SweepError> {
         let began = Instant::now();
         // A restore would keep the logs and exits of earlier points.
         saved::wipe(&self.system, &self.nodes).await?;
-        if !request.forms() {
-            self.saved(request)?.restore().await?;
+        if !plan.forms() {
+            self.saved(plan)?.restore().await?;
         }
         Ok(began.elapsed())
     }
 
-    fn saved(&self, request: &SweepRequest) -> Result<SavedCluster<'_>, SweepError> {
+    fn saved(&self, plan: &SweepPlan) -> Result<SavedCluster<'_>, SweepError> {
         let system = &self.system;
         Ok(SavedCluster {
             system,
             copies: needed("way to restore a cluster", &**system, system.save_restore())?,
             nodes: &self.nodes,
-            members: request.head.members,
+            members: plan.members,
         })
     }
 
@@ -118,6 +117,15 @@ impl Cell {
         let mut pairs = self.nodes.iter().zip(&self.shown);
         let found = pairs.find(|(own, _)| own.name == node.name);
         found.map_or(node.name.as_str(), |(_, shown)| shown)
+    }
+
+    /// This cell's node in the place where the first cell has the node of that name.
+    pub(super) fn node_shown_as(&self, name: &str) -> Result<&Node, SweepError> {
+        let position = self.shown.iter().position(|shown| shown == name);
+        position.map(|at| &self.nodes[at]).ok_or_else(|| {
+            let nodes = self.shown.join(", ");
+            SweepError::Refused(format!("there is no node {name:?}; there are {nodes}"))
+        })
     }
 
     /// Heals faults that an earlier point left in the ledger, such as a daemon that did not restart.
@@ -153,11 +161,12 @@ impl Cell {
 /// Divides the lab's first nodes into cells. With `state`, each has an active ledger there.
 pub(super) fn cells(
     request: &SweepRequest,
+    plan: &SweepPlan,
     up: &Lab,
     count: usize,
     state: Option<&StateFolder>,
 ) -> Vec<Cell> {
-    let size = request.nodes_per_cluster();
+    let size = plan.nodes_per_cluster();
     let shown = || up.nodes.iter().take(size).map(|node| node.name.to_string());
     let cell = |(number, nodes): (usize, &[Node])| Cell {
         system: request.system.configured.on(nodes),
@@ -193,16 +202,16 @@ pub(super) async fn make_ready(
 }
 
 async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepError> {
-    let request = &context.request;
+    let (request, plan) = (&context.request, &context.plan);
     let (described, remarks) = collect::describe(&cell.nodes, &cell.system).await;
     for remark in remarks {
         tracing::warn!("{remark}");
     }
     cell.described = described;
-    if request.forms() {
+    if plan.forms() {
         return Ok(cell);
     }
-    let saved = cell.saved(request)?;
+    let saved = cell.saved(plan)?;
     let key = saved.key(
         &cell.described,
         &request.system.configured.stored.to_string(),
@@ -213,9 +222,9 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
     context.check_cancelled()?;
     observer::status(&format!(
         "form: a cluster of {} on {}",
-        request.head.members,
+        plan.members,
         names(&cell.nodes)
     ));
-    saved.create(&key, request.unchanged()).await?;
+    saved.create(&key, plan.unchanged).await?;
     Ok(cell)
 }

@@ -18,11 +18,12 @@ use harness_run::{cancel::Cancel, conduct::ConductError, load::LoadError, store:
 use harness_workloads::systems::{System, SystemError};
 use thiserror::Error;
 
-use super::{JournalError, SweepRequest};
+use super::{JournalError, SweepPlan, SweepRequest};
 use crate::failure::{Failure, chain};
 
 pub(super) struct SweepContext {
     pub request: SweepRequest,
+    pub plan: SweepPlan,
     /// The lab on which `harness run` repeats a point.
     pub lab_of_point: LabSpec,
     pub record: LabRecord,
@@ -36,19 +37,21 @@ pub(super) struct SweepContext {
 impl SweepContext {
     pub fn new(
         request: SweepRequest,
+        plan: SweepPlan,
         spec: &LabSpec,
         up: &Lab,
         folder: &Path,
         cancel: &Cancel,
     ) -> Self {
         let mut lab_of_point = spec.clone();
-        if let (Some(_), None, Some((nodes, _))) =
-            (spec.built_in(), &request.lab.lab, lab_of_point.made_mut())
-        {
-            *nodes = request.nodes_per_cluster();
+        // A file fixes the size of its lab. The built-in lab needs only the nodes of one cluster.
+        let is_resizable = spec.built_in().is_some() && request.lab.lab.is_none();
+        if is_resizable && let Some((nodes, _)) = lab_of_point.made_mut() {
+            *nodes = plan.nodes_per_cluster();
         }
         Self {
             request,
+            plan,
             lab_of_point,
             record: up.record.clone(),
             folder: folder.to_owned(),

@@ -5,7 +5,7 @@
 
 use harness_core::{
     order::OrderBy,
-    sweep::{ACKNOWLEDGED, CrashPoint, RESTART, Trace},
+    sweep::{ACKNOWLEDGED, CrashPoint, Trace},
     trigger::FILE_POINT,
 };
 use harness_nemesis::{
@@ -28,10 +28,10 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
         context.check_cancelled()?;
         observer::status(&format!(
             "trace: a {}, {number} of {}",
-            request.head.operation(),
+            context.plan.change.name,
             trace::TRACES
         ));
-        cell.restore(request).await?;
+        cell.restore(&context.plan).await?;
         traces.push(trace_once(context, cell, &format!("{TRACE_PREFIX}-{number}")).await?);
     }
     let mut all = Trace::union(traces).unwrap_or_default();
@@ -62,23 +62,24 @@ fn check_name(name: &str) -> Result<(), SweepError> {
 }
 
 async fn trace_once(context: &SweepContext, cell: &Cell, name: &str) -> Result<Trace, SweepError> {
-    let (system, victim) = (&*cell.system, cell.victim(&context.request).await?);
+    let (system, victim) = (&*cell.system, cell.victim(&context.plan).await?);
     let folder = needed("data folder", system, system.capabilities().data)?.data_folder(&victim);
-    let program = context.request.watched(system).program;
+    let program = context.plan.watched(system).program;
     let watch =
         file_points::arm_for(&victim, &folder, program.as_deref(), EVERY_OPERATION, None).await?;
     let done = point::conduct(context, cell, name, None).await?;
     watch.probe.disarm().await?;
 
     let offset_ns = victim.transport.clock_offset().await?.wall_offset_ns;
-    let (invoked_ns, completed_ns) = done.span_ns;
-    let took_ns = completed_ns.saturating_sub(invoked_ns);
-    let zero_ns = (done.run.meta.started_wall_ns + invoked_ns).saturating_add_signed(offset_ns);
+    let took_ns = done.took_ns();
+    // The moment of the invocation on the victim's clock.
+    let invoked_wall_ns = done.run.meta.started_wall_ns + done.invoked_ns;
+    let zero_ns = invoked_wall_ns.saturating_add_signed(offset_ns);
     let mut hits = watch.hits();
-    // Data is written before a restart.
-    hits.retain(|(_, hit)| {
-        context.request.head.operation() != RESTART || hit.wall_ns.cast_unsigned() >= zero_ns
-    });
+    if context.plan.restarts() {
+        // The run writes data before the restart, and those writes are no points of it.
+        hits.retain(|(_, hit)| hit.wall_ns.cast_unsigned() >= zero_ns);
+    }
     let timed = hits.into_iter().map(|(operation, hit)| {
         (
             format!("{FILE_POINT}{operation}"),
@@ -99,6 +100,7 @@ async fn trace_once(context: &SweepContext, cell: &Cell, name: &str) -> Result<T
         }
     }
     Ok(Trace {
+        // The acknowledgement is no file operation.
         entered: points.len() - 1,
         points,
         outcome: Some(done.operation),

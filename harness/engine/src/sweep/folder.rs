@@ -46,19 +46,8 @@ impl StoredSweep {
 
     pub(super) fn create(results: &Path, head: SweepHead) -> Result<Self, Failure> {
         let owner = FileOwner::from_sudo();
-        let by = head
-            .fails_by()
-            .map_or_else(String::new, |by| format!("-{by}"));
-        let kind = format!(
-            "{}-{}{by}-{}-{}{}",
-            head.system,
-            head.operation(),
-            head.victim,
-            head.fault,
-            if head.is_at_files() { "-files" } else { "" }
-        );
         let root = results.join(SWEEPS);
-        let below = Path::new(&kind).join(utc::compact(head.started_wall_ns));
+        let below = Path::new(&folder_name(&head)).join(utc::compact(head.started_wall_ns));
         let folder = root.join(&below);
         let make = || -> std::io::Result<PathBuf> {
             files::make_folder(&folder, owner)?;
@@ -79,6 +68,20 @@ impl StoredSweep {
     ) -> Result<Self, Failure> {
         require_same_versions(self.journal.head(), versions).map(|()| self)
     }
+}
+
+/// The folder that holds all sweeps of this sort, such as `lxd-join-joiner-kill`.
+fn folder_name(head: &SweepHead) -> String {
+    let fault = match head.fault_with_options() {
+        // Folders of these faults keep their released names.
+        fault if fault == head.fault.as_nemesis() => head.fault.as_str(),
+        fault => fault.split('/').next().unwrap_or(fault),
+    };
+    let mut parts = vec![head.system.as_str(), head.change_name()];
+    parts.extend(head.fails_by().map(|by| by.as_str()));
+    parts.extend([head.target(), fault]);
+    parts.extend(head.is_at_files().then_some("files"));
+    parts.join("-").replace([':', '/'], "-")
 }
 
 fn require_same_versions(

@@ -4,14 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use harness_capabilities::Sources;
 use harness_core::{
-    sweep::{Remains, SweepNode, SweepOp, remains},
+    sweep::{Remains, SweepNode, remains},
     view::View,
 };
 use harness_lab::Node;
 use harness_run::sampler::READ_TIMEOUT;
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{Cell, SweepError, SweepRequest, needed};
+use super::{Cell, SweepError, SweepPlan, needed};
 
 /// Pause between polls.
 const PAUSE: Duration = Duration::from_millis(1000);
@@ -23,20 +23,20 @@ pub(super) async fn views(
 ) -> Result<Vec<View>, SweepError> {
     let mut reading = JoinSet::new();
     for node in nodes {
-        for place in sources.stores().to_vec() {
+        for store in sources.stores().to_vec() {
             let (node, sources) = (node.clone(), Arc::clone(sources));
             reading.spawn(async move {
-                let read = sources.read(&node, &place, READ_TIMEOUT).await;
-                (node, place, read)
+                let read = sources.read(&node, &store, READ_TIMEOUT).await;
+                (node, store, read)
             });
         }
     }
     let mut found = Vec::new();
     while let Some(ended) = reading.join_next().await {
-        let (node, place, read) = ended?;
+        let (node, store, read) = ended?;
         found.extend(read.into_iter().map(|read| View {
             sample: 0,
-            source: place.source,
+            source: store.source,
             label: read.label.map(Arc::from),
             node: Arc::from(node.name.as_str()),
             start_ns: 0,
@@ -49,7 +49,7 @@ pub(super) async fn views(
 }
 
 /// Summarizes how these views list the operation's subject.
-pub(super) fn left(request: &SweepRequest, cell: &Cell, views: &[View]) -> Remains {
+pub(super) fn left(plan: &SweepPlan, cell: &Cell, views: &[View]) -> Remains {
     let addresses: Vec<String> = cell
         .nodes
         .iter()
@@ -66,29 +66,25 @@ pub(super) fn left(request: &SweepRequest, cell: &Cell, views: &[View]) -> Remai
             shown,
         })
         .collect();
-    let others = match request.head.op {
-        SweepOp::Form | SweepOp::Recover => vec![request.subject(&cell.nodes).clone()],
-        _ => cell.others(request),
+    let subject = plan.subject(&cell.nodes);
+    let members = match plan.leaves_subject_alone() {
+        true => vec![subject.clone()],
+        false => cell.others(plan),
     };
-    let members: Vec<&str> = others.iter().map(|node| node.name.as_str()).collect();
-    remains(
-        views,
-        &nodes,
-        &members,
-        request.subject(&cell.nodes).name.as_str(),
-    )
+    let members: Vec<&str> = members.iter().map(|node| node.name.as_str()).collect();
+    remains(views, &nodes, &members, subject.name.as_str())
 }
 
 /// Polls until the sources agree or `limit` has passed.
 pub(super) async fn until_agreed(
-    request: &SweepRequest,
+    plan: &SweepPlan,
     cell: &Cell,
     limit: Duration,
 ) -> Result<Remains, SweepError> {
     let sources = needed("sources", &*cell.system, cell.system.capabilities().sources)?;
     let until = tokio::time::Instant::now() + limit;
     loop {
-        let now = left(request, cell, &views(&cell.nodes, &sources).await?);
+        let now = left(plan, cell, &views(&cell.nodes, &sources).await?);
         if now.agrees() || tokio::time::Instant::now() >= until {
             return Ok(now);
         }

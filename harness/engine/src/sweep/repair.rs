@@ -1,29 +1,36 @@
 //! Tries repairs after a crash point, each on the state that the previous one left.
 //!
 //! ```text
-//! a join    retry ── agree ──▶ end        a remove   retry ── agree ──▶ end
-//!             └─▶ forced removal ──▶ fresh join        └─▶ forced removal ──▶ fresh join
+//! retry ── the sources agree ──▶ end
+//!   └─▶ forced removal ──▶ fresh join
 //! ```
+//!
+//! Each is a [`Repair`], the operation that the final phase of a run makes, and the client of a run performs it. A
+//! sweep only reads the sources between them, to tell which repair was enough.
 //!
 //! No repair is needed if all sources list the member after a join, or none does after a remove. If none
 //! lists it after a join, the join is retried anyway, because a permanently unusable name is damage too.
 //! Agreement proves nothing in that case, so the retry itself must succeed.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use harness_capabilities::{ChangeError, Membership};
 use harness_core::{
+    generator::OpSpec,
     history::Outcome,
-    sweep::{OpEnd, Remains, RepairAttempt, RepairKind, SubjectStatus, SweepOp},
+    sweep::{OpEnd, Remains, RepairAttempt, RepairKind, SubjectStatus},
 };
-use harness_lab::Node;
+use harness_workloads::{
+    client::{Clients as _, Completion, Invocation},
+    membership::{MemberTracker, MembershipClients, client::ClientCapabilities},
+    workload::{
+        membership::{MembershipParameters, probes::Repair},
+        set,
+    },
+};
 
-use super::{Cell, SweepContext, SweepError, SweepRequest, inspect, needed};
+use super::{Cell, SweepContext, SweepError, SweepPlan, inspect, needed};
+use crate::failure::Failure;
 
-/// Timeout of a repair's join or remove.
-const CHANGE_LIMIT: Duration = Duration::from_secs(60);
-/// Timeout for checking that a member responds.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// Heartbeats to wait for agreement after a successful change.
 const HEARTBEATS_OK: u32 = 3;
 /// Heartbeats to wait for agreement after an unsuccessful change.
@@ -36,24 +43,22 @@ pub(super) async fn try_repairs(
     left: &Remains,
     mut failed_start: Option<&String>,
 ) -> Result<Vec<RepairAttempt>, SweepError> {
-    let request = &context.request;
-    let joins = request.head.op != SweepOp::Remove;
-    let wanted = if joins {
-        SubjectStatus::In
-    } else {
-        SubjectStatus::Out
+    let plan = &context.plan;
+    let (wanted, retry) = match plan.change.name.is_join() {
+        true => (SubjectStatus::In, Repair::JoinUnwiped),
+        false => (SubjectStatus::Out, Repair::Remove { force: false }),
     };
     let mut done = Vec::new();
     if left.agrees() && left.subject_status() == wanted {
         return Ok(done);
     }
-    for kind in [
-        RepairKind::Retry,
-        RepairKind::ForcedRemoval,
-        RepairKind::FreshJoin,
+    for (kind, repair) in [
+        (RepairKind::Retry, retry),
+        (RepairKind::ForcedRemoval, Repair::Remove { force: true }),
+        (RepairKind::FreshJoin, Repair::JoinWiped),
     ] {
         context.check_cancelled()?;
-        let mut attempt = try_repair(request, cell, kind).await?;
+        let mut attempt = try_repair(plan, cell, kind, repair).await?;
         failed_start = failed_start.filter(|_| !has_succeeded(&attempt));
         attempt.left.odd.extend(failed_start.cloned());
         attempt.agrees = attempt.left.agrees();
@@ -77,103 +82,82 @@ fn has_succeeded(attempt: &RepairAttempt) -> bool {
 }
 
 async fn try_repair(
-    request: &SweepRequest,
+    plan: &SweepPlan,
     cell: &Cell,
     kind: RepairKind,
+    repair: Repair,
 ) -> Result<RepairAttempt, SweepError> {
-    let changed = change(request, cell, kind).await?;
-    let heartbeat = cell
-        .system
-        .timing()
-        .map_or(request.unchanged(), |timing| timing.heartbeat);
-    let heartbeats = match changed {
-        Ok(()) => HEARTBEATS_OK,
-        Err(_) => HEARTBEATS_FAILED,
+    let subject = plan.subject(&cell.nodes).name.as_str();
+    let completion = perform(cell, subject, &repair.operation(subject)).await?;
+    let timing = cell.system.timing();
+    let heartbeat = timing.map_or(plan.unchanged, |timing| timing.heartbeat);
+    let heartbeats = match completion {
+        Completion::Ok(_) => HEARTBEATS_OK,
+        _ => HEARTBEATS_FAILED,
     };
-    let left = inspect::until_agreed(request, cell, heartbeat * heartbeats).await?;
+    let left = inspect::until_agreed(plan, cell, heartbeat * heartbeats).await?;
     Ok(RepairAttempt {
         kind,
-        outcome: Some(end(changed)),
+        outcome: Some(end(completion)),
         agrees: left.agrees(),
         left,
     })
 }
 
-fn end(changed: Result<(), ChangeError>) -> OpEnd {
-    let (end, error) = match changed {
-        Ok(()) => ("ok", None),
-        Err(ChangeError::Refused(error)) => ("fail", Some(error)),
-        Err(ChangeError::Indeterminate(error)) => ("info", Some(error)),
+/// Performs an operation on `subject`, the last node of the cell, through one of the other nodes.
+async fn perform(cell: &Cell, subject: &str, operation: &OpSpec) -> Result<Completion, SweepError> {
+    let system = &*cell.system;
+    // Whatever an earlier repair returned, the subject does not count as a member, and a fresh join wipes it.
+    let tracker = MemberTracker::new(&cell.nodes, cell.nodes.len() - 1);
+    tracker.set_unready(subject);
+    let needs = ClientCapabilities {
+        membership: needed("membership", system, system.capabilities().membership)?,
+        leader: None,
+        start: None,
+        data: system.clients(&cell.nodes, &set::workload()),
+        operator: None,
+    };
+    let parameters = MembershipParameters::default();
+    let clients = MembershipClients::new(&cell.nodes, Arc::new(tracker), &parameters, needs);
+    let mut client = clients.open(0, 0).await.map_err(Failure::harness_of)?;
+    let deadline =
+        MembershipClients::deadline(&parameters, &operation.f).unwrap_or(parameters.change_timeout);
+    let invocation = Invocation {
+        f: &operation.f,
+        value: &operation.value,
+        process: 0,
+        deadline,
+    };
+    Ok(client.invoke(invocation).await)
+}
+
+fn end(completion: Completion) -> OpEnd {
+    let (outcome, error) = match completion {
+        Completion::Ok(_) => (Outcome::Ok, None),
+        Completion::Fail(error) => (Outcome::Fail, Some(error)),
+        Completion::Info(error) => (Outcome::Info, Some(error)),
     };
     OpEnd {
-        end: end.to_owned(),
+        end: outcome.as_str().to_owned(),
         kind: error.as_ref().map(|error| error.kind.clone()),
         message: error.map(|error| error.message),
     }
 }
 
-async fn change(
-    request: &SweepRequest,
-    cell: &Cell,
-    kind: RepairKind,
-) -> Result<Result<(), ChangeError>, SweepError> {
-    let system = &*cell.system;
-    let membership = needed("membership", system, system.capabilities().membership)?;
-    let subject = request.subject(&cell.nodes);
-    let via = answering(request, cell, &membership).await;
-    let removes = request.head.op == SweepOp::Remove;
-    Ok(match kind {
-        RepairKind::Restart => Ok(()),
-        RepairKind::Retry if removes => membership.remove(&via, subject, false, CHANGE_LIMIT).await,
-        RepairKind::Retry => join(&membership, &via, subject).await,
-        RepairKind::ForcedRemoval => membership.remove(&via, subject, true, CHANGE_LIMIT).await,
-        RepairKind::FreshJoin => {
-            membership.stand_by(subject).await?;
-            join(&membership, &via, subject).await
-        }
-    })
-}
-
-async fn join(
-    membership: &Arc<dyn Membership>,
-    via: &Node,
-    subject: &Node,
-) -> Result<(), ChangeError> {
-    let invitation = membership.invite(via, subject, CHANGE_LIMIT).await?;
-    membership
-        .join(via, subject, &invitation, CHANGE_LIMIT)
-        .await
-}
-
-/// Returns a responsive member, or else the first one, so that its error gets reported.
-async fn answering(request: &SweepRequest, cell: &Cell, membership: &Arc<dyn Membership>) -> Node {
-    let others = cell.others(request);
-    for node in &others {
-        if membership.list(node, ANSWER_LIMIT).await.is_ok() {
-            return node.clone();
-        }
-    }
-    others.first().unwrap_or(&cell.nodes[0]).clone()
-}
-
 #[cfg(test)]
 mod tests {
-    use harness_core::event::OpError;
-
     use super::*;
 
     #[test]
     fn a_retry_that_failed_where_nothing_was_left_is_not_enough() {
         let ended = |went: bool, agrees: bool| {
-            let lost = || {
-                Err(ChangeError::Indeterminate(OpError {
-                    kind: "lost".to_owned(),
-                    message: String::new(),
-                }))
+            let completion = match went {
+                true => Completion::Ok(serde_json::Value::Null),
+                false => Completion::info("lost", ""),
             };
             RepairAttempt {
                 kind: RepairKind::Retry,
-                outcome: Some(end(if went { Ok(()) } else { lost() })),
+                outcome: Some(end(completion)),
                 agrees,
                 left: Remains::default(),
             }

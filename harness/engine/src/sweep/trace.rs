@@ -15,9 +15,9 @@ use std::{
 
 use harness_capabilities::Program;
 use harness_core::{
-    membership::{procedure::Procedure, refusal::NoAnswer},
+    membership::refusal::NoAnswer,
     order::OrderBy,
-    sweep::{CrashPoint, OpEnd, RESTART, SweepOp, Trace},
+    sweep::{CrashPoint, OpEnd, Trace},
 };
 use harness_lab::Node;
 use harness_nemesis::{
@@ -28,8 +28,15 @@ use harness_run::store::TRACE_PREFIX;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::{Cell, PointSelection, SweepContext, SweepError, inspect, needed, point};
+use self::entries::{ReportedEntry, SiteEntries, entries};
+use super::{
+    Cell, PointSelection, SweepContext, SweepError, inspect, needed,
+    plan::subject_word,
+    point::{self, OperationRun},
+};
 use crate::observer;
+
+mod entries;
 
 /// Pause between two reads of an idle cluster.
 const IDLE_PAUSE: Duration = Duration::from_millis(500);
@@ -64,7 +71,7 @@ pub struct EnteredFunction {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TracedNode {
     pub node: String,
-    /// `joiner`, `removed`, `leader` or `member`.
+    /// Its part in the change: `joiner`, `removed`, `first`, `subject`, `leader` or `member`.
     pub role: &'static str,
     /// Error bound of the reported times.
     pub clock_bound_ns: u64,
@@ -105,21 +112,21 @@ pub(super) async fn on_all_nodes(
         tracer.learn_idle(&cell.nodes).await?;
     }
     tracer
-        .restore(&format!("a {}", context.request.head.operation()))
+        .restore(&format!("a {}", context.plan.change.name))
         .await?;
     tracer.operation(&cell.nodes, TRACE_PREFIX).await
 }
 
 /// The crash points of a sweep, in the order in which the victim first enters them.
 pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace, SweepError> {
-    let request = &context.request;
+    let (request, plan) = (&context.request, &context.plan);
     let mut tracer = Tracer::new(context, cell).await?;
     if let PointSelection::Named(names) = &request.points {
         return Ok(named(names));
     }
     tracer.restore("a fresh cluster, left idle").await?;
-    let victim = cell.victim(request).await?;
-    let members = cell.members(request).iter().take(IDLE_MEMBERS);
+    let victim = cell.victim(plan).await?;
+    let members = cell.members(plan).iter().take(IDLE_MEMBERS);
     let mut watched: Vec<Node> = members
         .filter(|node| node.name != victim.name)
         .cloned()
@@ -129,18 +136,12 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
     let mut traces = Vec::new();
     for number in 1..=TRACES {
         tracer
-            .restore(&format!(
-                "a {}, {number} of {TRACES}",
-                request.head.operation()
-            ))
+            .restore(&format!("a {}, {number} of {TRACES}", plan.change.name))
             .await?;
-        let (victim, name) = (
-            cell.victim(request).await?,
-            format!("{TRACE_PREFIX}-{number}"),
-        );
+        let (victim, name) = (cell.victim(plan).await?, format!("{TRACE_PREFIX}-{number}"));
         let traced = tracer.operation(&[victim], &name).await?;
         if traced.outcome.kind.as_deref() == Some(NoAnswer::NotAllowed.as_str()) {
-            let (op, why) = (request.head.op, traced.outcome.message.unwrap_or_default());
+            let (op, why) = (plan.change.name, traced.outcome.message.unwrap_or_default());
             return Err(SweepError::Refused(format!(
                 "only: the {op} could not begin, so it has no points: {why}"
             )));
@@ -205,11 +206,11 @@ impl<'a> Tracer<'a> {
         let daemon = needed(
             "program with functions to watch",
             system,
-            context.request.watched(system).program,
+            context.plan.watched(system).program,
         )?;
         observer::status("trace: reading the program");
         // A fresh node has the programs of all processes.
-        if context.request.head.process().is_some() {
+        if context.plan.process.is_some() {
             system.wipe(&cell.nodes[0]).await?;
         }
         let program = context
@@ -250,7 +251,7 @@ impl<'a> Tracer<'a> {
     async fn restore(&self, step: &str) -> Result<(), SweepError> {
         self.context.check_cancelled()?;
         observer::status(&format!("trace: {step}"));
-        self.cell.restore(&self.context.request).await.map(drop)
+        self.cell.restore(&self.context.plan).await.map(drop)
     }
 
     async fn watch(&self, node: &Node, hits: u64) -> Result<Watch, SweepError> {
@@ -259,8 +260,8 @@ impl<'a> Tracer<'a> {
     }
 
     async fn learn_idle(&mut self, nodes: &[Node]) -> Result<(), SweepError> {
-        let (request, system) = (&self.context.request, &*self.cell.system);
-        if request.forms() {
+        let (plan, system) = (&self.context.plan, &*self.cell.system);
+        if plan.forms() {
             return Ok(());
         }
         let capabilities = system.capabilities();
@@ -268,13 +269,13 @@ impl<'a> Tracer<'a> {
         for node in nodes {
             watches.push(self.watch(node, 1).await?);
         }
-        let until = Instant::now() + request.unchanged();
+        let until = Instant::now() + plan.unchanged;
         while Instant::now() < until {
             self.context.check_cancelled()?;
             if let Some(sources) = &capabilities.sources {
                 inspect::views(&self.cell.nodes, sources).await?;
             }
-            for node in self.cell.members(request) {
+            for node in self.cell.members(plan) {
                 if let Some(membership) = &capabilities.membership {
                     // Only the functions that it enters matter, not the answer.
                     let _ = membership.list(node, LIST_LIMIT).await;
@@ -298,44 +299,19 @@ impl<'a> Tracer<'a> {
     /// Runs the operation as a run called `name` and traces these nodes.
     async fn operation(&self, nodes: &[Node], name: &str) -> Result<OperationTrace, SweepError> {
         let (context, cell) = (self.context, self.cell);
-        let leader = cell.leader(&context.request).await.ok();
+        let leader = cell.leader(&context.plan).await.ok();
         let mut watches = Vec::new();
         for node in nodes {
-            let before = self.daemon.newest_process(node).await?;
-            watches.push((node, before, self.watch(node, REPORTED_HITS).await?));
+            let daemon_before = self.daemon.newest_process(node).await?;
+            watches.push((node, daemon_before, self.watch(node, REPORTED_HITS).await?));
         }
         let done = point::conduct(context, cell, name, None).await?;
-        let (invoked_ns, completed_ns) = done.span_ns;
-        let took_ns = completed_ns.saturating_sub(invoked_ns);
-        let signed = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
-        let invoked_wall_ns = signed(done.run.meta.started_wall_ns.saturating_add(invoked_ns));
-        let (mut watched, mut entered, mut also_idle) = (Vec::new(), Vec::new(), BTreeSet::new());
-        for (node, before, watch) in watches {
-            let end = watch.probe.disarm().await?;
-            let offset = node.transport.clock_offset().await?;
-            // The daemon may have restarted during the operation.
-            let mut daemons = vec![before, self.daemon.newest_process(node).await?];
-            let progress = watch.probe.progress();
-            let procedure = context.request.head.op.procedure();
-            if procedure.is_some_and(Procedure::reconfigures) {
-                daemons.extend(progress.hits.iter().map(|hit| Some(hit.pid)));
-            }
-            let zero_ns = invoked_wall_ns.saturating_add(offset.wall_offset_ns);
-            let reported = progress.hits.iter().map(|hit| ReportedEntry {
-                site: hit.site,
-                at_ns: hit.wall_ns.saturating_sub(zero_ns),
-                // The probe of a restart is armed only after the data was written.
-                nth: if context.request.head.operation() == RESTART {
-                    1
-                } else {
-                    hit.hit
-                },
-                pid: hit.pid,
-            });
-            let sites = entries(reported, &daemons, signed(took_ns));
+        let (mut traced, mut entered, mut also_idle) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for (node, daemon_before, watch) in watches {
+            let found = self.collect(node, daemon_before, &watch, &done).await?;
             let mut unclear = 0;
             for (function, number) in watch.functions.iter().zip(0..) {
-                let Some(site) = sites.get(&number) else {
+                let Some(site) = found.sites.get(&number) else {
                     continue;
                 };
                 if self.idle.contains(&function.address) {
@@ -346,25 +322,69 @@ impl<'a> Tracer<'a> {
                     unclear += 1;
                 }
             }
-            watched.push(TracedNode {
+            traced.push(TracedNode {
                 node: node.name.to_string(),
-                role: role(context, cell, node, leader.as_ref()),
-                clock_bound_ns: offset.bound_ns,
+                role: part_in_change(context, cell, node, leader.as_ref()),
+                clock_bound_ns: found.clock_bound_ns,
                 unprobed: watch.probe.armed().unprobed.len(),
-                lost: end.lost.saturating_add(progress.dropped),
+                lost: found.lost,
                 unclear,
             });
         }
         entered.order_by_key(|entered| entered.at_ns);
         Ok(OperationTrace {
+            took_ns: done.completed_ns.map(|_| done.took_ns()),
             outcome: done.operation,
-            took_ns: (completed_ns != u64::MAX).then_some(took_ns),
             functions: self.functions.len(),
             idle: also_idle.len(),
-            nodes: watched,
+            nodes: traced,
             entered,
         })
     }
+
+    /// Ends the watch of a node, and returns the entries that its daemon made during the operation.
+    async fn collect(
+        &self,
+        node: &Node,
+        daemon_before: Option<u32>,
+        watch: &Watch,
+        done: &OperationRun,
+    ) -> Result<NodeEntries, SweepError> {
+        let plan = &self.context.plan;
+        let end = watch.probe.disarm().await?;
+        let offset = node.transport.clock_offset().await?;
+        // The daemon may have restarted during the operation.
+        let mut daemons = vec![daemon_before, self.daemon.newest_process(node).await?];
+        let progress = watch.probe.progress();
+        if plan.is_done_by_commands() {
+            daemons.extend(progress.hits.iter().map(|hit| Some(hit.pid)));
+        }
+        let signed = |ns: u64| i64::try_from(ns).unwrap_or(i64::MAX);
+        let started_wall_ns = done.run.meta.started_wall_ns;
+        let invoked_wall_ns = signed(started_wall_ns.saturating_add(done.invoked_ns));
+        let invoked_on_node_ns = invoked_wall_ns.saturating_add(offset.wall_offset_ns);
+        let reported = progress.hits.iter().map(|hit| ReportedEntry {
+            site: hit.site,
+            at_ns: hit.wall_ns.saturating_sub(invoked_on_node_ns),
+            // A point of a restart is armed only after the data was written, so entries before that do not count.
+            nth: if plan.restarts() { 1 } else { hit.hit },
+            pid: hit.pid,
+        });
+        Ok(NodeEntries {
+            sites: entries(reported, &daemons, signed(done.took_ns())),
+            clock_bound_ns: offset.bound_ns,
+            lost: end.lost.saturating_add(progress.dropped),
+        })
+    }
+}
+
+/// What one node reported of an operation.
+struct NodeEntries {
+    /// By the position of the function among those that were watched.
+    sites: BTreeMap<u32, SiteEntries>,
+    clock_bound_ns: u64,
+    /// Entries dropped because a buffer was full.
+    lost: u64,
 }
 
 /// The function's name, with its address if the name is ambiguous.
@@ -379,164 +399,20 @@ fn full_name(function: &Function, all: &[Function]) -> String {
     }
 }
 
-/// The node's role in the operation.
-fn role(context: &SweepContext, cell: &Cell, node: &Node, leader: Option<&Node>) -> &'static str {
-    let request = &context.request;
-    if node.name == request.subject(&cell.nodes).name {
-        return match request.head.op {
-            SweepOp::Form if request.forms() => "first",
-            SweepOp::Remove => "removed",
-            SweepOp::Join | SweepOp::FailedJoin => "joiner",
-            _ => "subject",
-        };
+/// The node's part in the change, for [`TracedNode::role`].
+fn part_in_change(
+    context: &SweepContext,
+    cell: &Cell,
+    node: &Node,
+    leader: Option<&Node>,
+) -> &'static str {
+    let plan = &context.plan;
+    if node.name == plan.subject(&cell.nodes).name {
+        return subject_word(plan.change.name);
     }
     if leader.is_some_and(|leader| leader.name == node.name) {
         "leader"
     } else {
         "member"
-    }
-}
-
-/// An entry, reported by a node: nanoseconds since the invocation, on our clock.
-struct ReportedEntry {
-    site: u32,
-    at_ns: i64,
-    nth: u64,
-    pid: u32,
-}
-
-/// The entries of one function on one node.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct SiteEntries {
-    first_ns: i64,
-    nth: u64,
-    pid: u32,
-    /// Entries of a daemon within the operation.
-    hits: u64,
-    /// All reported entries, of any process and time.
-    reported: u64,
-    /// Whether an entry after the completion was reported, which implies that all earlier ones were.
-    beyond: bool,
-}
-
-impl SiteEntries {
-    fn entered(&self, node: &Node, function: String) -> EnteredFunction {
-        EnteredFunction {
-            at_ns: u64::try_from(self.first_ns).unwrap_or(0),
-            node: node.name.to_string(),
-            function,
-            hits: self.hits,
-            more: self.may_have_more(),
-            pid: self.pid,
-            nth: self.nth,
-        }
-    }
-
-    /// Whether entries of the operation may not have been reported.
-    fn may_have_more(&self) -> bool {
-        self.reported >= REPORTED_HITS && !self.beyond
-    }
-
-    /// Whether it is unknown if the operation enters the function.
-    fn is_unclear(&self) -> bool {
-        self.hits == 0 && self.may_have_more()
-    }
-}
-
-/// Folds the entries of one node, by site.
-fn entries(
-    reported: impl Iterator<Item = ReportedEntry>,
-    daemons: &[Option<u32>],
-    took_ns: i64,
-) -> BTreeMap<u32, SiteEntries> {
-    let mut sites: BTreeMap<u32, SiteEntries> = BTreeMap::new();
-    for entry in reported {
-        let site = sites.entry(entry.site).or_insert(SiteEntries {
-            first_ns: i64::MAX,
-            nth: entry.nth,
-            pid: entry.pid,
-            ..SiteEntries::default()
-        });
-        site.reported += 1;
-        site.beyond |= entry.at_ns > took_ns;
-        let within = (0..=took_ns).contains(&entry.at_ns);
-        if within && daemons.contains(&Some(entry.pid)) {
-            site.hits += 1;
-            if entry.at_ns < site.first_ns {
-                (site.first_ns, site.nth, site.pid) = (entry.at_ns, entry.nth, entry.pid);
-            }
-        }
-    }
-    sites
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const DAEMON: u32 = 10;
-    const AFTER: u32 = 20;
-    const COMMAND: u32 = 11;
-
-    fn folded(reported: &[(u32, i64, u32)]) -> BTreeMap<u32, SiteEntries> {
-        let reported = reported
-            .iter()
-            .zip(1..)
-            .map(|((site, at_ns, pid), nth)| ReportedEntry {
-                nth,
-                site: *site,
-                at_ns: *at_ns,
-                pid: *pid,
-            });
-        entries(reported, &[Some(DAEMON), Some(AFTER)], 100)
-    }
-
-    #[test]
-    fn only_what_a_daemon_enters_within_the_operation_counts() {
-        let sites = folded(&[
-            // Before the invocation, by a command, after the completion: none of them is an entry.
-            (1, -5, DAEMON),
-            (2, 50, COMMAND),
-            (3, 101, DAEMON),
-            // The order in which entries are reported is not that of time.
-            (4, 60, DAEMON),
-            (4, 30, AFTER),
-            (4, 40, COMMAND),
-            (4, -1, DAEMON),
-            (4, 200, DAEMON),
-            (5, 0, DAEMON),
-            (5, 100, DAEMON),
-        ]);
-        let entered = sites.iter().filter(|(_, site)| site.hits > 0);
-        let entered: Vec<u32> = entered.map(|(number, _)| *number).collect();
-        assert_eq!(entered, [4, 5]);
-        let expected = SiteEntries {
-            first_ns: 30,
-            nth: 5,
-            pid: AFTER,
-            hits: 2,
-            reported: 5,
-            beyond: true,
-        };
-        assert_eq!(sites[&4], expected);
-        assert_eq!(
-            (sites[&5].first_ns, sites[&5].hits, sites[&5].beyond),
-            (0, 2, false)
-        );
-    }
-
-    #[test]
-    fn truncated_reports_are_flagged() {
-        let all_reported = |at_ns: i64| -> Vec<(u32, i64, u32)> {
-            (0..REPORTED_HITS).map(|_| (1, at_ns, DAEMON)).collect()
-        };
-        let before = &folded(&all_reported(-1))[&1];
-        assert!(before.is_unclear() && before.hits == 0);
-        let within = &folded(&all_reported(1))[&1];
-        assert!(within.may_have_more() && !within.is_unclear());
-        // One after the completion was reported, so all before it were.
-        let mut over = all_reported(1);
-        over[0].1 = 101;
-        assert!(!folded(&over)[&1].may_have_more());
     }
 }

@@ -57,9 +57,9 @@ pub fn title(head: &SweepHead) -> String {
         "{} {} · {}{by} · {}{at} · {} of {members}",
         head.system,
         version.map_or("", String::as_str),
-        head.operation(),
+        head.change(),
         head.nemesis(),
-        head.victim,
+        head.target(),
     )
 }
 
@@ -123,11 +123,12 @@ fn confirmation(head: &SweepHead, point: &CrashPoint) -> Option<String> {
         .chunks(2)
         .filter(|pair| !["--provider", "--lab"].contains(&&*pair[0]));
     let provider = ["--provider", "qemu"].map(str::to_owned);
-    let real = SweepHead {
+    let mut real = SweepHead {
         system_arguments: pairs.flatten().cloned().chain(provider).collect(),
-        fault: SweepFault::PowerCut,
         ..head.clone()
     };
+    let power_cut = SweepFault::PowerCut.as_nemesis();
+    real.set_nemesis(power_cut, head.process(), head.target());
     head.fault.is_simulated_cut().then(|| command(&real, point))
 }
 
@@ -145,9 +146,7 @@ pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
         .fails_by()
         .map_or_else(String::new, |by| format!(" --fail-by {by}"));
     let words: Vec<_> = head
-        .system_arguments
-        .chunks(2)
-        .filter(|pair| !["--only", "--process", "--workload"].contains(&&*pair[0]))
+        .other_arguments()
         .flatten()
         .map(|word| shell_word(word))
         .collect();
@@ -156,10 +155,9 @@ pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
         false => words.join(" "),
     };
     format!(
-        "harness sweep {system} --only {}{by} --nemesis {}:{} --initial {} --match {}",
-        head.operation(),
-        head.nemesis(),
-        head.victim,
+        "harness sweep {system} --only {}{by} --nemesis {} --initial {} --match {}",
+        shell_word(head.change()),
+        shell_word(&format!("{}:{}", head.nemesis(), head.target())),
         head.members,
         shell_word(&pattern)
     )

@@ -194,29 +194,53 @@ impl FinalProbes {
     }
 }
 
-fn spec(step: FinalStep, member: &str) -> OpSpec {
-    let join = |f: &str| {
-        let value = JoinValue {
-            member: member.to_owned(),
-            ..JoinValue::default()
-        };
-        OpSpec::new(f, value)
-    };
-    let remove = |f: &str, force| {
-        let value = RemoveValue {
-            member: member.to_owned(),
-            force,
-        };
-        OpSpec::new(f, value)
-    };
-    match step {
-        FinalStep::CanaryJoin => join(CANARY_JOIN),
-        FinalStep::CanaryRemove { force } => remove(CANARY_REMOVE, force),
-        FinalStep::RetryRemove { force } | FinalStep::RetryRemoveLast { force } => {
-            remove(RETRY_REMOVE, force)
+/// What an operator tries with a member whose join or remove is in doubt. The final phase of a run and the repairs of
+/// a sweep consist of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Repair {
+    /// The node joins with the data that it has.
+    JoinUnwiped,
+    Remove {
+        force: bool,
+    },
+    /// The node is wiped, and joins.
+    JoinWiped,
+}
+
+impl Repair {
+    /// The operation that does this to `member`.
+    pub fn operation(self, member: &str) -> OpSpec {
+        match self {
+            Self::JoinUnwiped => join_operation(RETRY_UNWIPED, member),
+            Self::Remove { force } => remove_operation(RETRY_REMOVE, member, force),
+            Self::JoinWiped => join_operation(RETRY_JOIN, member),
         }
-        FinalStep::RetryUnwiped => join(RETRY_UNWIPED),
-        FinalStep::RetryJoin { .. } => join(RETRY_JOIN),
+    }
+}
+
+fn join_operation(f: &str, member: &str) -> OpSpec {
+    let value = JoinValue {
+        member: member.to_owned(),
+        ..JoinValue::default()
+    };
+    OpSpec::new(f, value)
+}
+
+fn remove_operation(f: &str, member: &str, force: bool) -> OpSpec {
+    let member = member.to_owned();
+    OpSpec::new(f, RemoveValue { member, force })
+}
+
+fn spec(step: FinalStep, member: &str) -> OpSpec {
+    match step {
+        FinalStep::CanaryJoin => join_operation(CANARY_JOIN, member),
+        FinalStep::CanaryRemove { force } => remove_operation(CANARY_REMOVE, member, force),
+        FinalStep::RetryRemove { force } | FinalStep::RetryRemoveLast { force } => {
+            Repair::Remove { force }.operation(member)
+        }
+        FinalStep::RetryUnwiped => Repair::JoinUnwiped.operation(member),
+        FinalStep::RetryJoin { .. } => Repair::JoinWiped.operation(member),
         FinalStep::ListBeforeRetry | FinalStep::ListAfterRemove => OpSpec::new(LIST, Value::Null),
         FinalStep::RemovedProbe => OpSpec::new(REMOVED_PROBE, json!({ "member": member })),
     }

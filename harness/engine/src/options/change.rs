@@ -1,0 +1,104 @@
+//! What the change of `--only` needs from a system, and which nodes take part in it.
+//!
+//! [`NamedChange`] parses the option. `run`, `sweep`, `trace` and `explore` all ask here, so they have the same
+//! defaults and refuse a change in the same words.
+
+use harness_config::options::{OptionError, Values};
+use harness_core::membership::FailBy;
+use harness_workloads::{
+    systems::SystemDescriptor,
+    workload::{
+        membership::{self, ChangeName, NamedChange},
+        set,
+    },
+};
+
+/// The nodes that take part in a run's only change.
+pub(crate) struct Participants {
+    pub change: ChangeName,
+    /// The node that the change is about.
+    pub subject: String,
+    /// The member that issues a join's token, if `--only` names it.
+    pub issuer: Option<String>,
+}
+
+/// Whether all nodes are members from start to end, because the system has no joins and removes.
+pub(crate) fn has_fixed_members(system: &SystemDescriptor) -> bool {
+    let offered = system.offered_workloads();
+    let mut names = offered.iter().map(|workload| workload.name);
+    !names.any(|name| name == membership::DESCRIPTOR.name)
+}
+
+/// The workload whose data judges a start or a restart: `set`, or else the system's first with data.
+pub(crate) fn default_data_workload(system: &SystemDescriptor) -> Option<&'static str> {
+    let mut names = Vec::from_iter(system.offered_workloads().iter().map(|it| it.name));
+    names.retain(|name| *name != membership::DESCRIPTOR.name);
+    if names.contains(&set::DESCRIPTOR.name) {
+        return Some(set::DESCRIPTOR.name);
+    }
+    names.first().copied()
+}
+
+/// Refuses a change that no workload of the system can make. A run checks each procedure's own needs later.
+pub(crate) fn check_offered(
+    system: &SystemDescriptor,
+    change: ChangeName,
+) -> Result<(), OptionError> {
+    let problem = match change {
+        ChangeName::Restart if default_data_workload(system).is_none() => {
+            "has no data workload, by which a restart is judged; choose a join or a remove"
+        }
+        ChangeName::Form | ChangeName::Restart => return Ok(()),
+        _ if has_fixed_members(system) => "has fixed members; write form or restart",
+        _ => return Ok(()),
+    };
+    let message = format!("{} {problem}", system.name);
+    Err(OptionError::new("only", message))
+}
+
+/// How a failed join fails: as `--fail-by` says, or else in the system's first way.
+pub(crate) fn join_failure(
+    system: &SystemDescriptor,
+    given: Option<&str>,
+) -> Result<FailBy, OptionError> {
+    if given.is_none() && system.join_failures.is_empty() {
+        let message = format!(
+            "the harness knows no way to make a join of {} fail; write join, and let a fault of --nemesis interrupt it",
+            system.name
+        );
+        return Err(OptionError::new("only", message));
+    }
+    system.join_failure(given)
+}
+
+/// Sets the options of a run that follow from its `--only`, where the user has given none.
+pub(super) fn set_implied_options(
+    system: &SystemDescriptor,
+    values: &mut Values,
+) -> Result<(), OptionError> {
+    let Some(text) = values.text("only") else {
+        return Ok(());
+    };
+    let change = match has_fixed_members(system) {
+        true => text.parse(),
+        false => NamedChange::parse_for_membership(text),
+    };
+    let change = change.map_err(|problem| OptionError::new("only", problem))?;
+    check_offered(system, change.name)?;
+    match change.name {
+        ChangeName::FailedJoin => {
+            let by = join_failure(system, values.text("fail-by"))?;
+            values.set_default("fail-by", by.as_str());
+        }
+        ChangeName::Restart if system.simulated => {
+            let message = "a restart needs real nodes, and the simulated system has none; choose another --system";
+            return Err(OptionError::new("only", message));
+        }
+        // With fixed members, the system's default workload has data already.
+        ChangeName::Restart if !has_fixed_members(system) => {
+            values.set_default("workload", default_data_workload(system));
+        }
+        _ => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,251 @@
+//! Turns the flags of `harness sweep` and `harness trace` into the head of a new sweep, with its defaults.
+
+use std::{collections::BTreeMap, path::Path};
+
+use harness_config::yaml::read_text;
+use harness_core::{
+    length,
+    membership::{FailBy, procedure::Procedure},
+    sweep::{AT_FILES, FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
+};
+use harness_nemesis::{
+    faults::{self, LAYER_OPTION},
+    plan::Lane,
+    targeting::Selector,
+};
+use harness_run::conduct::PointSetup;
+use harness_workloads::{
+    systems::from_file,
+    workload::membership::{ChangeName, NamedChange},
+};
+
+use super::plan::{parse_change, parse_fault, subject_word};
+use crate::{
+    builds::BuildPaths,
+    failure::Failure,
+    lab::LabChoice,
+    options::{ChosenSystem, change},
+    paths::absolute,
+};
+
+/// The default size of the cluster before a change: three voters.
+const MEMBERS: usize = 3;
+/// The default size of the cluster before a remove: three voters and the member to remove.
+const MEMBERS_BEFORE_REMOVE: usize = 4;
+/// The most names in a file of `--points`.
+const POINTS_LIMIT: usize = 10_000;
+const POINTS_FILE_LIMIT_BYTES: u64 = 8 * 1024 * 1024;
+
+/// The options of `harness sweep` that define it, as the user wrote them.
+#[derive(Default)]
+pub struct SweepChoice<'a> {
+    /// As `--only` of `harness run`.
+    pub op: &'a str,
+    pub fail_by: Option<&'a str>,
+    pub upgrade_to: Option<&'a str>,
+    /// The target, if `fault` has none. The default is the node that the change is about.
+    pub victim: Option<&'a str>,
+    /// `functions`, the default, or `files`.
+    pub at: Option<&'a str>,
+    /// One item of `--nemesis`, without a trigger. The default is `kill` at functions, and `lose-writes` at files.
+    pub fault: Option<&'a str>,
+    pub members: Option<usize>,
+    pub pattern: Option<&'a str>,
+    /// A file that names functions.
+    pub points: Option<&'a Path>,
+}
+
+/// Whether the system of a stored sweep must be configured with `--data-layer`.
+pub fn needs_layer(head: &SweepHead) -> Result<bool, Failure> {
+    Ok(head.is_at_files() || acts_through_layer(&parse_fault(&head.nemesis())?))
+}
+
+fn acts_through_layer(fault: &Lane) -> bool {
+    fault.kind.needs.option == Some(LAYER_OPTION)
+}
+
+impl SweepChoice<'_> {
+    /// Whether the system must be configured with `--data-layer`.
+    pub fn needs_layer(&self) -> Result<bool, Failure> {
+        Ok(self.is_at_files()? || acts_through_layer(&self.lane()?))
+    }
+
+    pub(super) fn head(
+        &self,
+        system: &ChosenSystem,
+        lab: &LabChoice,
+    ) -> Result<SweepHead, Failure> {
+        let change = self.change()?;
+        let workload = data_workload(change.name, system)?;
+        let fail_by = self.join_failure(change.name, system)?;
+        let (fault, process) = self.lane()?.without_process();
+        self.check_release(change.name)?;
+        let named = self.points.map(names_in).transpose()?.unwrap_or_default();
+        let default_members = default_members(change.name, workload.is_some(), system);
+        let unchanged = PointSetup::new(&*system.configured.on(&[])).unchanged;
+        let mut head = SweepHead {
+            format_version: FORMAT_VERSION,
+            system: system.descriptor.name.to_owned(),
+            system_arguments: self.stored_arguments(system, lab)?,
+            system_config: system.configured.stored.clone(),
+            system_versions: BTreeMap::new(),
+            suite: String::new(),
+            fail_by,
+            members: self.members.unwrap_or(default_members),
+            pattern: self.pattern.filter(|_| named.is_empty()).map(str::to_owned),
+            named,
+            started_wall_ns: 0,
+            unchanged_ms: length::ms(unchanged),
+            // The two calls below set these three.
+            op: SweepOp::Join,
+            victim: Victim::Subject,
+            fault: SweepFault::Kill,
+        };
+        head.set_change(&change.to_string(), workload);
+        let target = match fault.target.selector() {
+            Some(Selector::Subject) => fault
+                .target
+                .with_selector(Selector::named(subject_word(change.name))),
+            _ => fault.target.clone(),
+        };
+        head.set_nemesis(
+            &format!("{}{}", fault.kind, fault.options),
+            process.as_deref(),
+            &target.to_string(),
+        );
+        Ok(head)
+    }
+
+    fn change(&self) -> Result<NamedChange, Failure> {
+        let mut change = parse_change(self.op)?;
+        // `join:n2` with `--fail-by` is a failed join, as in a run. A plain `join` with it is refused, as released.
+        if change.name == ChangeName::Join && change.node.is_some() && self.fail_by.is_some() {
+            change.name = ChangeName::FailedJoin;
+        }
+        Ok(change)
+    }
+
+    fn is_at_files(&self) -> Result<bool, Failure> {
+        match self.at {
+            None | Some("functions") => Ok(false),
+            Some("files") => Ok(true),
+            Some(other) => Err(Failure::usage(format!(
+                "at: unknown value {other:?}; there are functions, files"
+            ))),
+        }
+    }
+
+    fn lane(&self) -> Result<Lane, Failure> {
+        let fault = match self.fault {
+            Some(given) => given,
+            None if self.is_at_files()? => faults::lose_writes::FAULT.name,
+            None => faults::kill::FAULT.name,
+        };
+        match self.victim {
+            Some(target) => parse_fault(&format!("{fault}:{target}")),
+            None => parse_fault(fault),
+        }
+    }
+
+    fn join_failure(
+        &self,
+        change: ChangeName,
+        system: &ChosenSystem,
+    ) -> Result<Option<FailBy>, Failure> {
+        match (change, self.fail_by) {
+            (ChangeName::FailedJoin, given) => {
+                Ok(Some(change::join_failure(system.descriptor, given)?))
+            }
+            (_, None) => Ok(None),
+            (_, Some(_)) => Err(Failure::usage(format!(
+                "fail-by: a {change} is expected to succeed; leave it out, or use --only failed-join"
+            ))),
+        }
+    }
+
+    fn check_release(&self, change: ChangeName) -> Result<(), Failure> {
+        let is_upgrade = change.as_str() == Procedure::Upgrade.as_str();
+        match (is_upgrade, self.upgrade_to) {
+            (true, None) => Err(Failure::usage(
+                "only: upgrade needs a release; add --upgrade-to",
+            )),
+            (false, Some(_)) => Err(Failure::usage(
+                "upgrade-to: only an upgrade has a release; leave it out, or use --only upgrade",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Crash points are specific to a build, so the commands that a sweep prints repeat the flags that chose it.
+    fn stored_arguments(
+        &self,
+        system: &ChosenSystem,
+        lab: &LabChoice,
+    ) -> Result<Vec<String>, Failure> {
+        let mut arguments = system.arguments.clone();
+        let mut add = |name: &str, value: Option<&str>| {
+            if let Some(value) = value {
+                arguments.extend([format!("--{name}"), value.to_owned()]);
+            }
+        };
+        if let Some(file) = &lab.lab {
+            add("lab", Some(&absolute(file).to_string_lossy()));
+        }
+        add("provider", lab.provider.as_deref());
+        add("suite", lab.suite.as_deref());
+        for path in &lab.with_file {
+            let build = BuildPaths::from_iter([absolute(path)]);
+            add(BuildPaths::OPTION, Some(&build.to_string()));
+        }
+        add("at", self.is_at_files()?.then_some(AT_FILES[1]));
+        add("upgrade-to", self.upgrade_to);
+        Ok(arguments)
+    }
+}
+
+/// The workload whose data judges the points, if the change leaves the members as they are.
+fn data_workload(
+    change: ChangeName,
+    system: &ChosenSystem,
+) -> Result<Option<&'static str>, Failure> {
+    let system = system.descriptor;
+    change::check_offered(system, change)?;
+    if change == ChangeName::Restart || change::has_fixed_members(system) {
+        return Ok(change::default_data_workload(system));
+    }
+    Ok(None)
+}
+
+fn default_members(change: ChangeName, are_fixed: bool, system: &ChosenSystem) -> usize {
+    if are_fixed {
+        // The processes of a system's file may need more nodes.
+        return match from_file::of(system.descriptor).map(|loaded| loaded.definition) {
+            Some(file) if file.check_nodes(MEMBERS).is_err() => file.fewest_nodes(),
+            _ => MEMBERS,
+        };
+    }
+    match (change, change.procedure()) {
+        (_, Some(procedure)) => MEMBERS.max(procedure.members_min),
+        (ChangeName::Form, _) => 1,
+        (ChangeName::Remove, _) => MEMBERS_BEFORE_REMOVE,
+        _ => MEMBERS,
+    }
+}
+
+fn names_in(file: &Path) -> Result<Vec<String>, Failure> {
+    let file_error = |what: String| Failure::usage(format!("points: {}: {what}", file.display()));
+    let text = read_text(file, POINTS_FILE_LIMIT_BYTES)
+        .map_err(|error| Failure::usage(format!("points: {error}")))?;
+    let lines = text.lines().map(str::trim);
+    let names: Vec<String> = lines
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(ToOwned::to_owned)
+        .collect();
+    match names.len() {
+        0 => Err(file_error("the file lists no functions".to_owned())),
+        count if count > POINTS_LIMIT => Err(file_error(format!(
+            "{count} names exceed the limit of {POINTS_LIMIT}"
+        ))),
+        _ => Ok(names),
+    }
+}
