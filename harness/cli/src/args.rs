@@ -29,6 +29,7 @@ pub mod explain;
 pub mod explore;
 pub mod export;
 pub mod flags;
+mod headings;
 pub mod issue;
 mod lab;
 mod list;
@@ -98,9 +99,13 @@ impl Cli {
         }
     }
 
-    /// All commands and options, the commands and the options of `run` under headings.
+    /// All commands and options as help shows them: under headings, and with each command's own texts.
     pub fn grouped() -> clap::Command {
-        overview::grouped(Self::command()).mut_subcommand("run", run_help::grouped)
+        overview::grouped(Self::command())
+            .mut_subcommand("run", run_help::grouped)
+            .mut_subcommand("sweep", sweep::help)
+            .mut_subcommand("trace", trace::help)
+            .mut_subcommand("explore", explore::help)
     }
 
     /// Parses the arguments of this process. A request for help is returned as an error.
@@ -172,7 +177,7 @@ pub enum Command {
     Shrink(Box<shrink::ShrinkArgs>),
     /// Run a matrix of configurations, and group the failures by signature
     Campaign(Box<campaign::CampaignArgs>),
-    /// Search for defects, without a choice of faults or workloads
+    /// Search for defects; it chooses the changes, faults and moments
     Explore(Box<explore::ExploreArgs>),
     /// Show what differs between two runs
     Compare(Box<compare::CompareArgs>),
@@ -196,9 +201,9 @@ pub enum Command {
     Faults(FaultsArgs),
     /// List crash points: the functions of the system's binary
     Points(PointsArgs),
-    /// Trace the functions called on one node, or on all nodes during one change
+    /// Trace the functions that one node or one change calls
     Trace(Box<TraceArgs>),
-    /// Inject a fault at every crash point of a join, remove or procedure, each on a fresh cluster
+    /// Inject a fault at every crash point of one change
     Sweep(Box<SweepArgs>),
     /// Check the requirements of this machine and the lab, and suggest fixes
     Doctor(DoctorArgs),
@@ -348,7 +353,7 @@ pub struct FaultsArgs {
     /// Faults to describe in full
     #[arg(value_name = "FAULT")]
     pub only: Vec<String>,
-    /// It decides which faults are offered
+    /// Show which faults this system supports: its name, or the path of its YAML file
     #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
     /// Print JSON
@@ -359,7 +364,7 @@ pub struct FaultsArgs {
 /// Selects functions of a binary.
 #[derive(Args, Debug)]
 pub struct PointChoice {
-    /// The system whose binary is inspected [default: dqlite; lxd with --only]
+    /// The system whose binary is inspected [default: dqlite]
     #[arg(long, env = "HARNESS_SYSTEM", value_name = "NAME")]
     pub system: Option<String>,
     /// Another program or library, by its path on the node
@@ -397,6 +402,7 @@ pub struct DoctorArgs {
     /// Check the built-in lab of this provider: lxc or qemu
     #[arg(long, env = "HARNESS_PROVIDER", value_name = "NAME")]
     pub provider: Option<String>,
+    /// Check the requirements of this system: its name, or the path of its YAML file
     #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
     #[command(flatten)]

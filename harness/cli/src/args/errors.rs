@@ -1,4 +1,4 @@
-//! Improves clap's errors for malformed numbers and misspelt commands.
+//! Improves clap's errors for malformed numbers, misspelt commands, and options that only `run` has.
 
 use std::{
     error::Error as _,
@@ -15,7 +15,38 @@ pub fn clarify(mut error: Error, root: &Command) -> Error {
     if let Some(name) = intended_command(&error, root) {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::String(name));
     }
-    number_error(&error, root).unwrap_or(error)
+    let clearer = number_error(&error, root).or_else(|| option_of_run_error(&error, root));
+    clearer.unwrap_or(error)
+}
+
+/// Says what to use in place of an option of `run` that has no meaning for a sweep or an exploration.
+fn option_of_run_error(error: &Error, root: &Command) -> Option<Error> {
+    if error.kind() != ErrorKind::UnknownArgument {
+        return None;
+    }
+    let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let mut words = std::env::args_os().skip(1);
+    let command = words.find_map(|word| root.find_subcommand(word))?;
+    let reason = match (command.get_name(), flag.as_str()) {
+        ("sweep" | "trace", "--changes") => "it makes one change; name that with --only",
+        ("explore", "--changes") => {
+            "it tries every change that the system offers; limit it to one with --only"
+        }
+        ("sweep" | "trace", "--workload" | "--time-limit") => {
+            "it has no load, only the change of --only; leave it out"
+        }
+        ("explore", "--workload") => {
+            "it takes each of the system's workloads in turn; leave it out"
+        }
+        ("explore", "--time-limit") => "it makes many short runs; limit them all with --budget",
+        ("explore", "--interval") => "it draws the duration of each fault; leave it out",
+        _ => return None,
+    };
+    let message = format!(
+        "{flag} is an option of run, and not of {}: {reason}\n",
+        command.get_name()
+    );
+    Some(Error::raw(error.kind(), message).with_cmd(root))
 }
 
 /// clap's own similarity measure misses swapped letters in short names, such as `rnu`.

@@ -2,29 +2,106 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum, builder::RangedU64ValueParser};
-use harness_core::seed::Seed;
+use clap::{Args, Command, ValueEnum, builder::RangedU64ValueParser};
+use harness_core::{campaign::Shard, seed::Seed};
 use harness_engine::{explore::MAX_EPISODES, options::default_system, pool::MAX_JOBS};
-use harness_report::campaign::Shard;
 
 use super::{
-    LabFlags, SharedFlag, campaign::CampaignOutput, consent::ConsentArgs, flags::SystemOptions,
+    LabFlags, SharedFlag,
+    campaign::CampaignOutput,
+    consent::ConsentArgs,
+    flags::SystemOptions,
+    headings::{Heading, with_headings, with_texts},
 };
+
+const ABOUT: &str = "\
+Search for defects; it chooses the changes, faults and moments
+
+An exploration makes many short runs, each in a lab of its own, and varies those that reached something new. It replays \
+and shrinks each new failure, and writes it as a scenario. --nemesis and --only narrow the search.";
+
+const HEADINGS: [Heading; 7] = [
+    (
+        "What to search",
+        &[
+            "system",
+            "nemesis",
+            "only",
+            "fail_by",
+            "upgrade_to",
+            "change_timeout",
+            "kinds",
+        ],
+    ),
+    (
+        "How to search",
+        &[
+            "budget",
+            "max_episodes",
+            "stop_at_first",
+            "no_shrink",
+            "strategy",
+            "seed",
+            "kept",
+            "shard",
+        ],
+    ),
+    ("Testing a checkout", &["source", "base", "bisect"]),
+    (
+        "Labs",
+        &["jobs", "nodes", "lab", "provider", "suite", "with_file"],
+    ),
+    (
+        "Checking",
+        &["model", "checker_options", "known", "fail_on", "history"],
+    ),
+    ("Resuming", &["resume", "yes", "untrusted"]),
+    ("Output", &["dry_run", "json", "annotations", "results"]),
+];
+
+const TEXTS: [(&str, &str); 6] = [
+    ("nodes", "Number of nodes in each built-in lab [default: 5]"),
+    (
+        "lab",
+        "A lab.yaml that each of the labs is made from [default: the built-in containers]",
+    ),
+    (
+        "known",
+        "File of known signatures, which are not shrunk [default: those that come with the harness]",
+    ),
+    (
+        "fail_on",
+        "Which signatures give exit code 1 [default: any, or as the exploration was started]",
+    ),
+    (
+        "history",
+        "Signatures of earlier explorations and campaigns; this one's are added [default: campaigns/history.json in the results]",
+    ),
+    (
+        "results",
+        "Folder in whose campaigns/ the exploration is stored",
+    ),
+];
 
 const EXAMPLES: &str = "\
 Examples:
   harness explore --system microcluster --budget 30m
   harness explore --system microcluster --source . --base main --budget 10m
+  harness explore --system incus --only remove --nemesis kill:leader,partition
   harness explore --system dqlite@app --with-file my-build/ --stop-at-first
   harness explore --system ./mydb.yaml --kept kept.json --fail-on new
   harness explore --resume latest --budget 1h
-  harness explore --system incus --shard 1/2 --results one    # then: harness campaign merge one two";
+  harness explore --system incus --shard 1/2 --results one
+
+Faults and their targets: harness faults [NAME]";
+
+/// Lays out the help of `explore`.
+pub fn help(explore: Command) -> Command {
+    with_headings(with_texts(explore, &TEXTS), &HEADINGS).long_about(ABOUT)
+}
 
 #[derive(Args, Debug)]
-#[command(
-    after_help = EXAMPLES,
-    mut_arg("known", |flag| flag.help("File of known signatures, which are not shrunk [default: those that come with the harness]"))
-)]
+#[command(after_help = EXAMPLES)]
 pub struct ExploreArgs {
     #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
@@ -32,9 +109,9 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue an exploration: its folder, its id or "latest"
-    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base"])]
+    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base"])]
     pub resume: Option<PathBuf>,
-    /// Try each finding on this commit of --source too; only one that the change introduced gives exit code 1
+    /// Try each failure on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
     pub base: Option<String>,
     /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
@@ -43,13 +120,25 @@ pub struct ExploreArgs {
     /// How episodes are chosen
     #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
     pub strategy: StrategyChoice,
-    /// Only their kinds, the most wanted first [default: kill,partition,pause,stop,stall-io,lose-writes,power-cut, where offered]
+    /// The faults to use, the most wanted first, as in harness run but without triggers. A fault with a target, such
+    /// as kill:leader, goes only there [default: kill, partition, pause, stop, stall-io, lose-writes and power-cut,
+    /// where offered]
     #[arg(of_run(), value_delimiter = ',', conflicts_with = "faults")]
     pub nemesis: Vec<String>,
     /// Now --nemesis
     #[arg(long, older(), value_delimiter = ',', value_name = "LIST")]
     pub faults: Vec<String>,
-    /// [default: 75s; 60s on virtual machines]
+    /// Search only in episodes of this change: join, failed-join, remove, or a procedure such as recover [default:
+    /// all that the system offers]
+    #[arg(of_run())]
+    pub only: Option<String>,
+    /// With --only failed-join: how the joins fail, such as name-clash [default: in each of the system's ways]
+    #[arg(of_run(), requires = "only")]
+    pub fail_by: Option<String>,
+    /// The suite, version or own build that --only upgrade installs
+    #[arg(of_run(), requires = "only", value_name = "RELEASE")]
+    pub upgrade_to: Option<String>,
+    /// Deadline of each join, remove and procedure [default: 75s; 60s on virtual machines]
     #[arg(of_run())]
     pub change_timeout: Option<String>,
     #[arg(of_run())]
@@ -59,16 +148,16 @@ pub struct ExploreArgs {
     /// Start from the episodes that earlier explorations kept in this file, and write it at the end
     #[arg(long, value_name = "FILE")]
     pub kept: Option<PathBuf>,
-    /// Kinds of runs [default: all, each with its share of the time]
+    /// Kinds of runs [default: all, each with its share of the time; episodes with --only]
     #[arg(long, value_enum, value_delimiter = ',', value_name = "LIST")]
     pub kinds: Vec<KindChoice>,
-    /// End at the first new finding; --resume shrinks it and searches for the next
+    /// End at the first new failure; --resume shrinks it and searches for the next
     #[arg(long)]
     pub stop_at_first: bool,
-    /// Do not replay and shrink new findings
+    /// Do not replay and shrink new failures
     #[arg(long)]
     pub no_shrink: bool,
-    /// It determines the draws [default: random]
+    /// Random seed of the search, such as 7 or 0x5eed42 [default: random]
     #[arg(of_run())]
     pub seed: Option<Seed>,
     /// Number of runs of all shards together, if the budget lasts

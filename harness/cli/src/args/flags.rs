@@ -160,7 +160,12 @@ pub fn choices_help() -> String {
     for workload in workload::WORKLOADS.all() {
         text += &format!("  {:<14}{}\n", workload.name, workload.description);
     }
-    text += "\nProcedures, for --changes and --only:\n";
+    text + "\nProcedures, for --changes and --only:\n" + &procedures_help()
+}
+
+/// One line for each procedure.
+pub fn procedures_help() -> String {
+    let mut text = String::new();
     for procedure in harness_workloads::procedures::PROCEDURES.all() {
         text += &format!("  {:<20}{}\n", procedure.name, procedure.summary);
     }

@@ -3,10 +3,13 @@
 use clap::Command;
 use harness_workloads::{systems, workload};
 
-use super::flags::choices_help;
+use super::{
+    flags::choices_help,
+    headings::{Heading, with_headings},
+};
 
 /// Headings with their options. The options of the workload and the system follow under their own headings.
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [Heading; 5] = [
     (
         "What to run",
         &[
@@ -80,24 +83,9 @@ Examples:
 Faults and the syntax of --nemesis: harness faults [NAME]";
 
 /// Puts the options of `run` under headings and appends the lists and examples.
-pub fn grouped(mut run: Command) -> Command {
-    let specific: Vec<_> = run
-        .get_arguments()
-        .filter(|flag| flag.get_help_heading().is_some())
-        .map(|flag| flag.get_id().clone())
-        .collect();
-    // `mut_arg` moves an option to the end, and clap orders headings by their first option.
-    for (heading, ids) in GROUPS {
-        for (position, id) in ids.iter().enumerate() {
-            run = run.mut_arg(id, |flag| {
-                flag.help_heading(heading).display_order(position)
-            });
-        }
-    }
-    for id in specific {
-        run = run.mut_arg(id, |flag| flag);
-    }
-    run.after_long_help(format!("{}\n{EXAMPLES}", choices_help()))
+pub fn grouped(run: Command) -> Command {
+    with_headings(run, &GROUPS)
+        .after_long_help(format!("{}\n{EXAMPLES}", choices_help()))
         .after_help(format!(
             "{EXAMPLES}\nAll options: harness run [--system NAME] [--workload NAME] --help"
         ))

@@ -1,4 +1,4 @@
-//! Flags that other commands share with `run`. Name, placeholder and meaning come from the option's one declaration.
+//! Flags that other commands share with `run`. The name and the placeholder come from the option's one declaration.
 
 use clap::{Arg, ArgGroup, Args};
 use harness_config::options::variable;
@@ -12,7 +12,8 @@ use super::flags;
 
 /// For `#[arg(…)]`.
 pub trait SharedFlag {
-    /// The option of `run` that the field is named after. The field's comment follows the first clause of its help.
+    /// The option of `run` that the field is named after. The field's comment is its help. Leave the comment out only
+    /// where every word of the help of `run` is right for this command too.
     fn of_run(self) -> Self;
     /// The same, and it is also read from its variable.
     fn of_run_with_env(self) -> Self;
@@ -25,20 +26,13 @@ impl SharedFlag for Arg {
         let name = self.get_id().as_str().replace('_', "-");
         let option = declared::all().find(|option| option.name == name);
         let option = option.expect("the field is named after an option of run");
-        let meaning = option
-            .help
-            .split([';', '['])
-            .next()
-            .unwrap_or_default()
-            .trim_end();
-        let help = match self.get_help().map(ToString::to_string) {
-            None => option.help.to_owned(),
-            Some(default) if default.starts_with('[') => format!("{meaning} {default}"),
-            Some(detail) => format!("{meaning}. {detail}"),
-        };
-        self.long(option.name)
-            .value_name(flags::placeholder(option))
-            .help(help)
+        let flag = self
+            .long(option.name)
+            .value_name(flags::placeholder(option));
+        match flag.get_help() {
+            Some(_) => flag,
+            None => flag.help(option.help),
+        }
     }
 
     fn of_run_with_env(self) -> Self {
@@ -56,18 +50,20 @@ impl SharedFlag for Arg {
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("change").args(["only", "op"]))]
 pub struct ChangeFlags {
-    /// One of join, remove, form (the first node's bootstrap, or the start of all fixed members), restart, failed-join, or a procedure such as upgrade or recover
+    /// The change: join, failed-join, remove, form (a cluster's first start), restart, or a procedure such as recover.
+    /// join:NODE takes the token from that member, and restart:NODE restarts that member
     #[arg(of_run())]
     only: Option<String>,
+    /// How a failed-join fails, such as name-clash; an unknown word lists the system's ways [default: the first of those]
     #[arg(of_run(), requires = "change")]
     fail_by: Option<String>,
-    /// For --only upgrade
+    /// The suite, version or own build that --only upgrade installs
     #[arg(of_run(), requires = "change", value_name = "RELEASE")]
     upgrade_to: Option<String>,
-    /// [default: 3; 4 for remove; 1 for form]
+    /// Number of members before the change [default: 3; 4 for remove; 1 for form]
     #[arg(of_run(), requires = "change")]
     initial: Option<usize>,
-    /// [default: 45s]
+    /// Deadline of the change [default: 45s]
     #[arg(of_run(), conflicts_with = "op_timeout")]
     change_timeout: Option<String>,
     /// Now --only

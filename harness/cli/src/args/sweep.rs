@@ -2,16 +2,87 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, Command};
 use harness_engine::options::default_restorable_system;
+use harness_nemesis::{fault::AtFunction, faults::FAULTS};
 
-use super::{ChangeFlags, LabFlags, ResultsFolder, SharedFlag, flags::SystemOptions};
+use super::{
+    ChangeFlags, LabFlags, ResultsFolder, SharedFlag,
+    flags::{SystemOptions, procedures_help},
+    headings::{Heading, with_headings, with_texts},
+};
+
+const ABOUT: &str = "\
+Inject a fault at every crash point of one change
+
+A sweep traces the change to find the functions that one node enters. For each of them, it restores a fresh cluster, \
+makes the change, and injects the fault there. It then reports what the change left behind, and which repair was enough.";
+
+const HEADINGS: [Heading; 6] = [
+    (
+        "The change",
+        &[
+            "system",
+            "only",
+            "fail_by",
+            "upgrade_to",
+            "initial",
+            "change_timeout",
+        ],
+    ),
+    (
+        "The fault and its points",
+        &["nemesis", "interval", "at", "pattern", "points", "first"],
+    ),
+    (
+        "After each point",
+        &["settle_limit", "sample_interval", "no_repairs"],
+    ),
+    (
+        "Lab",
+        &[
+            "jobs",
+            "nodes",
+            "lab",
+            "provider",
+            "suite",
+            "with_file",
+            "source",
+        ],
+    ),
+    ("Resuming", &["resume", "yes", "untrusted"]),
+    ("Output", &["dry_run", "minimal", "json", "results"]),
+];
+
+const TEXTS: [(&str, &str); 2] = [
+    (
+        "nodes",
+        "Number of nodes in the built-in lab; each cluster takes its members and a joiner [default: as running, else 5]",
+    ),
+    ("results", "Folder in whose sweeps/ the sweep is stored"),
+];
 
 const EXAMPLES: &str = "\
 Examples:
   harness sweep --system lxd --only join --nemesis kill:leader --dry-run
+  harness sweep --system dqlite --only remove --nemesis partition
   harness sweep --system dqlite --only form --at files
   harness sweep --resume latest";
+
+/// Lays out the help of `sweep`.
+pub fn help(sweep: Command) -> Command {
+    let usable = FAULTS.all().iter();
+    let usable = usable.filter(|fault| !matches!(fault.at_function, AtFunction::Refused(_)));
+    let faults = Vec::from_iter(usable.map(|fault| fault.name)).join(", ");
+    let lists = format!(
+        "Faults that can be injected at a crash point (harness faults NAME has their options):\n  {faults}\n\n\
+         Procedures, for --only:\n{}",
+        procedures_help()
+    );
+    with_headings(with_texts(sweep, &TEXTS), &HEADINGS)
+        .long_about(ABOUT)
+        .after_long_help(format!("{lists}\n{EXAMPLES}"))
+}
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, mut_arg("only", |flag| flag.required_unless_present_any(["op", "resume"])))]
@@ -20,12 +91,12 @@ pub struct SweepArgs {
     pub system: String,
     #[command(flatten)]
     pub change: ChangeFlags,
-    /// One of kill, pause+partition (pause at the point, partition, then resume), power-cut, lose-writes,
-    /// lose-writes/names=lost or lose-writes/tear=yes; append /process=NAME for the points of that process. The target is subject (the node that the change is about), leader,
-    /// follower or issuer (of the token) [default: kill:subject; lose-writes:subject with --at files]
+    /// The fault at each point, with its options, as in harness run. The target is the node whose points are swept:
+    /// subject (the node that the change is about), leader, follower, issuer (of a join's token), or a node's name.
+    /// FAULT/process=NAME sweeps that process [default: kill:subject; lose-writes:subject with --at files]
     #[arg(of_run(), value_name = "FAULT[:TARGET]", conflicts_with_all = ["fault", "victim"])]
     pub nemesis: Option<String>,
-    /// It ends sooner if the change does [default: 20s]
+    /// How long the fault stays on, unless the change ends sooner [default: 20s]
     #[arg(of_run(), conflicts_with = "fault_on")]
     pub interval: Option<String>,
     /// The crash points: functions, or files for each distinct file operation and the acknowledgement [default: functions]
@@ -46,10 +117,10 @@ pub struct SweepArgs {
     /// Maximum wait for the membership sources to be stable for two heartbeats
     #[arg(long, value_name = "TIME", default_value = "90s")]
     pub settle_limit: String,
-    /// Costly ones are read every tenth time
+    /// How often the sources of membership are read; costly ones every tenth time
     #[arg(of_run(), default_value = "1s")]
     pub sample_interval: String,
-    /// Skip the repairs (retry, forced removal, fresh join)
+    /// Do not try the repairs: a retry, a forced removal and a fresh join
     #[arg(long, alias = "no-mends")]
     pub no_repairs: bool,
     /// Resume an interrupted sweep with its stored parameters: its folder, or "latest"

@@ -1,8 +1,52 @@
 //! Arguments of `harness trace`.
 
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, Command};
 
-use super::{ChangeFlags, LabFlags, PointChoice};
+use super::{
+    ChangeFlags, LabFlags, PointChoice,
+    headings::{Heading, with_headings, with_texts},
+};
+
+const HEADINGS: [Heading; 4] = [
+    ("What to watch", &["system", "pattern"]),
+    (
+        "One node of the running lab, for a time",
+        &["node", "binary", "window"],
+    ),
+    (
+        "All nodes of a fresh cluster, during one change",
+        &[
+            "only",
+            "fail_by",
+            "upgrade_to",
+            "initial",
+            "change_timeout",
+            "keep_idle",
+        ],
+    ),
+    (
+        "Lab, with --only",
+        &["nodes", "lab", "provider", "suite", "with_file", "source"],
+    ),
+];
+
+const TEXTS: [(&str, &str); 2] = [
+    (
+        "system",
+        "The system whose functions are traced [default: dqlite; lxd with --only]",
+    ),
+    ("node", "The node to trace [default: the first]"),
+];
+
+const EXAMPLES: &str = "\
+Examples:
+  harness trace --node n2 --match go-dqlite/ --for 20s
+  harness trace --system incus --only join";
+
+/// Lays out the help of `trace`.
+pub fn help(trace: Command) -> Command {
+    with_headings(with_texts(trace, &TEXTS), &HEADINGS).after_help(EXAMPLES)
+}
 
 #[derive(Args, Debug)]
 #[command(
@@ -17,7 +61,7 @@ pub struct TraceArgs {
     pub window: Option<String>,
     #[command(flatten)]
     pub change: ChangeFlags,
-    /// With --only: include functions that an idle cluster also calls
+    /// Include functions that an idle cluster also calls
     #[arg(long)]
     pub keep_idle: bool,
     #[command(flatten)]
