@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum, builder::RangedU64ValueParser};
-use harness_core::seed::Seed;
+use harness_core::{campaign::Shard, seed::Seed};
 use harness_engine::{campaign::Judgement, pool::MAX_JOBS};
-use harness_report::campaign::Shard;
 
 const EXAMPLES: &str = "\
 A campaign's file; each option of `harness run` can be an axis:
