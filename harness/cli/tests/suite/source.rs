@@ -148,10 +148,9 @@ fn a_module_that_go_would_build_from_other_files_is_refused() {
 #[test]
 fn an_exploration_says_which_of_the_typed_faults_it_cannot_take() {
     let folder = Folder::new();
-    for typed in ["kill:leader", "kill@join"] {
-        let remedy = format!("write kill in place of {typed}");
-        expect_dry(&folder, &format!("explore --nemesis {typed}"), 254, &remedy);
-    }
+    expect_dry(&folder, "explore --nemesis kill:leader", 0, "kill:leader");
+    let remedy = "write kill in place of kill@join";
+    expect_dry(&folder, "explore --nemesis kill@join", 254, remedy);
     let text = run(&folder, "explore --nemesis kil --dry-run", 254);
     assert!(text.contains("kil") && !text.contains(":one"), "{text}");
 }
