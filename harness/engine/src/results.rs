@@ -33,7 +33,7 @@ use crate::{
 mod by_hand;
 pub mod catalog;
 pub mod known;
-mod novelty;
+pub(crate) mod novelty;
 pub mod origin;
 pub(crate) mod repeat;
 mod scenario;
@@ -265,7 +265,7 @@ pub fn model_as(
             node.add_backtrace(name, &text);
         }
     }
-    novelty::add(run, verdict, &mut model);
+    novelty::add(run, verdict, known::KnownSignatures::built_in(), &mut model);
     by_hand::add(&run.meta, &mut model);
     let shrunk = scenario::shrunk(run, &model);
     model.commands.extend(shrunk);

@@ -47,6 +47,7 @@ use crate::{
     options::{RunConfig, faults::RequestedFaults, file, scenario::NamedScenario},
     request::{MergedOptions, RunRequest},
     results,
+    results::known::KnownSignatures,
 };
 
 /// Default number of simulated nodes.
@@ -59,6 +60,8 @@ pub struct PreparedRun {
     had_file: bool,
     /// It is built when the run is executed.
     checkout: Option<Checkout>,
+    /// The defects that the results call known, in place of the built-in ones.
+    known: Option<KnownSignatures>,
     pub config: RunConfig,
     pub faults: RequestedFaults,
     pub scenario: Option<NamedScenario>,
@@ -114,6 +117,15 @@ impl PreparedRun {
         Ok(Self { checkout, ..run })
     }
 
+    /// Makes the run's results compare its failures with these defects, in place of the built-in ones.
+    #[must_use]
+    pub fn with_known_defects(self, known: KnownSignatures) -> Self {
+        Self {
+            known: Some(known),
+            ..self
+        }
+    }
+
     /// The checkout that the run would build first, if it has one.
     pub(crate) fn into_checkout(self) -> Option<Checkout> {
         self.checkout
@@ -151,6 +163,7 @@ impl PreparedRun {
             request: request.clone(),
             had_file,
             checkout: None,
+            known: None,
             config,
             faults,
             scenario,

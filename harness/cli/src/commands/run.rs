@@ -25,12 +25,15 @@ use crate::{
 use total::CountedRun;
 
 pub fn run(args: RunArgs) -> Result<Exit, ClassifiedFailure> {
-    let prepared = PreparedRun::new(&args.request())?;
+    let mut prepared = PreparedRun::new(&args.request())?;
     let known = args
         .known
         .as_deref()
         .map(KnownSignatures::read)
         .transpose()?;
+    if let Some(known) = &known {
+        prepared = prepared.with_known_defects(known.clone());
+    }
     if let (Some(spec), false) = (&prepared.lab, args.dry_run) {
         lab::elevate_for(spec)?;
     }

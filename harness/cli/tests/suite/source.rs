@@ -203,7 +203,8 @@ fn a_known_failure_passes_only_with_fail_on_new() {
     let folder = Folder::new();
     let line = "run --system sim --workload set --plant lost-write --time-limit 1 --seed 1";
     run(&folder, &format!("{line} --fail-on new"), 1);
-    std::fs::write(folder.path().join("k"), "known: [{words: e}]").unwrap();
-    run(&folder, &format!("{line} --fail-on new --known k"), 0);
+    std::fs::write(folder.path().join("k"), "known: [{title: Mine, words: e}]").unwrap();
+    let printed = run(&folder, &format!("{line} --fail-on new --known k"), 0);
+    assert!(printed.contains("known: Mine"), "{printed}");
     run(&folder, &format!("{line} --fail-on any --known k"), 1);
 }

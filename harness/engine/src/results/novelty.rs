@@ -8,11 +8,17 @@ use harness_run::load::LoadedRun;
 
 use super::{catalog::Catalog, known::KnownSignatures, signatures::Signature};
 
-pub(super) fn add(run: &LoadedRun, verdict: &VerdictFile, model: &mut Model) {
+/// Sets the novelty of each signature in `model`, and replaces what it had.
+pub(crate) fn add(
+    run: &LoadedRun,
+    verdict: &VerdictFile,
+    known: &KnownSignatures,
+    model: &mut Model,
+) {
     if model.findings.is_empty() {
         return;
     }
-    let matcher = KnownSignatures::built_in().matcher_for(run, verdict);
+    let matcher = known.matcher_for(run, verdict);
     let earlier = earlier_runs(run);
     let findings = model.findings.iter_mut();
     for one in findings.flat_map(|finding| &mut finding.signatures) {

@@ -178,6 +178,7 @@ impl PreparedRun {
             memory_bytes: self.config.check_memory_bytes,
             memory_set_by: "--check-memory",
         };
+        let known = self.known.clone();
         tokio::task::spawn_blocking(move || {
             let JudgedRun { run, verdict, .. } =
                 results::judge_run(end.folder.clone(), &Judging::new(limits))?;
@@ -185,6 +186,9 @@ impl PreparedRun {
                 tokio::runtime::Handle::current().block_on(files.keep(&run.folder, &run.meta));
             }
             let mut report = results::model(&run, &verdict);
+            if let Some(known) = &known {
+                results::novelty::add(&run, &verdict, known, &mut report);
+            }
             end.exit = results::exit(&run.meta, &verdict);
             end.problems.clone_from(&run.meta.harness_failures);
             if run.meta.lab_dirty {
