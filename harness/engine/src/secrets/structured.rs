@@ -205,8 +205,8 @@ impl Secrets {
             // Written out again, YAML with values in braces would change. So its secrets are removed by value.
             let mut inside = Found::default();
             self.redact_yaml(text, context, &mut inside);
-            let prose =
-                context.prose || (context.syntax == FileSyntax::Template && !inside.values.is_empty());
+            let prose = context.prose
+                || (context.syntax == FileSyntax::Template && !inside.values.is_empty());
             found.values.extend(inside.values);
             let clean = self.redact_as(text.as_bytes(), prose, context.syntax, found);
             return String::from_utf8_lossy(&clean).into_owned();

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use harness_core::sweep::Sweep;
+use harness_core::{sweep::Sweep, text::counted};
 
 use super::{left, numbers, repaired_by, title};
 
@@ -17,17 +17,19 @@ pub fn table(sweep: &Sweep) -> String {
         "at file operations and the acknowledgement".to_owned()
     } else {
         format!(
-            "of {} functions entered ({} of them by an idle cluster too), {} watched",
-            trace.entered, trace.idle, trace.watched
+            "of {} entered ({} of them by an idle cluster too), {} watched",
+            counted(trace.entered as u64, "function"),
+            trace.idle,
+            trace.watched
         )
     };
     // Writing to a string cannot fail.
     let _ = writeln!(
         out,
-        "{} points {found}; {} tried, {} distinct outcomes",
-        trace.points.len(),
+        "{} {found}; {} tried, {}",
+        counted(trace.points.len() as u64, "point"),
         sweep.results.len(),
-        super::distinct(sweep).len()
+        counted(super::distinct(sweep).len() as u64, "distinct outcome")
     );
     if sweep.head.fault.is_simulated_cut() {
         let _ = writeln!(out, "{}", super::SIMULATED_CUT);
