@@ -18,9 +18,11 @@ use harness_engine::{
 use harness_nemesis::{catalog, faults};
 use harness_report::{
     glossary::{self, FINDINGS},
+    runs::index::IndexedRun,
     signature::ID_DIGITS,
     text::{capital, full_stop},
 };
+use harness_run::{load::LoadedRun, store::RunFolder};
 use serde_json::{Value, json};
 
 use super::faults::{PIPE_COLUMNS, row};
@@ -193,7 +195,11 @@ fn signature(id: &str, results: &Path) -> Option<Topic> {
     let runs = Catalog::open(results).runs().unwrap_or_default();
     let stored = runs.iter().flat_map(|run| &run.signatures);
     let seen: Vec<_> = stored.filter(|signature| signature.id == id).collect();
-    let known = || KnownSignatures::built_in().with_id(&id);
+    let mut entries: Vec<_> = KnownSignatures::built_in().with_id(&id).collect();
+    if entries.is_empty() {
+        entries.extend(entry_in_newest_run(&id, &runs, results));
+    }
+    let known = || entries.iter().copied();
     let mut titles: Vec<String> = known().map(KnownSignature::name).collect();
     titles.dedup();
     let words = known().find_map(|entry| entry.meaning(&id)).unwrap_or("");
@@ -211,6 +217,21 @@ fn signature(id: &str, results: &Path) -> Option<Topic> {
         .with("runs", seen.len().to_string());
     let command = format!("harness list --signature {id}{}", results::flag(results));
     Some(topic.with("command", command))
+}
+
+/// The known defect that the newest run with this signature shows. An entry that has words in place of an id can be
+/// found only through a run. `runs` has the newest first.
+fn entry_in_newest_run(
+    id: &str,
+    runs: &[IndexedRun],
+    results: &Path,
+) -> Option<&'static KnownSignature> {
+    let (run, signature) = runs.iter().find_map(|run| {
+        let signature = run.signatures.iter().find(|signature| signature.id == id)?;
+        Some((run, signature))
+    })?;
+    let stored = LoadedRun::load_with_logs(RunFolder::at(&results.join(&run.folder))).ok()?;
+    KnownSignatures::built_in().find_in(&stored, signature)
 }
 
 fn list<'a>(names: impl IntoIterator<Item = &'a str>) -> String {

@@ -150,8 +150,12 @@ fn list_and_explain_name_the_release_and_known_defects() {
     assert_eq!(title, "A joiner that dies in cluster.Join stays pending");
     let known = &folder.answer(&format!("explain {GHOST_ID}"))[0]["details"];
     assert_eq!((&known["known_as"], &known["runs"]), (title, &json!("1")));
-    let other = &folder.answer(&format!("explain {CRASH_ID}"))[0]["details"];
-    assert!(other["known_as"].is_null() && other["words"].is_string());
+    // This entry has the signature's words, and no id.
+    let by_words = &folder.answer(&format!("explain {CRASH_ID}"))[0]["details"];
+    assert_eq!(
+        by_words["known_as"],
+        "A leader that cannot write an entry sends a snapshot that it does not have"
+    );
     folder.command("explain 0123abcd", 254);
 }
 
