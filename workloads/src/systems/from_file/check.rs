@@ -298,9 +298,10 @@ impl FileSystem {
             .versions(&self.host_for(None, &self.nodes[0]))
             .await
             .map_err(text)?;
+        // The versions may repeat the package's under the system's name.
         let package = versions
             .iter()
-            .next()
+            .find(|(name, _)| versions.len() == 1 || *name != self.name())
             .map(|(package, version)| format!(", from {package} {version}"));
         Ok(format!(
             "{} is installed{}",
