@@ -300,6 +300,10 @@ known:
   - title: Of members of dqlite-demo that start at once, some exit
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
     needs: { log: "^Error: database is locked", fault: *deaths }
+  # go-dqlite's App.Open tries again only while there is no leader, and the demo exits on any other error.
+  - title: A member of dqlite-demo exits if it loses the leader while it starts
+    ids: { 59f31112: "dqlite crashes: process exited with code 1" }
+    needs: { log: "^Error: failed to open database: call open .*(connection reset by peer|EOF|broken pipe)", fault: *deaths }
   # The checker says so only if no leader could be elected without that vote.
   - title: A stand-by that misses its promotion refuses to vote
     words: "service: no write while a voter lacks its promotion"
