@@ -146,6 +146,8 @@ fn a_repeated_add_of_ovsdb_counts_once_and_nats_reads_nothing_without_a_leader()
         "{printed}"
     );
 
+    // A run does not adopt a lab that was made for a system of another name.
+    expect_code(&lab(&["down"]), 0);
     start(&project.nats_without_its_race());
     assert!(answers(CALM_NATS, READ).contains("\"ok\""));
     // The answer of a replica that has lost its files and finds no leader.
