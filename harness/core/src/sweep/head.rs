@@ -125,7 +125,7 @@ impl SweepFault {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct SweepHead {
-    /// [`FORMAT_VERSION`].
+    /// [`FORMAT_VERSION`](super::FORMAT_VERSION).
     pub format_version: u32,
     /// The system under test.
     pub system: String,

@@ -20,7 +20,7 @@ pub struct ChangeView {
     pub member: Id,
     pub kind: ChangeKind,
     pub purpose: Purpose,
-    /// `None` also for a procedure that a program added: see [`Self::is_procedure`].
+    /// `None` also for a procedure that a program added.
     pub procedure: Option<Procedure>,
     /// Its position in the history.
     pub position: usize,
