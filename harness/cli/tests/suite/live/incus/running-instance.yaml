@@ -1,7 +1,7 @@
 # lxc.mount.auto is needed only on a host with cgroup v1.
 title: A member with a running container is lost, forced out, and joins again
 link: https://github.com/canonical/lxd/pull/17047
-options: {system: incus, nodes: 4, initial: 3, rate: 2}
+options: {system: incus, suite: forky, nodes: 4, initial: 3, rate: 2}
 steps:
   - shell: |
       set -e; cd $(mktemp -d); mkdir -p rootfs/sbin rootfs/proc rootfs/sys rootfs/dev rootfs/etc
