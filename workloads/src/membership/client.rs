@@ -19,7 +19,7 @@ use harness_core::{
         RemovedProbeValue, change, is_change_or_procedure, procedure::INSPECT, refusal::NoAnswer,
     },
 };
-use harness_lab::Node;
+use harness_lab::{Node, patience::scaled};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
@@ -375,7 +375,7 @@ impl SharedClientState {
                 .into_iter()
                 .map(|chosen| chosen.node)
                 .collect();
-            let leads = timeout(ANSWER_TIMEOUT, leader.leader(&members)).await;
+            let leads = timeout(scaled(ANSWER_TIMEOUT), leader.leader(&members)).await;
             let why = match leads {
                 Ok(Some(leader)) if leader.name.as_str() != name => None,
                 Ok(Some(_)) => Some("leads"),

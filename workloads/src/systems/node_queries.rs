@@ -12,6 +12,7 @@ use super::http;
 const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
 
 /// Runs the queries concurrently and returns the most common answer within `timeout`; `None` on a tie.
+/// It does not wait for answers that can no longer change the result.
 pub(super) async fn most_common_answer<F>(
     queries: impl Iterator<Item = F>,
     timeout: Duration,
@@ -28,11 +29,19 @@ where
         if let Ok(Ok(Some(reply))) = answer {
             *votes.entry(reply).or_default() += 1;
         }
+        if let Some(winner) = certain_winner(&votes, answers.len()) {
+            return Some(winner.to_owned());
+        }
     }
-    let most = votes.values().copied().max()?;
-    let mut leading = votes.into_iter().filter(|(_, count)| *count == most);
-    let (reply, _) = leading.next()?;
-    leading.next().is_none().then_some(reply)
+    None
+}
+
+/// The answer that stays ahead of every other, whatever the outstanding queries return.
+fn certain_winner(votes: &BTreeMap<String, usize>, outstanding: usize) -> Option<&str> {
+    let (first, most) = votes.iter().max_by_key(|(_, count)| **count)?;
+    let others = votes.iter().filter(|(answer, _)| *answer != first);
+    let second_most = others.map(|(_, count)| *count).max().unwrap_or(0);
+    (*most > second_most + outstanding).then_some(first)
 }
 
 /// The status and the body of a GET on a node's own interface.
@@ -92,5 +101,21 @@ mod tests {
         }
         let late = std::iter::once(std::future::pending::<Option<String>>());
         assert_eq!(most_common_answer(late, Duration::from_secs(1)).await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_node_is_waited_for_only_if_its_answer_matters() {
+        let timeout = Duration::from_secs(5);
+        for (answering, waited) in [(2, Duration::ZERO), (1, timeout)] {
+            let queries = (0..=answering).map(|node| async move {
+                if node == answering {
+                    std::future::pending::<()>().await;
+                }
+                Some("a".to_owned())
+            });
+            let began = tokio::time::Instant::now();
+            let reply = most_common_answer(queries, timeout).await;
+            assert_eq!((reply.as_deref(), began.elapsed()), (Some("a"), waited));
+        }
     }
 }

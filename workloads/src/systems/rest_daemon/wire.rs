@@ -18,7 +18,7 @@ use dqlite_wire::client::{
 };
 use harness_capabilities::{CapabilityError, Leader, ProcessEvidence, Transfer};
 use harness_core::length;
-use harness_lab::{Address, Node, NodeStream, TransportError};
+use harness_lab::{Address, Node, NodeStream, TransportError, patience::scaled};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     task::JoinSet,
@@ -32,8 +32,8 @@ use crate::{
     systems::node_queries::{most_common_answer, socket_address},
 };
 
-/// Timeout per node when querying several for the leader.
-const QUERY_TIMEOUT: Duration = Duration::from_millis(1000);
+/// Timeout per node when querying several for the leader. It includes a TLS handshake with a busy daemon.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(2000);
 /// Timeout per node during leader discovery.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2000);
 /// Longest certificate or key that is read, in bytes.
@@ -210,14 +210,15 @@ impl<P: Product> RestDaemon<P> {
 
     /// The leader's address according to most of the responding nodes; `None` on a tie.
     pub(crate) async fn leader_address(&self, nodes: &[Node]) -> Option<String> {
+        let timeout = scaled(QUERY_TIMEOUT);
         let queries = nodes.iter().map(|node| {
             let (this, node) = (self.clone(), node.clone());
             async move {
-                let mut own = this.own_dqlite(&node, QUERY_TIMEOUT).await.ok()?;
-                Some(own.leader(QUERY_TIMEOUT).await.ok()??.address)
+                let mut own = this.own_dqlite(&node, timeout).await.ok()?;
+                Some(own.leader(timeout).await.ok()??.address)
             }
         });
-        most_common_answer(queries, QUERY_TIMEOUT).await
+        most_common_answer(queries, timeout).await
     }
 
     /// The servers in the leader's raft configuration.
