@@ -30,6 +30,8 @@ pub enum RunKind {
     Episodes,
     Plays,
     Lanes,
+    /// The fixed list of an operator's situations. It has no share of the time: it comes first, and runs to its end.
+    Survey,
 }
 
 /// How many runs of one kind were made, and how much of the labs' time they took.
