@@ -33,7 +33,7 @@ use crate::{
 mod by_hand;
 pub mod catalog;
 pub mod known;
-pub(crate) mod novelty;
+mod novelty;
 pub mod origin;
 pub(crate) mod repeat;
 mod scenario;
@@ -203,10 +203,19 @@ fn files_of(folder: &Path) -> Vec<(String, u64)> {
 
 /// What the run's reports show. `page` is set only if the HTML report exists.
 pub fn model(run: &LoadedRun, verdict: &VerdictFile) -> Model {
+    model_with_known(run, verdict, known::KnownSignatures::built_in())
+}
+
+/// As [`model`], with the list of the defects that it calls known.
+pub(crate) fn model_with_known(
+    run: &LoadedRun,
+    verdict: &VerdictFile,
+    known: &known::KnownSignatures,
+) -> Model {
     let folder = display_path(run.folder.folder()).display().to_string();
     // The run's folder may have been moved.
     let repeat = relocated(&run.meta, run.folder.folder());
-    let mut model = model_as(run, verdict, &folder, repeat);
+    let mut model = build_model(run, verdict, &folder, repeat, known);
     model.depth_in_results = results_of(run).and_then(|results| {
         let folder = run.folder.folder().canonicalize().ok()?;
         Some(folder.strip_prefix(results).ok()?.iter().count())
@@ -225,6 +234,17 @@ pub fn model_as(
     verdict: &VerdictFile,
     folder: &str,
     repeat: Vec<String>,
+) -> Model {
+    let known = known::KnownSignatures::built_in();
+    build_model(run, verdict, folder, repeat, known)
+}
+
+fn build_model(
+    run: &LoadedRun,
+    verdict: &VerdictFile,
+    folder: &str,
+    repeat: Vec<String>,
+    known: &known::KnownSignatures,
 ) -> Model {
     let logs = run.log_texts();
     let files = files_of(run.folder.folder());
@@ -265,7 +285,7 @@ pub fn model_as(
             node.add_backtrace(name, &text);
         }
     }
-    novelty::add(run, verdict, known::KnownSignatures::built_in(), &mut model);
+    novelty::add(run, verdict, known, &mut model);
     by_hand::add(&run.meta, &mut model);
     let shrunk = scenario::shrunk(run, &model);
     model.commands.extend(shrunk);

@@ -190,7 +190,7 @@ impl<'a> BuildContainer<'a> {
         })
     }
 
-    /// Builds the change, and warns if no try could tell that build from the build of the base.
+    /// Builds the change, and warns if no try could distinguish that build from the build of the base.
     fn build_unlike(
         &self,
         change: &CheckoutSnapshot,

@@ -8,8 +8,8 @@ use harness_run::load::LoadedRun;
 
 use super::{catalog::Catalog, known::KnownSignatures, signatures::Signature};
 
-/// Sets the novelty of each signature in `model`, and replaces what it had.
-pub(crate) fn add(
+/// Sets the novelty of each signature in `model`.
+pub(super) fn add(
     run: &LoadedRun,
     verdict: &VerdictFile,
     known: &KnownSignatures,

@@ -17,7 +17,8 @@ use harness_run::{
 use super::PreparedRun;
 use crate::{
     failure::{ClassifiedFailure, Failure, Untestable, chain, is_unwritable, write_remedy},
-    observer, results,
+    observer,
+    results::{self, known::KnownSignatures},
 };
 
 /// How a run ended. It displays as the summary that `harness run` prints.
@@ -185,10 +186,8 @@ impl PreparedRun {
             if let Some(files) = files.filter(|_| verdict.verdict != Verdict::Valid) {
                 tokio::runtime::Handle::current().block_on(files.keep(&run.folder, &run.meta));
             }
-            let mut report = results::model(&run, &verdict);
-            if let Some(known) = &known {
-                results::novelty::add(&run, &verdict, known, &mut report);
-            }
+            let known = known.as_ref().unwrap_or(KnownSignatures::built_in());
+            let mut report = results::model_with_known(&run, &verdict, known);
             end.exit = results::exit(&run.meta, &verdict);
             end.problems.clone_from(&run.meta.harness_failures);
             if run.meta.lab_dirty {

@@ -324,7 +324,7 @@ fn has_ended(usage: &Usage) -> bool {
     usage.memory_kib == Some(0)
 }
 
-/// Whether the process ended with an error or a crash, and not because it was told to.
+/// Whether the process ended with an error or a crash, and not because it was asked to.
 fn is_own_failure(exit: &ProcessExit) -> bool {
     let was_told_to_end = exit.expected || matches!(exit.signal, Some(SIGKILL | SIGTERM));
     !was_told_to_end && exit.code != Some(0)
