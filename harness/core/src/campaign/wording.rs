@@ -36,6 +36,7 @@ impl RunKind {
             Self::Episodes => "episode",
             Self::Plays => "play",
             Self::Lanes => "lane run",
+            Self::Survey => "walk",
         }
     }
 }
