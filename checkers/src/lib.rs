@@ -36,9 +36,11 @@ mod reach;
 pub mod registry;
 pub mod replicas;
 mod reply;
+pub mod requests;
 pub mod selftest;
 pub mod service;
 pub mod set_full;
+pub mod sql_errors;
 pub mod stats;
 pub mod total_queue;
 pub mod txn;
@@ -72,13 +74,17 @@ const ALL: &[descriptor::CheckerInfo] = &[
     stats::CHECKER,
     availability::CHECKER,
     service::CHECKER,
+    requests::CHECKER,
     growth::CHECKER,
     completeness::CHECKER,
     crashes::CHECKER,
     logs::CHECKER,
+    sql_errors::CHECKER,
     replicas::CHECKER,
     raft::CHECKER,
     faults::CHECKER,
     membership::descriptor::CHECKER,
     membership::procedures::CHECKER,
+    membership::spread::CHECKER,
+    membership::wrong::CHECKER,
 ];

@@ -18,6 +18,8 @@ const CPU_FAULT: &str = "cpu";
 /// Whether the checker of this name judges by a bound on time, and so needs [`FILE`].
 pub fn is_read_by(checker: &str) -> bool {
     [service::NAME, availability::CHECKER.name, membership::NAME].contains(&checker)
+        || checker == membership::wrong::NAME
+        || checker == crate::requests::NAME
         || Invariant::named(checker).is_some()
 }
 

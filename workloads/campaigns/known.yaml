@@ -57,9 +57,10 @@ known:
   - title: An Incus member exits at the end of a rolling upgrade
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
     needs: { log: "Failed to fix JSON columns: database is locked", operations: [&upgrade { f: upgrade, of: run }] }
-  - title: A leader that waits for an upgrade panics in a handover
+  - title: &handover A leader that waits for an upgrade panics in a handover
     ids: { 30e7a55e: "incus logs: panic: runtime error: invalid memory address or nil pointer dereference" }
     needs: { log: 'Config\)\.MaxVoters', operations: [*upgrade] }
+  - { title: *handover, words: "requests: upgrade fails", system: incus, needs: { log: 'Config\)\.MaxVoters', any-node: true } }
   - title: &renamed A member that was renamed is still trusted after its removal
     ids:
       7b79bcb6: "incus three-source-agreement: member left in truststore after a remove"
@@ -71,6 +72,10 @@ known:
       b6863ca4: "lxd identity-agreement: mixed-identity"
       6bb4e503: "incus identity-agreement: mixed-identity"
     needs: { operations: [*rename, { f: [remove, retry-remove], of: member }] }
+  - title: *renamed
+    words: "requests: join fails"
+    version: *family
+    needs: { operations: [{ error: "cluster trust|trusted certificate" }, *rename, { f: [remove, retry-remove], of: member }] }
 
   - title: &edited After cluster edit the members' logs differ
     link: https://github.com/canonical/lxd/issues/13524
@@ -156,6 +161,10 @@ known:
         - { error: server address already in use }
       log: *unaccounted
   - title: *again
+    words: "requests: join fails"
+    version: *family
+    needs: { operations: [{ error: server address already in use }, *leader-left] }
+  - title: *again
     ids: { 166ed133: "lxd three-source-agreement: member left pending in raft" }
     needs: { operations: [*leader-left, { f: join, outcome: info }], log: *unaccounted }
   - title: *again
@@ -188,6 +197,10 @@ known:
       operations: [{ f: join, outcome: info }, { f: remove, of: member, outcome: ok, leader: true, within: 30s }]
       log: &minutes 'heartbeat (interval|took too long)" duration=\d+m\d'
       within: 5m
+  - title: *hangs
+    words: "requests: join "
+    version: *family
+    needs: { operations: [{ f: remove, of: member, outcome: ok, leader: true, within: 30s }], log: *minutes, any-node: true, within: 5m }
   - { title: *hangs, ids: *blocked, needs: *same-member }
   # The line is logged when the round ends.
   - title: *hangs
@@ -202,10 +215,14 @@ known:
       b6863ca4: "lxd identity-agreement: mixed-identity"
     needs: { consequence: true, any-node: true, log: *minutes, within: 10m }
 
-  - title: A member that has joined ignores cluster.offline_threshold until it restarts
+  - title: &threshold A member that has joined ignores cluster.offline_threshold until it restarts
     ids: { 214dde9f: "lxd membership-progress: change-refused" }
     version: lxd 5.0
     needs: { log: Excluding offline member from operations, any-node: true, operations: [{ f: [canary-join, retry-join] }] }
+  - title: *threshold
+    words: "requests: join fails"
+    version: lxd 5.0
+    needs: { log: Excluding offline member from operations, any-node: true, operations: [{ error: No matching cluster join operation }] }
 
   # dqlite
   - title: &truncation A follower's truncation of its log is lost during a snapshot
@@ -238,6 +255,14 @@ known:
     words: "availability: not-recovered"
     needs: &gap { consequence: true, log: unexpected closed segment }
   - { title: *unclosed, words: "crashes: process exited with code 1", needs: *gap }
+  - { title: *truncation, words: "sql-errors: ", needs: *around }
+  - { title: *unclosed, words: "sql-errors: ", needs: *around }
+  # The node logs nothing. A restart repairs it, so the entry is for runs without any other fault.
+  - title: &unstored A node that cannot store its term leaves raft silently
+    words: "availability: not-recovered"
+    version: *dqlite
+    needs: { fault: io-error, options: { nemesis: io-error } }
+  - { title: *unstored, words: "availability: not-recovered", scenario: dqlite-unstored-term }
   # Which way it dies depends on what the heap held.
   - title: &no-snapshot A leader that cannot write an entry sends a snapshot that it does not have
     words: "crashes: process died of SIGSEGV"
@@ -363,6 +388,10 @@ known:
   - { title: *revert, ids: *refused, needs: *afterwards }
   - { title: *alone, ids: *refused, needs: *afterwards }
   - { title: *pending, ids: *refused, needs: *afterwards }
+  # No hook runs between the two deletions, so a slow hook must not be what makes the removal fail.
+  - title: A removal that meets a heartbeat answers 500
+    ids: { 62674c10: "microcluster requests: remove fails" }
+    needs: { operations: [{ error: No truststore entry found for node }], options: { hooks: null } }
   - title: A joiner whose join failed before raft added it needs a wipe
     ids: { "87942187": "microcluster membership-progress: way-out-refused" }
     needs: { operations: [*unsure], log: "No dqlite record exists for.*{member}", any-node: true, within: 10m }

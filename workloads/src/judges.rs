@@ -3,13 +3,13 @@
 use harness_checkers::{
     growth, membership, raft,
     registry::{RegistryError, checker},
-    replicas, service,
+    replicas, requests, service,
 };
 use harness_core::{
-    membership::procedure,
+    membership::{procedure, wrong::WRONG_REQUEST},
     meta::{
         Meta, RecordedChecker,
-        record::{Measurements, RunSettings},
+        record::{Measurements, MembershipSettings, RunSettings},
     },
     verdict::{COMPLETENESS, Checker},
 };
@@ -70,6 +70,9 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     if procedure::planned_names(meta).next().is_some() {
         all.push((membership::procedures::NAME, Value::Null));
     }
+    if procedure::planned_names(meta).any(|name| name == WRONG_REQUEST) {
+        all.push((membership::wrong::NAME, Value::Null));
+    }
     let is_raft_observed = Measurements::of(meta).is_raft_observed;
     let raft = is_raft_observed.then_some((raft::NAME, Value::Null));
     if SingleChange::is_of(meta) {
@@ -111,8 +114,19 @@ pub fn checker_options(meta: &Meta) -> Checkers {
             ("logs", log_options(system)),
         ]);
     }
+    if RunSettings::of(meta).checks_sql_errors {
+        let options = crate::sql::impossible::checker_options(meta);
+        all.push((harness_checkers::sql_errors::NAME, options));
+    }
     if let Some(bounds) = RunSettings::of(meta).service_bounds {
         all.extend([(service::NAME, json!(bounds)), (growth::NAME, Value::Null)]);
+    }
+    if let Some(rules) = RunSettings::of(meta).request_rules {
+        all.push((requests::NAME, json!(rules)));
+    }
+    let settings = MembershipSettings::of(meta);
+    if settings.failure_domains.is_some() && settings.sources.is_some() {
+        all.push((membership::spread::NAME, Value::Null));
     }
     all.extend(raft);
     if !meta.replicas.is_empty() {

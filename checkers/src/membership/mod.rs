@@ -46,7 +46,9 @@ mod rules;
 mod safety;
 mod shell;
 mod since;
+pub mod spread;
 mod writes;
+pub mod wrong;
 
 use harness_core::{
     facts::UnknownCause,

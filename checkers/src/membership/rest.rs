@@ -30,6 +30,7 @@ use super::{
     quiet::complete,
     roster::Id,
     rules::MS_NS,
+    spread,
     standing::MemberStatus,
 };
 
@@ -157,7 +158,8 @@ fn expected_roles(
     };
     let is_led = !analysis.rules.has(Source::Raft)
         || readings().any(|reading| leader::names_a_voter(analysis, reading));
-    (is_adjusted && is_led && identity::mismatches(analysis, state).is_empty()).then_some(roles)
+    let is_final = is_adjusted && spread::is_final(analysis, state);
+    (is_final && is_led && identity::mismatches(analysis, state).is_empty()).then_some(roles)
 }
 
 /// Whether a member does not run, or something that the harness started may still change the sources.

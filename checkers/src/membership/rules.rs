@@ -15,7 +15,9 @@
 use harness_core::{
     meta::{
         Meta,
-        record::{MalformedKey, MembershipSettings, RestRule, RunSettings},
+        record::{
+            MalformedKey, MembershipSettings, RestRule, RunSettings, requests::FailureDomains,
+        },
     },
     view::{Source, View},
 };
@@ -37,6 +39,7 @@ pub(super) struct MembershipRules {
     pub max_voters: Option<usize>,
     pub recovery_timeout_ns: u64,
     pub rest: Option<RestRule>,
+    pub failure_domains: Option<FailureDomains>,
     /// The settings that could not be read, and so have their defaults.
     pub malformed: Vec<MalformedKey>,
 }
@@ -54,6 +57,7 @@ impl MembershipRules {
             max_voters: membership.max_voters,
             recovery_timeout_ns: recovery_timeout_ms.saturating_mul(MS_NS),
             rest: membership.rest,
+            failure_domains: membership.failure_domains,
             malformed: [
                 RunSettings::malformed(meta),
                 MembershipSettings::malformed(meta),

@@ -14,8 +14,11 @@ pub(crate) mod nodes;
 mod order;
 pub(crate) mod procedures;
 pub(crate) mod raft;
+pub(crate) mod requests;
 pub(crate) mod service;
+pub(crate) mod spread;
 pub(crate) mod txn;
+pub(crate) mod wrong;
 
 use harness_core::facts::WitnessFacts;
 use harness_core::verdict::{CheckInput, CheckResult, Witness};

@@ -34,7 +34,9 @@ pub mod declared;
 pub mod faults;
 pub mod file;
 pub mod scenario;
+pub(crate) mod sql;
 mod system;
+mod upgrade;
 
 pub use declared::common_default;
 pub use system::{ChosenSystem, default_restorable_system, default_system};
@@ -93,12 +95,23 @@ impl RunConfig {
                 system.name
             )));
         }
+        let has_sql = sql::has_sql(&configured, &workload);
+        sql::validate(&values, has_sql)?;
+        let mut initial_meta = initial_meta(system, &configured, &*workload, &values)?;
+        RunSettings::update(&mut initial_meta, |settings| {
+            // The SQL of an added workload may be meant to fail.
+            let mut built_in = workload::BUILT_IN.iter();
+            let data = data::of(&workload).descriptor();
+            settings.checks_sql_errors = has_sql && built_in.any(|own| std::ptr::eq(*own, data));
+            settings.splits_sanitizer_reports = !system.simulated;
+            settings.upgrades_to_same_build = upgrade::is_to_same_build(&values);
+        });
         let text = |name| values.text(name).unwrap_or_default();
         let time = |name| positive_time(name, text(name));
         let (fault_on, fault_off) = parse_interval(text("interval"))?;
         let check_memory_mib = values.positive_count("check-memory")?.unwrap_or_default() as u64;
         Ok(Self {
-            initial_meta: initial_meta(system, &configured, &*workload, &values)?,
+            initial_meta,
             system,
             configured,
             skipped_operations: skipped_operations(text("skip-operations"), &*workload)?,
@@ -195,6 +208,11 @@ impl RunConfig {
         }))
     }
 
+    /// Whether the run takes `--sql`, `--ballast` and the steps that send special SQL.
+    pub(crate) fn has_sql(&self) -> bool {
+        sql::has_sql(&self.configured, &self.workload)
+    }
+
     /// Whether a series of runs is faster from a saved cluster.
     pub fn gains_by_restoring(&self) -> bool {
         self.configured
@@ -289,6 +307,7 @@ fn configure_workload(
     if let Some(given) = values.text("fail-by") {
         system.join_failure(Some(given))?;
     }
+    upgrade::set_release(values, chosen.name)?;
     values.set_default("rate", chosen.rate);
     values.set_defaults(chosen.options);
     (chosen.configure)(values)
@@ -335,6 +354,7 @@ fn initial_meta(
         settings.checks_lost_writes = true;
         if !system.simulated {
             settings.service_bounds = Some(bounds.into());
+            settings.request_rules = Some(made.request_rules());
         }
     });
     if workload.membership().is_some() && !made.has_clients() && data::chosen(workload).is_none() {
@@ -367,7 +387,14 @@ fn service_bounds(configured: &Configured, values: &Values) -> Result<ServiceBou
 
 /// A simulation has no lab. Variables that name one are ignored: they are meant for other runs.
 fn refuse_lab(values: &mut Values) -> Result<(), OptionError> {
-    for name in ["lab", "provider", "suite", "with-file", "source"] {
+    for name in [
+        "lab",
+        "provider",
+        "suite",
+        "with-file",
+        "upgrade-from",
+        "source",
+    ] {
         if !matches!(values.origin(name), None | Some(OptionOrigin::Variable)) {
             let message = "the simulated system has no lab, only --nodes; leave it out";
             return Err(OptionError::new(name, message));

@@ -7,25 +7,34 @@
 //! | rejected write or COMMIT | as [`dqlite_wire::outcome::RULES`] says for the code, row by row with its reason | |
 //! | cas that changed no row | fail | SQLite says that no row matched; judged as having seen another value |
 //! | transfer with insufficient funds | fail | the client rolls back before any change |
+//! | any error in an extra request of `--sql` | fail | the operation itself was not sent |
 //! | sent, no answer (timeout, closed, garbage) | info | it may take effect now or later, also if it only reads |
 //!
 //! `SQLITE_BUSY` means that the statement did not run, so the transaction is retried, up to
 //! [`BUSY_RETRIES`] times.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use async_trait::async_trait;
 use dqlite_wire::{
     client::{ClientError, Connection, Deadline, DiscoverError, LeaderConnection},
     outcome::{self, Outcome, Sent},
 };
-use harness_checkers::lost_writes::RECEIPTS;
-use harness_core::event::OpError;
+use harness_checkers::{lost_writes::RECEIPTS, sql_errors::ImpossibleAnswer};
+use harness_core::{event::OpError, operation::Effect};
 use harness_lab::{Node, patience::scaled};
 
 use super::{
     SqlWorkload,
+    extras::{Extra, ExtraError, ExtraSession},
+    impossible::impossible_answer,
+    sender::Sender,
     session::{SqlError, SqlSession, SqlStream},
+    variety::{Ballast, SqlVariety, Turn, Turns},
 };
 use crate::{
     client::{Client, Clients, Completion, Invocation, OpenError},
@@ -34,11 +43,18 @@ use crate::{
 
 /// The database that workloads use, apart from the system's own.
 pub const DATABASE: &str = "harness";
+/// The error kind of a statement that the leader refuses for a reason other than its lead or a lock.
+pub(super) const REJECTED: &str = "rejected";
 /// Retries of a busy transaction within one operation.
 pub const BUSY_RETRIES: u32 = 30;
 pub const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for creating tables.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time for writing the ballast of `--ballast` once, and how often that is tried.
+const BALLAST_TIMEOUT: Duration = Duration::from_secs(300);
+const BALLAST_ATTEMPTS: usize = 3;
+/// The operation that sends nothing but its extra request. It is in no history.
+const ONLY_EXTRA: &str = "only-extra";
 
 /// Connects a client on a node to the dqlite leader.
 #[async_trait]
@@ -80,11 +96,38 @@ pub async fn prepare(
     Ok(())
 }
 
+/// Writes the ballast through the first of these clients.
+pub async fn add_ballast(clients: &dyn Clients, ballast: Ballast) -> Result<(), String> {
+    // No process of a history has this number, so a step's ballast does not replace these rows.
+    const PROCESS: u64 = u64::MAX;
+    let variety = SqlVariety::with_extra(Extra::Ballast(ballast));
+    let clients = clients.with_sql(&variety).ok_or("it takes no SQL")?;
+    let opened = clients.open(0, PROCESS).await;
+    let mut client = opened.map_err(|error| error.to_string())?;
+    let invocation = Invocation {
+        f: ONLY_EXTRA,
+        value: &serde_json::Value::Null,
+        process: PROCESS,
+        deadline: scaled(BALLAST_TIMEOUT),
+    };
+    let mut last_error = String::new();
+    for _ in 0..BALLAST_ATTEMPTS {
+        match client.invoke(invocation).await {
+            Completion::Ok(_) => return Ok(()),
+            Completion::Fail(error) | Completion::Info(error) => last_error = error.message,
+        }
+    }
+    Err(last_error)
+}
+
 /// Makes SQL clients: thread `t` works on node `t % nodes`.
 pub struct SqlClients {
     connector: Arc<dyn LeaderConnector>,
     nodes: Arc<[Node]>,
     workload: Arc<dyn Workload>,
+    turns: Arc<Turns>,
+    /// Whether the server understands the whole protocol.
+    takes_variety: bool,
 }
 
 impl SqlClients {
@@ -97,6 +140,16 @@ impl SqlClients {
             connector,
             nodes: nodes.into(),
             workload,
+            turns: Arc::new(Turns::new(SqlVariety::default(), Instant::now())),
+            takes_variety: true,
+        }
+    }
+
+    /// For a server that only takes single statements as text, and so no `--sql`.
+    pub(crate) fn without_variety(self) -> Self {
+        Self {
+            takes_variety: false,
+            ..self
         }
     }
 
@@ -115,6 +168,17 @@ impl Clients for SqlClients {
         self.workload.sql().is_some_and(SqlWorkload::keeps_receipts)
     }
 
+    fn with_sql(&self, variety: &SqlVariety) -> Option<Arc<dyn Clients>> {
+        if !self.takes_variety || self.workload.sql().is_none() {
+            return None;
+        }
+        let (connector, workload) = (Arc::clone(&self.connector), Arc::clone(&self.workload));
+        Some(Arc::new(Self {
+            turns: Arc::new(Turns::new(variety.clone(), Instant::now())),
+            ..Self::new(connector, &self.nodes, workload)
+        }))
+    }
+
     async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError> {
         let node = self.node(thread).cloned().ok_or_else(|| OpenError {
             kind: "no-node".to_owned(),
@@ -125,8 +189,10 @@ impl Clients for SqlClients {
             node,
             nodes: Arc::clone(&self.nodes),
             workload: self.workload.clone(),
+            turns: Arc::clone(&self.turns),
             process,
             connection: None,
+            sender: Sender::default(),
             is_local: false,
         };
         client
@@ -145,13 +211,19 @@ struct SqlClient {
     node: Node,
     nodes: Arc<[Node]>,
     workload: Arc<dyn Workload>,
+    turns: Arc<Turns>,
     process: u64,
     connection: Option<Connection<SqlStream>>,
+    /// Belongs to `connection`.
+    sender: Sender,
     is_local: bool,
 }
 
 /// The error's kind in the history.
 fn error_kind(error: &ClientError) -> &'static str {
+    if let Some(answer) = impossible_answer(error) {
+        return answer.kind();
+    }
     match error {
         ClientError::NotSent(_) => "not-sent",
         ClientError::Lost(dqlite_wire::client::LostCause::Timeout) => "timeout",
@@ -160,7 +232,7 @@ fn error_kind(error: &ClientError) -> &'static str {
             outcome::NOT_LEADER => "not-leader",
             outcome::LEADERSHIP_LOST => "leadership-lost",
             code if code & 0xff == outcome::BUSY => "busy",
-            _ => "rejected",
+            _ => REJECTED,
         },
     }
 }
@@ -212,7 +284,76 @@ impl SqlClient {
         let address = leader.node.address.parse::<SocketAddr>();
         self.is_local = address.is_ok_and(|address| address.ip() == self.node.member_address());
         self.connection = Some(leader.connection);
+        self.sender = Sender::default();
         Ok(())
+    }
+
+    fn next_turn(&self, f: &str) -> Turn {
+        let kinds = self.workload.operation_kinds();
+        let mut own = kinds.iter().filter(|kind| kind.f == f);
+        let can_hold = self.is_local && own.any(|kind| matches!(kind.effect, Effect::Write(_)));
+        self.turns.next(self.process, can_hold, Instant::now())
+    }
+
+    /// Sends the turn's extra request, and repeats it while the database is busy.
+    async fn send_extra(&mut self, turn: Turn, deadline: Deadline) -> Result<(), OpError> {
+        let Some(extra) = turn.extra else {
+            return Ok(());
+        };
+        let mut retry = 0;
+        let OpError { kind, message } = loop {
+            match self.attempt_extra(extra, turn, deadline).await {
+                Ok(()) => return Ok(()),
+                Err(error) if error.kind != "busy" || retry == BUSY_RETRIES => break error,
+                Err(_) => self.pause_before(retry).await,
+            }
+            retry += 1;
+        };
+        self.connection = None;
+        let activity = extra.activity();
+        let message = format!("while {activity}, before the operation was sent: {message}");
+        Err(OpError::new(kind, message))
+    }
+
+    async fn attempt_extra(
+        &mut self,
+        extra: Extra,
+        turn: Turn,
+        deadline: Deadline,
+    ) -> Result<(), OpError> {
+        if self.connection.is_none() {
+            self.connect(deadline).await?;
+        }
+        let Some(connection) = &mut self.connection else {
+            return Err(OpError::new("not-sent", "there is no connection"));
+        };
+        self.sender.manner = turn.manner;
+        let mut session = ExtraSession {
+            connection,
+            sender: &mut self.sender,
+            deadline,
+            process: self.process,
+            turn_number: turn.number,
+        };
+        let sent = session.send(extra).await;
+        self.connection
+            .take_if(|connection| connection.is_poisoned());
+        sent.map_err(|error| match error {
+            ExtraError::Wire(error) => op_error(&error),
+            ExtraError::WrongResult(difference) => {
+                OpError::new(ImpossibleAnswer::WrongResult.kind(), difference)
+            }
+        })
+    }
+
+    /// The pauses differ between the clients, so that they do not meet again.
+    fn pause_before(&self, retry: u32) -> tokio::time::Sleep {
+        let pause_ms = 1 + self
+            .process
+            .wrapping_mul(7)
+            .wrapping_add(u64::from(retry) * 5)
+            % 20;
+        tokio::time::sleep(Duration::from_millis(pause_ms))
     }
 
     async fn attempt(
@@ -228,6 +369,7 @@ impl SqlClient {
         };
         let mut session = SqlSession {
             connection,
+            sender: &mut self.sender,
             deadline,
             is_local: self.is_local,
         };
@@ -247,6 +389,13 @@ impl SqlClient {
 impl Client for SqlClient {
     async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
         let deadline = Deadline::after(invocation.deadline);
+        let turn = self.next_turn(invocation.f);
+        if let Err(error) = self.send_extra(turn, deadline).await {
+            return Completion::Fail(error);
+        }
+        if invocation.f == ONLY_EXTRA {
+            return Completion::Ok(serde_json::Value::Null);
+        }
         for retry in 0.. {
             if self.connection.is_none()
                 && let Err(error) = self.connect(deadline).await
@@ -254,6 +403,7 @@ impl Client for SqlClient {
                 // Nothing of the operation was sent: every earlier attempt was refused as busy.
                 return Completion::Fail(error);
             }
+            self.sender.manner = turn.manner;
             let (error, sent) = match self.attempt(&invocation, deadline).await {
                 Ok(value) => return Completion::Ok(value),
                 Err(SqlError::Declined(kind, message)) => {
@@ -275,8 +425,7 @@ impl Client for SqlClient {
             {
                 return completion;
             }
-            let pause_ms = 1 + (self.process.wrapping_mul(7) + u64::from(retry) * 5) % 20;
-            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+            self.pause_before(retry).await;
         }
         unreachable!("the loop above returns")
     }

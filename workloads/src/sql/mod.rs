@@ -4,13 +4,20 @@
 //! outcomes.
 
 mod client;
+mod extras;
+pub(crate) mod impossible;
+mod sender;
 pub mod session;
+#[cfg(test)]
+mod tests;
+pub mod variety;
 
 use async_trait::async_trait;
+use harness_core::meta::record::requests::{DocumentedRefusal, RequestRules};
 use serde_json::Value;
 
 use crate::client::Invocation;
-pub use client::{DATABASE, LeaderConnector, SqlClients, prepare};
+pub use client::{DATABASE, LeaderConnector, SqlClients, add_ballast, prepare};
 pub use session::SqlStream;
 
 /// The released name of [`SqlStream`].
@@ -37,4 +44,12 @@ pub trait SqlWorkload: Sync {
         session: SqlSession<'_>,
         invocation: &Invocation<'_>,
     ) -> Result<Value, SqlError>;
+}
+
+/// Adds to a system's rules what holds for the SQL of its clients.
+pub(crate) fn with_data_rules(mut rules: RequestRules) -> RequestRules {
+    rules.data_errors.push(client::REJECTED.to_owned());
+    // dqlite 1.11 passes on raft's code for a leader that is handing over, and adds the text of another error.
+    let handing_over = DocumentedRefusal::of(&[]).with_kind(client::REJECTED);
+    rules.or_refused(handing_over.with_message("code 7: no more rows available"))
 }

@@ -15,7 +15,10 @@ use harness_capabilities::{Capabilities, CapabilityError};
 use harness_checkers::{membership::RestRule, service::ServiceBounds};
 use harness_config::options::OptionError;
 use harness_core::{
-    meta::{Meta, ProcessExit},
+    meta::{
+        Meta, ProcessExit,
+        record::requests::{FailureDomains, RequestRules},
+    },
     registered::Registered,
 };
 use harness_lab::{
@@ -34,6 +37,7 @@ mod cluster_yaml;
 pub(crate) mod data_layer;
 pub mod data_mount;
 mod descriptor;
+mod failure_domains;
 pub mod from_file;
 pub mod http;
 pub mod leftovers;
@@ -48,6 +52,7 @@ pub mod scripts;
 mod service_bounds;
 mod storage;
 pub mod supervised;
+pub mod wrong;
 
 pub use descriptor::{ByHand, Configured, OptionValues, Symptom, SystemDescriptor};
 
@@ -216,9 +221,37 @@ pub trait System: Send + Sync {
         None
     }
 
+    /// The longest time that the product waits for a member before it gives up. `harness explore` makes some faults
+    /// last longer than this, since the code that gives up runs in no other test.
+    fn longest_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Options with which the log is cut after a few entries, so that a joiner gets the data as a snapshot. Empty if the
+    /// product has no such options.
+    fn short_log(&self) -> OptionValues {
+        &[]
+    }
+
     /// How well it must serve while faults leave it a majority.
     fn service_bounds(&self) -> ServiceBounds {
         ServiceBounds::default()
+    }
+
+    /// Which requests must succeed, how soon, and which refusals the product documents.
+    fn request_rules(&self) -> RequestRules {
+        let mut rules = RequestRules::default();
+        if let Some(timing) = self.timing() {
+            rules.recovery_ms = rules
+                .recovery_ms
+                .max(harness_core::length::ms(timing.settle));
+        }
+        rules
+    }
+
+    /// The failure domain of each node, if they have any. What the product promises may depend on its `versions`.
+    fn failure_domains(&self, _versions: &BTreeMap<String, String>) -> Option<FailureDomains> {
+        None
     }
 
     /// Requirements on the machines; `None` if the system needs no machines.

@@ -28,6 +28,7 @@ mod config;
 mod entries;
 pub mod keys;
 mod measurements;
+pub mod requests;
 mod settings;
 #[cfg(test)]
 mod tests;

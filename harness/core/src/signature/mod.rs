@@ -10,6 +10,7 @@
 //! Only the small files of a run are needed, so a thousand runs can be listed without their histories.
 
 mod detail;
+mod requests;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -176,6 +177,9 @@ fn explains(cause: &WitnessWithFacts<'_>, effect: &WitnessWithFacts<'_>) -> bool
     let (Some(first), Some(second)) = (cause.witness, effect.witness) else {
         return false;
     };
+    if effect.checker == crate::meta::record::requests::CHECKER {
+        return requests::explains(cause, second);
+    }
     let same_node = first.nodes.iter().any(|node| second.nodes.contains(node));
     let outage = |finding: &WitnessWithFacts<'_>| {
         let rank = OUTAGE.iter().position(|name| *name == finding.checker);
@@ -204,6 +208,11 @@ fn explains(cause: &WitnessWithFacts<'_>, effect: &WitnessWithFacts<'_>) -> bool
         }
         ("logs", _) => same_node && detail::is_fatal(cause) && outage(effect).is_some(),
         ("crashes", _) => same_node && outage(effect).is_some(),
+        // A wrong request that took effect explains the disorder after it.
+        (crate::membership::wrong::CHECKER, other) => {
+            second.start_ns >= first.start_ns
+                && (outage(effect).is_some() || Invariant::named(other).is_some())
+        }
         ("leader-is-voter", other) => outage(effect).is_some() || other == "voter-target",
         _ => outage(cause).is_some() && outage(cause) < outage(effect),
     }

@@ -94,12 +94,15 @@ pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(),
     judging.extend((!simulated).then_some(harness_checkers::replicas::NAME));
     judging.extend((!simulated).then_some(harness_checkers::raft::NAME));
     // A scenario's steps may be procedures.
-    judging.extend(
-        config
-            .workload
-            .membership()
-            .map(|_| harness_checkers::membership::procedures::NAME),
-    );
+    if config.workload.membership().is_some() {
+        judging.push(harness_checkers::membership::procedures::NAME);
+        judging.push(harness_checkers::membership::wrong::NAME);
+    }
+    // A run records its failure domains once its cluster is formed.
+    let domains = config.values.get("failure-domains");
+    if domains.is_some() && config.workload.membership().is_some() {
+        judging.push(harness_checkers::membership::spread::NAME);
+    }
     judging.retain(|name| !WITHOUT_WITNESSES.contains(name));
     scenario.require_reproducible(&|name| {
         if name == harness_checkers::service::NAME && !config.values.switch("strict-service") {

@@ -36,10 +36,22 @@ findings! {
     "no-write", ["service"], "No write was acknowledged for longer than the system's bound, although a majority of the voters was connected and untouched.";
     "leader-changes", ["service"], "Leaders with a connected and untouched majority lost their lead more often in a minute than the system's bound.";
     "cut-off-leader", ["service"], "A leader without a majority answered its clients for longer than the system's bound.";
+    "request-failed", ["requests"], "A valid request ended with an error, although the cluster could serve it.";
+    "request-too-slow", ["requests"], "A valid request took longer than the system's bound, although the cluster could serve it.";
+    "requests-stalled", ["requests"], "All members ran, and yet no data request of one name succeeded within the system's bound.";
+    "start-exited", ["requests"], "A daemon exited by itself soon after it was started on the files that it had left.";
+    "start-unready", ["requests"], "A daemon ran after its start, but did not serve within the system's bound although all members ran.";
+    "voters-not-spread", ["voter-spread"], "At rest, the voters are in fewer failure domains than the system promises.";
     "crash", ["crashes"], "A process died of a signal such as SIGSEGV or SIGABRT, or dumped core while stopping.";
     "killed", ["crashes"], "A process was killed, and not by the harness; the OOM killer is a possible cause.";
     "exit", ["crashes"], "A process ended abnormally although the harness had not stopped it.";
     "core-dump", ["crashes"], "A process left a core dump on a node.";
+    "sql-corrupt", ["sql-errors"], "The server answered that its database is malformed.";
+    "sql-missing-table", ["sql-errors"], "The server answered that a table or column does not exist, although it was created.";
+    "sql-misuse", ["sql-errors"], "The server refused a valid statement, or its parameters, as faulty.";
+    "sql-garbled", ["sql-errors"], "The server's answer is no message of the protocol, or belongs to another request.";
+    "sql-wrong-result", ["sql-errors"], "A query whose result is known beforehand returned another.";
+    "sql-vacuum-refused", ["sql-errors"], "The server refused VACUUM, although its release supports it.";
     "diverged-table", ["replica-divergence"], "A table differs between nodes that applied the same log.";
     "corrupt-database", ["replica-divergence"], "A node's copy of the database fails SQLite's integrity check.";
     "malformed-log", ["raft-rules"], "A node's raft files overlap, have a gap, contradict each other or cannot be loaded.";
@@ -82,6 +94,13 @@ findings! {
     "old-release", ["procedures"], "A member does not run the release that it was upgraded to.";
     "old-identity", ["procedures"], "A source has a member's old name or address after it was changed.";
     "old-certificate", ["procedures"], "A member does not have the cluster's new certificate.";
+    "accepted", ["wrong-requests"], "The product accepted a request that it must refuse, or a second daemon went on running.";
+    "changed-members", ["wrong-requests"], "After a wrong request, a source has a new entry or lacks a member.";
+    "changed-files", ["wrong-requests"], "A wrong request deleted or rewrote a file of a member.";
+    "changed-roles", ["wrong-requests"], "A wrong request changed the role of a member.";
+    "stopped-serving", ["wrong-requests"], "A member accepted a write before a wrong request, and none after it.";
+    "no-restart", ["wrong-requests"], "After a wrong request, a member did not come back from its next restart.";
+    "unanswered", ["wrong-requests"], "A wrong request hung, or the product's command crashed on it.";
     "two-clusters", ["procedures"], "The members that a recovery dropped have returned, and serve as a cluster of their own.";
 }
 

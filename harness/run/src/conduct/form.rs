@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_core::meta::{Meta, NodeMeta};
+use harness_core::meta::{Meta, NodeMeta, record::MembershipSettings};
 use harness_lab::{Exec, shell::quote};
 use harness_workloads::{
-    systems::System,
+    sql::{self, variety::Ballast},
+    systems::{System, SystemError},
     workload::{self, membership::data},
 };
 
@@ -66,6 +67,10 @@ impl ActiveRun<'_> {
         };
         record_versions(&mut self.meta, &**system, &metas);
         self.meta.nodes = metas;
+        if self.membership.is_some() {
+            let domains = system.failure_domains(&self.meta.system_versions);
+            MembershipSettings::update(&mut self.meta, |it| it.failure_domains = domains);
+        }
         for remark in remarks {
             tracing::warn!("{remark}");
         }
@@ -73,6 +78,10 @@ impl ActiveRun<'_> {
             let workload = &self.setup.workload;
             let with_data = data::chosen(&**workload).unwrap_or(workload);
             workload::prepare(system, members, with_data).await?;
+            if let Some(ballast) = Ballast::of_run(&self.meta) {
+                let added = sql::add_ballast(&*self.setup.data_clients(members), ballast).await;
+                added.map_err(|detail| SystemError::NotPrepared { detail })?;
+            }
         }
         let syncs = self
             .meta

@@ -94,6 +94,7 @@ impl SingleStart {
             settings.single_start = Some(recorded);
             // No client writes during the fault, so there is no service to judge.
             settings.service_bounds = None;
+            settings.request_rules = None;
         });
     }
 

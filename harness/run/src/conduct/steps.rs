@@ -5,7 +5,7 @@ mod settings;
 use std::sync::Arc;
 
 use harness_core::{generator::Combine, length};
-use harness_workloads::workload::membership::data;
+use harness_workloads::{sql::variety::SqlVariety, workload::membership::data};
 use tokio::time::{Instant, timeout};
 
 use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
@@ -24,7 +24,7 @@ impl ActiveRun<'_> {
         mut call: InterpreterCall,
         recorder: &Recorder,
     ) -> Result<(), ConductError> {
-        let script = self.setup.script.clone();
+        let script = self.setup.script.with_sql(SqlVariety::of_run(&self.meta));
         let (switch, stop) = (Arc::new(LoadSwitch::default()), Cancel::new());
         switch.set_paused(script.starts_idle());
         let inner = match self.setup.workload.membership() {
@@ -77,6 +77,7 @@ impl ActiveRun<'_> {
         }
         self.record_measurement(|measured| {
             measured.shell_steps_ns = script.shell_steps_ns(&log);
+            measured.step_facts = log.facts.clone();
             let steps = log.interventions.iter();
             measured.interventions_ns = steps.map(|step| (step.start_ns, step.end_ns)).collect();
         });

@@ -73,7 +73,7 @@ pub struct StepCluster {
 }
 
 impl StepCluster {
-    fn current_members(&self) -> Vec<Node> {
+    pub(super) fn current_members(&self) -> Vec<Node> {
         let mut nodes = self.nodes.clone();
         if let Some(members) = self.members.as_ref().map(|members| members.members()) {
             nodes.retain(|node| members.contains(&node.name.to_string()));
@@ -124,7 +124,7 @@ impl StepCluster {
     }
 
     /// Repeats an attempt until it is `ok` or the time is over, and returns the last result.
-    async fn poll<F: Future<Output = StepAttempt>>(
+    pub(super) async fn poll<F: Future<Output = StepAttempt>>(
         &self,
         within: Duration,
         attempt: impl Fn() -> F,
@@ -153,7 +153,7 @@ impl StepCluster {
     }
 
     /// Picks a node among those of the step's `via`, and returns its name. A node that another name stands for is
-    /// skipped, unless the leader is wanted.
+    /// skipped, unless the leader is wanted or the step has `force`.
     pub(super) async fn pick(
         &self,
         pick: Pick,
@@ -163,7 +163,7 @@ impl StepCluster {
         let among = self.resolve(step.via.as_deref(), picked).await?;
         let taken: Vec<&str> = picked
             .iter()
-            .filter(|(name, _)| Some(*name) != step.name.as_ref())
+            .filter(|(name, _)| !step.picks_named_nodes && Some(*name) != step.name.as_ref())
             .map(|(_, node)| node.as_str())
             .collect();
         let within = step.within.unwrap_or(WITHIN);
@@ -262,6 +262,11 @@ impl StepCluster {
                 let value = json!({ "member": nodes[0].name });
                 self.change(name, vec![value], step.within).await
             }
+            StepRequest::WrongRequests { member, list } => {
+                let nodes = self.resolve(Some(member), picked).await?;
+                self.send_wrong_requests(nodes[0].name.as_str(), list, step)
+                    .await
+            }
             StepRequest::Assign { member, role } => {
                 let via = self
                     .resolve(Some(chosen.as_deref().unwrap_or(LEADER)), picked)
@@ -269,8 +274,10 @@ impl StepCluster {
                 let member = self.resolve(Some(member), picked).await?;
                 self.assign(&via[0], &member[0], *role, within).await
             }
-            StepRequest::Send { f } => {
-                let clients = self.system.clients(&self.nodes, &set::workload());
+            StepRequest::Send { f, variety } => {
+                let plain = self.system.clients(&self.nodes, &set::workload());
+                let varied = variety.as_ref().and_then(|variety| plain.with_sql(variety));
+                let clients = varied.unwrap_or(plain);
                 let thread = self.index_of(&chosen.unwrap_or_default())?;
                 self.operation(&*clients, thread, f, Value::Null, step.within)
                     .await
@@ -284,6 +291,7 @@ impl StepCluster {
                 let to = &self.nodes[self.index_of(&expand(to))?];
                 Ok(match timeout(within, system.transfer(&asked, to)).await {
                     Ok(Ok(evidence)) => (Outcome::Ok, evidence.detail),
+                    Ok(Err(error)) if self.lacks_vote(to).await => (Outcome::Fail, chain(&error)),
                     Ok(Err(error)) => (Outcome::Info, chain(&error)),
                     Err(_) => (Outcome::Info, format!("no answer within {within:?}")),
                 })
@@ -297,6 +305,7 @@ impl StepCluster {
             StepRequest::Check(ClusterCheck::Quorum) => {
                 self.poll(within, || self.quorum(&asked)).await
             }
+            StepRequest::Settled => self.settled(&asked, step.within).await,
             StepRequest::View(text) => {
                 let condition = parse_view(&expand(text))?;
                 match self.poll(within, || self.view(&condition, &asked)).await? {
@@ -311,6 +320,15 @@ impl StepCluster {
                     .await?
             }
         }
+    }
+
+    /// Whether the leader lists its voters without this node, which therefore cannot lead.
+    async fn lacks_vote(&self, node: &Node) -> bool {
+        let Some(system) = self.system.capabilities().leader else {
+            return false;
+        };
+        let voters = system.voters(&self.current_members()).await;
+        voters.is_some_and(|voters| voters.iter().all(|voter| voter.name != node.name))
     }
 
     /// Completes a procedure's value. A recovery drops all other members, also those that are lost.
@@ -423,7 +441,7 @@ impl StepCluster {
     }
 
     /// Runs and records one operation, as a process of its own.
-    async fn operation(
+    pub(super) async fn operation(
         &self,
         clients: &dyn Clients,
         thread: usize,

@@ -55,6 +55,9 @@ impl Script {
                 | StepRequest::Procedure { .. }
                 | StepRequest::AddedProcedure { .. },
             ) => 1,
+            StepAction::Request(StepRequest::WrongRequests { list, .. }) => {
+                list.operations_max() as u64
+            }
             _ => 0,
         };
         self.steps.iter().map(needed).sum()
@@ -212,6 +215,7 @@ impl<'a> StepDriver<'a> {
             answer: answer.trim().chars().take(ANSWER_CHARS).collect(),
         };
         tracing::info!("{record}");
+        super::step_facts::add(&mut self.log.facts, step, &record, &self.picked);
         if !is_expected && self.log.stopped.is_none() {
             self.log.stopped = Some(record.to_string());
             self.log.assertion_failed = step.is_assertion && outcome.is_some();

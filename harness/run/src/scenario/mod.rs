@@ -12,7 +12,10 @@ pub mod file;
 pub(crate) mod gate;
 pub mod outcome;
 pub mod script;
+mod settled;
 mod shell;
+mod step_facts;
+mod wrong;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

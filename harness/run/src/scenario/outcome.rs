@@ -10,6 +10,7 @@ use harness_checkers::membership::procedures::STEPS_FILE;
 use harness_checkers::registry;
 use harness_core::{
     history::Outcome,
+    meta::record::requests::StepFacts,
     text::without_colours,
     verdict::{COMPLETENESS, CheckResult, Verdict, VerdictFile},
 };
@@ -42,6 +43,9 @@ pub struct StepLog {
     /// Whether that was an `assert`.
     pub assertion_failed: bool,
     pub faults: Vec<RequiredFault>,
+    /// These go into the run's record.
+    #[serde(skip)]
+    pub(crate) facts: StepFacts,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     systems::{
         Configured, Symptom, SystemDescriptor,
+        failure_domains::{self, DomainList},
         storage::{self, Storage},
     },
     workload,
@@ -37,6 +38,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
         app::LATENCY,
         app::AUTO_RECOVERY,
         app::DRIVER,
+        failure_domains::OPTION,
     ],
     software: &[
         Software {
@@ -55,7 +57,15 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     workloads: workload::BUILT_IN,
     sample_interval_per_node: Duration::ZERO,
     configure,
-    restore: |config| DqliteOptions::deserialize(config).ok().map(configured),
+    // A heal sends no wrong request, so the suite does not matter to it.
+    restore: |config| {
+        let domains = DomainList::deserialize(&config[DOMAINS_KEY]).unwrap_or_default();
+        Some(configured(
+            DqliteOptions::deserialize(config).ok()?,
+            domains,
+            false,
+        ))
+    },
     known_behaviour: facts::known_behaviour,
     explain,
     log_errors: &[],
@@ -74,6 +84,8 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
             (app::ROLES_INTERVAL.name, "10m"),
             (SETTLE_OPTION.name, "45s"),
         ],
+        // The fourth member brings a further domain, so one of the first two must give it its vote.
+        &[(failure_domains::OPTION.name, "1,1,2,3,2")],
     ],
     by_hand: &[
         [
@@ -101,6 +113,9 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
 /// Holds `dqlite-demo` and the `dqlite` shell.
 const PACKAGES: &[&str] = &["go-dqlite"];
 
+/// Where the stored configuration has the failure domains, beside the fields of [`DqliteOptions`].
+const DOMAINS_KEY: &str = "failure_domains";
+
 const SETTLE_OPTION: OptionSpec = OptionSpec::new(
     "settle",
     Type::Text("TIME"),
@@ -109,24 +124,45 @@ const SETTLE_OPTION: OptionSpec = OptionSpec::new(
 
 fn configure(values: &mut Values) -> Result<Configured, OptionError> {
     let storage = Storage::from_values(values)?;
-    Ok(configured(DqliteOptions {
+    let options = DqliteOptions {
         trace: values.switch("trace"),
         data_size_bytes: storage.size_bytes,
         data_layer: storage.layer,
         settle: values.time(SETTLE_OPTION.name)?,
         app: AppOptions::from_values(values)?,
-    }))
+    };
+    let domains = DomainList::from_values(values)?;
+    Ok(configured(options, domains, is_on_bookworm(values)))
 }
 
-fn configured(options: DqliteOptions) -> Configured {
+/// Bookworm is the default suite of a built-in lab.
+pub(super) fn is_on_bookworm(values: &Values) -> bool {
+    values
+        .text("suite")
+        .map_or(values.get("lab").is_none(), |suite| {
+            suite == Suite::Bookworm.name()
+        })
+}
+
+fn configured(options: DqliteOptions, domains: DomainList, is_on_bookworm: bool) -> Configured {
+    // Released runs have these keys at the top of `config`.
+    let mut stored = json!(options);
+    if !domains.is_empty() {
+        stored[DOMAINS_KEY] = json!(domains);
+    }
     Configured {
         software: DESCRIPTOR
             .software
             .iter()
             .find(|software| software.program.is_some() == options.app.is_some()),
-        // Released runs have these keys at the top of `config`.
-        stored: json!(options),
-        make: Arc::new(move |nodes, _| Arc::new(Dqlite::new(nodes, options))),
+        stored,
+        make: Arc::new(move |nodes, _| {
+            Arc::new(Dqlite {
+                is_on_bookworm,
+                failure_domains: domains.clone(),
+                ..Dqlite::new(nodes, options)
+            })
+        }),
     }
 }
 

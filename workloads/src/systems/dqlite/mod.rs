@@ -16,14 +16,18 @@ use std::{
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError, Leader, LogFiles, Start};
 use harness_checkers::{membership::RestRule, service::ServiceBounds};
-use harness_core::meta::ProcessExit;
+use harness_core::meta::{
+    ProcessExit,
+    record::requests::{FailureDomains, RequestRules},
+};
 use harness_lab::{Exec, Node, doctor::SystemNeeds, patience::scaled};
 use serde::{Deserialize, Serialize};
 
 use self::origin::NodeOrigin;
 use super::{
-    CoreDump, System, SystemError, SystemTiming, packages, procedures::Procedures, raft_disk,
-    save_restore::SaveRestore, service_bounds, storage::Storage,
+    CoreDump, OptionValues, System, SystemError, SystemTiming, failure_domains::DomainList,
+    packages, procedures::Procedures, raft_disk, save_restore::SaveRestore, service_bounds,
+    storage::Storage,
 };
 use crate::{client::Clients, replicas::ReplicatedDatabase, sql, workload::Workload};
 
@@ -37,12 +41,14 @@ mod outcome;
 pub mod paths;
 mod procedures;
 mod process;
+mod promises;
 mod query;
 mod replicas;
 mod roles;
 mod saved;
 pub mod session;
 mod sources;
+mod wrong;
 
 pub use descriptor::DESCRIPTOR;
 
@@ -62,8 +68,26 @@ pub const ROLES_PERIOD: Duration = Duration::from_secs(30);
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Raft sends a snapshot again after this long if the first one got no answer.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(30);
+/// Raft gives up the promotion of a member that does not catch up after ten rounds of five seconds.
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(50);
 /// After this long without a disturbance, every node has refreshed its view of the cluster.
 pub const SETTLE: Duration = ROLES_PERIOD.saturating_add(ATTEMPT_TIMEOUT);
+
+/// Prints the version of go-dqlite from the build information in the program `$1`, and the versions of the packages
+/// that hold that program and its libraries.
+const VERSIONS_SCRIPT: &str = r#"program=$(command -v "$1") || exit 3
+installed() { xargs -r dpkg-query -W -f '${Package} ${Version}\n' 2>/dev/null; }
+owner() { dpkg -S "$1" 2>/dev/null | cut -d: -f1 | installed; }
+versions() {
+  LC_ALL=C grep -aom1 '^dep.github.com/canonical/go-dqlite.*' "$1" | cut -f3 | sed 's/^v/go-dqlite /'
+  echo go-dqlite dqlite-tools libdqlite0 libdqlite1.17-0 libdqlite1.18-0 libraft0 libraft2 | installed
+  owner "$1"
+  ldd "$1" 2>/dev/null | sed -n 's/.*=> \(.*lib\(dqlite\|raft\)[^ ]*\).*/\1/p' | while read -r library; do
+    owner "$(readlink -f "$library")"
+  done
+  true
+}
+remembered dqlite-versions versions "$program" /var/lib/dpkg/status /etc/ld.so.cache"#;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -120,6 +144,9 @@ pub struct Dqlite {
     options: DqliteOptions,
     nodes: Arc<[Node]>,
     disk: Arc<raft_disk::FolderReader>,
+    failure_domains: DomainList,
+    /// Whether the run has bookworm's dqlite, which does not lock its data folder.
+    is_on_bookworm: bool,
 }
 
 impl Dqlite {
@@ -129,11 +156,14 @@ impl Dqlite {
             options,
             nodes: nodes.into(),
             disk: Arc::default(),
+            failure_domains: DomainList::default(),
+            is_on_bookworm: false,
         }
     }
 
     /// The program and its arguments, without `--join`: see [`origin::NodeOrigin`].
     fn arguments(&self, node: &Node) -> Vec<String> {
+        let domain = self.failure_domains.of(node);
         [
             self.options.program(),
             "--api",
@@ -152,6 +182,7 @@ impl Dqlite {
                 .iter()
                 .flat_map(|app| app.arguments(&paths::gateway_address(node))),
         )
+        .chain(domain.map(|domain| format!("--failure-domain={domain}")))
         .collect()
     }
 
@@ -164,6 +195,7 @@ impl Dqlite {
         traced
             .iter()
             .map(|name| ((*name).to_owned(), "1".to_owned()))
+            .chain([paths::PROCESS.temporary_files_variable()])
             .collect()
     }
 
@@ -263,6 +295,14 @@ impl System for Dqlite {
         Some(Arc::new(self.clone()))
     }
 
+    fn longest_timeout(&self) -> Option<Duration> {
+        Some(PROMOTION_TIMEOUT)
+    }
+
+    fn short_log(&self) -> OptionValues {
+        &[(app::THRESHOLD.name, "16"), (app::TRAILING.name, "16")]
+    }
+
     fn service_bounds(&self) -> ServiceBounds {
         const LATENCIES_PER_ELECTION: u32 = 15;
         let Some(app) = self.options.app else {
@@ -274,6 +314,14 @@ impl System for Dqlite {
                 latency * LATENCIES_PER_ELECTION
             });
         service_bounds::on_dqlite(election_timeout, app.voters)
+    }
+
+    fn request_rules(&self) -> RequestRules {
+        self.promised_requests()
+    }
+
+    fn failure_domains(&self, versions: &BTreeMap<String, String>) -> Option<FailureDomains> {
+        self.promised_spread(versions)
     }
 
     fn timing(&self) -> Option<SystemTiming> {
@@ -312,17 +360,11 @@ impl System for Dqlite {
     }
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
-        let query = format!(
-            "command -v {program} >/dev/null || exit 3; \
-             LC_ALL=C grep -aom1 '^dep.github.com/canonical/go-dqlite.*' \"$(command -v {program})\" | cut -f3 | sed 's/^v/go-dqlite /'; \
-             dpkg-query -W -f '${{Package}} ${{Version}}\\n' go-dqlite dqlite-tools libdqlite0 libdqlite1.17-0 libdqlite1.18-0 libraft0 libraft2 2>/dev/null; \
-             dpkg -S \"$(command -v {program})\" 2>/dev/null | cut -d: -f1 | xargs -r dpkg-query -W -f '${{Package}} ${{Version}}\\n'; \
-             ldd \"$(command -v {program})\" 2>/dev/null | sed -n 's/.*=> \\(.*lib\\(dqlite\\|raft\\)[^ ]*\\).*/\\1/p' | while read -r f; do dpkg -S \"$(readlink -f \"$f\")\" 2>/dev/null | cut -d: -f1 | xargs -r dpkg-query -W -f '${{Package}} ${{Version}}\\n'; done; true",
-            program = self.options.program()
-        );
+        let script = harness_lab::shell::remembered_function() + VERSIONS_SCRIPT;
+        let query = Exec::new(["/bin/sh", "-c", &script, "sh", self.options.program()]);
         let output = node
             .transport
-            .exec(Exec::shell(query))
+            .exec(query)
             .await
             .map_err(CapabilityError::from)?;
         if !output.status.success() {
@@ -367,16 +409,14 @@ impl System for Dqlite {
     }
 
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {
-        let address = if self.options.uses_driver() {
-            paths::gateway_address
-        } else {
-            paths::db_address
+        let through = |address: fn(&Node) -> String| {
+            sql::SqlClients::new(Arc::new(session::OverTcp(address)), nodes, workload.clone())
         };
-        Arc::new(sql::SqlClients::new(
-            Arc::new(session::OverTcp(address)),
-            nodes,
-            workload.clone(),
-        ))
+        Arc::new(if self.options.uses_driver() {
+            through(paths::gateway_address).without_variety()
+        } else {
+            through(paths::db_address)
+        })
     }
 
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {

@@ -13,6 +13,7 @@ use super::{Cluster, FieldError, Flavor, Options};
 use crate::{
     systems::{
         Configured, SystemDescriptor,
+        failure_domains::{self, DomainList},
         storage::{self, Storage},
     },
     workload,
@@ -42,11 +43,14 @@ pub(crate) const fn descriptor<F: Flavor>(
         by_hand: F::BY_HAND,
         // The default of `offline-threshold` is the shortest.
         short_timers: &[],
-        settings: &[&[("max-standby", "0")]],
+        settings: &[
+            &[("max-standby", "0")],
+            &[(failure_domains::OPTION.name, "1,2,3")],
+        ],
     }
 }
 
-pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 6] {
+pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 7] {
     [
         storage::SIZE_OPTION,
         storage::LAYER_OPTION,
@@ -70,6 +74,7 @@ pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 6] {
             Type::Count("N"),
             "cluster.max_standby, 0 to 5 [default: 2]",
         ),
+        failure_domains::OPTION,
     ]
 }
 
@@ -109,6 +114,9 @@ fn configure<F: Flavor>(values: &mut Values) -> Result<Configured, OptionError> 
     }
     options.max_voters = values.count("max-voters").unwrap_or(options.max_voters);
     options.max_standby = values.count("max-standby").unwrap_or(options.max_standby);
+    if values.get(failure_domains::OPTION.name).is_some() {
+        options.failure_domains = DomainList::from_values(values)?;
+    }
     let configured = configured(options.clone()).map_err(|error| {
         let given = OVERRIDES
             .iter()

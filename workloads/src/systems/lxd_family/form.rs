@@ -179,6 +179,10 @@ impl<F: Flavor> Cluster<F> {
         let output = run.await.map_err(CapabilityError::from)?;
         commands::succeeded(first, &self.describe(F::INIT.0, F::INIT.1), output)?;
         self.configure(first, &self.options().settings()).await?;
+        let placed = self.set_failure_domain(first, scaled(STEP_TIMEOUT)).await;
+        placed.map_err(|error| {
+            not_formed(format!("setting a failure domain: {}", error.describe()))
+        })?;
         let created = self.write_description(first, "", scaled(STEP_TIMEOUT));
         created.await.map_err(|error| {
             not_formed(format!(

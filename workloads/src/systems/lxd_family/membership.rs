@@ -50,7 +50,8 @@ impl<F: Flavor> Cluster<F> {
             )),
         }
     }
-    async fn token(
+
+    pub(super) async fn token(
         &self,
         via: &Node,
         name: &str,
@@ -69,7 +70,7 @@ impl<F: Flavor> Cluster<F> {
         })
     }
 
-    async fn join_as(
+    pub(super) async fn join_as(
         &self,
         member: &Node,
         name: &str,
@@ -88,7 +89,9 @@ impl<F: Flavor> Cluster<F> {
             .init(member, &preseed, deadline)
             .await
             .map_err(|error| refusals::not_run(&error))?;
-        refusals::join(&output)
+        refusals::join(&output)?;
+        let placed = self.set_failure_domain(member, deadline).await;
+        placed.map_err(|error| ChangeError::Indeterminate(error.to_op_error()))
     }
 }
 

@@ -13,6 +13,7 @@
 //! | `procedures` | recovery, and changes of names, addresses and the certificate |
 //! | `sources`, `rows` | the sources of membership, and their format in each version |
 //! | `settings` | the roles and timers that the cluster is set to |
+//! | `promises` | the requests that must succeed, and failure domains |
 //! | `facts` | the crashes that are known to leave traces of a member |
 //! | `versions` | the installed version and its generation |
 
@@ -21,7 +22,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use async_trait::async_trait;
 use harness_capabilities::Capabilities;
 use harness_checkers::service::ServiceBounds;
-use harness_core::meta::ProcessExit;
+use harness_core::meta::{
+    ProcessExit,
+    record::requests::{FailureDomains, RequestRules},
+};
 use harness_lab::{Address, Node, doctor::SystemNeeds};
 
 use super::{
@@ -42,6 +46,7 @@ mod form;
 pub mod membership;
 pub mod options;
 mod procedures;
+mod promises;
 pub mod refusals;
 pub mod rest;
 mod rows;
@@ -49,6 +54,7 @@ mod settings;
 mod sources;
 pub mod token;
 mod versions;
+mod wrong;
 
 pub use flavor::Flavor;
 pub use options::{FieldError, Options};
@@ -96,6 +102,22 @@ impl<F: Flavor> System for Cluster<F> {
 
     fn service_bounds(&self) -> ServiceBounds {
         service_bounds::on_dqlite(service_bounds::ELECTION_TIMEOUT, self.options.max_voters)
+    }
+
+    fn request_rules(&self) -> RequestRules {
+        self.promised_requests()
+    }
+
+    /// The manuals promise only that a lost voter is replaced from its own domain.
+    fn failure_domains(&self, _versions: &BTreeMap<String, String>) -> Option<FailureDomains> {
+        self.options.failure_domains.recorded(&self.nodes, false)
+    }
+
+    fn longest_timeout(&self) -> Option<std::time::Duration> {
+        // Transactions and the connections of the database have this limit.
+        const DATABASE_TIMEOUT_S: u64 = 30;
+        let longest_s = DATABASE_TIMEOUT_S.max(self.options.offline_threshold_s);
+        Some(std::time::Duration::from_secs(longest_s))
     }
 
     fn timing(&self) -> Option<SystemTiming> {

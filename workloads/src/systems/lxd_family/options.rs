@@ -22,6 +22,7 @@ use thiserror::Error;
 
 use super::{Flavor, flavor::FlavorProgram};
 use crate::systems::{
+    failure_domains::DomainList,
     rest_daemon::{check_state_folder, is_variable},
     storage::Storage,
 };
@@ -73,6 +74,9 @@ pub struct Options<F: Flavor> {
     /// Set by `--data-size` and `--data-layer`, not by the file.
     #[serde(skip_serializing_if = "Storage::is_plain")]
     pub storage: Storage,
+    /// The failure domain of each node, as `--failure-domains` takes them.
+    #[serde(skip_serializing_if = "DomainList::is_empty")]
+    pub(crate) failure_domains: DomainList,
     #[serde(skip)]
     flavor: PhantomData<F>,
 }
@@ -93,6 +97,7 @@ impl<F: Flavor> Default for Options<F> {
             bootstrap: None,
             join: None,
             storage: Storage::default(),
+            failure_domains: DomainList::default(),
             flavor: PhantomData,
         }
     }

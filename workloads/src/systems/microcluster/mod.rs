@@ -14,7 +14,7 @@ use std::{
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError};
 use harness_checkers::membership::RestRule;
-use harness_core::meta::ProcessExit;
+use harness_core::meta::{ProcessExit, record::requests::RequestRules};
 use harness_lab::{Address, Exec, Node, doctor::SystemNeeds, patience::scaled};
 use hyper::Method;
 use serde_json::{Value, json};
@@ -42,7 +42,9 @@ mod facts;
 mod membership;
 mod options;
 mod procedures;
+mod promises;
 mod sources;
+mod wrong;
 
 pub use descriptor::DESCRIPTOR;
 use options::MicroclusterOptions;
@@ -61,8 +63,11 @@ const NOT_INITIALIZED: &str = "Database is not yet initialized";
 
 /// Prints the library's version, from the build information in the program `$1`, and dqlite's.
 const VERSIONS_SCRIPT: &str = r#"program=$(command -v "$1") || exit 3
-echo "microcluster $(LC_ALL=C grep -aom1 '^dep.github.com/canonical/microcluster.*' "$program" | cut -f3)"
-dpkg-query -W -f '${Package} ${Version}\n' 'libdqlite[0-9]*' 2>/dev/null || true"#;
+versions() {
+  echo "microcluster $(LC_ALL=C grep -aom1 '^dep.github.com/canonical/microcluster.*' "$1" | cut -f3)"
+  dpkg-query -W -f '${Package} ${Version}\n' 'libdqlite[0-9]*' 2>/dev/null || true
+}
+remembered microcluster-versions versions "$program" /var/lib/dpkg/status"#;
 const INSTALL_REMEDY: &str = "copy /usr/local/bin/microd there from an image (harness lab image build --with microcluster), \
 or name a product's daemon with --microcluster-options";
 
@@ -185,7 +190,13 @@ impl Product for MicroclusterOptions {
     }
 
     fn environment(&self) -> Vec<(String, String)> {
-        self.daemon.environment.clone().into_iter().collect()
+        let mut variables = self.daemon.environment.clone();
+        // A user's own start command may confine the daemon, so that it cannot write to the harness's folder.
+        if self.daemon.start.is_none() {
+            let (name, folder) = PROCESS.temporary_files_variable();
+            variables.entry(name).or_insert(folder);
+        }
+        variables.into_iter().collect()
     }
 
     fn stop_command(&self) -> (&'static str, String) {
@@ -288,6 +299,16 @@ impl System for Microcluster {
         self.options.hooks.iter().map(sentence).collect()
     }
 
+    fn request_rules(&self) -> RequestRules {
+        promises::requests(&self.options)
+    }
+
+    fn longest_timeout(&self) -> Option<Duration> {
+        // Its requests to other members and its transactions all have this limit.
+        const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+        Some(REQUEST_TIMEOUT)
+    }
+
     fn timing(&self) -> Option<SystemTiming> {
         Some(SystemTiming {
             settle: self.options.settle(),
@@ -319,7 +340,8 @@ impl System for Microcluster {
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
         let program = &self.options.daemon.program;
-        let mut exec = Exec::new(["/bin/sh", "-c", VERSIONS_SCRIPT, "sh", program]);
+        let script = harness_lab::shell::remembered_function() + VERSIONS_SCRIPT;
+        let mut exec = Exec::new(["/bin/sh", "-c", &script, "sh", program]);
         exec.env = self.options.environment();
         let output = node.transport.exec(exec).await;
         let output = output.map_err(CapabilityError::from)?;

@@ -49,12 +49,10 @@ fn joins_and_removes_without_faults_are_judged() {
         assert_ne!(result["verdict"], "unknown", "{result}\n{printed}");
     }
     let agreement = checker(&verdict, "three-source-agreement");
-    let expected = if output.status.success() {
-        "valid"
-    } else {
-        "invalid"
-    };
-    assert_eq!(agreement["verdict"], expected, "{agreement}");
+    let is_any_invalid = [agreement, checker(&verdict, "requests")]
+        .iter()
+        .any(|result| result["verdict"] == "invalid");
+    assert_eq!(is_any_invalid, !output.status.success(), "{verdict}");
     for name in ["membership-progress", "set-full", "logs"] {
         assert_eq!(checker(&verdict, name)["verdict"], "valid", "{name}");
     }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     entries::{self, part_of_record, stored_struct},
     keys,
+    requests::StepFacts,
 };
 use crate::{
     membership::roster::host,
@@ -33,6 +34,8 @@ stored_struct! {
         pub shell_steps_ns: Vec<(u64, u64)> = keys::SHELL_STEPS,
         /// Start and end of each step that may interrupt the service without a fault, such as a transfer of leadership.
         pub interventions_ns: Vec<(u64, u64)> = keys::INTERVENTIONS,
+        /// What the steps of a scenario show about requests.
+        pub step_facts: StepFacts = "step_facts",
         /// What the product was set to over time. `None` if nothing in the run can have changed that; empty if
         /// every reading failed.
         pub role_readings: Option<Vec<RoleReadings>> = "role_settings",

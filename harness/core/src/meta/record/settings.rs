@@ -8,6 +8,7 @@ use serde_json::{Map, Number, Value};
 use super::{
     entries::{self, part_of_record, stored_struct},
     keys,
+    requests::{FailureDomains, RequestRules},
 };
 use crate::{meta::Meta, operation::OperationKind, view::Source};
 
@@ -24,6 +25,8 @@ stored_struct! {
         pub checks_lost_writes: bool = keys::LOST_WRITES,
         /// `None` if the service during faults is not judged.
         pub service_bounds: Option<RecordedBounds> = "service",
+        /// `None` if the outcomes of requests are not judged, as in the runs of earlier releases.
+        pub request_rules: Option<RequestRules> = "request_rules",
         /// `None` if neither a model nor options of checkers were stated.
         pub promise: Option<RecordedPromise> = "promise",
         /// Whether the system promises that a read shows every earlier write. `None` if it does not say.
@@ -34,6 +37,12 @@ stored_struct! {
         pub may_fail: Vec<String> = keys::MAY_FAIL,
         /// What its workload and its procedures say about their operations. Runs of earlier releases have none.
         pub operation_kinds: Vec<OperationKind> = "operation_kinds",
+        /// Whether the clients send the SQL of a built-in workload, which no correct server finds fault with.
+        pub checks_sql_errors: bool = "sql_errors",
+        /// Whether a sanitizer's report has its function in its signature. The signatures of older runs keep their ids.
+        pub splits_sanitizer_reports: bool = "sanitizer_frames",
+        /// Whether an upgrade installs the build that the nodes already run, as in a try on the base of a comparison.
+        pub upgrades_to_same_build: bool = "upgrade_to_same_build",
     }
 }
 part_of_record!(RunSettings);
@@ -82,6 +91,8 @@ stored_struct! {
         pub rest: Option<RestRule> = "rest",
         /// The voters that the system keeps if it has that many members.
         pub max_voters: Option<usize> = "max_voters",
+        /// `None` if the nodes have no failure domains.
+        pub failure_domains: Option<FailureDomains> = "failure_domains",
         /// Sentences for the report, about what hinders changes throughout the run, such as a slow hook.
         pub standing_obstacles: Vec<String> = "standing_obstacles",
     }

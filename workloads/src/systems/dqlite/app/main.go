@@ -37,6 +37,7 @@ var (
 	rolesInterval = flag.Duration("roles-interval", 30*time.Second, "time between role adjustments")
 	latency       = flag.Duration("network-latency", 0, "sets raft's timeouts; 0 keeps dqlite's own")
 	autoRecovery  = flag.Bool("auto-recovery", true, "delete damaged files of raft at the start")
+	failureDomain = flag.Uint64("failure-domain", 0, "number of the node's failure domain")
 	gatewayAt     = flag.String("gateway", "", "address at which statements are taken for go-dqlite's driver")
 )
 

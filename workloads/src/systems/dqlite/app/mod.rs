@@ -137,6 +137,7 @@ impl AppOptions {
                 LATENCY,
                 AUTO_RECOVERY,
                 DRIVER,
+                crate::systems::failure_domains::OPTION,
             ];
             return match all.iter().find(|option| values.get(option.name).is_some()) {
                 Some(option) => Err(OptionError::new(
@@ -174,12 +175,7 @@ impl AppOptions {
             return Err(OptionError::new(TRAILING.name, message));
         }
         let no_auto_recovery = values.get(AUTO_RECOVERY.name) == Some(&false.into());
-        let is_bookworm = values
-            .text("suite")
-            .map_or(values.get("lab").is_none(), |suite| {
-                suite == Suite::Bookworm.name()
-            });
-        if no_auto_recovery && is_bookworm {
+        if no_auto_recovery && super::descriptor::is_on_bookworm(values) {
             let message = "bookworm's go-dqlite cannot turn it off; use --suite trixie or forky";
             return Err(OptionError::new(AUTO_RECOVERY.name, message));
         }
@@ -287,6 +283,20 @@ mod tests {
                 "{flag}"
             );
         }
+    }
+
+    #[test]
+    fn each_node_is_started_in_its_failure_domain() {
+        let mut values = Values::default();
+        values.set("system", NAME);
+        values.set("failure-domains", "7,8");
+        let configured = super::super::DESCRIPTOR.with_options(&mut values).unwrap();
+        // A heal starts daemons from what the run has stored.
+        let restored = (super::super::DESCRIPTOR.restore)(&configured.stored).unwrap();
+        let nodes = crate::systems::sim::nodes(2);
+        let start = restored.on(&nodes).capabilities().start.unwrap();
+        assert!(start.start_script(&nodes[1]).contains("--failure-domain=8"));
+        assert!(include_str!("main.go").contains(r#"("failure-domain", "#));
     }
 
     #[test]

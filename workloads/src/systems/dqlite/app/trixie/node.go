@@ -16,6 +16,7 @@ func newNode(folder string, members []string) (*app.App, error) {
 		app.WithLogFunc(logMessage),
 		app.WithVoters(*voters),
 		app.WithStandBys(*standBys),
+		app.WithFailureDomain(*failureDomain),
 		app.WithSnapshotParams(dqlite.SnapshotParams{Threshold: *threshold, Trailing: *trailing}),
 		app.WithRolesAdjustmentFrequency(*rolesInterval),
 		app.WithNetworkLatency(*latency),

@@ -1,0 +1,224 @@
+//! Judges joins, removals, changes of roles, transfers of the lead, and procedures.
+
+use harness_core::{
+    history::Outcome,
+    membership::{refusal::NoAnswer, wrong::WRONG_REQUEST},
+    meta::record::requests::{FAILED, FORCED_REMOVE, TOO_SLOW},
+    operation::ClusterChange,
+    verdict::Witness,
+};
+
+use super::{
+    Breach, RunFacts, Tally,
+    conditions::Hindrance,
+    request::{Action, ChangeRequest},
+};
+use crate::{
+    processor::WaitedTime,
+    service::MS,
+    words::{self, seconds},
+};
+
+/// An election this long before a request can still make it fail.
+pub(super) const ELECTION_BEFORE_NS: u64 = 5_000 * MS;
+/// The run asks for the leader once a second, so it may notice an election this late.
+pub(super) const ELECTION_NOTICED_NS: u64 = 2_000 * MS;
+/// A leader that waits for a processor for more than one part in this many can miss its heartbeats.
+const BUSY_LEADER_PARTS: u64 = 10;
+
+pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &mut Tally) {
+    for (position, change) in changes.iter().enumerate() {
+        match must_succeed(run, position, change) {
+            Ok(down) => judge_outcome(run, change, down, tally),
+            Err(hindrance) if !change.is_ok() => tally.leave_out(hindrance),
+            Err(_) => {}
+        }
+    }
+}
+
+/// Succeeds if the request was valid and the cluster could serve it. Returns the member that was down, if one was.
+fn must_succeed<'a>(
+    run: &RunFacts<'a>,
+    position: usize,
+    change: &ChangeRequest<'_>,
+) -> Result<Option<&'a str>, Hindrance> {
+    let conditions = &run.conditions;
+    if conditions.expects_failure(change.start_ns) {
+        return Err(Hindrance::ExpectedToFail);
+    }
+    let is_upgrade = change.changes(ClusterChange::Release);
+    let hindrances = conditions.hindrances(change.start_ns, change.end_ns, Some(position));
+    let hindrances = hindrances.filter(|it| !(is_upgrade && *it == Hindrance::MixedReleases));
+    if let Some(hindrance) = hindrances.min() {
+        return Err(hindrance);
+    }
+    if !is_valid(run, change) {
+        return Err(Hindrance::NotValid);
+    }
+    let down_nodes = conditions.down_nodes(change.start_ns);
+    let is_down = |node: &String| down_nodes.contains(&node.as_str());
+    let needs_member = change.name != FORCED_REMOVE;
+    if change.via.iter().any(is_down) || (needs_member && is_down(&change.member)) {
+        return Err(Hindrance::MemberDown);
+    }
+    let mut down = conditions.down_members(change.start_ns);
+    if change.changes(ClusterChange::DropsOthers) {
+        // A recovery is meant for a cluster whose other members are gone.
+        down.retain(|member| !change.removes(member));
+    }
+    match down[..] {
+        [] => Ok(None),
+        [member] if works_without(run, change, member) => Ok(Some(member)),
+        _ => Err(Hindrance::MemberDown),
+    }
+}
+
+/// Whether the request makes sense for the members of its time.
+fn is_valid(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> bool {
+    let members = run.conditions.members(change.start_ns);
+    let is_member = |node: &String| members.contains(&node.as_str());
+    let fits = match &change.action {
+        Action::HinderedJoin | Action::DirectRemove => false,
+        Action::Join => !is_member(&change.member),
+        Action::Remove => is_member(&change.member) && members.len() > 1,
+        Action::Assign(_) => {
+            // A product may refuse to take the leader's vote.
+            let leader = run.conditions.leader(change.start_ns);
+            let may_lead = leader.is_none_or(|leader| leader == change.member);
+            is_member(&change.member) && !(change.takes_vote() && may_lead)
+        }
+        Action::Transfer => is_member(&change.member) && change.outcome != Outcome::Fail,
+        // The harness alone does the wipe of a loss, and a product may refuse the join of a member that it lists.
+        Action::Procedure { .. } => {
+            is_member(&change.member)
+                && change.name != WRONG_REQUEST
+                && !change.changes(ClusterChange::Wipe)
+                && !run.kinds.may_be_refused(&change.name)
+        }
+    };
+    fits && change.via.iter().all(is_member)
+}
+
+/// Whether the system promises this change while that member is down.
+fn works_without(run: &RunFacts<'_>, change: &ChangeRequest<'_>, down: &str) -> bool {
+    let removes_it = change.name == FORCED_REMOVE && change.member == down;
+    let is_promised = run.rules.with_member_down.contains(&change.name)
+        || (removes_it && run.rules.removes_down_member);
+    let leaving = change.takes_vote().then_some(change.member.as_str());
+    is_promised && run.conditions.has_majority(change.start_ns, down, leaving)
+}
+
+fn judge_outcome(
+    run: &RunFacts<'_>,
+    change: &ChangeRequest<'_>,
+    down: Option<&str>,
+    tally: &mut Tally,
+) {
+    if change.end_ns == u64::MAX {
+        return tally.leave_out(Hindrance::ShortDeadline);
+    }
+    let counted_ns = run.counted_ns(Some(&change.member), change.start_ns, change.end_ns);
+    // A procedure may install a release or restart every member, so only its own deadline limits it.
+    let has_bound = !matches!(change.action, Action::Procedure { .. }) || !change.is_ok();
+    let is_late = has_bound && counted_ns > run.bound_ns();
+    match change.error_kind() {
+        Some(NoAnswer::NotReady | NoAnswer::NotBegun) => tally.leave_out(Hindrance::NotPrepared),
+        Some(NoAnswer::Timeout | NoAnswer::NoMember) if !is_late => {
+            tally.leave_out(Hindrance::ShortDeadline);
+        }
+        Some(NoAnswer::Timeout | NoAnswer::NoMember) => report(run, change, TOO_SLOW, down, tally),
+        _ if change.is_ok() && is_late => report(run, change, TOO_SLOW, down, tally),
+        _ if change.is_ok() || is_documented(run, change) => tally.changes += 1,
+        _ => report(run, change, FAILED, down, tally),
+    }
+}
+
+fn is_documented(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> bool {
+    match (&run.rules.refusals, &change.error) {
+        (Some(_), Some(error)) => run.rules.declares(&change.name, error),
+        _ => change.outcome == Outcome::Fail,
+    }
+}
+
+/// Adds a breach, or a warning if the machine may be to blame.
+fn report(
+    run: &RunFacts<'_>,
+    change: &ChangeRequest<'_>,
+    kind: &'static str,
+    down: Option<&str>,
+    tally: &mut Tally,
+) {
+    let account = describe(change);
+    if let Some(waited) = starvation(run, change) {
+        let sign = waited.describe();
+        let text = format!("{account} It was not judged, because {sign}.");
+        return tally.starved.push(text);
+    }
+    let (name, member) = (&change.name, &change.member);
+    let (verb, title, limit) = if kind == TOO_SLOW {
+        let title = format!("The {name} of {member} took too long.");
+        let limit = format!(" The bound is {}.", seconds(run.bound_ns()));
+        ("is too slow", title, limit)
+    } else {
+        let title = format!("The {name} of {member} failed, although it was valid.");
+        ("fails", title, String::new())
+    };
+    let members = run.conditions.members(change.start_ns).join(", ");
+    let cluster = match down {
+        Some(down) => format!("Of the members {members}, only {down} was down"),
+        None => format!("All members ran ({members})"),
+    };
+    let story = format!("{account}{limit} {cluster}, and nothing else disturbed the cluster.");
+    let shown = change.operation.as_slice();
+    tally.changes += 1;
+    tally.breaches.push(Breach {
+        request: name.clone(),
+        verb,
+        down: down.map(str::to_owned),
+        member: Some(member.clone()),
+        witness: Witness {
+            nodes: vec![member.clone()],
+            start_ns: change.start_ns,
+            end_ns: change.end_ns,
+            ..words::blame_last(kind, &title, story, shown)
+        },
+    });
+}
+
+/// `The remove of n3 began at 1.20 s, and ended 3.05 s later with: the daemon answered 500: ….`
+fn describe(change: &ChangeRequest<'_>) -> String {
+    let end = match &change.error {
+        Some(error) => {
+            let message = words::excerpt(error.message.as_bytes());
+            format!("with the error \"{message}\"")
+        }
+        None => format!("as {}", change.outcome.as_str()),
+    };
+    format!(
+        "The {} of {} began at {}, and ended {} later {end}.",
+        change.name,
+        change.member,
+        seconds(change.start_ns),
+        seconds(change.end_ns.saturating_sub(change.start_ns))
+    )
+}
+
+/// The wait for a processor that may have made the change fail: a long one of the nodes that it needs, or a shorter
+/// one of a leader that then lost its lead. A product's own short timeouts expire on such a machine.
+fn starvation(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> Option<WaitedTime> {
+    let (start_ns, end_ns) = (change.start_ns, change.end_ns);
+    let of_majority = run.waits.of_request(None, start_ns, end_ns);
+    let of_member = run.waits.of_node(&change.member, start_ns, end_ns);
+    let mut needed = of_majority.into_iter().chain(of_member);
+    if let Some(waited) = needed.find(|waited| waited.is_starved()) {
+        return Some(waited);
+    }
+    let from_ns = start_ns.saturating_sub(ELECTION_BEFORE_NS);
+    let until_ns = end_ns.saturating_add(ELECTION_NOTICED_NS);
+    let length_ns = until_ns - from_ns;
+    // A leader that is removed gives up its lead on purpose.
+    let deposed = run.conditions.lost_leads(from_ns, until_ns);
+    let deposed = deposed.filter(|leader| !change.removes(leader));
+    let mut waits = deposed.filter_map(|leader| run.waits.of_node(leader, from_ns, until_ns));
+    waits.find(|waited| length_ns - waited.counted_ns() > length_ns / BUSY_LEADER_PARTS)
+}

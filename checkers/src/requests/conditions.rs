@@ -1,0 +1,416 @@
+//! When the cluster could certainly serve a request, and which members it had.
+//!
+//! Everything that may keep a cluster from serving is an obstacle, with a start and an end:
+//!
+//! | cause | the obstacle lasts |
+//! | --- | --- |
+//! | a daemon is killed or stopped | until the cluster has recovered from that; the member then counts as down |
+//! | a daemon is started, the lead or a role is changed, a procedure has ended | until the cluster has recovered |
+//! | a fault of the network, a pause, a slow disk | after its heal as long again, and then the time to recover |
+//! | any other fault, a `shell` step, a node that was out of reach | for the rest of the run |
+//! | a join or removal | while it runs |
+//! | a change of unknown outcome | until a later change of that member has succeeded, and the time to recover |
+//!
+//! A cluster has recovered after the system's time to recover, or once a step has seen every running member serve.
+
+use harness_core::{
+    fault::FaultRecord,
+    history::Outcome,
+    meta::{
+        Meta,
+        observed::Observed,
+        record::{Measurements, MembershipSettings, requests::RequestRules},
+    },
+    operation::ClusterChange,
+    verdict::CheckInput,
+};
+
+use super::{
+    request::{Action, ChangeRequest},
+    voters::VoterReadings,
+};
+use crate::service::MS;
+
+/// The faults that end a daemon and leave its files as they are, so that its member is simply down.
+const ENDING_FAULTS: [&str; 2] = ["kill", "stop"];
+/// The fault that ends a daemon and starts it at once.
+const RESTART: &str = "restart";
+const LEADER_TRANSFER: &str = "leader-transfer";
+/// The faults that delay or drop work and damage nothing. A fault that is in no list may do lasting harm.
+const DELAYING_FAULTS: [&str; 12] = [
+    "partition",
+    "loss",
+    "rate",
+    "slow",
+    "duplicate",
+    "reorder",
+    "corrupt",
+    "pause",
+    "freeze",
+    "cpu",
+    "slow-io",
+    "stall-io",
+];
+/// TCP doubles its pause after each loss up to this, so a link can stay silent for as long as it was cut.
+const LONGEST_BACK_OFF_NS: u64 = 120_000 * MS;
+/// How long before the record of its exit a daemon may have stopped answering, as while it writes a core dump.
+const DYING_NS: u64 = 2_000 * MS;
+const FOREVER: u64 = u64::MAX;
+
+/// Why a request was not judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Hindrance {
+    NotValid,
+    ExpectedToFail,
+    Damage,
+    InDoubt,
+    Exit,
+    Fault,
+    OtherChange,
+    MixedReleases,
+    MemberDown,
+    Election,
+    ShortDeadline,
+    NotPrepared,
+}
+
+impl Hindrance {
+    /// Completes "it was not judged, because".
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::NotValid => "the request was not one that must succeed",
+            Self::ExpectedToFail => "the scenario expects the failure",
+            Self::Damage => "a fault or a shell step may have done lasting harm",
+            Self::InDoubt => "an earlier change had an unknown outcome",
+            Self::Exit => "a daemon had exited by itself",
+            Self::Fault => "a fault was in force or had just been healed",
+            Self::OtherChange => "another change was under way or had just ended",
+            Self::MixedReleases => "the members ran different releases",
+            Self::MemberDown => "a member that the request may need was down",
+            Self::Election => "the leader changed",
+            Self::ShortDeadline => "the deadline came before the bound",
+            Self::NotPrepared => "the node could not be made ready for the request",
+        }
+    }
+}
+
+struct Obstacle {
+    from_ns: u64,
+    until_ns: u64,
+    hindrance: Hindrance,
+    /// The position of the change that caused it. A change is no obstacle to itself.
+    cause: Option<usize>,
+}
+
+/// A time in which a node had no daemon.
+struct DownTime<'a> {
+    node: &'a str,
+    from_ns: u64,
+    until_ns: u64,
+}
+
+pub(super) struct Conditions<'a> {
+    meta: &'a Meta,
+    changes: &'a [ChangeRequest<'a>],
+    recovery_ns: u64,
+    initial_members: Vec<&'a str>,
+    settled_ns: Vec<(u64, u64)>,
+    expected_failures_ns: Vec<(u64, u64)>,
+    obstacles: Vec<Obstacle>,
+    down_times: Vec<DownTime<'a>>,
+    observed: Observed,
+    voters: VoterReadings,
+}
+
+/// Whether the heal of this fault starts a daemon on files that are as the daemon left them.
+pub(super) fn restarts_daemon(fault: &FaultRecord) -> bool {
+    fault.took_effect() && (ENDING_FAULTS.contains(&&*fault.kind) || fault.kind == RESTART)
+}
+
+impl<'a> Conditions<'a> {
+    pub fn new(
+        input: &CheckInput<'a>,
+        rules: &RequestRules,
+        changes: &'a [ChangeRequest<'a>],
+    ) -> Self {
+        let (meta, observed) = (input.meta, Observed::of_run(input.meta));
+        let measured = Measurements::of(meta);
+        let all_nodes = || meta.nodes.iter().map(|node| &*node.name).collect();
+        let mut conditions = Self {
+            meta,
+            changes,
+            recovery_ns: rules.recovery_ms.saturating_mul(MS),
+            initial_members: MembershipSettings::initial_members_in(meta).unwrap_or_else(all_nodes),
+            settled_ns: measured.step_facts.settled_ns,
+            expected_failures_ns: measured.step_facts.expected_failures_ns,
+            obstacles: Vec::new(),
+            down_times: Vec::new(),
+            voters: VoterReadings::of(input, &observed),
+            observed,
+        };
+        for (start_ns, _) in measured.shell_steps_ns {
+            conditions.add(start_ns, FOREVER, Hindrance::Damage);
+        }
+        for fault in input.faults {
+            conditions.add_fault(fault);
+        }
+        conditions.add_failures_of_nodes();
+        for position in 0..changes.len() {
+            conditions.add_change(position);
+        }
+        conditions
+    }
+
+    fn add(&mut self, from_ns: u64, until_ns: u64, hindrance: Hindrance) {
+        self.obstacles.push(Obstacle {
+            from_ns,
+            until_ns,
+            hindrance,
+            cause: None,
+        });
+    }
+
+    /// When the cluster has certainly recovered from what happened at this time.
+    fn recovered_ns(&self, event_ns: u64) -> u64 {
+        let later = self.settled_ns.iter();
+        let later = later.filter(|(start_ns, _)| *start_ns >= event_ns);
+        let ends = later.map(|(_, end_ns)| *end_ns);
+        ends.fold(event_ns.saturating_add(self.recovery_ns), u64::min)
+    }
+
+    fn add_fault(&mut self, fault: &'a FaultRecord) {
+        if fault.asked_ns.or(fault.observed_ns).is_none() {
+            return;
+        }
+        let (kind, start_ns) = (fault.kind.as_str(), fault.intended_ns);
+        let healed_ns = fault.healed_ns.unwrap_or(FOREVER);
+        // If only one of a node's processes has ended, its member is neither up nor down.
+        let is_whole_node = fault.took_effect() && fault.facts().process.is_none();
+        if ENDING_FAULTS.contains(&kind) && is_whole_node {
+            let ended_ns = fault.observed_ns.unwrap_or(FOREVER);
+            let started_ns = fault.heal_asked_ns.unwrap_or(healed_ns);
+            self.add(start_ns, self.recovered_ns(ended_ns), Hindrance::Fault);
+            self.add(started_ns, self.recovered_ns(healed_ns), Hindrance::Fault);
+            self.down_times
+                .extend(fault.nodes.iter().map(|node| DownTime {
+                    node,
+                    from_ns: start_ns,
+                    until_ns: healed_ns,
+                }));
+        } else if ENDING_FAULTS.contains(&kind) || [RESTART, LEADER_TRANSFER].contains(&kind) {
+            self.add(start_ns, self.recovered_ns(healed_ns), Hindrance::Fault);
+        } else if DELAYING_FAULTS.contains(&kind) {
+            let back_off_ns = healed_ns.saturating_sub(start_ns).min(LONGEST_BACK_OFF_NS);
+            let after_ns = back_off_ns.saturating_add(self.recovery_ns);
+            self.add(
+                start_ns,
+                healed_ns.saturating_add(after_ns),
+                Hindrance::Fault,
+            );
+        } else {
+            self.add(start_ns, FOREVER, Hindrance::Damage);
+        }
+    }
+
+    /// The checkers `crashes` and `completeness` report these.
+    fn add_failures_of_nodes(&mut self) {
+        for node in &self.meta.nodes {
+            for outage in &node.outages {
+                self.add(outage.from_ns, FOREVER, Hindrance::Damage);
+            }
+            for exit in node.exits.iter().filter(|exit| !exit.expected) {
+                let exit_ns = exit.wall_ns.saturating_sub(self.meta.started_on(node));
+                let mut restarts = self.observed.restarts.iter();
+                let restart =
+                    restarts.find(|(at_ns, name)| *at_ns >= exit_ns && *name == node.name);
+                let until_ns = restart.map_or(FOREVER, |(at_ns, _)| self.recovered_ns(*at_ns));
+                let from_ns = exit_ns.saturating_sub(DYING_NS);
+                self.add(from_ns, until_ns, Hindrance::Exit);
+            }
+        }
+    }
+
+    fn add_change(&mut self, position: usize) {
+        let changes = self.changes;
+        let change = &changes[position];
+        let until_ns = match change.action {
+            Action::Join | Action::Remove => change.end_ns,
+            _ => self.recovered_ns(change.end_ns),
+        };
+        let mut obstacles = vec![(until_ns, Hindrance::OtherChange)];
+        if leaves_doubt(change) {
+            obstacles.push((self.end_of_doubt_ns(position), Hindrance::InDoubt));
+        }
+        if change.changes(ClusterChange::Release) {
+            obstacles.push((self.end_of_upgrade_ns(position), Hindrance::MixedReleases));
+        }
+        for (until_ns, hindrance) in obstacles {
+            self.obstacles.push(Obstacle {
+                from_ns: change.start_ns,
+                until_ns,
+                hindrance,
+                cause: Some(position),
+            });
+        }
+        if change.changes(ClusterChange::Wipe) && !change.changes(ClusterChange::Rejoin) {
+            for node in std::iter::once(&change.member).chain(change.others()) {
+                let mut later = changes[position..].iter();
+                let removal = later.find(|later| later.is_ok() && later.removes(node));
+                self.down_times.push(DownTime {
+                    node,
+                    from_ns: change.end_ns,
+                    until_ns: removal.map_or(FOREVER, |removal| removal.end_ns),
+                });
+            }
+        }
+    }
+
+    /// Only a join or removal that succeeds shows what has become of a member. Nothing shows that for other changes.
+    fn end_of_doubt_ns(&self, position: usize) -> u64 {
+        let is_join_or_remove = |change: &ChangeRequest<'_>| {
+            matches!(
+                change.action,
+                Action::Join | Action::HinderedJoin | Action::Remove
+            )
+        };
+        let doubtful = &self.changes[position];
+        if !is_join_or_remove(doubtful) {
+            return FOREVER;
+        }
+        let repair = self.changes[position + 1..].iter().find(|later| {
+            later.member == doubtful.member
+                && is_join_or_remove(later)
+                && !leaves_doubt(later)
+                && later.is_ok()
+        });
+        repair.map_or(FOREVER, |repair| self.recovered_ns(repair.end_ns))
+    }
+
+    /// When every node has got the release of this upgrade.
+    fn end_of_upgrade_ns(&self, position: usize) -> u64 {
+        let release = |change: &ChangeRequest<'_>| Some(change.operation?.input["to"].clone());
+        let wanted = release(&self.changes[position]);
+        let upgraded_ns = |node: &String| {
+            let upgrade = self.changes.iter().find(|change| {
+                change.is_ok()
+                    && change.changes(ClusterChange::Release)
+                    && release(change) == wanted
+                    && (change.member == *node || change.others().contains(node))
+            });
+            upgrade.map_or(FOREVER, |upgrade| upgrade.end_ns)
+        };
+        let each = self.meta.nodes.iter().map(|node| upgraded_ns(&node.name));
+        each.max().unwrap_or(FOREVER)
+    }
+
+    /// What may have kept the cluster from serving in this time. `own` is the position of the change that is judged.
+    pub fn hindrances(
+        &self,
+        from_ns: u64,
+        until_ns: u64,
+        own: Option<usize>,
+    ) -> impl Iterator<Item = Hindrance> {
+        let during = self.obstacles.iter().filter(move |obstacle| {
+            let is_own = own.is_some() && obstacle.cause == own;
+            obstacle.from_ns <= until_ns && from_ns < obstacle.until_ns && !is_own
+        });
+        during.map(|obstacle| obstacle.hindrance)
+    }
+
+    /// When the last obstacle before this time ended. `None` if one is in force.
+    pub fn calm_since_ns(&self, at_ns: u64) -> Option<u64> {
+        let begun = self.obstacles.iter().filter(|it| it.from_ns <= at_ns);
+        let calm_ns = begun.map(|obstacle| obstacle.until_ns).max().unwrap_or(0);
+        (calm_ns <= at_ns).then_some(calm_ns)
+    }
+
+    /// Whether a step that must not succeed ran at this time.
+    pub fn expects_failure(&self, at_ns: u64) -> bool {
+        let mut steps = self.expected_failures_ns.iter();
+        steps.any(|(start_ns, end_ns)| (*start_ns..=*end_ns).contains(&at_ns))
+    }
+
+    /// The members according to the changes that had succeeded by this time.
+    pub fn members(&self, at_ns: u64) -> Vec<&'a str> {
+        let mut members = self.initial_members.clone();
+        for change in self.changes {
+            if !change.is_ok() || change.end_ns > at_ns {
+                continue;
+            }
+            members.retain(|member| !change.removes(member));
+            let is_join = matches!(change.action, Action::Join | Action::HinderedJoin);
+            if is_join && !members.contains(&&*change.member) {
+                members.push(&change.member);
+            }
+        }
+        members
+    }
+
+    /// The nodes that had no daemon at this time, members or not.
+    pub fn down_nodes(&self, at_ns: u64) -> Vec<&'a str> {
+        let times = self.down_times.iter();
+        let during = times.filter(|time| (time.from_ns..time.until_ns).contains(&at_ns));
+        let mut nodes = Vec::from_iter(during.map(|time| time.node));
+        nodes.sort_unstable();
+        nodes.dedup();
+        nodes
+    }
+
+    pub fn down_members(&self, at_ns: u64) -> Vec<&'a str> {
+        let mut down = self.down_nodes(at_ns);
+        if !down.is_empty() {
+            let members = self.members(at_ns);
+            down.retain(|node| members.contains(node));
+        }
+        down
+    }
+
+    /// Whether the voters had a majority without `down`, also once `leaving` has lost its vote. Only readings after
+    /// the last change count, and without any the answer is no.
+    pub fn has_majority(&self, at_ns: u64, down: &str, leaving: Option<&str>) -> bool {
+        let ends = self.changes.iter().map(|change| change.end_ns);
+        let changed_ns = ends.filter(|end_ns| *end_ns <= at_ns).max().unwrap_or(0);
+        let readings = self.voters.latest(changed_ns, at_ns, down);
+        let is_enough = |voters: &[String], without: Option<&str>| {
+            let voters = voters
+                .iter()
+                .filter(|voter| Some(voter.as_str()) != without);
+            let running = voters.clone().filter(|voter| *voter != down);
+            running.count() * 2 > voters.count()
+        };
+        let holds = |voters: &&[String]| is_enough(voters, None) && is_enough(voters, leaving);
+        !readings.is_empty() && readings.iter().all(holds)
+    }
+
+    /// The nodes that were seen to lose the lead in this time.
+    pub fn lost_leads(&self, from_ns: u64, until_ns: u64) -> impl Iterator<Item = &str> {
+        self.observed.leaders.windows(2).filter_map(move |pair| {
+            let [(_, leader), (lost_ns, _)] = pair else {
+                return None;
+            };
+            leader
+                .as_deref()
+                .filter(|_| (from_ns..=until_ns).contains(lost_ns))
+        })
+    }
+
+    pub fn leader(&self, at_ns: u64) -> Option<&str> {
+        let mut leaders = self.observed.leaders.iter();
+        leaders
+            .rfind(|(since_ns, _)| *since_ns <= at_ns)?
+            .1
+            .as_deref()
+    }
+}
+
+/// Whether the change may have left a part of its effect.
+fn leaves_doubt(change: &ChangeRequest<'_>) -> bool {
+    let has_taken_other_name = change
+        .operation
+        .is_some_and(|operation| operation.input["under"].is_string());
+    match (&change.action, change.outcome) {
+        (_, Outcome::Ok) => has_taken_other_name,
+        (Action::HinderedJoin | Action::Procedure { .. }, _) | (_, Outcome::Info) => true,
+        (_, Outcome::Fail) => false,
+    }
+}

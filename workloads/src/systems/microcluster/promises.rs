@@ -1,0 +1,79 @@
+//! What microcluster promises for requests.
+
+use std::time::Duration;
+
+use harness_core::{
+    membership::{JOIN, REMOVE},
+    meta::record::requests::{DocumentedRefusal, FORCED_REMOVE, LEADER_TRANSFER, RequestRules},
+};
+
+use super::options::{HookAction, MicroclusterOptions};
+use crate::sql;
+
+/// What a request may take beside its hooks and the heartbeat that gives a joiner its role.
+const BOUND: Duration = Duration::from_secs(20);
+/// The library gives a request 30 s in all, so a hook that waits longer than this may make it fail.
+const LONGEST_HOOK: Duration = Duration::from_secs(10);
+/// The hooks of a removal. All others belong to a join.
+const REMOVE_HOOKS: [&str; 2] = ["pre-remove", "post-remove"];
+/// The releases whose source says that a join succeeds although a member cannot be reached.
+const JOIN_WITH_MEMBER_DOWN: [&str; 2] = ["microcluster@v2.2.4", "microcluster@v3.1.0"];
+
+pub(super) fn requests(options: &MicroclusterOptions) -> RequestRules {
+    let waits: Duration = options.hooks.iter().filter_map(|hook| hook.wait).sum();
+    let bound = BOUND + options.longest_heartbeat_gap() + waits;
+    let mut rules = sql::with_data_rules(RequestRules::new(bound, options.settle()));
+    // Any other removal runs a hook on every remaining member, and reports the one that it cannot reach.
+    rules.removes_down_member = true;
+    rules.with_member_down = vec![LEADER_TRANSFER.to_owned()];
+    let release = options.release.as_deref().unwrap_or_default();
+    if JOIN_WITH_MEMBER_DOWN.contains(&release) {
+        rules.with_member_down.push(JOIN.to_owned());
+    }
+    // go-dqlite adjusts roles by itself, and raft takes one change at a time. The invariants of membership judge
+    // what such a request leaves behind.
+    let busy = DocumentedRefusal::of(&[]);
+    let busy = busy.with_message("a configuration change is already in progress");
+    let failing = options.hooks.iter().filter(|hook| may_fail(hook));
+    failing
+        .map(refusal_by)
+        .fold(rules.or_refused(busy), RequestRules::or_refused)
+}
+
+fn may_fail(hook: &HookAction) -> bool {
+    hook.wait.is_none_or(|wait| wait > LONGEST_HOOK)
+}
+
+fn refusal_by(hook: &HookAction) -> DocumentedRefusal {
+    match REMOVE_HOOKS.contains(&&*hook.hook) {
+        true => DocumentedRefusal::of(&[REMOVE, FORCED_REMOVE]),
+        false => DocumentedRefusal::of(&[JOIN]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_config::options::Values;
+    use harness_core::event::{ANSWERED_ERROR, OpError};
+
+    use super::*;
+    use crate::systems::microcluster::DESCRIPTOR;
+
+    #[test]
+    fn only_a_hook_that_is_set_to_fail_excuses_its_request() {
+        let error = OpError::new(ANSWERED_ERROR, "the daemon answered 500");
+        for (hooks, excused) in [
+            ("pre-remove=3s", [false, false]),
+            ("pre-remove=fail", [false, true]),
+            ("pre-join=fail,post-remove=1s", [true, false]),
+            ("pre-remove=40s", [false, true]),
+        ] {
+            let mut values = Values::default();
+            values.set("hooks", hooks);
+            let configured = DESCRIPTOR.with_options(&mut values).unwrap();
+            let rules = configured.on(&[]).request_rules();
+            let declared = [JOIN, REMOVE].map(|request| rules.declares(request, &error));
+            assert_eq!(declared, excused, "{hooks}");
+        }
+    }
+}
