@@ -8,12 +8,13 @@ mod origin;
 pub mod patterns;
 mod planted;
 mod refusal;
+mod report;
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use harness_core::{
     facts::{UnknownCause, WitnessFacts},
-    meta::NodeData,
+    meta::{NodeData, record::RunSettings},
     text::signal_in,
     verdict::{Budget, CheckInput, CheckResult, Checker, LogText, Severity, Verdict},
 };
@@ -30,6 +31,7 @@ use crate::{
 };
 use origin::{ends_only_a_connection, origin};
 use patterns::PATTERNS;
+use report::{SanitizerReport, is_report};
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "logs",
@@ -123,6 +125,22 @@ impl LogSearch {
     }
 }
 
+/// The matches that share a witness. Each distinct report of a sanitizer is a group, so that an old race does not hide
+/// a new one. Those groups come last, because a result keeps only its first witnesses.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MatchGroup {
+    report_detail: Option<String>,
+    /// The number of the pattern.
+    at: usize,
+}
+
+/// What the scan of the logs has seen so far.
+struct Scanned {
+    splits_reports: bool,
+    lines: u64,
+    found: BTreeMap<MatchGroup, PatternMatches>,
+}
+
 #[derive(Default)]
 struct PatternMatches {
     count: u64,
@@ -149,8 +167,11 @@ impl Checker for LogSearch {
             result.notes.push(note);
             return result;
         }
-        let mut found: BTreeMap<usize, PatternMatches> = BTreeMap::new();
-        let mut lines = 0;
+        let mut scanned = Scanned {
+            splits_reports: RunSettings::of(input.meta).splits_sanitizer_reports,
+            lines: 0,
+            found: BTreeMap::new(),
+        };
         let mut limit = None;
         let mut refusals = BTreeMap::new();
         for log in input.logs {
@@ -168,15 +189,20 @@ impl Checker for LogSearch {
                 });
                 true
             };
-            if let Err(exhausted) = scan(log, self, budget, &mut lines, &mut found, is_refusal) {
+            if let Err(exhausted) = scan(log, self, budget, &mut scanned, is_refusal) {
                 limit = Some(exhausted);
                 break;
             }
         }
-        let errors: u64 = found
+        let Scanned { lines, found, .. } = scanned;
+        let mut count_by_pattern: BTreeMap<usize, u64> = BTreeMap::new();
+        for (group, matches) in &found {
+            *count_by_pattern.entry(group.at).or_default() += matches.count;
+        }
+        let errors: u64 = count_by_pattern
             .iter()
             .filter(|(at, _)| self.kinds[**at].severity == Severity::Error)
-            .map(|(_, found)| found.count)
+            .map(|(_, count)| count)
             .sum();
         let size = words::plural(
             usize::try_from(lines).unwrap_or(usize::MAX),
@@ -189,7 +215,7 @@ impl Checker for LogSearch {
         );
         let unread = reach::unread(input, NodeData::Logs);
         let (verdict, summary) = if errors > 0 {
-            let kinds: Vec<&str> = found
+            let kinds: Vec<&str> = count_by_pattern
                 .keys()
                 .filter(|at| self.kinds[**at].severity == Severity::Error)
                 .map(|at| self.kinds[*at].kind.as_str())
@@ -226,9 +252,9 @@ impl Checker for LogSearch {
             result.note("not-read", severity, text);
         }
         let mut counts = serde_json::Map::new();
-        for (at, found) in found {
+        for (MatchGroup { at, .. }, found) in found {
             let pattern = &self.kinds[at];
-            counts.insert(pattern.kind.clone(), json!(found.count));
+            counts.insert(pattern.kind.clone(), json!(count_by_pattern[&at]));
             // A full disk is no news in a run with the fault of that name.
             let is_injected = input.faults.iter().any(|fault| fault.kind == pattern.kind);
             let severity = match pattern.severity {
@@ -248,16 +274,15 @@ fn scan(
     log: &LogText<'_>,
     search: &LogSearch,
     budget: &dyn Budget,
-    lines: &mut u64,
-    found: &mut BTreeMap<usize, PatternMatches>,
+    scanned: &mut Scanned,
     mut is_refusal: impl FnMut(usize, usize, &[u8]) -> bool,
 ) -> Result<(), harness_core::verdict::Exhausted> {
-    let mut offset = 0;
+    let (mut offset, mut end_of_report) = (0, 0);
     for (number, line) in log.bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
         let start = offset;
         offset += line.len();
-        *lines += 1;
-        if lines.is_multiple_of(SPEND_EVERY_LINES) {
+        scanned.lines += 1;
+        if scanned.lines.is_multiple_of(SPEND_EVERY_LINES) {
             budget.spend(0)?;
         }
         let prefix = &line[..line.len().min(LINE_LIMIT_BYTES)];
@@ -270,7 +295,21 @@ fn scan(
         if is_harmless || is_refusal(at, start, prefix) {
             continue;
         }
-        let entry = found.entry(at).or_default();
+        let mut report = None;
+        if scanned.splits_reports && is_report(kind) {
+            // The summary at the end of a report matches the pattern too.
+            if start < end_of_report {
+                continue;
+            }
+            let read = SanitizerReport::read(kind, &log.bytes[start..]);
+            end_of_report = start + read.length_bytes;
+            report = Some(read);
+        }
+        let report_detail = report.as_ref().and_then(|report| report.detail.clone());
+        let origin = origin.map(|name| format!("{kind}: {name}"));
+        let detail = report_detail.clone().or(origin);
+        let group = MatchGroup { report_detail, at };
+        let entry = scanned.found.entry(group).or_default();
         entry.count += 1;
         if entry.locations.len() < LOCATIONS_SHOWN {
             entry.locations.push(format!(
@@ -281,17 +320,12 @@ fn scan(
             ));
         }
         if entry.first.is_none() {
-            let shown: Vec<String> = log.bytes[start..]
-                .split(|byte| *byte == b'\n')
-                .take(1 + FOLLOWING_LINES)
-                .map(words::excerpt)
-                .filter(|line| !line.is_empty())
-                .collect();
+            let shown = report.map_or_else(|| first_lines(&log.bytes[start..]), |read| read.shown);
             let mut facts = WitnessFacts::default();
             facts.file = Some(log.path.to_owned());
             (facts.line_number, facts.line) = (Some(number + 1), Some(words::escaped(line)));
             facts.signal = shown.iter().find_map(|line| signal_in(line));
-            facts.detail = origin.map(|name| format!("{kind}: {name}"));
+            facts.detail = detail;
             entry.first = Some(FirstMatch {
                 node: log.node.to_owned(),
                 lines: shown.join(" ⏎ "),
@@ -300,6 +334,12 @@ fn scan(
         }
     }
     Ok(())
+}
+
+fn first_lines(log: &[u8]) -> Vec<String> {
+    let lines = log.split(|byte| *byte == b'\n').take(1 + FOLLOWING_LINES);
+    let excerpts = lines.map(words::excerpt);
+    excerpts.filter(|line| !line.is_empty()).collect()
 }
 
 fn report_matches(

@@ -59,6 +59,8 @@ const fn routine(
     }
 }
 
+pub(super) const DATA_RACE: &str = "data-race";
+pub(super) const SANITIZER: &str = "sanitizer";
 pub(super) const SUPERVISOR_GAVE_UP: &str = "supervisor-gave-up";
 pub(super) const UNCAUGHT_EXCEPTION: &str = "uncaught-exception";
 
@@ -71,13 +73,13 @@ pub const PATTERNS: &[Pattern] = &[
         r"(?-u)Assertion .{1,400} failed|: assertion failed: ",
     ),
     error(
-        "data-race",
+        DATA_RACE,
         "A data race was found.",
         "Go's race detector reports only races that happened",
         r"(?-u)WARNING: DATA RACE",
     ),
     error(
-        "sanitizer",
+        SANITIZER,
         "A sanitizer reported an error.",
         "sanitizers report what happened, not what might",
         r"(?-u)(ERROR|WARNING|SUMMARY): (Address|HWAddress|Leak|Memory|Thread|UndefinedBehavior)Sanitizer|^\S+:\d+:\d+: runtime error: ",

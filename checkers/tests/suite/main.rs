@@ -19,6 +19,7 @@ mod properties;
 mod queues;
 mod rest;
 mod rows;
+mod sanitizers;
 mod selftest;
 mod service;
 mod tables;

@@ -35,7 +35,10 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use harness_core::frame::message::{AgentFailure, End, SpawnRequest};
+use harness_core::frame::{
+    DAEMON_VARIABLES_FILE,
+    message::{AgentFailure, End, SpawnRequest},
+};
 use rustix::{
     io::Errno,
     process::{
@@ -351,7 +354,11 @@ fn become_program(argv: &[String]) -> io::Result<std::convert::Infallible> {
     let [program, arguments @ ..] = argv else {
         return Err(Errno::INVAL.into());
     };
-    let error = Command::new(program).args(arguments).exec();
+    let variables = fs::read_to_string(DAEMON_VARIABLES_FILE).unwrap_or_default();
+    let variables = variables.lines().filter_map(|line| line.split_once('='));
+    // The system's own description may set the same variable, and then it decides.
+    let unset = variables.filter(|(name, _)| std::env::var_os(name).is_none());
+    let error = Command::new(program).args(arguments).envs(unset).exec();
     let errno = error.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error());
     gate.write_all(&errno.to_be_bytes())?;
     Err(error)

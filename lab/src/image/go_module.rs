@@ -305,10 +305,11 @@ impl GoProgram {
             .trim()
             .to_owned();
         let command = format!(
-            "cd /program; GOMODCACHE=/modules GOPROXY=off GOTOOLCHAIN=local GOGC=400 {} /modules/{} build {} -tags={} -o /out/usr/local/bin/{}",
+            "cd /program; GOMODCACHE=/modules GOPROXY=off GOTOOLCHAIN=local GOGC=400 {} /modules/{} build {} {} -tags={} -o /out/usr/local/bin/{}",
             CGO_VARIABLES.join(" "),
             go.strip_prefix(&modules).unwrap_or(&go).display(),
             BUILD_FLAGS.join(" "),
+            go_checkout::race_flag(),
             self.tags,
             self.name
         );

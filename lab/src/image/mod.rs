@@ -21,6 +21,7 @@ mod go_module;
 pub(crate) mod keyring;
 mod own;
 mod recipe;
+mod sanitizers;
 pub(crate) mod software;
 pub mod source;
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
-use super::{ImageError, finish};
+use super::{ImageError, finish, sanitizers};
 use crate::{
     host::{self, HostError},
     state::{self, StateError},
@@ -163,6 +163,9 @@ pub(super) fn install(builds: &[OwnBuild], base: &Path, rootfs: &Path) -> Result
         0o644,
         &library_folders(&folders)?,
     )?;
+    // This comes before the folders, so that a build can bring variables of its own.
+    let paths = Vec::from_iter(folders.iter().map(|folder| folder.path.as_path()));
+    sanitizers::write_variables(&paths, rootfs)?;
 
     for (index, package) in packages.iter().enumerate() {
         fs::copy(&package.path, stage.join(format!("{index}.deb")))

@@ -53,6 +53,19 @@ pub fn module_of(folder: &Path) -> Option<String> {
     })
 }
 
+/// `-race` if the user's `GOFLAGS` ask for the race detector, and otherwise empty.
+pub(in crate::image) fn race_flag() -> &'static str {
+    let flags = std::env::var("GOFLAGS").unwrap_or_default();
+    let mut names = flags
+        .split_whitespace()
+        .map(|flag| flag.trim_start_matches('-'));
+    if names.any(|name| ["race", "race=true"].contains(&name)) {
+        "-race"
+    } else {
+        ""
+    }
+}
+
 /// Refuses a checkout for which `go build` would take other files than the harness does.
 pub fn require_supported(checkout: &Path) -> Result<(), Unsupported> {
     let variable = |name| std::env::var(name).unwrap_or_default();
