@@ -16,6 +16,8 @@ use harness_lab::Node;
 use serde_json::Value;
 use thiserror::Error;
 
+use crate::sql::variety::SqlVariety;
+
 #[derive(Clone, Copy, Debug)]
 pub struct Invocation<'a> {
     /// The operation's name, such as `read`.
@@ -104,6 +106,11 @@ pub trait Clients: Send + Sync {
     /// Whether its clients answer [`harness_checkers::lost_writes::RECEIPTS`].
     fn keeps_receipts(&self) -> bool {
         false
+    }
+
+    /// The same clients, but sending their SQL in other ways. `None` unless they speak dqlite's protocol.
+    fn with_sql(&self, _variety: &SqlVariety) -> Option<Arc<dyn Clients>> {
+        None
     }
 
     /// How long a client may take to start, on top of the time of an operation named `f`. With more than zero, the

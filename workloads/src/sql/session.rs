@@ -9,7 +9,9 @@ use dqlite_wire::{
     outcome::Sent,
 };
 use harness_lab::NodeStream;
+use tokio::time::{Instant, sleep};
 
+use super::sender::{Sender, Transport, as_script};
 use crate::client::Invocation;
 
 /// A connection that originates on a node.
@@ -52,6 +54,7 @@ pub fn integer(row: &[Sql], column: usize) -> Option<i64> {
 /// An open database on the leader, with the operation's deadline.
 pub struct SqlSession<'a> {
     pub(super) connection: &'a mut Connection<SqlStream>,
+    pub(super) sender: &'a mut Sender,
     pub(super) deadline: Deadline,
     /// Whether the leader is on the client's own node, so that no partition separates them.
     pub(super) is_local: bool,
@@ -59,14 +62,42 @@ pub struct SqlSession<'a> {
 
 impl SqlSession<'_> {
     pub async fn query(&mut self, sql: &str, arguments: &[Sql]) -> Result<Vec<Row>, SqlError> {
-        let answer = self.connection.query_sql(sql, arguments, self.deadline);
-        Ok(answer.await.map_err(after(Sent::ReadOnly))?.rows)
+        let answer = self
+            .sender
+            .query(self.connection, sql, arguments, self.deadline);
+        answer.await.map_err(after(Sent::ReadOnly))
     }
 
     /// Returns whether a row changed.
     pub async fn write(&mut self, sql: &str, arguments: &[Sql]) -> Result<bool, SqlError> {
-        let answer = self.connection.exec_sql(sql, arguments, self.deadline);
+        let manner = self.sender.manner;
+        if manner.hold.is_some() {
+            let mut transaction = self.begin(BeginMode::Immediate).await?;
+            let has_changed = transaction.exec(sql, arguments).await;
+            return transaction.finish(has_changed).await;
+        }
+        if manner.transport == Transport::Script
+            && let Some(script) = as_script(sql, arguments)
+        {
+            return self.run_script(&script).await;
+        }
+        let answer = self
+            .sender
+            .exec(self.connection, sql, arguments, self.deadline);
         Ok(answer.await.map_err(after(Sent::Write))?.rows_affected != 0)
+    }
+
+    /// Runs a whole transaction. Only its last statement, COMMIT, can have an effect.
+    async fn run_script(&mut self, script: &str) -> Result<bool, SqlError> {
+        let answer = self.connection.exec_sql(script, &[], self.deadline).await;
+        if answer.is_err() {
+            // The server stops at the first error, which may leave the transaction open.
+            let rollback = self.connection.exec_sql("ROLLBACK", &[], self.deadline);
+            if rollback.await.is_err() {
+                self.connection.poison("a transaction may be open");
+            }
+        }
+        Ok(answer.map_err(after(Sent::Commit))?.rows_affected != 0)
     }
 
     pub async fn begin(&mut self, mode: BeginMode) -> Result<SqlTransaction<'_>, SqlError> {
@@ -74,6 +105,7 @@ impl SqlSession<'_> {
         let open = self.connection.begin(mode, deadline).await;
         Ok(SqlTransaction {
             open: open.map_err(after(Sent::ReadOnly))?,
+            sender: self.sender,
             deadline,
             held_back: (!self.is_local).then(String::new),
         })
@@ -83,19 +115,38 @@ impl SqlSession<'_> {
 #[must_use = "end it with `finish`"]
 pub struct SqlTransaction<'a> {
     open: client::Transaction<'a, SqlStream>,
+    sender: &'a mut Sender,
     deadline: Deadline,
     held_back: Option<String>,
 }
 
 impl SqlTransaction<'_> {
     pub async fn query(&mut self, sql: &str, arguments: &[Sql]) -> Result<Vec<Row>, SqlError> {
-        let answer = self.open.query_sql(sql, arguments, self.deadline);
-        Ok(answer.await.map_err(after(Sent::InTransaction))?.rows)
+        let connection = self.open.connection().map_err(after(Sent::InTransaction))?;
+        let answer = self
+            .sender
+            .query(connection, sql, arguments, self.deadline)
+            .await;
+        answer.map_err(|error| self.doom(error))
     }
 
     pub async fn write(&mut self, sql: &str, arguments: &[Sql]) -> Result<(), SqlError> {
-        let answer = self.open.exec_sql(sql, arguments, self.deadline);
-        answer.await.map(drop).map_err(after(Sent::InTransaction))
+        self.exec(sql, arguments).await.map(drop)
+    }
+
+    /// Returns whether a row changed.
+    async fn exec(&mut self, sql: &str, arguments: &[Sql]) -> Result<bool, SqlError> {
+        let connection = self.open.connection().map_err(after(Sent::InTransaction))?;
+        let answer = self
+            .sender
+            .exec(connection, sql, arguments, self.deadline)
+            .await;
+        Ok(answer.map_err(|error| self.doom(error))?.rows_affected != 0)
+    }
+
+    fn doom(&mut self, error: ClientError) -> SqlError {
+        self.open.doom();
+        SqlError::Wire(error, Sent::InTransaction)
     }
 
     /// Writes at once on the leader's own node, and returns true. From another node the statement goes with COMMIT:
@@ -112,6 +163,11 @@ impl SqlTransaction<'_> {
     /// Commits if its statements succeeded, else rolls back.
     pub async fn finish<T>(self, result: Result<T, SqlError>) -> Result<T, SqlError> {
         if result.is_ok() {
+            if let Some(hold) = self.sender.manner.hold {
+                // The last third of the operation's time is left for the commit.
+                let left = self.deadline.instant().duration_since(Instant::now());
+                sleep(hold.min(left * 2 / 3)).await;
+            }
             self.open
                 .commit_after(&self.held_back.unwrap_or_default(), self.deadline)
                 .await

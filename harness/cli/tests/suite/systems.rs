@@ -108,6 +108,7 @@ const EXEMPT: &[(&str, &str)] = &[
     ("harness/engine/src/run/meta.rs", "\"lxd\": null"),
     // Nodes without a lab, for any simulation, and the label of a synthetic history.
     ("harness/engine/src/run.rs", "sim::nodes("),
+    ("harness/engine/src/options/sql.rs", "sim::nodes("),
     ("harness/cli/src/commands/bench.rs", "system: \"sim\""),
 ];
 

@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 
 use harness_config::options::{OptionSpec, Type};
 use harness_workloads::{
+    sql::variety,
     systems::{self, from_file},
     workload,
 };
 
-use crate::builds::BuildPaths;
+use crate::{builds::BuildPaths, changed_lines};
 
 pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
@@ -65,6 +66,8 @@ pub const COMMON: &[OptionSpec] = &[
         Type::List,
         "Kinds of operations that the load leaves out, such as read,remove",
     ),
+    variety::STYLES_OPTION,
+    variety::BALLAST_OPTION,
     OptionSpec::new(
         "saved-cluster",
         Type::Switch,
@@ -74,6 +77,11 @@ pub const COMMON: &[OptionSpec] = &[
         "coverage",
         Type::Switch,
         "Record the system's cluster functions that each node enters, and with --data-layer its file operations",
+    ),
+    OptionSpec::new(
+        changed_lines::OPTION,
+        Type::Path("FILE"),
+        "Where the changed lines are in the builds of a comparison; --base makes this file and gives it to its runs",
     ),
     OptionSpec::new(
         "op-timeout",
@@ -156,6 +164,11 @@ pub const COMMON: &[OptionSpec] = &[
         "A checkout to build in a container and to test, with its uncommitted changes",
     ),
     OptionSpec::new(
+        BuildPaths::UPGRADE_FROM,
+        Type::Paths("DEB-OR-FOLDER"),
+        "Form the cluster on this build, and upgrade it member by member to that of --with-file or --source",
+    ),
+    OptionSpec::new(
         "build-packages",
         Type::List,
         "Debian packages of the container that builds --source [default: as in its harness.yaml]",
@@ -232,6 +245,7 @@ pub(crate) fn with_paths(
         _ if option == "system" && from_file::is_path(value) => Some(replaced(value)),
         _ if option == "scenario" && !value.contains(['.', '/']) => None,
         _ if option == "source" && value == super::file::NO_FILE => None,
+        _ if option == BuildPaths::UPGRADE_FROM && value == BuildPaths::BASE => None,
         Type::Paths(_) => Some(BuildPaths::parse(value).map(&replace).to_string()),
         Type::Path(_) | Type::File => Some(replaced(value)),
         _ => None,

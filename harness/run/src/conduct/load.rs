@@ -5,10 +5,12 @@ use std::sync::Arc;
 use harness_lab::Node;
 use harness_nemesis::{
     exec::{Executor, GuardSetting, Setup},
+    line_points::LinePoints,
     points::Programs,
 };
 use harness_workloads::{
     client::Clients,
+    sql::variety::SqlVariety,
     workload::{self, Load, membership::data},
 };
 use tokio::{sync::watch, task::JoinSet};
@@ -21,7 +23,10 @@ use crate::{cancel::CancelLevel, clock::RunClock, deadlines::Deadlines, recorder
 impl RunSetup {
     /// The clients of the data operations through these nodes: the workload's own, or else the system's.
     pub(super) fn data_clients(&self, nodes: &[Node]) -> Arc<dyn Clients> {
-        workload::clients(&self.system, nodes, &data::of(&self.workload))
+        let plain = workload::clients(&self.system, nodes, &data::of(&self.workload));
+        let variety = SqlVariety::of_run(&self.meta);
+        let varied = variety.and_then(|variety| plain.with_sql(&variety));
+        varied.unwrap_or(plain)
     }
 }
 
@@ -42,6 +47,10 @@ impl ActiveRun<'_> {
         if self.setup.plan.faults.is_empty() && of_steps.is_empty() {
             return Ok(());
         }
+        let functions = match &self.setup.functions {
+            Some(functions) => Arc::clone(functions),
+            None => Arc::new(Programs::default()),
+        };
         let setup = Setup {
             nodes: self.setup.nodes.clone(),
             capabilities: self.setup.system.capabilities(),
@@ -50,10 +59,7 @@ impl ActiveRun<'_> {
             log: Arc::new(recorder.clone()),
             clock: Arc::new(clock),
             phases: Some(Arc::new(recorder.clone())),
-            functions: match &self.setup.functions {
-                Some(functions) => Arc::clone(functions),
-                None => Arc::new(Programs::default()),
-            },
+            functions: Arc::new(LinePoints::new(functions, self.lines.clone())),
             guard: Some(GuardSetting {
                 run: self.meta.id.clone(),
                 lease: self.setup.agent_heals_after,

@@ -15,12 +15,14 @@ use harness_config::{
 use harness_core::membership::{
     DATA_WRITE,
     procedure::{Procedure, ProcedureValue},
+    wrong::WRONG_REQUEST,
 };
 use harness_nemesis::{
     plan::{Lane, TriggerSpec, phase::range_ms},
     targeting::{Selector, Target},
 };
 use harness_workloads::{
+    sql::variety::SqlVariety,
     systems::SystemDescriptor,
     workload::{
         Workload,
@@ -33,10 +35,11 @@ use super::{
     file::{Expected, FinalPhase, WrittenStep, written},
     pattern,
     script::{
-        ALL, FaultAction, ITSELF, LEADER, NOT, Script, ScriptStep, StepAction, StepRequest,
-        is_name_character, parse_fault, parse_view, substitute,
+        ALL, FaultAction, ITSELF, LEADER, NOT, SETTLED, Script, ScriptStep, StepAction,
+        StepRequest, is_name_character, parse_fault, parse_view, substitute,
     },
     unknown,
+    wrong::WrongRequestList,
 };
 
 /// The most steps after `repeat` is unrolled.
@@ -55,7 +58,7 @@ const KINDS: &FieldTable = &[
     ("phase", &[]),
     ("wait", &[]),
     ("load", &[]),
-    ("pick", &["as", "via", "within", "expect"]),
+    ("pick", &["as", "via", "within", "expect", "force"]),
     ("join", request!("via", "fail-by")),
     ("remove", request!("via", "force", "direct")),
     ("upgrade", request!("to")),
@@ -77,6 +80,9 @@ const KINDS: &FieldTable = &[
     ("shell", request!("via")),
     ("repeat", &["steps"]),
 ];
+
+/// A wait for a condition is a request, and takes more details than a wait for a time.
+const WAIT_UNTIL_SETTLED: &FieldTable = &[("wait", request!("via"))];
 
 /// The run that the steps are for.
 pub struct ScriptTarget<'a> {
@@ -163,7 +169,11 @@ impl StepCompiler<'_> {
         let mut steps = Vec::new();
         for (index, step) in written.iter().enumerate() {
             let path = below(path, index);
-            let kind = self.scenario.kind_of(step, KINDS, &path)?;
+            let kinds = match step.wait.as_deref() {
+                Some(SETTLED) => WAIT_UNTIL_SETTLED,
+                _ => KINDS,
+            };
+            let kind = self.scenario.kind_of(step, kinds, &path)?;
             let body = self.list(&step.steps, &below(&path, "steps"))?;
             self.path = path;
             let Some(rounds) = step.repeat else {
@@ -223,6 +233,7 @@ impl StepCompiler<'_> {
                 .transpose()
                 .map_err(|reason| self.error("matches", reason))?,
             is_assertion: step.assert.is_some(),
+            picks_named_nodes: step.force,
         };
         self.declare(step)?;
         Ok(compiled)
@@ -319,7 +330,7 @@ impl StepCompiler<'_> {
             };
         };
         let via = self.expand(via);
-        if let ("pick" | "check", Some(others)) = (kind, via.strip_prefix(NOT)) {
+        if let ("pick" | "check" | "wait", Some(others)) = (kind, via.strip_prefix(NOT)) {
             return Ok(Some(format!(
                 "{NOT}{}",
                 self.nodes("via", others, &[], true)?
@@ -358,6 +369,7 @@ impl StepCompiler<'_> {
         }
         Ok(match kind {
             "phase" => StepAction::Phase,
+            "wait" if value == SETTLED => StepAction::Request(StepRequest::Settled),
             "wait" => StepAction::Wait {
                 range_ms: self.range(kind, Some(&value))?.unwrap_or_default(),
             },
@@ -411,6 +423,9 @@ impl StepCompiler<'_> {
                 force: step.force,
                 direct: step.direct,
             },
+            "procedure" if value.split(':').next() == Some(WRONG_REQUEST) => {
+                self.wrong_requests(kind, &value)?
+            }
             "procedure" => {
                 let all = harness_workloads::procedures::PROCEDURES.all().iter();
                 let added = all
@@ -440,8 +455,17 @@ impl StepCompiler<'_> {
                     "needs the workload set or membership; choose one under options",
                 ));
             }
-            "send" if value == DATA_WRITE || value == "read" => StepRequest::Send { f: value },
-            "send" => return Err(self.error(kind, "write add or read")),
+            "send" if value == DATA_WRITE || value == "read" => StepRequest::Send {
+                f: value,
+                variety: None,
+            },
+            "send" => StepRequest::Send {
+                f: DATA_WRITE.to_owned(),
+                variety: Some(SqlVariety::of_send(&value).ok_or_else(|| {
+                    let of_sql = SqlVariety::SENDS.join(", ");
+                    self.error(kind, format!("write add or read, or one of {of_sql}"))
+                })?),
+            },
             "transfer" => StepRequest::Transfer {
                 to: self.nodes(kind, &value, &[], false)?,
             },
@@ -504,6 +528,18 @@ impl StepCompiler<'_> {
             procedure,
             members,
             value,
+        })
+    }
+
+    /// `wrong-request:NODE`, or `wrong-request:NODE:REQUESTS`.
+    fn wrong_requests(&self, kind: &'static str, text: &str) -> Result<StepRequest, YamlError> {
+        self.membership(kind)?;
+        let mut parts = text.splitn(3, ':').skip(1);
+        let usage = format!("write {WRONG_REQUEST}:NODE, or {WRONG_REQUEST}:NODE:REQUEST");
+        let node = parts.next().ok_or_else(|| self.error(kind, usage))?;
+        Ok(StepRequest::WrongRequests {
+            member: self.nodes(kind, node, &[LEADER], false)?,
+            list: WrongRequestList::parse(parts.next()).map_err(|why| self.error(kind, why))?,
         })
     }
 

@@ -6,18 +6,23 @@ use harness_core::{
     membership::{
         FailBy, JOIN, REMOVE,
         procedure::{Procedure, ProcedureValue},
+        wrong::WRONG_REQUEST,
     },
     trigger::WatchCondition,
     view::Role,
 };
 use harness_nemesis::plan::{self, Lane, TriggerSpec};
-use harness_workloads::workload::membership::MembershipParameters;
+use harness_workloads::{
+    procedures::wrong::WrongRequest, sql::variety::SqlVariety,
+    workload::membership::MembershipParameters,
+};
 use regex::bytes::Regex;
 
 pub use super::compile::{ScriptTarget, compile};
 use super::{
     file::{ClusterCheck, Expected, FinalPhase, Pick},
     outcome::{StepLog, StepRecord},
+    wrong::WrongRequestList,
 };
 
 /// As a node: the leader when the step starts.
@@ -26,6 +31,8 @@ pub(super) const LEADER: &str = "leader";
 pub(super) const ITSELF: &str = "itself";
 /// Before the nodes of `via`: the members other than these.
 pub(super) const NOT: &str = "not ";
+/// In `wait`, in place of a time: until the members have caught up.
+pub const SETTLED: &str = "settled";
 /// In `heal`: every fault of an earlier step.
 pub(super) const ALL: &str = "all";
 
@@ -52,6 +59,8 @@ pub struct ScriptStep {
     pub(super) matches: Option<Regex>,
     /// Whether an unexpected outcome is the failure that the scenario looks for.
     pub(super) is_assertion: bool,
+    /// Whether a `pick` may choose a node that another name stands for.
+    pub(super) picks_named_nodes: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -98,17 +107,25 @@ pub(super) enum StepRequest {
         name: &'static str,
         member: String,
     },
+    WrongRequests {
+        member: String,
+        list: WrongRequestList,
+    },
     Assign {
         member: String,
         role: Role,
     },
     Send {
         f: String,
+        /// `None` for plain statements, and for a system without SQL.
+        variety: Option<SqlVariety>,
     },
     Transfer {
         to: String,
     },
     Check(ClusterCheck),
+    /// `wait: settled`.
+    Settled,
     View(String),
     Shell(String),
 }
@@ -133,6 +150,7 @@ impl Script {
                     procedure.as_str() == *wanted
                 }
                 StepAction::Request(StepRequest::AddedProcedure { name, .. }) => name == wanted,
+                StepAction::Request(StepRequest::WrongRequests { .. }) => *wanted == WRONG_REQUEST,
                 _ => false,
             })
         };
@@ -140,7 +158,18 @@ impl Script {
         all.map(|known| known.name).filter(has).collect()
     }
 
-    /// Those of them that [`Procedure`] names.
+    /// Each wrong request that a step names, with the line of that step.
+    pub fn wrong_requests(&self) -> Vec<(usize, WrongRequest)> {
+        let mut all = Vec::new();
+        for step in &self.steps {
+            if let StepAction::Request(StepRequest::WrongRequests { list, .. }) = &step.action {
+                all.extend(list.named.iter().map(|request| (step.line, *request)));
+            }
+        }
+        all
+    }
+
+    /// Those of the planned procedures that [`Procedure`] names.
     pub fn procedures_with(&self, load: &MembershipParameters) -> BTreeSet<Procedure> {
         let names = self.planned_with(load).into_iter();
         names.filter_map(Procedure::from_word).collect()
@@ -161,6 +190,27 @@ impl Script {
             }
         }
         tried.difference(&required).copied().collect()
+    }
+
+    /// The first step that only a system with SQL can do.
+    pub fn first_step_with_sql(&self) -> Option<&ScriptStep> {
+        self.steps.iter().find(|step| match &step.action {
+            StepAction::Request(StepRequest::Send { variety, .. }) => variety.is_some(),
+            _ => false,
+        })
+    }
+
+    /// A copy in which each plain `send` follows the run's option `sql`.
+    pub(crate) fn with_sql(&self, of_run: Option<SqlVariety>) -> Self {
+        let mut script = self.clone();
+        for step in &mut script.steps {
+            if let StepAction::Request(StepRequest::Send { variety, .. }) = &mut step.action
+                && variety.is_none()
+            {
+                variety.clone_from(&of_run);
+            }
+        }
+        script
     }
 
     /// Start and end of each `shell` step that ran.

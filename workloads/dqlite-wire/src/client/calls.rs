@@ -10,7 +10,7 @@ use super::connection::{Connection, dialect};
 use super::deadline::Deadline;
 use super::error::{ClientError, NotSentCause};
 use crate::wire::request::Request;
-use crate::wire::response::{DumpedFile, Response, Server};
+use crate::wire::response::{DumpedFile, Response, RowsPart, Server};
 use crate::wire::role::{ClusterFormat, Role};
 use crate::wire::value::Value;
 
@@ -213,6 +213,50 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             params: params.to_vec(),
         };
         self.call_query(&request, deadline.into()).await
+    }
+
+    /// Runs a query, and returns only the first part of its result. If more parts follow, the connection is poisoned.
+    pub async fn first_rows(
+        &mut self,
+        sql: &str,
+        deadline: impl Into<Deadline>,
+    ) -> Result<RowsPart, ClientError> {
+        let request = Request::QuerySql {
+            db: u64::from(self.opened()?),
+            sql: sql.to_owned(),
+            params: Vec::new(),
+        };
+        match self.request(&request, deadline).await? {
+            Response::Rows(part) => Ok(part),
+            other => self.unexpected("rows response", &other),
+        }
+    }
+
+    /// As [`Self::first_rows`], and then ends the query as go-dqlite's driver does: it sends INTERRUPT, and drops the
+    /// parts that arrive before the answer to that.
+    pub async fn first_rows_then_interrupt(
+        &mut self,
+        sql: &str,
+        deadline: impl Into<Deadline>,
+    ) -> Result<RowsPart, ClientError> {
+        let deadline = deadline.into();
+        let first = self.first_rows(sql, deadline).await?;
+        let db = u64::from(self.opened()?);
+        let interrupt = Request::Interrupt { db };
+        self.write_request(&interrupt, deadline).await?;
+        loop {
+            match self.receive(dialect(&interrupt), deadline).await {
+                Ok((Response::Rows(_), _)) => {}
+                Ok((Response::Empty, _)) => break,
+                Ok((other, _)) => return self.unexpected("rows or empty response", &other),
+                Err(error) => {
+                    self.poison("the answer to an interrupt is still to come");
+                    return Err(error);
+                }
+            }
+        }
+        self.mark_usable();
+        Ok(first)
     }
 
     /// Sends INTERRUPT. Every call reads its whole response, so no query can be running at this point,

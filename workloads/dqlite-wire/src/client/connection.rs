@@ -191,6 +191,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.poison = Some(why);
             return not_sent(NotSentCause::Poisoned { why });
         }
+        self.write_request(request, deadline).await
+    }
+
+    /// As [`Self::send`], but also while the answer to an earlier request is still arriving.
+    pub(super) async fn write_request(
+        &mut self,
+        request: &Request,
+        deadline: Deadline,
+    ) -> Result<(), ClientError> {
+        let not_sent = |cause| Err(ClientError::NotSent(cause));
         let bytes = match request.encode() {
             Ok(bytes) => bytes,
             Err(error) => return not_sent(NotSentCause::Encode(error)),

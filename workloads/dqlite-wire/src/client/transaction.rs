@@ -141,6 +141,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transaction<'_, S> {
         result
     }
 
+    /// The connection, for calls that this type does not have. After an error of such a call, use [`Self::doom`].
+    pub fn connection(&mut self) -> Result<&mut Connection<S>, ClientError> {
+        self.refuse_doomed()?;
+        Ok(self.connection)
+    }
+
+    /// Allows nothing but a rollback from now on.
+    pub fn doom(&mut self) {
+        self.doomed = true;
+    }
+
     /// Runs a step.
     pub async fn step(
         &mut self,
