@@ -22,6 +22,12 @@ pub struct BuildPaths(Vec<PathBuf>);
 impl BuildPaths {
     /// The option of a run that names them.
     pub const OPTION: &str = "with-file";
+    /// The option that names the builds on which the cluster forms, if it is to be upgraded to the others.
+    pub(crate) const UPGRADE_FROM: &str = "upgrade-from";
+    /// As the value of that option: the build of the commit that `--base` names.
+    pub(crate) const BASE: &str = "base";
+    /// The name of the release to which such a cluster is upgraded.
+    pub(crate) const TESTED_RELEASE: &str = "tested-build";
 
     /// Parses a value of the option. Blanks around a path are no part of it.
     pub fn parse(text: &str) -> Self {
@@ -65,6 +71,14 @@ impl BuildPaths {
             Some(_) => all.without_checkouts(),
             None => all,
         }
+    }
+
+    /// Whether the run upgrades from the base of a comparison. A new comparison replaces the base of an earlier one,
+    /// which the scenario of a finding names.
+    pub(crate) fn upgrades_from_base(values: &Values) -> bool {
+        values.text(Self::UPGRADE_FROM).is_some_and(|text| {
+            text == Self::BASE || Self::parse(text).of_checkouts().next().is_some()
+        })
     }
 
     pub fn is_empty(&self) -> bool {

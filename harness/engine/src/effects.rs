@@ -92,6 +92,10 @@ impl StoredEffects {
         }
         if let Some(command) = config.values.text("upgrade-command") {
             self.add(format!("runs on every node: {}", command.trim_end()));
+        } else if let Some(builds) = config.values.text("upgrade-from") {
+            if builds != crate::builds::BuildPaths::BASE {
+                self.add(format!("installs and runs the build {builds}"));
+            }
         } else if let Some(parameters) = config.workload.membership() {
             let is_known = |name: &&String| {
                 name.parse::<Suite>().is_ok()

@@ -10,6 +10,7 @@ use harness_core::{
         procedure::{EVIDENCE, INSPECT, Procedure, ProcedureAttempt, other_address, other_name},
         roster::host,
     },
+    meta::record::RunSettings,
     operation::ClusterChange,
     verdict::{CheckInput, Severity},
     view::{Member, View},
@@ -85,6 +86,9 @@ fn unseen_change(
             Some(format!(
                 "no member was inspected after the {f}; that needs the phase recover, and a member that runs"
             ))
+        }
+        ClusterChange::Release if RunSettings::of(analysis.input.meta).upgrades_to_same_build => {
+            None
         }
         ClusterChange::Release => same_code(analysis, attempt, inspections),
         ClusterChange::Certificate if attempt.value.to.is_none() => Some(format!(

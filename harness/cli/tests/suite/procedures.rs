@@ -28,6 +28,16 @@ fn a_procedure_that_cannot_be_done_is_refused_with_the_reason() {
             "upgrade-to: forky has no package of lxd",
         ),
         ("--upgrade-to=./missing", "upgrade-to: "),
+        ("--upgrade-from=./missing", "upgrade-from: cannot read"),
+        ("--upgrade-from=base", "with --source and --base"),
+        (
+            "--upgrade-from=base --workload=set",
+            "needs the workload membership",
+        ),
+        (
+            "--upgrade-from=base --upgrade-to=trixie",
+            "leave out --upgrade-to",
+        ),
         (
             "--nemesis=kill:subject@recover",
             "the run has no recover; add it to --changes",

@@ -79,6 +79,11 @@ impl PublishedPaths {
             options.insert(WITH_FILE.into(), others.into());
         }
         options.insert("source".into(), self.source.as_str().into());
+        if let Some(old) = options.get_mut(BuildPaths::UPGRADE_FROM)
+            && old.as_str().and_then(beside_checkout).is_some()
+        {
+            *old = BuildPaths::BASE.into();
+        }
         serde_yaml::to_string(&scenario).ok()
     }
 }

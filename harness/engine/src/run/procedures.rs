@@ -6,12 +6,15 @@ use harness_lab::{
     provider::LabProgress,
 };
 use harness_workloads::{
-    procedures::named,
-    systems::alterations::{Release, ReleaseSource},
+    procedures::{named, wrong},
+    systems::{
+        System,
+        alterations::{Release, ReleaseSource},
+    },
 };
 
 use super::PreparedRun;
-use crate::{failure::Failure, lab, observer};
+use crate::{builds::BuildPaths, failure::Failure, lab, observer};
 
 /// A larger prefix leaves no room for the nodes' second addresses.
 const PREFIX_BITS_MAX: u8 = 25;
@@ -38,6 +41,7 @@ impl PreparedRun {
                 )));
             }
         }
+        self.check_wrong_requests(&*configured)?;
         let built_in = self.lab.as_ref().and_then(|lab| lab.built_in());
         let changing = |change| {
             let mut known = planned.iter().filter_map(|name| named(name));
@@ -69,6 +73,21 @@ impl PreparedRun {
             }
         }
         self.upgrade_images().map(drop)
+    }
+
+    /// Refuses a step that names a wrong request which the system lacks.
+    fn check_wrong_requests(&self, system: &dyn System) -> Result<(), Failure> {
+        let offered = Vec::from_iter(wrong::offered(system).iter().map(|offer| offer.name));
+        let mut named = self.script.wrong_requests().into_iter();
+        match named.find(|(_, request)| !offered.contains(&request.name())) {
+            None => Ok(()),
+            Some((line, request)) => Err(Failure::usage(format!(
+                "the step in line {line}: {} has no wrong request {}; it has {}",
+                self.config.system.name,
+                request.name(),
+                offered.join(", ")
+            ))),
+        }
     }
 
     /// Each release of `--upgrade-to` with its image, unless a command installs it.
@@ -112,6 +131,12 @@ impl PreparedRun {
             ));
         };
         let system = self.config.system;
+        let values = &self.config.values;
+        if values.get(BuildPaths::UPGRADE_FROM).is_some() {
+            // It may be the build that the nodes have, as in a try on the base of a comparison.
+            let tested: Vec<_> = BuildPaths::beside_checkout(values).into();
+            return Ok(before.with_own_builds(lab::own_builds(&tested)?));
+        }
         let version = system
             .version(name)
             .or_else(|| system.version(&format!("{}@{name}", system.name)));

@@ -17,11 +17,15 @@ use harness_lab::{
     inventory,
     provider::{LabSpec, QemuSpec},
 };
+use harness_nemesis::line_points::ComparedSide;
 use harness_run::store::{RunFolder, StoreError};
 use harness_workloads::systems::from_file::{self, Definition};
 
 use super::PreparedRun;
-use crate::{builds::BuildPaths, options::file::NO_FILE, paths::without_parents, results::origin};
+use crate::{
+    builds::BuildPaths, changed_lines, options::file::NO_FILE, paths::without_parents,
+    results::origin,
+};
 
 /// The copy of a file that an option names.
 struct CopiedInput {
@@ -122,8 +126,14 @@ impl PreparedRun {
             let path = std::path::absolute(&path).unwrap_or(path);
             values.set(input.option, format!("{}{}", input.prefix, path.display()));
         }
+        // On the change, the file only serves to watch lines, and the command should work without it.
+        let side = self.lines.as_ref().map(|lines| lines.side);
+        if side != Some(ComparedSide::Base) {
+            values.remove(changed_lines::OPTION);
+        }
         // The steps of a scenario name a release as it was written.
         if self.scenario.is_none()
+            && values.get(BuildPaths::UPGRADE_FROM).is_none()
             && let Some(releases) = self.releases_with_absolute_paths()
         {
             values.set("upgrade-to", releases.join(","));
@@ -167,7 +177,16 @@ fn arguments(
         && !recipe.own_builds().is_empty()
     {
         let paths = recipe.own_builds().iter().map(|build| build.path.clone());
-        values.set(BuildPaths::OPTION, BuildPaths::from_iter(paths).to_string());
+        let of_nodes = BuildPaths::from_iter(paths).to_string();
+        if values.get(BuildPaths::UPGRADE_FROM).is_some() {
+            values.set(BuildPaths::UPGRADE_FROM, of_nodes);
+            let tested = BuildPaths::beside_checkout(&values).map(crate::paths::absolute);
+            if !tested.is_empty() {
+                values.set(BuildPaths::OPTION, tested.to_string());
+            }
+        } else {
+            values.set(BuildPaths::OPTION, of_nodes);
+        }
     }
     let mut arguments = vec!["run".to_owned()];
     if had_file {
