@@ -223,6 +223,10 @@ known:
     words: "requests: join fails"
     version: lxd 5.0
     needs: { log: Excluding offline member from operations, any-node: true, operations: [{ error: No matching cluster join operation }] }
+  - { title: *trusted, link: *18617, words: "wrong-requests: taken-name changed the members", version: *family }
+  - title: LXD 5.0 takes any name for a member
+    ids: { e26ae7d7: "lxd wrong-requests: invalid-name was accepted" }
+    version: lxd 5.0
 
   # dqlite
   - title: &truncation A follower's truncation of its log is lost during a snapshot
@@ -345,6 +349,21 @@ known:
     ids: &read { 874419b3: "dqlite linearizable: stale-read" }
     needs: { options: { reads: leader }, fault: partition, stalled: { write: 2s }, within: 7s }
   - { title: *stale, ids: *read, needs: { options: { reads: leader }, fault: [pause, freeze], within: 2s } }
+  - title: &emptied The removal of the only member aborts it
+    ids: { ccd15cf5: "dqlite wrong-requests: remove-last kept a member from serving" }
+    needs: { log: &empty "configurationEncode: Assertion `c->n > 0' failed" }
+  - title: *emptied
+    ids: { 437c1c13: "dqlite logs: assertion `c->n > 0' failed in configurationEncode" }
+    needs: { operations: [{ f: wrong-request, of: run, within: 15s, value: { request: remove-last } }] }
+  - title: &unlocked dqlite 1.11 does not lock its data folder
+    ids:
+      299c87bb: "dqlite wrong-requests: recover-running was accepted"
+      40e50e17: "dqlite wrong-requests: second-daemon-isolated was accepted"
+    version: libdqlite0 1.11
+  - title: *unlocked
+    words: "raft-rules: malformed-log"
+    version: libdqlite0 1.11
+    needs: { step: "wrong-request:.*(recover-running|second-daemon-isolated)" }
 
   # microcluster
   - title: &revert A joiner that dies in the revert of its failed join stays pending

@@ -124,6 +124,15 @@ impl Gate {
         *held = rule;
     }
 
+    /// As [`Self::pass`], for a change of a file's length. That takes no space, so a full disk allows it.
+    pub fn pass_resize(&self, ours: bool) -> Result<(), Errno> {
+        let errno = self.rule.locked().as_ref().map(|rule| rule.errno);
+        match errno {
+            Some(Errno::NOSPC | Errno::DQUOT) => Ok(()),
+            _ => self.pass(IoKind::Write, ours),
+        }
+    }
+
     /// Returns the error to inject, if any. `ours` marks a file of the harness.
     pub fn pass(&self, work: IoKind, ours: bool) -> Result<(), Errno> {
         let rule = self.rule.locked();
@@ -189,6 +198,16 @@ mod tests {
         ] {
             assert_eq!(IoErrorRule::parse(bad), None, "{bad:?}");
         }
+    }
+
+    #[test]
+    fn a_full_disk_lets_a_file_be_truncated_and_a_broken_one_does_not() {
+        let gate = Gate::default();
+        gate.set(IoErrorRule::parse(&["ENOSPC", "write", "100"]));
+        assert_eq!(gate.pass_resize(false), Ok(()));
+        assert_eq!(gate.pass(IoKind::Write, false), Err(Errno::NOSPC));
+        gate.set(IoErrorRule::parse(&["EIO", "write", "100"]));
+        assert_eq!(gate.pass_resize(false), Err(Errno::IO));
     }
 
     #[test]
