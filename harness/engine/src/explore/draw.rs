@@ -10,13 +10,18 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use rand::{Rng, seq::IndexedRandom as _};
 
+mod special;
+
+pub(super) use self::special::weight_of_write_error;
 use super::{
     episode::{
         ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, MAX_FAULTS, MAX_ROUNDS, Victim,
     },
     feedback::Point,
     knowledge::{KeptEpisode, Knowledge},
-    vocabulary::{DURATIONS_MS, MAX_DELAY_MS, Vocabulary, split_process, with_process},
+    vocabulary::{
+        DURATIONS_MS, MAX_DELAY_MS, Vocabulary, is_write_error, split_process, with_process,
+    },
     weights::{Weights, draw_weighted},
 };
 
@@ -134,12 +139,19 @@ pub struct Drawing<'a, R> {
 impl<R: Rng> Drawing<'_, R> {
     /// Draws an episode that the vocabulary offers. It may use known points, but no kept episode.
     pub fn random(&mut self) -> Episode {
+        self.special().unwrap_or_else(|| self.ordinary_random())
+    }
+
+    fn ordinary_random(&mut self) -> Episode {
         let drawn = (0..MAX_ATTEMPTS).find_map(|_| self.try_random());
         drawn.unwrap_or_else(|| Episode::plain(DrawnChange::Idle))
     }
 
     /// Draws an episode that the vocabulary offers, usually by varying a kept episode.
     pub fn guided(&mut self) -> Episode {
+        if let Some(episode) = self.special() {
+            return episode;
+        }
         for _ in 0..MAX_ATTEMPTS {
             let varied = match draw_weighted(MUTATION_WEIGHTS, &mut self.rng) {
                 EpisodeMutation::FaultAtRarePoint => self.try_fault_at_rare_point(),
@@ -160,7 +172,7 @@ impl<R: Rng> Drawing<'_, R> {
                 return episode;
             }
         }
-        self.random()
+        self.ordinary_random()
     }
 
     fn try_random(&mut self) -> Option<Episode> {
@@ -291,7 +303,7 @@ impl<R: Rng> Drawing<'_, R> {
         Some(episode)
     }
 
-    fn try_change_setting(&mut self, episode: Episode) -> Option<Episode> {
+    pub fn try_change_setting(&mut self, episode: Episode) -> Option<Episode> {
         let setting = self.vocabulary.settings.choose(&mut self.rng)?;
         Some(Episode {
             setting: setting.label.clone(),
@@ -299,7 +311,7 @@ impl<R: Rng> Drawing<'_, R> {
         })
     }
 
-    fn try_fault_at(&mut self, episode: &Episode, point: &Point) -> Option<EpisodeFault> {
+    pub fn try_fault_at(&mut self, episode: &Episode, point: &Point) -> Option<EpisodeFault> {
         let (target, cue) = (Victim::Node(point.node), point.cue.clone());
         self.try_fault(episode, target, cue, point.process.as_deref())
     }
@@ -347,7 +359,10 @@ impl<R: Rng> Drawing<'_, R> {
         let kind = if self.rng.random_bool(CHANCE_OF_FIRST_KIND) {
             kinds.first()?
         } else {
-            kinds.choose(&mut self.rng)?
+            // Write errors have episodes of their own, unless the user has asked for them.
+            let is_given = !self.vocabulary.given_faults.kinds.is_empty();
+            let weight = |kind: &String| u32::from(is_given || !is_write_error(kind));
+            kinds.choose_weighted(&mut self.rng, weight).ok()?
         };
         let given = &self.vocabulary.given_faults;
         let target = given.aim(kind, target, &cue, setting.initial, &mut self.rng)?;

@@ -5,7 +5,8 @@
 //!    sequences (swarm testing: Groce et al., ISSTA 2012). Some plays consist of partitions only.
 //! 3. The drawing tracks the state that the cluster should be in, and avoids moves that would do nothing there.
 //!
-//! This file draws the outline of a play, `moves` draws a single move, and `lanes` draws a run of lanes. To add a
+//! This file draws the outline of a play, `moves` draws a single move, and `lanes` draws a run of lanes. `special`
+//! draws what only some plays have, such as write errors or an upgrade. To add a
 //! kind of move, give it a variant of `MoveKind`, a weight here, and a function in `moves`.
 //!
 //! The order of the draws decides which play a seed gives, so a condition that draws must keep its place.
@@ -21,14 +22,16 @@ use rand::{
 mod expected;
 mod lanes;
 mod moves;
+mod special;
 
 use self::{
     expected::{CORE_VOTERS, ExpectedCluster},
     moves::MoveKind,
+    special::Specials,
 };
 use super::{
     play::{Move, Play, PlayRequest},
-    vocabulary::{KILL, PARTITION, Vocabulary},
+    vocabulary::{KILL, PARTITION, Vocabulary, is_write_error},
     weights::{Weights, draw_weighted},
 };
 
@@ -83,6 +86,8 @@ const CHANCE_OF_OPENING_PROMOTION: f64 = 0.5;
 /// Weights of the kinds of faults. Partitions and crashes take little time and force a recovery, so they come most.
 const PARTITION_OR_KILL_WEIGHT: u32 = 6;
 const POWER_CUT_WEIGHT: u32 = 4;
+/// Few plays have write errors, and in those they are a main fault.
+const WRITE_ERROR_WEIGHT: u32 = 8;
 const OTHER_FAULT_WEIGHT: u32 = 1;
 
 /// Which kinds of moves a play draws from.
@@ -105,6 +110,7 @@ pub struct PlayDrawing<'a> {
     /// The node that gets most of the faults that do not go to the leader.
     focus: usize,
     cluster: ExpectedCluster,
+    specials: Specials,
 }
 
 impl<'a> PlayDrawing<'a> {
@@ -125,6 +131,7 @@ impl<'a> PlayDrawing<'a> {
             fault_kinds: vocabulary.faults_of_plays(),
             focus: draw_weighted(FOCUS_WEIGHTS, rng),
             cluster: ExpectedCluster::default(),
+            specials: Specials::default(),
             rng,
         }
     }
@@ -137,13 +144,17 @@ impl<'a> PlayDrawing<'a> {
             PlayStyle::Mixed
         };
         let wants_changes = style == PlayStyle::Mixed && self.chance(CHANCE_OF_CHANGES);
-        self.draw_cluster(workload, wants_changes);
+        self.draw_specials(style);
+        self.draw_cluster(workload, wants_changes || self.specials.upgrades);
         self.play.rate = self.draw_rate(style);
-        let move_weights = self.draw_move_weights(style);
+        self.add_themes();
+        let mut move_weights = self.draw_move_weights(style);
+        move_weights.extend(self.weights_of_special_moves());
 
         self.add_opening(style);
+        self.add_special_opening();
         for _ in 0..MAX_DRAWS_PER_PLAY {
-            if self.play.moves.len() == MOVES_PER_PLAY {
+            if self.play.moves.len() >= MOVES_PER_PLAY {
                 break;
             }
             if let Some(kind) = self.draw_move_kind(&move_weights) {
@@ -263,6 +274,7 @@ impl<'a> PlayDrawing<'a> {
     fn add_move_if_it_fits(&mut self, kind: MoveKind) {
         if let Some(drawn) = self.draw_move(kind) {
             self.play.moves.push(drawn);
+            self.add_what_follows();
         }
     }
 
@@ -276,6 +288,7 @@ impl<'a> PlayDrawing<'a> {
             kind if excluded.contains(&kind) => 0,
             PARTITION | KILL => PARTITION_OR_KILL_WEIGHT,
             kind if POWER_CUTS.contains(&kind) => POWER_CUT_WEIGHT,
+            kind if is_write_error(kind) => WRITE_ERROR_WEIGHT,
             _ => OTHER_FAULT_WEIGHT,
         };
         let chosen = self.fault_kinds.choose_weighted(self.rng, weight);

@@ -8,7 +8,7 @@
 use harness_core::{membership::FailBy, trigger::MemberCondition, view::Source};
 use serde::{Deserialize, Serialize};
 
-use super::{given::TargetText, procedure::NamedProcedure};
+use super::{given::TargetText, procedure::NamedProcedure, vocabulary::DURATIONS_MS};
 
 mod permitted;
 mod steps;
@@ -96,7 +96,7 @@ pub enum Cue {
     During(u64),
     /// When the change has completed.
     After,
-    /// When the victim reaches this function or file operation for the n-th time in the round.
+    /// When the victim reaches this function, line or file operation for the n-th time in the round.
     Entry(String, u64),
     /// When this node logs a line with these words.
     Log(usize, String),
@@ -128,6 +128,11 @@ impl DrawnChange {
 }
 
 impl EpisodeFault {
+    /// Whether it is meant to outlast the product's own timeouts.
+    pub fn is_long(&self) -> bool {
+        !DURATIONS_MS.contains(&self.duration_ms)
+    }
+
     /// The nodes that the target and the cue name.
     pub fn nodes(&self) -> impl Iterator<Item = usize> {
         let target = match self.target {

@@ -27,7 +27,9 @@ use super::{
 };
 
 /// How long a run of lanes lasts: long enough for the longest fault of a lane to start, end and be recovered from.
-const LANES_TIME_LIMIT: &str = "24s";
+const LANES_TIME_LIMIT_S: u64 = 24;
+/// A fault that outlasts the product's timeouts may need more: its own duration, and this much around it.
+const AROUND_LANE_FAULT_S: u64 = 6;
 /// The class of a [`Move::Stall`] that stalls every file. Each file's name contains the empty word.
 pub const ALL_FILES: &str = "";
 
@@ -73,6 +75,8 @@ pub enum Move {
     },
     Heal(FaultSlot),
     Request(PlayRequest),
+    /// Sends the requests, and then keeps all faults in force until the product's longest timeout has passed.
+    Outlast(Vec<PlayRequest>),
     /// A fault that repeats on a schedule for the whole run.
     Lane {
         kind: String,
@@ -88,6 +92,9 @@ pub enum Move {
 pub enum PlayRequest {
     /// Sends this many writes to the leader.
     Write(usize),
+    /// Begins a write whose transaction stays open during the next move.
+    OpenTransaction,
+    Vacuum,
     /// Transfers the leadership to each of these nodes in turn.
     Transfer(Vec<usize>),
     /// Gives each of these nodes the role.
@@ -153,11 +160,20 @@ impl Play {
         Some(writer.finish(format!("{kind}: {}", parts.join("; "))))
     }
 
+    fn lanes_time_limit_s(&self) -> u64 {
+        let needed_s = self.moves.iter().map(|lane| match lane {
+            Move::Lane { duration_s, .. } => duration_s.saturating_add(AROUND_LANE_FAULT_S),
+            _ => 0,
+        });
+        needed_s.fold(LANES_TIME_LIMIT_S, u64::max)
+    }
+
     /// The options of the run, except those that only a fault needs.
     fn options(&self, vocabulary: &Vocabulary) -> Option<BTreeMap<String, Value>> {
         let mut options = vocabulary.settings.first()?.options.clone();
         for label in &self.variations {
-            let mut offered = vocabulary.variations.iter();
+            let of_themes = vocabulary.themes.iter().map(|themed| &themed.variation);
+            let mut offered = vocabulary.variations.iter().chain(of_themes);
             let variation = offered.find(|variation| variation.label == *label)?;
             options.extend(variation.options.clone());
         }
@@ -169,7 +185,8 @@ impl Play {
             options.insert("rate".into(), rate.into());
         }
         if self.has_lanes() {
-            options.insert("time-limit".into(), LANES_TIME_LIMIT.into());
+            let limit_s = self.lanes_time_limit_s();
+            options.insert("time-limit".into(), format!("{limit_s}s").into());
         }
         if let Some(workload) = self.workload.as_deref() {
             if !vocabulary.workloads.contains(&workload) {
@@ -186,7 +203,7 @@ impl Play {
     }
 }
 
-fn is_option_of_membership(name: &str) -> bool {
+pub fn is_option_of_membership(name: &str) -> bool {
     let options = membership::DESCRIPTOR.options;
     options.iter().any(|option| option.name == name)
 }

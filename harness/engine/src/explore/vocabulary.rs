@@ -1,8 +1,9 @@
 //! What the runs of an exploration may consist of: the changes, faults and settings that `harness run` accepts for
 //! this system and lab.
 //!
-//! `discovery` finds those parts, `offers` decides whether an episode consists only of them, and `survey` lists the
-//! episodes that try each part once. `kinds` reads and writes the text of a kind of fault.
+//! `discovery` finds those parts, `offers` decides whether an episode consists only of them, and `first_episodes`
+//! try each part once. `kinds` reads and writes the text of a kind of fault, and `themes` has the options that only a
+//! share of the runs get.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,20 +14,24 @@ use harness_capabilities::Capabilities;
 use harness_core::membership::FailBy;
 use harness_nemesis::fault::options::PROCESS;
 use harness_run::scenario::file::ScenarioFile;
+use harness_workloads::procedures::wrong::Offer;
 use rand::{Rng, RngCore, seq::IndexedRandom as _};
 use serde_json::Value;
 
 mod discovery;
+mod first_episodes;
 mod kinds;
 mod offers;
-mod survey;
+mod themes;
 
 pub use self::{
     discovery::with_options,
     kinds::{
-        KILL, PARTITION, PAUSE, STALL, WIPE, fault_of, is_power_cut, split_process, with_process,
+        BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, STALL, WIPE, fault_of, is_power_cut,
+        is_write_error, split_process, storage_option, with_process,
     },
     offers::is_writable,
+    themes::{Theme, ThemedOptions},
 };
 use super::{
     episode::{DrawnChange, Episode, PLAIN_SETTING, Victim},
@@ -37,7 +42,7 @@ use crate::run::PreparedRun;
 
 /// The members that a cluster starts with, if the lab has enough nodes. Three is the fewest that tolerate a fault.
 const USUAL_INITIAL_MEMBERS: usize = 3;
-/// The longest fault of an episode. It is meant to outlast the short timers that an exploration sets.
+/// The longest ordinary fault of an episode. It is meant to outlast the short timers that an exploration sets.
 const LONGEST_FAULT_MS: u64 = 6000;
 /// The durations that a fault of an episode can have.
 pub const DURATIONS_MS: [u64; 3] = [1000, 2500, LONGEST_FAULT_MS];
@@ -105,6 +110,14 @@ pub struct Vocabulary {
     /// The ways in which a join can be made to fail.
     pub join_failures: Vec<FailBy>,
     pub procedures: Vec<NamedProcedure>,
+    /// The wrong requests that the system knows.
+    pub wrong_requests: Vec<Offer>,
+    /// Whether runs take `--sql`, `--ballast` and the steps that send special SQL.
+    pub has_sql: bool,
+    /// The themes that this system offers.
+    pub themes: Vec<ThemedOptions>,
+    /// The duration of a fault that outlasts the product's longest timeout, if the system states one.
+    pub long_fault_ms: Option<u64>,
     pub given_faults: GivenFaults,
     /// Set if `--only` limits the search to one change.
     pub given_change: Option<GivenChange>,
@@ -130,7 +143,8 @@ impl Vocabulary {
     }
 
     pub fn setting(&self, episode: &Episode) -> Option<&EpisodeSetting> {
-        let mut settings = self.settings.iter();
+        let of_themes = self.themes.iter().map(|themed| &themed.setting);
+        let mut settings = self.settings.iter().chain(of_themes);
         settings.find(|setting| setting.label == episode.setting)
     }
 

@@ -4,11 +4,11 @@
 
 use harness_workloads::workload::set;
 
-use super::PlayDrawing;
+use super::{PlayDrawing, PlayStyle};
 use crate::explore::{
     episode::Victim,
     play::{Move, Play},
-    vocabulary::{WIPE, fault_of},
+    vocabulary::{WIPE, is_write_error, storage_option},
     weights::{Weights, draw_weighted},
 };
 
@@ -20,6 +20,8 @@ const RATE_OF_OTHER_WORKLOADS: u32 = 60;
 const CHANCE_OF_LEADER_LANE: f64 = 0.4;
 /// How long each fault of a lane lasts: about an election, several elections, or longer than the bounds of service.
 const DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 2), (7, 2), (18, 1)];
+/// Write errors end early enough for the restart that follows them.
+const WRITE_ERROR_DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 1), (7, 1)];
 
 impl PlayDrawing<'_> {
     /// `turn` counts the earlier runs of lanes. The data workloads take turns, and each workload has joins and
@@ -30,14 +32,19 @@ impl PlayDrawing<'_> {
         let (round, position) = (turn / turns_per_round, turn % turns_per_round);
         let workload = workloads.get(position).copied();
         let wants_changes = (round + position) % 2 == 1;
+        self.draw_specials(PlayStyle::Mixed);
+        // Only the workload that changes the membership does procedures.
+        self.specials.upgrades &= wants_changes;
         self.draw_cluster(workload, wants_changes);
         self.play.rate = Some(if workload == Some(set::DESCRIPTOR.name) {
             RATE_OF_SET
         } else {
             RATE_OF_OTHER_WORKLOADS
         });
+        self.add_themes();
 
-        if let Some(first) = self.draw_fault_kind(&[]) {
+        let write_error = self.specials.write_error.clone();
+        if let Some(first) = write_error.or_else(|| self.draw_fault_kind(&[])) {
             self.add_lane(&first);
             self.fault_kinds.retain(|kind| can_combine(&first, kind));
             if let Some(second) = self.draw_fault_kind(&[WIPE]) {
@@ -57,21 +64,29 @@ impl PlayDrawing<'_> {
         };
         let vocabulary = self.vocabulary;
         let kind = vocabulary.draw_process(kind, possible_victims, self.rng);
+        let duration_s = self.draw_lane_duration_s(&kind);
         self.play.moves.push(Move::Lane {
             kind,
             target,
-            duration_s: draw_weighted(DURATION_WEIGHTS_S, self.rng),
+            duration_s,
         });
+    }
+
+    fn draw_lane_duration_s(&mut self, kind: &str) -> u64 {
+        if is_write_error(kind) {
+            return draw_weighted(WRITE_ERROR_DURATION_WEIGHTS_S, self.rng);
+        }
+        let is_long = std::mem::take(&mut self.specials.wants_long_fault);
+        match self.vocabulary.long_fault_ms {
+            Some(duration_ms) if is_long => duration_ms.div_ceil(1000),
+            _ => draw_weighted(DURATION_WEIGHTS_S, self.rng),
+        }
     }
 }
 
 /// Whether a lane of `second` may run beside a lane of `first`. A wipe is always the only fault of its run, and two
 /// faults of one disk exclude each other.
 fn can_combine(first: &str, second: &str) -> bool {
-    let share_data_layer = needs_data_layer(first) && needs_data_layer(second);
-    first != second && first != WIPE && !share_data_layer
-}
-
-fn needs_data_layer(kind: &str) -> bool {
-    fault_of(kind).is_some_and(|fault| fault.needs.option.is_some())
+    let share_disk = storage_option(first).is_some() && storage_option(second).is_some();
+    first != second && first != WIPE && !share_disk
 }

@@ -25,6 +25,8 @@ pub enum MoveKind {
     Transfer,
     Assign,
     Change,
+    OpenTransaction,
+    Vacuum,
 }
 
 /// The nodes that a partition cuts off.
@@ -115,6 +117,10 @@ const WRITES_PER_BURST: usize = 10;
 /// A system that is described by a file may start a client program for each write, which is slow.
 const WRITES_PER_SLOW_BURST: usize = 2;
 
+fn is_crash(kind: &str) -> bool {
+    kind == KILL || is_power_cut(kind)
+}
+
 impl PlayDrawing<'_> {
     pub(super) fn draw_move(&mut self, kind: MoveKind) -> Option<Move> {
         match kind {
@@ -125,7 +131,10 @@ impl PlayDrawing<'_> {
             MoveKind::Write => self.draw_write().map(Move::Request),
             MoveKind::Transfer => self.draw_transfer().map(Move::Request),
             MoveKind::Assign => self.draw_assignment().map(Move::Request),
+            MoveKind::Change if self.specials.upgrades => self.draw_upgrade().map(Move::Request),
             MoveKind::Change => self.draw_change().map(Move::Request),
+            MoveKind::OpenTransaction => self.draw_sql(PlayRequest::OpenTransaction),
+            MoveKind::Vacuum => self.draw_sql(PlayRequest::Vacuum),
         }
     }
 
@@ -185,31 +194,35 @@ impl PlayDrawing<'_> {
     fn draw_fault(&mut self) -> Option<Move> {
         // Partitions and stalls are moves of their own, and a wipe must be the only fault of its run.
         let kind = self.draw_fault_kind(&[PARTITION, STALL, WIPE])?;
-        let is_crash = kind == KILL || is_power_cut(&kind);
-        let target = self.draw_target(if is_crash {
+        let target = self.draw_target(if is_crash(&kind) {
             CRASH_AIM_WEIGHTS
         } else {
             FAULT_AIM_WEIGHTS
         });
+        Some(self.fault_move(&kind, target))
+    }
+
+    /// Draws whether the fault stays, and which process it hits.
+    pub(super) fn fault_move(&mut self, kind: &str, target: Victim) -> Move {
         let stays = if kind == KILL {
             target != Victim::All && self.chance(CHANCE_TO_STAY_KILLED)
         } else {
-            !is_crash
+            !is_crash(kind)
         };
         if stays {
             self.cluster.inject(FaultSlot::Fault, &[target]);
         } else {
             self.cluster.heal(FaultSlot::Fault);
         }
-        if ends_stall(&kind) {
+        if ends_stall(kind) {
             self.cluster.heal(FaultSlot::Stall);
         }
-        Some(Move::Fault {
-            kind: self.vocabulary.draw_process(&kind, target, self.rng),
+        Move::Fault {
+            kind: self.vocabulary.draw_process(kind, target, self.rng),
             target,
             stays,
             elects: self.cluster.has_quorum(),
-        })
+        }
     }
 
     fn draw_stall(&mut self) -> Option<Move> {
@@ -322,7 +335,7 @@ impl PlayDrawing<'_> {
         }
     }
 
-    fn draw_member_or_focus(&mut self) -> usize {
+    pub(super) fn draw_member_or_focus(&mut self) -> usize {
         if self.cluster.members.contains(&self.focus) && self.chance(CHANCE_OF_FOCUS) {
             self.focus
         } else {
@@ -351,7 +364,7 @@ impl PlayDrawing<'_> {
     }
 
     /// Whether the harness can assign roles and remove members by requests to raft itself.
-    fn exposes_raft(&self) -> bool {
+    pub(super) fn exposes_raft(&self) -> bool {
         let membership = self.vocabulary.capabilities.membership.as_ref();
         membership.is_some_and(|membership| membership.exposes_raft())
     }

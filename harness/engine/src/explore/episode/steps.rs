@@ -6,11 +6,12 @@
 use harness_core::{
     membership::{JOIN, REMOVE},
     operation::ClusterChange,
-    trigger::FILE_POINT,
+    trigger::{FILE_POINT, LINE_POINT},
 };
 use harness_run::scenario::file::{Expected, WrittenStep};
 
 use super::{ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, Round, Victim};
+use crate::explore::vocabulary::{KILL, is_write_error};
 
 /// Time for the load's first writes, before the first round.
 const WARM_UP_MS: u64 = 1000;
@@ -18,6 +19,9 @@ const WARM_UP_MS: u64 = 1000;
 const LINGER_MS: u64 = 1000;
 /// How long a round without a change lasts.
 const IDLE_MS: u64 = 3000;
+/// The names of steps that later steps refer to. An episode has at most one long fault.
+const REQUEST_IN_LONG_FAULT: &str = "request";
+const RESTART: &str = "restart";
 
 impl Episode {
     /// The steps for a cluster that starts with `initial` members. Each round has one `phase`.
@@ -29,18 +33,29 @@ impl Episode {
                 && procedure.has(ClusterChange::DropsOthers)
             {
                 steps.push(WrittenStep {
-                    lose: Some(self.other_members(initial, nodes)),
+                    lose: Some(self.other_members(initial, nodes).join("+")),
                     ..WrittenStep::default()
                 });
             }
             let is_last = index + 1 == self.rounds.len();
             steps.extend(round.steps(nodes, is_last));
+            // After a fault, the run first has to finish this member's upgrade. It then does the others too.
+            if let DrawnChange::Procedure(_, procedure) = round.change
+                && procedure.has(ClusterChange::Release)
+                && round.faults.is_empty()
+            {
+                for member in self.other_members(initial, nodes) {
+                    let mut upgrade = procedure.step(member);
+                    upgrade.expect = Some(Expected::Any);
+                    steps.extend([upgrade, wait(LINGER_MS)]);
+                }
+            }
         }
         steps
     }
 
-    /// The members at the start of the last round, without that round's subject, as `n1+n2`.
-    fn other_members(&self, initial: usize, nodes: &[String]) -> String {
+    /// The members at the start of the last round, without that round's subject.
+    fn other_members(&self, initial: usize, nodes: &[String]) -> Vec<String> {
         let mut members: Vec<usize> = (0..initial).collect();
         for round in &self.rounds {
             members.retain(|node| Some(*node) != round.change.subject());
@@ -48,8 +63,7 @@ impl Episode {
                 members.push(node);
             }
         }
-        let names: Vec<&str> = members.iter().map(|node| nodes[*node].as_str()).collect();
-        names.join("+")
+        members.iter().map(|node| nodes[*node].clone()).collect()
     }
 
     /// One line, such as `join n4 with kill:n4@fn=main.run; remove n4 by force`.
@@ -75,7 +89,13 @@ impl Round {
             ..WrittenStep::default()
         }));
         let has_faults = !self.faults.is_empty();
+        let mut awaited = None;
         if let Some(mut change) = self.change.step(nodes) {
+            // The change may wait for the end of a long fault, and the time of that fault is not to be spent twice.
+            if self.faults.iter().any(EpisodeFault::is_long) {
+                awaited = Some(REQUEST_IN_LONG_FAULT.to_owned());
+                (change.background, change.r#as) = (true, awaited.clone());
+            }
             // Later rounds rely on any other change, so the scenario stops if such a change is not `ok`.
             if is_last || has_faults || self.change.family() == ChangeFamily::FailedJoin {
                 change.expect = Some(Expected::Any);
@@ -94,6 +114,14 @@ impl Round {
                 heal: Some("all".to_owned()),
                 ..WrittenStep::default()
             });
+        }
+        steps.extend(awaited.map(|name| WrittenStep {
+            r#await: Some(name),
+            ..WrittenStep::default()
+        }));
+        for fault in self.faults.iter().filter(|it| is_write_error(&it.kind)) {
+            steps.push(wait(LINGER_MS));
+            steps.extend(fault.target.restart_steps(nodes));
         }
         steps
     }
@@ -125,7 +153,7 @@ impl DrawnChange {
 
     pub fn describe(self, nodes: &[String]) -> String {
         match self {
-            Self::Idle => "no change".to_owned(),
+            Self::Idle => "load only".to_owned(),
             Self::Join(node, None) => format!("join {}", nodes[node]),
             Self::Join(node, Some(by)) => format!("join {} ({by})", nodes[node]),
             Self::Remove(node) => format!("remove {}", nodes[node]),
@@ -161,6 +189,30 @@ impl DrawnChange {
 }
 
 impl Victim {
+    /// The nodes that an operator restarts after a write error of this target. A role such as `leader` may have moved
+    /// to another node by then, so all are restarted.
+    pub fn restarted(self, nodes: &[String]) -> String {
+        match self {
+            Self::Node(node) if node < nodes.len() => nodes[node].clone(),
+            _ => "all".to_owned(),
+        }
+    }
+
+    /// The steps of that restart. It is a kill, since a clean stop may wait for a quorum that the errors have cost.
+    pub fn restart_steps(self, nodes: &[String]) -> [WrittenStep; 2] {
+        let kill = WrittenStep {
+            fault: Some(format!("{KILL}:{}", self.restarted(nodes))),
+            r#as: Some(RESTART.to_owned()),
+            optional: true,
+            ..WrittenStep::default()
+        };
+        let start = WrittenStep {
+            heal: Some(RESTART.to_owned()),
+            ..WrittenStep::default()
+        };
+        [kill, start]
+    }
+
     /// The target as `--nemesis` takes it. `None` if the lab has no such node.
     pub fn text(self, nodes: &[String]) -> Option<String> {
         Some(match self {
@@ -177,7 +229,7 @@ impl Victim {
 
 impl EpisodeFault {
     /// The fault as an item of `--nemesis`, in a round with this change.
-    fn text(&self, change: DrawnChange, nodes: &[String]) -> String {
+    pub fn text(&self, change: DrawnChange, nodes: &[String]) -> String {
         let target = self.target.text(nodes).unwrap_or_default();
         match self.cue.trigger(change, nodes) {
             Some(trigger) => format!("{}:{target}@{trigger}", self.kind),
@@ -189,7 +241,7 @@ impl EpisodeFault {
     fn with_short_function(&self) -> Self {
         let mut fault = self.clone();
         if let Cue::Entry(name, _) = &mut fault.cue
-            && !name.starts_with(FILE_POINT)
+            && is_function(name)
         {
             *name = harness_report::text::function(name);
         }
@@ -199,7 +251,7 @@ impl EpisodeFault {
 
 impl Cue {
     /// The trigger as `--nemesis` takes it after `@`. `None` if the fault is injected at once.
-    fn trigger(&self, change: DrawnChange, nodes: &[String]) -> Option<String> {
+    pub fn trigger(&self, change: DrawnChange, nodes: &[String]) -> Option<String> {
         Some(match self {
             Self::Before => return None,
             Self::During(delay_ms) => format!("{}+{delay_ms}ms", change.operation()?),
@@ -213,7 +265,11 @@ impl Cue {
     }
 }
 
-/// The trigger for the n-th time that a function or a file operation is reached.
+fn is_function(name: &str) -> bool {
+    !name.starts_with(FILE_POINT) && !name.starts_with(LINE_POINT)
+}
+
+/// The trigger for the n-th time that a function, a line or a file operation is reached.
 fn entry_trigger(name: &str, nth: u64, change: DrawnChange) -> String {
     let mut trigger = String::new();
     // A fault may hit the commands of a procedure that reconfigures a node only if its trigger names that procedure.
@@ -222,8 +278,8 @@ fn entry_trigger(name: &str, nth: u64, change: DrawnChange) -> String {
     {
         trigger += &format!("{procedure}/");
     }
-    // The name of a file operation begins with its own keyword.
-    if !name.starts_with(FILE_POINT) {
+    // The name of a file operation or a line begins with its own keyword.
+    if is_function(name) {
         trigger += "fn=";
     }
     trigger += name;

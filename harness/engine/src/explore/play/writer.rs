@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use harness_run::scenario::file::{Expected, Pick, ScenarioFile, WrittenStep};
 use serde_json::{Value, json};
 
+mod special;
+
 use super::{ALL_FILES, FaultSlot, Move, Play, PlayRequest, ends_stall};
 use crate::explore::{
     episode::Victim,
-    vocabulary::{PARTITION, STALL, Vocabulary, is_power_cut},
+    vocabulary::{PARTITION, STALL, Vocabulary, is_power_cut, is_write_error, storage_option},
 };
 
 /// The scenario's variable for the leader that was found last.
@@ -78,6 +80,8 @@ pub(super) struct ScenarioWriter<'a> {
     play: &'a Play,
     /// All faults so far, including those that have been healed.
     faults: Vec<InjectedFault>,
+    /// The target of the write error that is in force. It is restarted after the heal.
+    with_write_error: Option<Victim>,
     file: ScenarioFile,
 }
 
@@ -91,6 +95,7 @@ impl<'a> ScenarioWriter<'a> {
             vocabulary,
             play,
             faults: Vec::new(),
+            with_write_error: None,
             file: ScenarioFile {
                 options,
                 ..ScenarioFile::default()
@@ -168,12 +173,16 @@ impl<'a> ScenarioWriter<'a> {
             }
             Move::Request(request) => {
                 let description = self.add_request(request, ROLE_CHANGE_DEADLINE)?;
-                let may_change_leader = !matches!(request, PlayRequest::Write(_));
+                let may_change_leader = !matches!(
+                    request,
+                    PlayRequest::Write(_) | PlayRequest::OpenTransaction | PlayRequest::Vacuum
+                );
                 if may_change_leader {
                     self.find_leader(LeaderSearch::Brief);
                 }
                 Some(description)
             }
+            Move::Outlast(requests) => self.add_outlast(requests),
             Move::Lane {
                 kind,
                 target,
@@ -221,6 +230,9 @@ impl<'a> ScenarioWriter<'a> {
             self.heal(FaultSlot::Stall);
         }
         self.inject(FaultSlot::Fault, kind, &format!(":{name}"))?;
+        if is_write_error(kind) {
+            self.meet_write_error(target);
+        }
         let mut description = format!("{kind} {name}");
         if !stays {
             self.heal(FaultSlot::Fault);
@@ -247,6 +259,7 @@ impl<'a> ScenarioWriter<'a> {
 
     fn add_lane(&mut self, kind: &str, target: Option<Victim>, duration_s: u64) -> Option<String> {
         self.add_options_for(kind)?;
+        let victim = target.unwrap_or(Victim::All);
         let target = match target {
             Some(given @ Victim::Given(_)) => self.name_of(given)?,
             Some(target) => target.text(&self.vocabulary.all_nodes)?,
@@ -259,6 +272,9 @@ impl<'a> ScenarioWriter<'a> {
             "duration": format!("{duration_s}s"),
             "interval": LANE_INTERVAL,
         }));
+        if is_write_error(kind) {
+            self.add_restart_after_lane(victim);
+        }
         Some(format!("{kind}:{target} for {duration_s} s"))
     }
 
@@ -270,6 +286,8 @@ impl<'a> ScenarioWriter<'a> {
                 self.send(WRITE, *count, BRIEF_DEADLINE);
                 Some(format!("write {count}"))
             }
+            PlayRequest::OpenTransaction => self.add_open_transaction(),
+            PlayRequest::Vacuum => self.add_vacuum(),
             PlayRequest::Transfer(members) => {
                 let names = self.names_of(members)?;
                 for name in &names {
@@ -293,7 +311,7 @@ impl<'a> ScenarioWriter<'a> {
                 Some(format!("make {} {}", names.join("+"), role.as_str()))
             }
             PlayRequest::Change(change) => {
-                if change.subject()? >= nodes.len() {
+                if change.subject()? >= nodes.len() || self.lacks_release_for(*change) {
                     return None;
                 }
                 self.push(WrittenStep {
@@ -397,9 +415,11 @@ impl<'a> ScenarioWriter<'a> {
         }
         let mut settings = self.vocabulary.settings.iter();
         let first_with_fault = settings.find(|setting| setting.has(kind))?;
-        // Only the data layer adds faults to those of the plain setting.
+        // Only an option of the storage adds faults to those of the plain setting.
         if !first_with_fault.is_plain() {
-            self.file.options.insert("data-layer".into(), true.into());
+            let option = storage_option(kind)?;
+            let value = first_with_fault.options.get(option)?.clone();
+            self.file.options.insert(option.into(), value);
         }
         // A file that forming left unsynced would keep a node down for the rest of every play with a power cut.
         // Episodes run without this option, so they still find such files.
@@ -426,6 +446,9 @@ impl<'a> ScenarioWriter<'a> {
     fn heal(&mut self, slot: FaultSlot) {
         let step = self.heal_step(slot);
         self.file.steps.extend(step);
+        if slot == FaultSlot::Fault {
+            self.restart_after_write_error();
+        }
     }
 
     /// The step that heals the slot, or `None` if the slot has had no fault. The step names every fault that the

@@ -3,21 +3,23 @@
 //! Nothing here knows a system. Each setting, fault, procedure and workload is put into a request for a run, and is
 //! offered if `harness run` would accept that request. No run is made.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use harness_core::{
     campaign::{Configuration, exploration::Exploration},
+    length,
     membership::FailBy,
 };
 use harness_workloads::{
+    procedures::wrong::{self, Offer},
     systems::{OptionValues, from_file},
     workload::membership,
 };
 use serde_json::Value;
 
 use super::{
-    EpisodeSetting, USUAL_INITIAL_MEMBERS, Variation, Vocabulary,
-    kinds::{DEFAULT_FAULTS, WIPE, fault_of},
+    EpisodeSetting, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation, Vocabulary,
+    kinds::{DEFAULT_FAULTS, FULL_DISK, WIPE, WRITE_ERRORS, fault_of},
 };
 use crate::{
     explore::{
@@ -35,6 +37,10 @@ use crate::{
 const INITIAL: &str = "initial";
 /// Faults of the disk need the data layer, so each of a system's own settings is also tried with the layer.
 const DATA_LAYER: OptionValues = &[("data-layer", "true")];
+/// A file system for the data folder that the fault `disk-full` fills quickly. It holds dqlite's spare segments.
+const SMALL_DISK: OptionValues = &[("data-size", "96MiB")];
+/// By how much a long fault outlasts the product's timeout, whose clock starts only with a request.
+const LONG_FAULT_MARGIN: Duration = Duration::from_secs(5);
 /// The settings that are tried on every system.
 const COMMON_SETTINGS: [OptionValues; 3] = [DATA_LAYER, &[(INITIAL, "1")], &[(INITIAL, "2")]];
 /// Two members and a joiner, or three fixed members. If members can change, the canary needs one more node.
@@ -68,8 +74,12 @@ impl Vocabulary {
             }
         }
         let config = &discovery.plain_run.config;
+        let timeout = config.configured.on(&[]).longest_timeout();
         let vocabulary = Self {
             all_nodes,
+            has_sql: config.has_sql(),
+            themes: discovery.themes(&settings, exploration)?,
+            long_fault_ms: timeout.map(|timeout| length::ms(timeout + LONG_FAULT_MARGIN)),
             settings,
             variations: own_settings.into_iter().map(|own| own.variation).collect(),
             workloads: discovery.data_workloads(),
@@ -78,6 +88,7 @@ impl Vocabulary {
             has_changes: discovery.has_changes,
             join_failures: discovery.join_failures(),
             procedures: discovery.procedures(),
+            wrong_requests: discovery.wrong_requests(),
             given_faults,
             given_change,
             restores: config.gains_by_restoring(),
@@ -194,11 +205,55 @@ impl<'a> Discovery<'a> {
             [] => self.default_faults(),
             given => given.to_vec(),
         };
+        if kinds.iter().any(|kind| kind.starts_with(FULL_DISK)) {
+            candidates.push(SMALL_DISK.to_vec());
+        }
         let mut settings = Vec::new();
         for options in candidates {
             settings.extend(self.setting(&options, &kinds)?);
         }
         Ok(settings)
+    }
+
+    /// The themes that a run accepts. They have the faults of the plain setting.
+    fn themes(
+        &self,
+        settings: &[EpisodeSetting],
+        exploration: &Exploration,
+    ) -> Result<Vec<ThemedOptions>, Failure> {
+        let faults = settings.first().map_or(&[][..], |plain| &plain.faults);
+        // Another version of the system may lack those options, and the user may have set them.
+        let short_log = Some(self.plain_run.config.configured.on(&[]).short_log());
+        let short_log = short_log.filter(|options| self.prepare_with(options).is_some());
+        let mut accepted = Vec::new();
+        for theme in Theme::ALL {
+            let options = theme.options(short_log.unwrap_or_default(), exploration.base.as_ref());
+            let Some(options) = options.filter(|options| self.prepare_with(options).is_some())
+            else {
+                continue;
+            };
+            let label = theme
+                .own_label()
+                .map_or_else(|| label(&options), str::to_owned);
+            let setting = EpisodeSetting {
+                label: label.clone(),
+                options: scenario_options(&with_options(&self.request, &options))?,
+                initial: self.initial_members,
+                faults: faults.to_vec(),
+            };
+            let variation = Variation {
+                label,
+                options: scenario_options(&with_options(&RunRequest::default(), &options))?,
+                voters: max_voters(&self.plain_run),
+                allows_changes: true,
+            };
+            accepted.push(ThemedOptions {
+                theme,
+                setting,
+                variation,
+            });
+        }
+        Ok(accepted)
     }
 
     /// The setting with these options, and with those of the `kinds` of faults that it accepts. `None` if the options
@@ -229,6 +284,9 @@ impl<'a> Discovery<'a> {
 
     fn default_faults(&self) -> Vec<String> {
         let mut kinds = Vec::from(DEFAULT_FAULTS.map(str::to_owned));
+        if self.plain_run.config.has_sql() {
+            kinds.extend(WRITE_ERRORS.map(str::to_owned));
+        }
         let file = from_file::of(self.plain_run.config.system);
         let can_rejoin = file.is_some_and(|loaded| loaded.definition.file.rejoin.is_some());
         if can_rejoin {
@@ -270,6 +328,13 @@ impl<'a> Discovery<'a> {
         let mut ways = self.plain_run.config.system.join_failures.to_vec();
         ways.retain(|fail_by| *fail_by != FailBy::UnreachableMember);
         ways
+    }
+
+    fn wrong_requests(&self) -> Vec<Offer> {
+        if !self.has_changes {
+            return Vec::new();
+        }
+        wrong::offered(&*self.plain_run.config.configured.on(&[]))
     }
 
     fn procedures(&self) -> Vec<NamedProcedure> {

@@ -25,6 +25,13 @@ pub const DEFAULT_FAULTS: [&str; 7] = [
     "power-cut",
 ];
 
+/// Every write fails as on a full disk. A real disk that is full still takes writes into space that was allocated before.
+pub const NO_SPACE: &str = "io-error/errno=ENOSPC/ops=write";
+pub const BROKEN_DISK: &str = "io-error/errno=EIO/ops=write+sync";
+pub const FULL_DISK: &str = "disk-full";
+/// Further default faults of the systems that embed dqlite. Many other products exit on a write error by design.
+pub const WRITE_ERRORS: [&str; 3] = [NO_SPACE, BROKEN_DISK, FULL_DISK];
+
 const PROCESS_OPTION: &str = "/process=";
 
 pub fn fault_of(kind: &str) -> Option<&'static Fault> {
@@ -34,6 +41,17 @@ pub fn fault_of(kind: &str) -> Option<&'static Fault> {
 /// Whether the fault cuts the power, or simulates that.
 pub fn is_power_cut(kind: &str) -> bool {
     fault_of(kind).is_some_and(|fault| POWER_CUTS.contains(&fault.name))
+}
+
+/// Whether the fault makes the product's calls to its disk fail. A product need not recover from that by itself, so a
+/// restart follows such a fault, as an operator would do it.
+pub fn is_write_error(kind: &str) -> bool {
+    fault_of(kind).is_some_and(|fault| ["io-error", FULL_DISK].contains(&fault.name))
+}
+
+/// The option that prepares the data folder for this fault, if it needs one. Two such options exclude each other.
+pub fn storage_option(kind: &str) -> Option<&'static str> {
+    Some(fault_of(kind)?.needs.option.as_ref()?.name)
 }
 
 /// Splits `kill/process=server` into `kill` and `server`. The process is found only if it is the last option.

@@ -3,7 +3,10 @@
 //! An episode may come from the file of another exploration, and its cues hold text from nodes. An episode that is not
 //! offered must never be written as a scenario.
 
-use harness_core::trigger::FILE_POINT;
+use harness_core::{
+    campaign::lines::SourceLine,
+    trigger::{FILE_POINT, LINE_POINT},
+};
 use harness_nemesis::plan::parse_trigger;
 use serde_json::Value;
 
@@ -27,6 +30,7 @@ impl Vocabulary {
         let mut rounds = episode.rounds.iter();
         episode.is_permitted(setting.initial, self.nodes.len())
             && !combines_wipe(episode)
+            && episode.faults().filter(|(_, it)| it.is_long()).count() <= 1
             && rounds.all(|round| self.offers_round(setting, round))
     }
 
@@ -34,18 +38,24 @@ impl Vocabulary {
         let is_offered = |fault: &EpisodeFault| {
             self.offers_fault(setting, fault) && self.is_as_given(fault, round.change)
         };
-        self.offers_change(round.change) && round.faults.iter().all(is_offered)
+        self.offers_change(setting, round.change) && round.faults.iter().all(is_offered)
     }
 
-    fn offers_change(&self, change: DrawnChange) -> bool {
+    fn offers_change(&self, setting: &EpisodeSetting, change: DrawnChange) -> bool {
         match change.subject() {
+            // Any other change would test only the base.
+            subject if setting.forms_on_base() => {
+                self.given_change.is_none() && subject.and_then(Self::upgrade_of) == Some(change)
+            }
             Some(node) => self.changes_of(node).any(|offered| offered == change),
             None => true,
         }
     }
 
     fn offers_fault(&self, setting: &EpisodeSetting, fault: &EpisodeFault) -> bool {
-        let has_kind = setting.has(&fault.kind) && DURATIONS_MS.contains(&fault.duration_ms);
+        let has_duration = DURATIONS_MS.contains(&fault.duration_ms)
+            || Some(fault.duration_ms) == self.long_fault_ms;
+        let has_kind = setting.has(&fault.kind) && has_duration;
         let has_nodes = fault.nodes().all(|node| node < self.nodes.len());
         let has_target = kind_takes_target(fault) && self.fits(&fault.kind, fault.target);
         has_kind && has_nodes && has_target && can_wait_for_cue(setting, fault)
@@ -113,6 +123,9 @@ fn can_wait_for_cue(setting: &EpisodeSetting, fault: &EpisodeFault) -> bool {
 pub fn is_writable(cue: &Cue) -> bool {
     match cue {
         Cue::During(delay_ms) => *delay_ms <= MAX_DELAY_MS,
+        Cue::Entry(name, nth) if name.starts_with(LINE_POINT) => {
+            *nth > 0 && SourceLine::of_trigger(name).is_some_and(|line| line.trigger() == *name)
+        }
         Cue::Entry(name, nth) => {
             !name.contains(SYNTAX) && parse_trigger(&format!("fn={name}#{nth}")).is_ok()
         }
