@@ -1,4 +1,4 @@
-//! Agent requests that faults use: the guard, timed signals and reboots.
+//! Agent requests beside files and commands: the guard, timed signals, reboots, and the usage of a process.
 //!
 //! Contracts are in [`harness_core::frame::guard`] and [`harness_core::frame::signal`].
 
@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use harness_core::frame::{
     guard::{GuardEnd, GuardRequest},
     signal::{SignalEnd, SignalRequest},
+    usage::{ProcessUsage, UsageRequest},
 };
 
 use crate::TransportError;
@@ -28,4 +29,9 @@ pub trait Agent: Send + Sync {
 
     /// Returns once the connection is lost and the sessions are dropped. Does not wait for the node to boot.
     async fn reboot(&self) -> Result<(), TransportError>;
+
+    /// Measures a process and its descendants. `None` if the node gives no answer in time.
+    async fn usage(&self, _request: &UsageRequest, _timeout: Duration) -> Option<ProcessUsage> {
+        None
+    }
 }

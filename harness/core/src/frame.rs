@@ -26,6 +26,7 @@ pub mod guard;
 pub mod message;
 pub mod probe;
 pub mod signal;
+pub mod usage;
 pub mod watch;
 pub mod window;
 
@@ -37,6 +38,9 @@ pub const MAGIC: [u8; 8] = *b"\0HRNS/1\n";
 pub const PROTOCOL_VERSION: u32 = 1;
 /// Exists on a node whose power can be cut. There, the harness syncs the files that it writes.
 pub const POWER_CUT_FLAG: &str = "/etc/harness-power-cuts";
+/// If a node has this file, each daemon gets its lines `NAME=VALUE` as variables. It is below `/usr`, so that an
+/// upgrade replaces it together with the programs.
+pub const DAEMON_VARIABLES_FILE: &str = "/usr/lib/harness/daemon-variables";
 pub const HEAD_BYTES: usize = 9;
 pub const MAX_PAYLOAD_BYTES: usize = 1024 * 1024;
 /// Maximum data that a sender puts in one frame, so that streams interleave.

@@ -10,8 +10,9 @@
 //! - the thread that reads frames never waits for a command, a file or a socket;
 //! - every limit is a named constant, next to what it limits.
 //!
-//! Each kind of request has a module. Three helpers run as processes that outlive the agent: the watchdog
-//! that heals faults without the controller ([`guard`]), the FUSE [`layer`] and the packet relay ([`netem`]).
+//! Each kind of request has a module. Four helpers run as processes that outlive the agent: the watchdog
+//! that heals faults without the controller ([`guard`]), the FUSE [`layer`], the packet relay ([`netem`]), and the
+//! listener that spares a pool's runs their logins ([`listen`]).
 
 mod clock;
 mod connect;
@@ -20,6 +21,7 @@ mod exec;
 mod file;
 mod guard;
 mod layer;
+mod listen;
 mod netem;
 mod node;
 mod on_socket;
@@ -33,7 +35,9 @@ mod serve;
 mod signal;
 mod stream;
 mod supervise;
+mod usage;
 mod watch;
+mod workers;
 
 use std::process::ExitCode;
 
@@ -61,6 +65,8 @@ fn main() -> ExitCode {
         Some(layer::MOUNT) => layer::main_mount(rest),
         Some(layer::SERVE) => layer::main_serve(rest),
         Some(layer::TELL) => layer::main_control(rest),
+        Some(listen::START) => listen::main_start(rest),
+        Some(listen::ACCEPT) => listen::main_accept(),
         Some(netem::CHECK) => netem::main_check(rest),
         Some(netem::START) => netem::main_start(rest),
         Some(netem::SERVE) => netem::main_serve(rest),

@@ -7,7 +7,9 @@
 
 use std::{
     collections::HashMap,
+    fs::File,
     io,
+    os::fd::AsFd as _,
     process::ExitCode,
     sync::{
         Arc, Mutex,
@@ -27,8 +29,12 @@ use harness_core::{
 use rustix::event::{PollFd, PollFlags, poll};
 
 use crate::{
-    connect, exec, file, guard, node, outbox::Outbox, probe, reboot, signal, stream::AgentStream,
-    supervise, watch,
+    connect, exec, file, guard, node,
+    outbox::Outbox,
+    probe, reboot, signal,
+    stream::AgentStream,
+    supervise, usage, watch,
+    workers::{self, Workers},
 };
 
 /// The controller sends pings. After this much silence it is presumed dead.
@@ -38,8 +44,6 @@ const MAX_STREAMS: usize = 1024;
 /// Time for workers to kill what they run when the agent ends.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 const SHUTDOWN_POLL: Duration = Duration::from_millis(5);
-/// Small, because workers keep their buffers on the heap.
-const WORKER_STACK_BYTES: usize = 256 * 1024;
 const READ_BYTES: usize = 128 * 1024;
 
 /// Exit code when the controller broke the protocol.
@@ -52,6 +56,7 @@ pub fn main() -> ExitCode {
         outbox: Arc::clone(&outbox),
         streams: Mutex::default(),
         turns: exec::ExecSlots::new(),
+        workers: Arc::default(),
         output_broken: AtomicBool::new(false),
     });
     let writer = {
@@ -85,6 +90,7 @@ struct AgentServer {
     outbox: Arc<Outbox>,
     streams: Mutex<Streams>,
     turns: exec::ExecSlots,
+    workers: Arc<Workers>,
     output_broken: AtomicBool,
 }
 
@@ -97,7 +103,8 @@ struct Streams {
 impl AgentServer {
     /// Magic, hello, then whatever is queued.
     fn write(&self) -> io::Result<()> {
-        let mut out = io::stdout().lock();
+        // The standard library would split a batch into two writes at its last newline.
+        let mut out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         io::Write::write_all(&mut out, &MAGIC)?;
         self.outbox.message(0, FrameKind::Hello, &node::hello());
         self.outbox.run(&mut out)
@@ -199,12 +206,16 @@ impl AgentServer {
         }
         self.streams.locked().open.insert(id, Arc::clone(&stream));
         let server = Arc::clone(self);
-        let worker = thread::Builder::new()
-            .stack_size(WORKER_STACK_BYTES)
-            .spawn(move || {
-                server.work(&stream, &request);
-                server.streams.locked().open.remove(&id);
-            });
+        let can_share_thread = is_frequent(&request);
+        let job = Box::new(move || {
+            server.work(&stream, &request);
+            server.streams.locked().open.remove(&id);
+        });
+        let worker = if can_share_thread {
+            self.workers.run(job)
+        } else {
+            workers::run_alone(job)
+        };
         if let Err(error) = worker {
             self.streams.locked().open.remove(&id);
             self.refuse(id, format!("cannot start a thread: {error}"));
@@ -232,6 +243,7 @@ impl AgentServer {
             AgentRequest::Signal(request) => signal::run(stream, request),
             AgentRequest::Reboot => reboot::run(stream),
             AgentRequest::Watch(request) => watch::run(stream, request),
+            AgentRequest::Usage(request) => usage::run(stream, request),
             _ => stream.end(&End::Failed(AgentFailure {
                 errno: None,
                 message: "this agent does not know that request".into(),
@@ -270,6 +282,17 @@ impl AgentServer {
             thread::sleep(SHUTDOWN_POLL);
         }
     }
+}
+
+/// Whether a run sends many such requests each second. None of these changes its thread.
+fn is_frequent(request: &AgentRequest) -> bool {
+    matches!(
+        request,
+        AgentRequest::ReadFile { .. }
+            | AgentRequest::ListFolder { .. }
+            | AgentRequest::Connect { .. }
+            | AgentRequest::Usage(_)
+    )
 }
 
 fn next_frame(decoder: &mut Decoder) -> io::Result<Option<Frame>> {

@@ -1,10 +1,13 @@
 //! Implements [`crate::agent::Agent`] over SSH.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use harness_core::frame::{
     guard::{GuardEnd, GuardRequest},
     message::{AgentRequest, End},
     signal::{SignalEnd, SignalRequest},
+    usage::{ProcessUsage, UsageRequest},
 };
 
 use super::{CALL_TIMEOUT, SshTransport, link::StreamEvent};
@@ -33,6 +36,15 @@ impl Agent for SshTransport {
         match call.round_trip(&self.control, request).await? {
             StreamEvent::End(End::Signalled(end)) => Ok(end),
             other => Err(call.unexpected(other)),
+        }
+    }
+
+    async fn usage(&self, request: &UsageRequest, timeout: Duration) -> Option<ProcessUsage> {
+        let call = self.call(format!("measure process {}", request.pid), timeout);
+        let request = AgentRequest::Usage(request.clone());
+        match call.round_trip(&self.control, request).await.ok()? {
+            StreamEvent::End(End::Usage(usage)) => Some(usage),
+            _ => None,
         }
     }
 

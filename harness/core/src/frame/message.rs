@@ -17,6 +17,7 @@ use super::{
     guard::{GuardEnd, GuardRequest},
     probe::{ProbeEnd, ProbeRequest},
     signal::{SignalEnd, SignalRequest},
+    usage::{ProcessUsage, UsageRequest},
     watch::{WatchEnd, WatchRequest},
 };
 
@@ -100,6 +101,8 @@ pub enum AgentRequest {
         /// How the names of the files begin whose first bytes are wanted.
         heads: Vec<String>,
     },
+    /// Measures a process; ends with [`End::Usage`].
+    Usage(UsageRequest),
 }
 
 /// The released name of [`AgentRequest`].
@@ -192,6 +195,8 @@ pub enum End {
     /// The watch ended.
     Watched(WatchEnd),
     Failed(AgentFailure),
+    /// A process was measured.
+    Usage(ProcessUsage),
 }
 
 /// How a command ended.

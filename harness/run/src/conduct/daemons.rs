@@ -14,6 +14,7 @@ use harness_capabilities::{Capabilities, NamedProcess};
 use harness_checkers::processor::{self, ProcessorWait};
 use harness_core::{
     event::EventType,
+    frame::usage::UsageRequest,
     length,
     meta::{
         ProcessExit,
@@ -21,7 +22,7 @@ use harness_core::{
     },
     sync::Lock,
 };
-use harness_lab::{Exec, Node, patience::scaled, shell::quote};
+use harness_lab::{Node, patience::scaled};
 use harness_nemesis::exec::{Executor, Members};
 use harness_workloads::systems::System;
 use serde_json::json;
@@ -39,23 +40,10 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A daemon that has run for this long since its last restart gets all its restarts again.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
-/// A measurement is expensive, so at first it is made only in every second round.
+/// A sample includes the size of the data folder, which is costly, so at first only every second round takes one.
 const FIRST_ROUNDS_PER_SAMPLE: u64 = 2;
 /// When a daemon has this many samples, every second one is dropped, and further samples come half as often.
 const SAMPLES_MAX: usize = 128;
-
-/// Prints the memory in KiB and the number of descriptors of `$pid` and its descendants, without starting a process.
-const MEASURE: &str = r#"memory=0 descriptors=0
-add() {
-  while read -r key kib _; do [ "$key" = RssAnon: ] && memory=$((memory + kib)) && break; done <"/proc/$1/status"
-  for fd in "/proc/$1/fd/"*; do descriptors=$((descriptors + 1)); done
-  children=
-  read -r children <"/proc/$1/task/$1/children"
-  for child in $children; do add "$child"; done
-}
-add "$pid"
-echo "$memory $descriptors"
-"#;
 
 type SharedWaits = Arc<Mutex<Vec<ProcessorWait>>>;
 
@@ -161,9 +149,9 @@ impl DaemonWatcher {
         let Some(program) = &self.capabilities.program else {
             return;
         };
-        let mut meter = WaitMeter::new(&self.node, self.process_name(), self.recorder.clock());
+        let mut meter = WaitMeter::new(self.node.name.as_str(), self.process_name());
         let first_pid = program.newest_process(&self.node).await.ok().flatten();
-        meter.measure(first_pid).await;
+        self.measure(first_pid, false, &mut meter).await;
         let mut rounds_per_sample = FIRST_ROUNDS_PER_SAMPLE;
         let mut restarts = Restarts::default();
         for round in 0_u64.. {
@@ -171,13 +159,8 @@ impl DaemonWatcher {
             let is_last = stopped.is_ok();
             let is_sample_due = is_last || round % rounds_per_sample == 0;
             let pid = program.newest_process(&self.node).await.ok().flatten();
-            let watched_pid = pid.filter(|_| pid != restarts.given_up_pid);
-            let (usage, wait) = tokio::join!(
-                self.measure_if_needed(watched_pid, is_sample_due),
-                meter.measure(pid)
-            );
-            self.waits.locked().extend(wait);
-            match usage {
+            let usage = self.measure(pid, is_sample_due, &mut meter).await;
+            match usage.filter(|_| pid != restarts.given_up_pid) {
                 Some(usage) if has_ended(&usage) => {
                     self.handle_exit(&usage, &mut restarts, is_last).await;
                 }
@@ -236,40 +219,32 @@ impl DaemonWatcher {
         active.any(|fault| !fault.kind.needs.traffic && fault.nodes.contains(&name))
     }
 
-    /// Between samples, a process is measured only if it seems to have ended. That test costs far less.
-    async fn measure_if_needed(&self, pid: Option<u32>, is_sample_due: bool) -> Option<Usage> {
-        let pid = pid?;
-        if !is_sample_due && self.exists(pid).await {
-            return None;
-        }
-        self.measure(pid).await
-    }
-
-    async fn exists(&self, pid: u32) -> bool {
-        let path = format!("/proc/{pid}/stat");
-        let first_byte = self.node.transport.read_file(path.as_ref(), 0, 1).await;
-        first_byte.is_ok()
-    }
-
-    /// `None` if the node gave no usable answer.
-    async fn measure(&self, pid: u32) -> Option<Usage> {
-        let mut usage = Usage::default();
-        usage.pid = pid;
-        usage.at_ns = self.recorder.clock().now_ns();
-        let mut script = format!("pid={pid}\n{MEASURE}");
+    /// Also records how long the process has waited for a processor. `None` if the node gave no answer.
+    async fn measure(
+        &self,
+        pid: Option<u32>,
+        with_data: bool,
+        meter: &mut WaitMeter<'_>,
+    ) -> Option<Usage> {
+        let mut request = UsageRequest::default();
+        request.pid = pid?;
         // The data folder is left alone during a fault, which may stall, fill or unmount it.
         if let Some(data) = &self.capabilities.data
+            && with_data
             && !self.has_fault()
         {
-            let folder = quote(&data.data_folder(&self.node).to_string_lossy());
-            script += &format!("exec du -skx {folder}/");
+            request.data_folder = Some(data.data_folder(&self.node).display().to_string());
         }
-        let command = Exec::shell(script).timeout(scaled(MEASURE_TIMEOUT));
-        let text = self.node.transport.exec(command).await.ok()?.stdout_text();
-        let mut numbers = text.split_whitespace().map_while(|word| word.parse().ok());
-        usage.memory_kib = Some(numbers.next()?);
-        usage.descriptors = numbers.next();
-        usage.data_kib = numbers.next();
+        let (clock, agent) = (self.recorder.clock(), self.node.transport.agent()?);
+        let mut usage = Usage::default();
+        (usage.pid, usage.at_ns) = (request.pid, clock.now_ns());
+        let measured = agent.usage(&request, scaled(MEASURE_TIMEOUT)).await?;
+        self.waits
+            .locked()
+            .extend(meter.add(clock.now_ns(), &measured));
+        usage.memory_kib = Some(measured.memory_kib);
+        usage.descriptors = Some(measured.descriptors);
+        usage.data_kib = measured.data_kib;
         Some(usage)
     }
 
