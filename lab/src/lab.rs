@@ -20,7 +20,7 @@ use crate::{
     provider::{
         DownOutcome, LabError, LabPhase, LabProgress, LabRecord, LabSpec, NodeRecord, NodeState,
         NodeStatus, ProgressFn, Provider, first_login,
-        lxc::LxcProvider,
+        lxc::{self, LxcProvider},
         lxd::LxdProvider,
         qemu::{Accelerator, QemuProvider},
         random_hex, remove_all,
@@ -117,10 +117,13 @@ impl Lab {
 
     pub(crate) fn of(state: &StateFolder, record: LabRecord) -> Self {
         let provider = provider(state, &record.spec, &UpOptions::default());
-        let node = |recorded: &NodeRecord| Node {
-            machine: provider.machine(recorded),
-            identity: std::sync::Arc::default(),
-            ..recorded.node()
+        let node = |recorded: &NodeRecord| {
+            let mut node = recorded.node();
+            node.machine = provider.machine(recorded);
+            if let Some(transport) = lxc::pooled_transport(state, &record.spec, recorded) {
+                node.transport = std::sync::Arc::new(transport);
+            }
+            node
         };
         let nodes = record.nodes.iter().map(node).collect();
         Self { record, nodes }

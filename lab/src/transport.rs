@@ -246,6 +246,11 @@ pub trait Transport: Send + Sync {
     /// Measures how far the node's clocks are from ours: the best of several round trips.
     async fn clock_offset(&self) -> Result<ClockOffset, TransportError>;
 
+    /// Whether the node is a container that a pool has made on this machine. No firewall lies between such nodes.
+    fn is_pooled_container(&self) -> bool {
+        false
+    }
+
     /// Probing functions of programs on the node; `None` if this transport cannot.
     fn probes(&self) -> Option<&dyn Probes> {
         None

@@ -3,7 +3,13 @@
 //! Beside the files of `built_in`, whose `delta` is the overlay's upper layer, a node's folder has `config`,
 //! which is rewritten at every start, and `lxc.log`.
 
-use std::path::Path;
+use std::{
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use async_trait::async_trait;
 
@@ -20,13 +26,44 @@ use super::{
 use crate::{
     image,
     node::NodeName,
+    ssh::SshTransport,
     state::{self, StateFolder},
 };
+
+/// It is global, because a process works on one lab.
+static IS_POOLED: AtomicBool = AtomicBool::new(false);
 
 #[derive(Clone, Debug)]
 pub(crate) struct LxcProvider {
     pub state: StateFolder,
     pub spec: BuiltInSpec,
+}
+
+/// Declares that this process makes one of a pool's many runs. It then reaches the agents of containers through their
+/// unix sockets, and logs in over SSH only if a container has none yet.
+pub fn use_local_sockets() {
+    IS_POOLED.store(true, Ordering::Relaxed);
+}
+
+/// The transport to a container of a pool. `None` for any other node.
+pub(crate) fn pooled_transport(
+    state: &StateFolder,
+    spec: &LabSpec,
+    node: &NodeRecord,
+) -> Option<SshTransport> {
+    let (LabSpec::Lxc(spec), true) = (spec, IS_POOLED.load(Ordering::Relaxed)) else {
+        return None;
+    };
+    let container = Container::new(state, spec, &node.name);
+    let find_root = move || {
+        let pid = container.init_pid().ok()??;
+        Some(PathBuf::from(format!("/proc/{pid}/root")))
+    };
+    let target = node.access.target(node.name.as_str());
+    Some(SshTransport::with_local_socket(
+        target,
+        Some(Arc::new(find_root)),
+    ))
 }
 
 /// The host pid of a node's init process; `None` if the node is stopped.
@@ -76,6 +113,10 @@ fn start(setup: &NodeSetup, node: &NodeRecord, step: StepReporter<'_>) -> Result
     let container = Container::new(&setup.state, &setup.spec, &node.name);
     if container.init_pid()?.is_some() {
         bridge::attach(&setup.spec.bridge, &container.name)?;
+        // The last run of the pool used this node, and sshd would start two processes only to show its banner.
+        if IS_POOLED.load(Ordering::Relaxed) {
+            return Ok(());
+        }
     } else {
         // A start that was interrupted may still hold the name.
         container.end_processes()?;

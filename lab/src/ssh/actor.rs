@@ -22,13 +22,18 @@ use std::{
 
 use harness_core::frame::Decoder;
 use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
+    event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll},
     io::Errno,
 };
 use ssh2::{BlockDirections, Channel, Session};
 use tokio::sync::oneshot;
 
-use super::{bootstrap, jump, link::AgentLink, session, target::SshTarget};
+use super::{
+    bootstrap, jump,
+    link::{AgentLink, Wake},
+    session,
+    target::SshTarget,
+};
 use crate::TransportError;
 
 /// Pings keep the network path open and show the agent that the controller is alive.
@@ -38,9 +43,9 @@ pub(super) const LOST_AFTER: Duration = Duration::from_secs(30);
 /// Timeout for a clean disconnect; then the socket is closed.
 const DISCONNECT_TIMEOUT_MS: u32 = 500;
 /// Approximate size of one batch of frames.
-const WRITE_BATCH_BYTES: usize = 64 * 1024;
+pub(super) const WRITE_BATCH_BYTES: usize = 64 * 1024;
 /// Size of every read, of stdout and stderr alike. The module's contract explains why it must not vary.
-const READ_BYTES: usize = 128 * 1024;
+pub(super) const READ_BYTES: usize = 128 * 1024;
 /// Maximum consecutive reads before checking for pending writes.
 const READS_IN_A_ROW: usize = 8;
 /// Retry interval for a write that is blocked by something invisible to poll (a key exchange).
@@ -96,13 +101,16 @@ fn connect(target: &SshTarget, deadline: Instant) -> Result<SessionActor, Transp
     let opened = jump::open(target, deadline)?;
     let started = bootstrap::start(target, opened, deadline)?;
     let login = session::Login::of_node(target);
-    let link = AgentLink::new(started.hello).map_err(|error| login.unreachable(error))?;
+    let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK);
+    let wake = Arc::new(wake.map_err(|error| login.unreachable(error.into()))?);
+    let link = AgentLink::new(started.hello, Wake::Thread(Arc::clone(&wake)));
     started.opened.session.set_blocking(false);
     Ok(SessionActor {
         channel: started.channel,
         session: started.opened.session,
         socket: started.opened.socket,
         link: Arc::new(link),
+        wake,
         decoder: started.decoder,
         buffer: vec![0; READ_BYTES],
         out: Vec::new(),
@@ -119,6 +127,8 @@ struct SessionActor {
     session: Session,
     socket: OwnedFd,
     link: Arc<AgentLink>,
+    /// Readable when the link has something for this thread.
+    wake: Arc<OwnedFd>,
     decoder: Decoder,
     buffer: Vec<u8>,
     out: Vec<u8>,
@@ -144,7 +154,8 @@ impl SessionActor {
     }
 
     fn turn(&mut self) -> Result<(), String> {
-        self.link.clear_wake();
+        // The wake-up is reset before the search for work, or one could be lost. An error means that it was not set.
+        let _ = rustix::io::read(&self.wake, &mut [0_u8; 8]);
         if let Some(reason) = self.link.wants_to_end() {
             return Err(reason);
         }
@@ -205,26 +216,14 @@ impl SessionActor {
                     }
                     return Ok(false);
                 }
-                Ok(count) => {
-                    self.link.record_activity();
-                    self.decoder.push(&self.buffer[..count]);
-                    self.deliver_frames()?;
-                }
+                Ok(count) => self
+                    .link
+                    .receive(&mut self.decoder, &self.buffer[..count])?,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(format!("reading failed: {error}")),
             }
         }
         Ok(true)
-    }
-
-    fn deliver_frames(&mut self) -> Result<(), String> {
-        loop {
-            match self.decoder.next_frame() {
-                Ok(Some(frame)) => self.link.deliver(frame)?,
-                Ok(None) => return Ok(()),
-                Err(error) => return Err(self.decoder.explain(&error)),
-            }
-        }
     }
 
     /// Drains the agent's stderr, so that its window never fills.
@@ -255,7 +254,7 @@ impl SessionActor {
         let timeout = Timespec::try_from(timeout).ok();
         let mut fds = [
             PollFd::new(&self.socket, flags),
-            PollFd::from_borrowed_fd(self.link.wake_fd(), PollFlags::IN),
+            PollFd::new(&self.wake, PollFlags::IN),
         ];
         match poll(&mut fds, timeout.as_ref()) {
             Ok(_) | Err(Errno::INTR) => Ok(()),

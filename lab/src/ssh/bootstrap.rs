@@ -43,6 +43,9 @@ const MISSING: &str = "harness-agent-is-missing";
 /// Printed by the store script on success.
 const STORED: &str = "harness-agent-is-stored";
 
+/// The first of the folders of root. In a container of a built-in lab, the agent is always there.
+pub(crate) const ROOT_FOLDER: &str = "/run/harness-agent";
+
 const FOLDERS: &str = r#"
 u=$(id -u)
 if [ "$u" = 0 ]; then
@@ -94,7 +97,7 @@ pub(super) fn start(
     )))
 }
 
-fn file_name() -> String {
+pub(super) fn file_name() -> String {
     format!("agent-{}", &agent_image_sha256()[..HASH_CHARACTERS])
 }
 
@@ -162,13 +165,25 @@ enum LaunchOutcome {
 }
 
 /// Skips login output, then reads one frame.
-struct HelloReader {
+pub(super) struct HelloReader {
     finder: MagicFinder,
     decoder: Option<Decoder>,
 }
 
 impl HelloReader {
-    fn push(&mut self, bytes: &[u8]) -> Result<Option<Frame>, FrameError> {
+    pub(super) fn new() -> Self {
+        Self {
+            finder: MagicFinder::new(NOISE_LIMIT_BYTES),
+            decoder: None,
+        }
+    }
+
+    /// The decoder has the bytes that came after the first frame.
+    pub(super) fn into_decoder(self) -> Decoder {
+        self.decoder.unwrap_or_default()
+    }
+
+    pub(super) fn push(&mut self, bytes: &[u8]) -> Result<Option<Frame>, FrameError> {
         match &mut self.decoder {
             Some(decoder) => decoder.push(bytes),
             None => {
@@ -187,10 +202,7 @@ fn read_hello(
     channel: &mut Channel,
     sudo: bool,
 ) -> Result<LaunchOutcome, TransportError> {
-    let mut reader = HelloReader {
-        finder: MagicFinder::new(NOISE_LIMIT_BYTES),
-        decoder: None,
-    };
+    let mut reader = HelloReader::new();
     let mut buffer = vec![0; NOISE_LIMIT_BYTES];
     loop {
         let count = channel
@@ -220,43 +232,42 @@ fn read_hello(
             .push(&buffer[..count])
             .map_err(|error| protocol(login, error))?;
         if let Some(frame) = frame {
-            let hello = parse_hello(login, &frame)?;
-            let decoder = reader.decoder.unwrap_or_default();
-            return Ok(LaunchOutcome::Hello(decoder, Box::new(hello)));
+            let hello = parse_hello(&frame).map_err(|error| protocol(login, error))?;
+            return Ok(LaunchOutcome::Hello(reader.into_decoder(), Box::new(hello)));
         }
     }
 }
 
-fn parse_hello(login: &Login<'_>, frame: &Frame) -> Result<Hello, TransportError> {
+pub(super) fn parse_hello(frame: &Frame) -> Result<Hello, String> {
     if frame.kind != FrameKind::Hello {
-        return Err(protocol(login, "its first frame is not a hello"));
+        return Err("its first frame is not a hello".to_owned());
     }
-    let hello: Hello =
-        serde_json::from_slice(&frame.payload).map_err(|error| protocol(login, error))?;
+    let hello: Hello = serde_json::from_slice(&frame.payload).map_err(|error| error.to_string())?;
     if hello.protocol != PROTOCOL_VERSION {
-        return Err(protocol(
-            login,
-            format!(
-                "it speaks protocol {}, not {PROTOCOL_VERSION}",
-                hello.protocol
-            ),
+        let spoken = hello.protocol;
+        return Err(format!(
+            "it speaks protocol {spoken}, not {PROTOCOL_VERSION}"
         ));
     }
     Ok(hello)
 }
 
-fn greet(login: &Login<'_>, channel: &mut Channel) -> Result<(), TransportError> {
+/// The controller's first frame.
+pub(super) fn greeting() -> Result<Vec<u8>, String> {
     let payload = serde_json::to_vec(&Greeting {
         protocol: PROTOCOL_VERSION,
         version: env!("CARGO_PKG_VERSION").to_owned(),
-    })
-    .map_err(|error| protocol(login, error))?;
+    });
     let frame = Frame {
         stream: CONNECTION_STREAM,
         kind: FrameKind::Hello,
-        payload,
+        payload: payload.map_err(|error| error.to_string())?,
     };
-    let bytes = frame.encode().map_err(|error| protocol(login, error))?;
+    frame.encode().map_err(|error| error.to_string())
+}
+
+fn greet(login: &Login<'_>, channel: &mut Channel) -> Result<(), TransportError> {
+    let bytes = greeting().map_err(|error| protocol(login, error))?;
     channel
         .write_all(&bytes)
         .map_err(|error| login.unreachable(error))

@@ -17,6 +17,7 @@ use tokio::sync::Mutex;
 use super::{
     actor,
     link::{AgentLink, StreamHandle},
+    local::{self, FindRoot},
     target::SshTarget,
 };
 use crate::{TransportError, patience::scaled};
@@ -33,15 +34,22 @@ const OPEN_ATTEMPTS: u32 = 3;
 pub(super) struct LazySession {
     target: Arc<SshTarget>,
     purpose: &'static str,
+    /// Set if the agent's local socket is preferred to SSH.
+    find_root: Option<FindRoot>,
     current: Mutex<Option<Arc<AgentLink>>>,
 }
 
 impl LazySession {
     /// A session that is not open yet.
-    pub(super) fn new(target: Arc<SshTarget>, purpose: &'static str) -> Self {
+    pub(super) fn new(
+        target: Arc<SshTarget>,
+        purpose: &'static str,
+        find_root: Option<FindRoot>,
+    ) -> Self {
         Self {
             target,
             purpose,
+            find_root,
             current: Mutex::new(None),
         }
     }
@@ -77,6 +85,10 @@ impl LazySession {
         })
     }
 
+    pub(super) fn is_local(&self) -> bool {
+        self.find_root.is_some()
+    }
+
     /// Ends the session, if there is one, and waits for that.
     pub(super) async fn close(&self) {
         if let Some(link) = self.current.lock().await.take() {
@@ -99,7 +111,11 @@ impl LazySession {
         for attempt in 1.. {
             let limit = deadline.min(Instant::now() + scaled(ATTEMPT_LIMIT));
             let target = Arc::clone(&self.target);
-            let error = match actor::open(target, self.purpose, limit).await {
+            let opened = match &self.find_root {
+                Some(find_root) => local::open(find_root, target, self.purpose, limit).await,
+                None => actor::open(target, self.purpose, limit).await,
+            };
+            let error = match opened {
                 Ok(link) => {
                     *current = Some(Arc::clone(&link));
                     return Ok(link);

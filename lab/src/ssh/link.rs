@@ -1,6 +1,7 @@
 //! A live connection to an agent, as callers and the actor thread share it.
 //!
-//! Callers put frames in and wait on their stream; the actor ([`super::actor`]) alone touches ssh2.
+//! Callers put frames in and wait on their stream; the actor ([`super::actor`]) alone touches ssh2. On a local socket, a
+//! task ([`super::local`]) takes the actor's place.
 //!
 //! Contract:
 //! - queues are bounded: streams by permits, data by each stream's credit;
@@ -9,7 +10,7 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    os::fd::{AsFd, BorrowedFd, OwnedFd},
+    os::fd::OwnedFd,
     sync::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering},
@@ -20,15 +21,14 @@ use std::{
 
 use harness_core::{
     frame::{
-        self, CHUNK_BYTES, Frame, FrameKind,
+        self, CHUNK_BYTES, Decoder, Frame, FrameKind,
         message::{AgentRequest, End, Hello},
         window::{ReceiveWindow, SendWindow},
     },
     length,
     sync::Lock,
 };
-use rustix::event::{EventfdFlags, eventfd};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
 /// Streams open at the same time on one link; further calls wait.
 pub(super) const MAX_STREAMS: usize = 512;
@@ -49,10 +49,17 @@ pub(super) enum StreamEvent {
     Lost(String),
 }
 
+/// How callers wake the actor.
+pub(super) enum Wake {
+    /// An eventfd, which the thread polls together with its socket.
+    Thread(Arc<OwnedFd>),
+    Task(Arc<Notify>),
+}
+
 /// One connection to one agent.
 pub(super) struct AgentLink {
     hello: Hello,
-    wake: OwnedFd,
+    wake: Wake,
     state: Mutex<LinkState>,
     permits: Arc<Semaphore>,
     /// Milliseconds from `created` to the last data from the agent.
@@ -87,16 +94,16 @@ struct StreamInner {
 }
 
 impl AgentLink {
-    pub(super) fn new(hello: Hello) -> std::io::Result<Self> {
-        Ok(Self {
+    pub(super) fn new(hello: Hello, wake: Wake) -> Self {
+        Self {
             hello,
-            wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
+            wake,
             state: Mutex::default(),
             permits: Arc::new(Semaphore::new(MAX_STREAMS)),
             last_activity_ms: AtomicU64::new(0),
             created: Instant::now(),
             ended: watch::Sender::new(false),
-        })
+        }
     }
 
     pub(super) fn hello(&self) -> &Hello {
@@ -170,24 +177,18 @@ impl AgentLink {
     }
 
     fn wake(&self) {
-        // It can only fail when the counter is full, and then it is readable anyway.
-        let _ = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());
+        match &self.wake {
+            Wake::Thread(counter) => {
+                // It can only fail when the counter is full, and then it is readable anyway.
+                let _ = rustix::io::write(counter, &1_u64.to_ne_bytes());
+            }
+            Wake::Task(task) => task.notify_one(),
+        }
     }
 }
 
 /// The actor's side.
 impl AgentLink {
-    /// Readable when there is something for the actor.
-    pub(super) fn wake_fd(&self) -> BorrowedFd<'_> {
-        self.wake.as_fd()
-    }
-
-    /// Resets [`AgentLink::wake_fd`]. Check for work afterwards, or a wake-up can be lost.
-    pub(super) fn clear_wake(&self) {
-        // An error means that it was already reset.
-        let _ = rustix::io::read(&self.wake, &mut [0_u8; 8]);
-    }
-
     /// The reason, if a caller has abandoned the link.
     pub(super) fn wants_to_end(&self) -> Option<String> {
         self.lock().give_up.clone()
@@ -210,10 +211,18 @@ impl AgentLink {
         let _ = frame::encode(0, FrameKind::Ping, &[], &mut self.lock().control);
     }
 
-    /// Records that data arrived from the agent.
-    pub(super) fn record_activity(&self) {
+    /// Takes bytes that arrived from the agent, and delivers the frames that they complete.
+    pub(super) fn receive(&self, decoder: &mut Decoder, bytes: &[u8]) -> Result<(), String> {
         let now = length::ms(self.created.elapsed());
         self.last_activity_ms.store(now, Ordering::Relaxed);
+        decoder.push(bytes);
+        loop {
+            match decoder.next_frame() {
+                Ok(Some(frame)) => self.deliver(frame)?,
+                Ok(None) => return Ok(()),
+                Err(error) => return Err(decoder.explain(&error)),
+            }
+        }
     }
 
     /// Time since data last arrived.

@@ -10,6 +10,9 @@
 //! download. Each session multiplexes frames ([`harness_core::frame`]) over one channel, because sshd allows
 //! 10 channels per session and an SSH exec costs 10 to 250 ms.
 //!
+//! The runs of a pool reach the agents of its containers through a unix socket instead, once SSH has started a
+//! listener there. The frames are the same; see `local.rs`.
+//!
 //! Contract: those of [`crate::transport`].
 
 mod actor;
@@ -23,6 +26,7 @@ mod jump;
 pub(crate) mod keyfile;
 mod lazy_session;
 mod link;
+mod local;
 pub(crate) mod plain;
 mod probing;
 mod session;
@@ -48,6 +52,7 @@ use harness_core::{
 };
 use rustix::time::{ClockId, clock_gettime};
 
+pub(crate) use bootstrap::ROOT_FOLDER;
 pub use image::{agent_image, agent_image_sha256};
 pub use target::{Auth, DEFAULT_SSH_PORT, HostKeyPolicy, JumpHost, SshTarget};
 
@@ -61,6 +66,7 @@ use crate::{agent::Agent, patience::scaled};
 use call::TransportCall;
 use lazy_session::LazySession;
 use link::{StreamEvent, StreamHandle};
+use local::FindRoot;
 use tunnel::Tunnel;
 
 /// Time for a call that has no timeout of its own.
@@ -78,10 +84,15 @@ pub struct SshTransport {
 impl SshTransport {
     /// A transport that connects when it is first used.
     pub fn new(target: SshTarget) -> Self {
+        Self::with_local_socket(target, None)
+    }
+
+    /// With `find_root`, the transport prefers the socket of an agent in that container.
+    pub(crate) fn with_local_socket(target: SshTarget, find_root: Option<FindRoot>) -> Self {
         let target = Arc::new(target);
         Self {
-            control: LazySession::new(Arc::clone(&target), "control"),
-            bulk: LazySession::new(Arc::clone(&target), "bulk"),
+            control: LazySession::new(Arc::clone(&target), "control", find_root.clone()),
+            bulk: LazySession::new(Arc::clone(&target), "bulk", find_root),
             target,
         }
     }
@@ -394,6 +405,10 @@ impl Transport for SshTransport {
             }
         }
         Ok(best)
+    }
+
+    fn is_pooled_container(&self) -> bool {
+        self.control.is_local()
     }
 
     fn probes(&self) -> Option<&dyn Probes> {

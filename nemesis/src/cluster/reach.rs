@@ -21,6 +21,8 @@ use super::{
 
 /// Open to the controller or a bastion, but not necessarily to other nodes.
 const SSH_PORT: u16 = 22;
+/// The port of the discard service, at which nothing listens on a node.
+const CLOSED_PORT: u16 = 9;
 /// Timeout of one connection attempt.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for measuring all pairs before the load.
@@ -71,14 +73,22 @@ impl PeerRoute {
     }
 
     async fn probe(self, nodes: &[Node]) -> ConnectOutcome {
-        let address = Address::Tcp(self.address(nodes));
-        let transport = &nodes[self.from].transport;
-        match transport.connect(&address, PROBE_TIMEOUT).await {
+        let (mut address, transport) = (self.address(nodes), &nodes[self.from].transport);
+        let mut on_refusal = ConnectOutcome::Refused;
+        // Without a firewall, only the peer itself can refuse. That proves as much, and sshd starts no processes for it.
+        if self.is_ssh() && transport.is_pooled_container() {
+            address.set_port(CLOSED_PORT);
+            on_refusal = ConnectOutcome::Connected;
+        }
+        match transport
+            .connect(&Address::Tcp(address), PROBE_TIMEOUT)
+            .await
+        {
             Ok(_) => ConnectOutcome::Connected,
             Err(TransportError::Refused { source, .. })
                 if source.kind() == io::ErrorKind::ConnectionRefused =>
             {
-                ConnectOutcome::Refused
+                on_refusal
             }
             Err(error) => ConnectOutcome::Silent(chain(&error)),
         }

@@ -7,7 +7,7 @@ use harness_core::frame::{
     message::{AgentRequest, Hello},
 };
 
-use super::AgentLink;
+use super::{AgentLink, Wake};
 
 const BATCH_BYTES: usize = 2 * CHUNK_BYTES;
 
@@ -23,7 +23,7 @@ fn link() -> Arc<AgentLink> {
         machine: String::new(),
         executable: String::new(),
     };
-    Arc::new(AgentLink::new(hello).unwrap())
+    Arc::new(AgentLink::new(hello, Wake::Task(Arc::default())))
 }
 
 fn next(link: &AgentLink) -> Vec<(u32, FrameKind)> {
