@@ -18,12 +18,13 @@ use rustix::{
         Dir, FallocateFlags, FileType, OFlags, SeekFrom, fallocate, fdatasync, fsync, ftruncate,
         seek,
     },
-    io::{Errno, ReadWriteFlags, pread, pwritev2},
+    io::{Errno, ReadWriteFlags, pwritev2},
 };
 
 use super::{
     Layer,
     gate::IoKind,
+    holes,
     table::{FuseHandle, Inode},
     undo::{OldBytes, Undo},
     wire::{
@@ -107,18 +108,8 @@ impl Layer {
             return Err(Errno::ISDIR);
         };
         self.gate.pass(IoKind::Read, inode.ours)?;
-        let mut buffer = vec![0; (size as usize).min(WRITE_MAX_BYTES)];
-        let mut count = 0;
-        while count < buffer.len() {
-            match pread(fd, &mut buffer[count..], offset + count as u64) {
-                Ok(0) => break,
-                Ok(more) => count += more,
-                Err(Errno::INTR) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        buffer.truncate(count);
-        Ok(FuseReply(buffer))
+        let count = (size as usize).min(WRITE_MAX_BYTES);
+        holes::read(fd, offset, count).map(FuseReply)
     }
 
     pub(super) fn write(&self, request: &mut FuseRequest<'_>) -> Result<FuseReply, Errno> {
@@ -289,35 +280,30 @@ impl Layer {
         if missing.is_empty() {
             return Ok(());
         }
-        let more: u64 = missing.iter().map(|(from, to)| to - from).sum();
+        let fd = inode.open(false)?;
+        let with_data = |(from, to): &(u64, u64)| holes::data_within(&fd, *from, *to);
+        let data: Vec<(u64, u64)> = missing.iter().flat_map(with_data).collect();
+        let more: u64 = data.iter().map(|(from, to)| to - from).sum();
         if self.table().memory_bytes().saturating_add(more) > MEMORY_MAX_BYTES {
             self.given_up.fetch_add(1, Ordering::Relaxed);
             inode.change(undo, |undo| *undo = None);
             return Ok(());
         }
-        let fd = inode.open(false)?;
-        for (from, to) in missing {
+        for (from, to) in data {
             let mut old = vec![0; usize::try_from(to - from).map_err(|_| Errno::FBIG)?];
-            read_up_to(&fd, &mut old, from)?;
+            holes::fill(&fd, &mut old, from)?;
             inode.change(undo, |undo| {
                 if let Some(undo) = undo {
                     undo.keep(from, OldBytes::Bytes(old));
                 }
             });
         }
+        // Whatever is still missing is a hole.
+        if let Some(undo) = undo {
+            for (from, to) in undo.missing(from, to) {
+                undo.keep(from, OldBytes::Zeros(to - from));
+            }
+        }
         Ok(())
     }
-}
-
-fn read_up_to(fd: &impl std::os::fd::AsFd, buffer: &mut [u8], at: u64) -> Result<(), Errno> {
-    let mut count = 0;
-    while count < buffer.len() {
-        match pread(fd, &mut buffer[count..], at + count as u64) {
-            Ok(0) => break,
-            Ok(more) => count += more,
-            Err(Errno::INTR) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
 }

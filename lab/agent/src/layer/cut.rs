@@ -3,7 +3,9 @@
 //! Nothing is rolled back while a file is open for writing: no process survives a real power cut.
 
 use std::{
-    io, thread,
+    io,
+    os::unix::ffi::OsStrExt as _,
+    thread,
     time::{Duration, Instant},
 };
 
@@ -18,7 +20,7 @@ use super::{
     entries::{NameChange, NameUndo},
     table::Inode,
     undo::{OldBytes, Undo},
-    wire::{WRITE_MAX_BYTES, invalidate_inode},
+    wire::{WRITE_MAX_BYTES, invalidate_entry, invalidate_inode},
 };
 
 /// Timeout for all writers to close their files.
@@ -88,10 +90,20 @@ impl Layer {
             }
         }
         let mut names = NameUndo::default();
-        for change in changes.iter().rev() {
-            names.undo(change)?;
+        let mut newest_first = changes.iter().rev();
+        let undone = newest_first.try_for_each(|change| names.undo(change));
+        self.invalidate_names(&changes);
+        undone.map(|()| lost)
+    }
+
+    /// Makes the kernel look these names up again. It cannot know that they have changed beneath the layer.
+    fn invalidate_names(&self, changes: &[NameChange]) {
+        for entry in changes.iter().flat_map(NameChange::entries) {
+            let folder = self.table().current_node(&entry.folder);
+            if let Some(folder) = folder {
+                self.notify(&invalidate_entry(folder, entry.name.as_bytes()));
+            }
         }
-        Ok(lost)
     }
 
     fn lose_contents(&self, inode: &Inode, tears: bool) -> Result<Option<RolledBackFile>, Errno> {

@@ -56,7 +56,7 @@ pub enum NameChange {
 }
 
 impl NameChange {
-    fn entries(&self) -> Vec<&FolderEntry> {
+    pub fn entries(&self) -> Vec<&FolderEntry> {
         match self {
             Self::Create(entry) | Self::Remove(entry, _) => vec![entry],
             Self::Rename { from, to, .. } | Self::Exchange(from, to) => vec![from, to],

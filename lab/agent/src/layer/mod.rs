@@ -19,13 +19,15 @@
 //! - Each request is answered once, and waits only for requests on the same file.
 //!
 //! The kernel's page cache is used except with `O_DIRECT`, and is write-through. `RWF_NOWAIT` is not
-//! supported, so raft falls back to writing from its thread pool.
+//! supported, so raft falls back to writing from its thread pool. The kernel also remembers names for some seconds,
+//! so other programs may read the backing folder of a live layer, but must not change it.
 
 mod bytes;
 mod control;
 mod cut;
 mod entries;
 mod gate;
+mod holes;
 mod mount;
 mod names;
 mod points;
@@ -180,8 +182,10 @@ impl Layer {
             FuseOpcode::Getxattr => self.getxattr(request, true),
             FuseOpcode::Listxattr => self.getxattr(request, false),
             FuseOpcode::Removexattr => self.removexattr(request),
-            FuseOpcode::Flush | FuseOpcode::Destroy => Ok(FuseReply::default()),
-            FuseOpcode::Forget
+            FuseOpcode::Destroy => Ok(FuseReply::default()),
+            // After this answer to a flush, the kernel lets each `close` succeed without a request.
+            FuseOpcode::Flush
+            | FuseOpcode::Forget
             | FuseOpcode::BatchForget
             | FuseOpcode::Interrupt
             | FuseOpcode::Other => Err(Errno::NOSYS),

@@ -4,7 +4,12 @@
 //! and addresses do not make it differ between clusters. The signal is sent after the operation has taken effect, and
 //! before the process learns of that.
 
-use std::{collections::HashSet, io::Write as _, os::unix::net::UnixStream, sync::Mutex};
+use std::{
+    collections::{HashMap, HashSet},
+    io::Write as _,
+    os::unix::net::UnixStream,
+    sync::Mutex,
+};
 
 use harness_core::{
     frame::probe::{ProbeHit, ProbeSignal},
@@ -28,6 +33,8 @@ pub struct Watcher {
     pid_file: Option<String>,
     matches: u64,
     reported: HashSet<(String, u32)>,
+    /// The process of each thread that was seen, if the watcher only reports.
+    processes: HashMap<u32, u32>,
     client: UnixStream,
 }
 
@@ -51,8 +58,28 @@ impl Watcher {
             pid_file: pid_file.first().map(|path| (*path).to_owned()),
             matches: 0,
             reported: HashSet::new(),
+            processes: HashMap::new(),
             client,
         })
+    }
+
+    /// A watcher that may send a signal reads `/proc` each time, since the id of a thread that has ended can be reused.
+    fn watched_process_of(&mut self, thread: u32) -> Option<u32> {
+        if let Some(pid) = self.processes.get(&thread) {
+            return Some(*pid);
+        }
+        let pid = process_of(thread)?;
+        if self
+            .pid_file
+            .as_deref()
+            .is_some_and(|path| pid_in(path) != Some(pid))
+        {
+            return None;
+        }
+        if self.nth == 0 && self.processes.len() < REPORTS_MAX {
+            self.processes.insert(thread, pid);
+        }
+        Some(pid)
     }
 
     fn observe(&mut self, kind: &str, path: &str, thread: u32) {
@@ -63,12 +90,7 @@ impl Watcher {
         {
             return;
         }
-        let is_watched = |pid: &u32| {
-            self.pid_file
-                .as_deref()
-                .is_none_or(|path| pid_in(path) == Some(*pid))
-        };
-        let Some(pid) = process_of(thread).filter(is_watched) else {
+        let Some(pid) = self.watched_process_of(thread) else {
             return;
         };
         self.matches += 1;

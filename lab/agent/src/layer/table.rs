@@ -16,7 +16,7 @@ use std::{
 
 use harness_core::sync::Lock;
 use rustix::{
-    fs::{Mode, OFlags, Stat, fstat, open},
+    fs::{Advice, Mode, OFlags, Stat, fadvise, fstat, open},
     io::Errno,
 };
 
@@ -74,7 +74,10 @@ impl Inode {
 
     pub fn open(&self, write: bool) -> Result<OwnedFd, Errno> {
         let access = if write { OFlags::RDWR } else { OFlags::RDONLY };
-        open(self.link(), access | OFlags::CLOEXEC, Mode::empty())
+        let fd = open(self.link(), access | OFlags::CLOEXEC, Mode::empty())?;
+        // The kernel reads ahead above the layer already. Doing so beneath it too would fill holes with cached pages.
+        let _ = fadvise(&fd, 0, None, Advice::Random);
+        Ok(fd)
     }
 
     pub fn stat(&self) -> Result<Stat, Errno> {
@@ -137,6 +140,12 @@ impl InodeTable {
     pub fn get(&self, node: u64) -> Result<Arc<Inode>, Errno> {
         let known = self.by_node.get(&node).ok_or(Errno::NOENT)?;
         Ok(Arc::clone(&known.inode))
+    }
+
+    /// The node id that the kernel has for this inode now. The id changes if the kernel forgets the inode in between.
+    pub fn current_node(&self, inode: &Inode) -> Option<u64> {
+        let stat = inode.stat().ok()?;
+        self.by_file.get(&(stat.st_dev, stat.st_ino)).copied()
     }
 
     /// Registers a lookup of the file `fd`.

@@ -9,7 +9,7 @@
 //! code and lets many threads read from one channel. Source: linux/fuse.h, protocol 7.33.
 
 use rustix::{
-    fs::{Stat, StatVfs},
+    fs::{FileType, Stat, StatVfs},
     io::Errno,
 };
 
@@ -33,6 +33,10 @@ const PAGE_BYTES: usize = 4096;
 const WANTED: u32 = 1 | 1 << 5 | 1 << 15 | 1 << 18 | 1 << 22 | 1 << 28;
 /// Maximum pending background requests.
 const BACKGROUND_MAX: u16 = 64;
+
+/// How long the kernel may remember a name, and the attributes of a folder. Otherwise it asks twice for each part of
+/// each path. Names change beneath the layer only in a power cut, which invalidates them.
+const REMEMBERED_S: u64 = 10;
 
 /// Write flag: clear setuid and setgid.
 pub const WRITE_KILL_SUIDGID: u32 = 1 << 2;
@@ -241,15 +245,22 @@ impl FuseReply {
             .u32(0)
     }
 
-    /// `fuse_entry_out`, with caching disabled because the backing folder can change.
+    /// `fuse_entry_out`.
     pub fn entry(node: u64, stat: &Stat) -> Self {
-        // Node id, then zeros for the generation and the cache timeouts.
-        Self::default().u64(node).zeros(32).attributes(stat)
+        let generation = 0;
+        Self::default()
+            .u64(node)
+            .u64(generation)
+            .u64(REMEMBERED_S)
+            .u64(attributes_valid_s(stat))
+            .zeros(8)
+            .attributes(stat)
     }
 
     /// `fuse_attr_out`.
     pub fn stat(stat: &Stat) -> Self {
-        Self::default().zeros(16).attributes(stat)
+        let valid_s = attributes_valid_s(stat);
+        Self::default().u64(valid_s).zeros(8).attributes(stat)
     }
 
     /// Appends a `fuse_open_out`.
@@ -290,6 +301,14 @@ impl FuseReply {
         answer.0.resize(end, 0);
         *self = answer;
         true
+    }
+}
+
+/// The kernel must not remember a file's attributes: a write that fails by a rule may still have made the file longer.
+fn attributes_valid_s(stat: &Stat) -> u64 {
+    match FileType::from_raw_mode(stat.st_mode) {
+        FileType::Directory => REMEMBERED_S,
+        _ => 0,
     }
 }
 
@@ -334,6 +353,21 @@ pub fn invalidate_inode(node: u64) -> Vec<u8> {
     message.extend_from_slice(&0_u64.to_ne_bytes());
     // Offset 0 and length 0 mean the whole file.
     FuseReply(message).u64(node).u64(0).u64(0).0
+}
+
+/// A notification that makes the kernel forget a name in a folder, and the attributes of that folder.
+pub fn invalidate_entry(folder: u64, name: &[u8]) -> Vec<u8> {
+    const INVALIDATE_ENTRY: u32 = 3;
+    /// The head of a reply, `fuse_notify_inval_entry_out`, and the NUL after the name.
+    const FIXED_BYTES: u32 = 16 + 16 + 1;
+    let name_bytes = u32::try_from(name.len()).unwrap_or_default();
+    let head = FuseReply::default()
+        .u32(FIXED_BYTES + name_bytes)
+        .u32(INVALIDATE_ENTRY)
+        .u64(0);
+    let mut message = head.u64(folder).u32(name_bytes).u32(0);
+    message.0.extend_from_slice(name);
+    message.zeros(1).0
 }
 
 /// Converts a device number to FUSE's 32-bit encoding.
@@ -418,6 +452,8 @@ mod tests {
         assert_eq!(folder.0.len(), 64);
         assert!(!folder.add_entry(64, 3, 3, 8, b"b"));
         assert_eq!(invalidate_inode(5).len(), 40);
+        let entry = invalidate_entry(5, b"name");
+        assert_eq!((entry.len(), &entry[..4]), (37, &37_u32.to_ne_bytes()[..]));
     }
 
     #[test]
