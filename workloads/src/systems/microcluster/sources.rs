@@ -9,12 +9,16 @@
 //! | `cache` (`cluster.yaml`) | `database/cluster.yaml` | read |
 //! | `cache` (`list`) | the product's list of members | `stopped` |
 
-use std::time::Duration;
+use std::{collections::BTreeMap, io, path::Path, sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
+use futures_util::future::try_join_all;
 use harness_capabilities::{ReadCost, SourceStore, Sources, StoreReading};
-use harness_core::view::{Member, MemberState, Role, Source, UnreadKind};
-use harness_lab::{Exec, Node};
+use harness_core::{
+    sync::Lock,
+    view::{Member, MemberState, Role, Source, UnreadKind},
+};
+use harness_lab::{Node, TransportError, remedy::chain};
 use hyper::Method;
 use openssl::x509::X509;
 use serde::Deserialize;
@@ -43,9 +47,14 @@ const LIST: SourceStore = source_store(Source::Cache, Some("list"), ReadCost::Hi
 
 /// In the order of the fields of [`MemberRecord`].
 const MEMBER_COLUMNS: &str = "name, address, certificate, role";
-/// Prints the truststore in the state folder `$1` as one stream of YAML documents.
-const TRUSTSTORE_SCRIPT: &str = r#"set -- "$1"/truststore/*.yaml
-case "$1" in */'*.yaml') ;; *) exec sed -s '1i---' "$@" ;; esac"#;
+/// Attempts to read a truststore whose files the daemon is replacing.
+const TRUSTSTORE_TRIES: usize = 5;
+const TRUSTSTORE_FILE_LIMIT_BYTES: usize = 256 * 1024;
+/// A run has a few certificates, but one process may make many runs.
+const FINGERPRINTS_MAX: usize = 256;
+
+/// By certificate. OpenSSL needs about a millisecond to parse one, and a run sees each some ten times a second.
+static FINGERPRINTS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 /// A row of the database, an item of the list or a file of the truststore.
 #[derive(Deserialize)]
@@ -61,6 +70,49 @@ struct MemberRecord {
 
 fn malformed(error: impl std::fmt::Display) -> SourceReadError {
     unread(UnreadKind::Error, error.to_string())
+}
+
+/// `None` if the text is no certificate in PEM.
+fn fingerprint(certificate: &str) -> Option<String> {
+    let mut known = FINGERPRINTS.locked();
+    if let Some(fingerprint) = known.get(certificate) {
+        return Some(fingerprint.clone());
+    }
+    let der = X509::from_pem(certificate.as_bytes()).ok()?.to_der().ok()?;
+    let fingerprint = format!("{:x}", Sha256::digest(der));
+    if known.len() >= FINGERPRINTS_MAX {
+        known.clear();
+    }
+    known.insert(certificate.to_owned(), fingerprint.clone());
+    Some(fingerprint)
+}
+
+/// The files `*.yaml` of the folder as one stream of YAML documents. An empty file adds no document.
+async fn documents_in(node: &Node, folder: &Path) -> Result<String, TransportError> {
+    let listing = node.transport.list_folder(folder, &[]).await?;
+    let names = listing.files.keys();
+    let paths: Vec<_> = names
+        .filter(|name| name.ends_with(".yaml") && !name.starts_with('.'))
+        .map(|name| Path::new(&listing.path).join(name))
+        .collect();
+    let mut reads = Vec::new();
+    for path in &paths {
+        reads.push(
+            node.transport
+                .read_file(path, 0, TRUSTSTORE_FILE_LIMIT_BYTES),
+        );
+    }
+    let mut text = String::new();
+    for file in try_join_all(reads).await? {
+        if !file.is_empty() {
+            text += &format!("---\n{}\n", String::from_utf8_lossy(&file));
+        }
+    }
+    Ok(text)
+}
+
+fn has_vanished(error: &TransportError) -> bool {
+    matches!(error, TransportError::Refused { source, .. } if source.kind() == io::ErrorKind::NotFound)
 }
 
 impl MemberRecord {
@@ -82,12 +134,12 @@ impl MemberRecord {
             // During an upgrade the list does not contact the members.
             _ => None,
         };
-        let der = X509::from_pem(self.certificate.as_bytes()).and_then(|pem| pem.to_der());
-        let der = der.map_err(|_| malformed_value("the certificate of a member", &self.name))?;
+        let fingerprint = fingerprint(&self.certificate)
+            .ok_or_else(|| malformed_value("the certificate of a member", &self.name))?;
         Ok(Member {
             name: Some(self.name),
             address: Some(self.address),
-            fingerprint: Some(format!("{:x}", Sha256::digest(der))),
+            fingerprint: Some(fingerprint),
             role,
             state,
             online,
@@ -127,22 +179,15 @@ impl Microcluster {
         }
     }
 
-    async fn truststore(
-        &self,
-        node: &Node,
-        deadline: Duration,
-    ) -> Result<Vec<Member>, SourceReadError> {
-        let state = self.options.state_folder().display().to_string();
-        let exec = Exec::new(["/bin/sh", "-c", TRUSTSTORE_SCRIPT, "sh", &state]);
-        let output = node
-            .transport
-            .exec(exec.timeout(deadline))
-            .await
-            .map_err(malformed)?;
-        if !output.status.success() {
-            return Err(malformed(output.stderr_text().trim()));
+    async fn truststore(&self, node: &Node) -> Result<Vec<Member>, SourceReadError> {
+        let folder = self.options.state_folder().join("truststore");
+        let mut read = documents_in(node, &folder).await;
+        for _ in 1..TRUSTSTORE_TRIES {
+            if read.as_ref().is_err_and(has_vanished) {
+                read = documents_in(node, &folder).await;
+            }
         }
-        parse_truststore(&output.stdout_text())
+        parse_truststore(&read.map_err(|error| malformed(chain(&error)))?)
     }
 
     async fn read_source(
@@ -165,7 +210,7 @@ impl Microcluster {
                 let list = self.rest(node, &Method::GET, "/core/1.0/cluster", None, deadline);
                 self.members_in(node, list.await).await?
             }
-            TRUSTSTORE => self.truststore(node, deadline).await?,
+            TRUSTSTORE => self.truststore(node).await?,
             CLUSTER_YAML => cluster_yaml::read(node, &self.options.raft_folder())
                 .await
                 .map_err(malformed)?,

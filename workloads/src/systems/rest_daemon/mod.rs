@@ -29,6 +29,7 @@ use super::{
 
 pub(super) mod joins;
 pub(super) mod obstacle;
+mod polling;
 mod procedures;
 mod process;
 pub(super) mod reading;
@@ -116,6 +117,7 @@ pub struct RestDaemon<P> {
     pub(super) disk: Arc<raft_disk::FolderReader>,
     pub(super) joins: Arc<joins::JoinsUnderWay>,
     tls: Arc<tls::TlsClients>,
+    kept: Arc<polling::KeptConnections>,
 }
 
 pub(super) fn not_formed(detail: impl Into<String>) -> SystemError {
@@ -152,6 +154,7 @@ impl<P: Product> RestDaemon<P> {
             disk: Arc::default(),
             joins: Arc::default(),
             tls: Arc::default(),
+            kept: Arc::default(),
         }
     }
 

@@ -10,7 +10,12 @@ use harness_core::{
 };
 use harness_lab::Node;
 
-use super::{Product, RestDaemon, rest::RestError, wire};
+use super::{
+    Product, RestDaemon,
+    polling::{OwnAnswer, Question},
+    rest::RestError,
+    wire,
+};
 use crate::systems::raft_disk;
 
 /// Why a source could not be read.
@@ -125,9 +130,8 @@ impl<P: Product> RestDaemon<P> {
         node: &Node,
         deadline: Duration,
     ) -> Result<(Vec<Member>, Option<RaftPosition>), ClientError> {
-        let mut own = self.own_dqlite(node, deadline).await?;
-        let servers = own.cluster(deadline).await?;
-        let leader = own.leader(deadline).await?;
+        let answer = self.ask_own_dqlite(node, Question::LeaderAndServers, deadline);
+        let OwnAnswer { leader, servers } = answer.await?;
         // An LXD outside a cluster lists itself at the address `1`.
         let members: Vec<Member> = servers
             .iter()

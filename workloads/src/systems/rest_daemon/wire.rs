@@ -26,7 +26,7 @@ use tokio::{
 };
 use tokio_openssl::SslStream;
 
-use super::{Product, RestDaemon, tls::Credentials};
+use super::{Product, RestDaemon, polling::Question, tls::Credentials};
 use crate::{
     sql::{LeaderConnector, SqlStream},
     systems::node_queries::{most_common_answer, socket_address},
@@ -189,13 +189,17 @@ impl<P: Product> RestDaemon<P> {
         nodes: &[Node],
         timeout: Duration,
     ) -> Result<LeaderConnection<SqlStream>, DiscoverError> {
-        let own = std::iter::once(node);
+        let deadline = Deadline::after(timeout);
         // Start at the next node, so that clients do not all query the same one first.
         let others = nodes.iter().cycle().skip(node.ordinal + 1);
         let others = others
             .take(nodes.len())
             .filter(|other| other.name != node.name);
-        let seeds: Vec<String> = own.chain(others).map(|seed| self.address(seed)).collect();
+        let mut seeds: Vec<String> = others.map(|seed| self.address(seed)).collect();
+        // While there is no leader, each operation would otherwise make a handshake with every member.
+        let in_vain = self.without_leader(&seeds, QUERY_TIMEOUT).await;
+        seeds.retain(|seed| !in_vain.contains(seed));
+        seeds.insert(0, self.address(node));
         let options = DiscoverOptions {
             attempt_timeout: ATTEMPT_TIMEOUT.min(timeout),
             limits: ConnectionLimits::default(),
@@ -205,7 +209,7 @@ impl<P: Product> RestDaemon<P> {
             node,
             timeout: options.attempt_timeout,
         };
-        connect_leader(&from, &seeds, options, Deadline::after(timeout)).await
+        connect_leader(&from, &seeds, options, deadline).await
     }
 
     /// The leader's address according to most of the responding nodes; `None` on a tie.
@@ -214,8 +218,8 @@ impl<P: Product> RestDaemon<P> {
         let queries = nodes.iter().map(|node| {
             let (this, node) = (self.clone(), node.clone());
             async move {
-                let mut own = this.own_dqlite(&node, timeout).await.ok()?;
-                Some(own.leader(timeout).await.ok()??.address)
+                let answer = this.ask_own_dqlite(&node, Question::Leader, timeout).await;
+                Some(answer.ok()?.leader?.address)
             }
         });
         most_common_answer(queries, timeout).await
@@ -227,6 +231,9 @@ impl<P: Product> RestDaemon<P> {
         nodes: &[Node],
     ) -> Result<Vec<dqlite_wire::Server>, String> {
         let first = nodes.first().ok_or("there is no node")?;
+        if let Some(servers) = self.servers_of_named_leader(first, QUERY_TIMEOUT).await {
+            return Ok(servers);
+        }
         let found = self.leading_dqlite(first, nodes, ATTEMPT_TIMEOUT).await;
         let mut leader = found.map_err(|error| error.to_string())?;
         let servers = leader.connection.cluster(ATTEMPT_TIMEOUT).await;
