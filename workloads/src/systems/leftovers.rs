@@ -17,6 +17,8 @@ use super::supervised::{kill_other_systems, read_if_exists, script};
 
 const SCRIPT: &str = include_str!("leftovers.sh");
 const NOTES: &str = "/srv/harness/before-run";
+/// Nothing touches the container of a pool between two runs, so notes that are still true after one run serve the next.
+const SPARE_NOTES: &str = "/srv/harness/after-run";
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Whether the harness made the node; `None` if it has no marker, as a simulated node.
@@ -27,7 +29,12 @@ async fn is_made_by_harness(node: &Node) -> Option<bool> {
 
 fn command(action: &str, node: &Node) -> String {
     let (script, address) = (quote(SCRIPT), node.address);
-    format!("sh -c {script} leftovers {action} {NOTES} {address}")
+    let spare = if node.transport.is_pooled_container() {
+        SPARE_NOTES
+    } else {
+        ""
+    };
+    format!("sh -c {script} leftovers {action} {NOTES} {address} {spare}")
 }
 
 /// Removes what an earlier run left, and notes what the node has then. Call it before the system is wiped.

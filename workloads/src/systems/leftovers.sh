@@ -1,8 +1,9 @@
 #!/bin/sh
 # Notes what a node has outside the systems' folders, or takes the node back to those notes.
-# Arguments: `note` or `restore`, the file of notes, and the node's own address.
-# `restore` prints what it could not remove.
-action=$1 notes=$2 own_address=$3
+# Arguments: `note` or `restore`, the file of notes, the node's own address, and perhaps a file for spare notes.
+# `restore` prints what it could not remove. If the node is still as it was noted, `restore` moves the notes to the
+# spare file, and the next `note` takes them from there.
+action=$1 notes=$2 own_address=$3 spare_notes=$4
 PATH="$PATH:/usr/sbin:/sbin"
 ROUNDS_MAX=100
 ROUND_S=0.05
@@ -41,6 +42,15 @@ list() {
 # Each line of the notes starts with its kind.
 labelled() {
   list "$1" | sed "s/^/$1 /"
+}
+
+# Prints the notes for the node as it is now. One process labels all kinds, since the script's time goes into processes.
+all_labelled() {
+  for kind in process mount cgroup link address route table file setting; do
+    printf '\001%s\n' $kind
+    list $kind
+  done | awk '/^\001/ { kind = substr($0, 2); next } { print kind, $0 }'
+  echo $LAST_LINE
 }
 
 # Prints the things of one kind that are not in the notes, the newest or innermost first.
@@ -87,15 +97,17 @@ reset_settings() {
 
 case $action in
   note)
-    mkdir -p "$(dirname "$notes")"
-    for kind in process mount cgroup link address route table file setting; do
-      labelled $kind
-    done >"$notes"
-    echo $LAST_LINE >>"$notes"
-    sync "$notes" "$(dirname "$notes")"
+    if [ -f "$spare_notes" ]; then exec mv "$spare_notes" "$notes"; fi
+    mkdir -p "${notes%/*}"
+    all_labelled >"$notes"
+    sync "$notes" "${notes%/*}"
     ;;
   restore)
     grep -qsx $LAST_LINE "$notes" || exit 0
+    if all_labelled | cmp -s - "$notes"; then
+      if [ -n "$spare_notes" ]; then exec mv "$notes" "$spare_notes"; fi
+      exec rm -f "$notes"
+    fi
     kill_added
     added process | sed 's/^/process /'
     for kind in mount cgroup link address route table file; do

@@ -91,7 +91,7 @@ pid= start=
 [ -e "$base/pid" ] && read -r pid start <"$base/pid"
 alive() {{
   [ -n "$pid" ] && [ -r "/proc/$pid/stat" ] || return 1
-  s=$(cat "/proc/$pid/stat" 2>/dev/null) || return 1
+  read -r s 2>/dev/null <"/proc/$pid/stat" || return 1
   s=${{s##*) }}
   set -- $s
   state=$1
@@ -138,7 +138,8 @@ n=0
 while alive; do
   n=$((n+1))
   [ $n -gt {turns} ] && {{ echo "alive $pid"; exit 0; }}
-  sleep 0.02
+  # Each turn starts a process, so after half a second one turn stands for five.
+  if [ $n -le 25 ]; then sleep 0.02; else n=$((n+4)); sleep 0.1; fi
 done
 kill -KILL "-$pid" 2>/dev/null || true
 kill_rest
@@ -223,10 +224,10 @@ pub fn resume(base: &str) -> String {
 pub fn before_start(base: &str, stop_wait_s: u32) -> String {
     format!(
         r#"{find}
-mkdir -p "$base/data"
+[ -d "$base/data" ] || mkdir -p "$base/data"
 if [ -e "$base/stopping" ]; then
   read -r asked <"$base/stopping" || asked=$(cut -d. -f1 /proc/uptime)
-  while alive && read -r now _ </proc/uptime && [ $((${{now%.*}} - asked)) -le {stop_wait_s} ]; do sleep 0.02; done
+  while alive && read -r now _ </proc/uptime && [ $((${{now%.*}} - asked)) -le {stop_wait_s} ]; do sleep 0.1; done
   alive && kill -KILL "$pid" "-$pid" 2>/dev/null
   n=0
   while alive && [ $n -lt {kill_turns} ]; do n=$((n+1)); sleep 0.02; done
@@ -276,7 +277,7 @@ pub fn start(
 if alive; then exit 0; fi
 set -- {command}
 {choose}
-setsid sh -c 'read -r line <"/proc/$$/stat"; line=${{line##*) }}; start=$(set -- $line; shift 19; echo "$1"); echo "$$ $start" >{base}/pid; exec "$@"' sh "$@" </dev/null >>{base}/{log} 2>&1 &
+setsid sh -c 'read -r line <"/proc/$$/stat"; line=${{line##*) }}; start=$(set -- $line; shift 19; echo "$1"); echo "$$ $start" >{base}/pid; set -a; [ ! -r {variables} ] || . {variables}; exec "$@"' sh "$@" </dev/null >>{base}/{log} 2>&1 &
 n=0
 pid=
 while [ $n -lt 250 ]; do
@@ -287,6 +288,7 @@ done
 exit 1
 "#,
         before = before_start(base, stop_wait_s),
+        variables = harness_core::frame::DAEMON_VARIABLES_FILE,
         command = words.join(" "),
     )
 }

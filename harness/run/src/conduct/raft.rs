@@ -21,9 +21,9 @@ use harness_lab::{Node, patience::scaled};
 use harness_nemesis::exec::{ActiveFault, Executor};
 use harness_workloads::systems::{System, raft_disk::FolderWatch};
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 
 use super::ActiveRun;
@@ -34,7 +34,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Elections and truncations follow the injection or the heal of a fault, so the next few reads come sooner.
 const SHORT_INTERVAL: Duration = Duration::from_millis(500);
 const SHORT_INTERVALS_AFTER_FAULT: u32 = 6;
-/// How often a waiting reader looks whether the faults have changed or the run is ending.
+/// How often to look whether the faults have changed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The last read is repeated while the folder cannot be read, or has a flaw that a write in progress may explain.
 const MAX_FINAL_READS: usize = 5;
@@ -42,7 +42,7 @@ const FINAL_PAUSE: Duration = Duration::from_millis(300);
 
 pub(super) struct RaftObserver {
     recorder: Arc<RaftRecorder>,
-    /// The tasks that read the nodes' folders.
+    /// The tasks that read the nodes' folders, and the task that follows the faults.
     folder_readers: JoinSet<()>,
     /// The tasks that ask the daemons for their configuration. The end of the run does not wait for these tasks,
     /// because a node that hangs must not delay it.
@@ -58,13 +58,13 @@ struct RaftRecorder {
     executor: Option<Arc<Executor>>,
     heartbeat: Option<Arc<Heartbeat>>,
     is_ending: AtomicBool,
+    /// Wakes the tasks when the faults have changed, and when the run is ending.
+    wake: watch::Sender<()>,
 }
 
 /// What one task needs in order to time its reads.
-#[derive(Default)]
 struct Pace {
-    /// The faults that were active when the task last looked.
-    faults: Vec<ActiveFault>,
+    woken: watch::Receiver<()>,
     short_intervals_left: u32,
 }
 
@@ -84,8 +84,10 @@ impl ActiveRun<'_> {
             executor: self.executor.clone(),
             heartbeat: self.heartbeat.clone(),
             is_ending: AtomicBool::new(false),
+            wake: watch::Sender::new(()),
         });
         let (mut folder_readers, mut askers) = (JoinSet::new(), JoinSet::new());
+        folder_readers.spawn(Arc::clone(&recorder).follow_faults());
         // Nothing is sent on this channel. It closes when every reader has made its first read.
         let (first_read_pending, mut first_reads) = mpsc::channel(1);
         for node in nodes {
@@ -119,6 +121,7 @@ impl ActiveRun<'_> {
             return;
         };
         observer.recorder.is_ending.store(true, Ordering::Relaxed);
+        observer.recorder.wake.send_replace(());
         // The askers are not aborted, because some daemons die if a client hangs up in the middle of a request.
         observer.askers.detach_all();
         let failures = &mut self.meta.harness_failures;
@@ -167,6 +170,26 @@ impl RaftRecorder {
             .any(|fault| fault.kind.name == "io-error" && is_on_node(fault))
     }
 
+    /// Wakes the other tasks at each step of a fault, until the run ends.
+    async fn follow_faults(self: Arc<Self>) {
+        let mut known = Vec::new();
+        while self.executor.is_some() && !self.is_ending.load(Ordering::Relaxed) {
+            sleep(POLL_INTERVAL).await;
+            let faults = self.faults();
+            if faults != known {
+                known = faults;
+                self.wake.send_replace(());
+            }
+        }
+    }
+
+    fn new_pace(&self) -> Pace {
+        Pace {
+            woken: self.wake.subscribe(),
+            short_intervals_left: 0,
+        }
+    }
+
     /// Waits until the next read is due, or until a fault is injected or healed. Returns false at the end of the run.
     async fn wait_for_next_read(&self, pace: &mut Pace) -> bool {
         let interval = if pace.short_intervals_left > 0 {
@@ -175,16 +198,10 @@ impl RaftRecorder {
         } else {
             INTERVAL
         };
-        let until = Instant::now() + interval;
-        while Instant::now() < until && !self.is_ending.load(Ordering::Relaxed) {
-            sleep(POLL_INTERVAL).await;
-            let faults = self.faults();
-            let have_changed = faults != pace.faults;
-            pace.faults = faults;
-            if have_changed {
-                pace.short_intervals_left = SHORT_INTERVALS_AFTER_FAULT;
-                break;
-            }
+        if !self.is_ending.load(Ordering::Relaxed)
+            && timeout(interval, pace.woken.changed()).await.is_ok()
+        {
+            pace.short_intervals_left = SHORT_INTERVALS_AFTER_FAULT;
         }
         !self.is_ending.load(Ordering::Relaxed)
     }
@@ -194,7 +211,7 @@ impl RaftRecorder {
         let mut watch = FolderWatch::default();
         self.record_state(&node, &mut watch).await;
         drop(first_read_pending);
-        let mut pace = Pace::default();
+        let mut pace = self.new_pace();
         while self.wait_for_next_read(&mut pace).await {
             self.record_state(&node, &mut watch).await;
         }
@@ -244,7 +261,7 @@ impl RaftRecorder {
         else {
             return;
         };
-        let mut pace = Pace::default();
+        let mut pace = self.new_pace();
         while self.wait_for_next_read(&mut pace).await {
             if self.has_io_errors(&node) {
                 continue;

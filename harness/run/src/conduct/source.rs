@@ -2,7 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
-use harness_lab::{Exec, image::source::MANIFEST, patience::scaled};
+use harness_lab::{Exec, image::source::MANIFEST, patience::scaled, shell::digest_function};
 
 use super::{ActiveRun, ConductError};
 
@@ -14,7 +14,7 @@ head -n 1 "$1"
 used=$({ grep -ho '/.*' /proc/[0-9]*/maps; cat /proc/[0-9]*/cmdline | tr '\0' '\n'; } 2>/dev/null | sort -u)
 tail -n +2 "$1" | while read -r kind sum path; do
   if ! printf '%s\n' "$used" | grep -qxF -e "$path" -e "$(readlink -f "$path")"; then echo "unused-$kind $path"
-  elif [ "$(sha256sum <"$path")" = "$sum  -" ]; then echo "used $path (sha256 $sum)"
+  elif [ "$(digest_of "$path")" = "$sum  -" ]; then echo "used $path (sha256 $sum)"
   else echo "replaced $path"; fi
 done"#;
 
@@ -50,8 +50,9 @@ impl ActiveRun<'_> {
         let program = program.map(|program| program.program());
         let (mut nodes, mut files) = (Vec::new(), Vec::new());
         let (mut used, mut unused) = (Vec::new(), Vec::new());
+        let script = digest_function() + SCRIPT;
         for node in &self.setup.nodes {
-            let exec = Exec::new(["/bin/sh", "-c", SCRIPT, "sh", &format!("/{MANIFEST}")]);
+            let exec = Exec::new(["/bin/sh", "-c", &script, "sh", &format!("/{MANIFEST}")]);
             let Ok(output) = node.transport.exec(exec.timeout(scaled(TIMEOUT))).await else {
                 continue;
             };

@@ -69,7 +69,7 @@ async fn term(node: &Node) -> Option<u64> {
             .await
             .unwrap_or_default()
     };
-    let (one, two) = (file("metadata1").await, file("metadata2").await);
+    let (one, two) = tokio::join!(file("metadata1"), file("metadata2"));
     term_in([&one, &two])
 }
 

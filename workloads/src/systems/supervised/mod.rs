@@ -115,6 +115,12 @@ impl Supervised {
         Path::new(self.base).join(name)
     }
 
+    /// The variable that keeps a program's temporary files in `base`. go-dqlite writes its YAML files through
+    /// temporary ones, and a kill would leave those in `/tmp` after `lab down`.
+    pub(crate) fn temporary_files_variable(&self) -> (String, String) {
+        ("TMPDIR".to_owned(), self.base.to_owned())
+    }
+
     /// `PID STARTTIME` of the process that runs, or ran last.
     pub fn pid_file(&self) -> PathBuf {
         self.file("pid")
@@ -137,13 +143,7 @@ impl Supervised {
 
     /// The pid, if the process is running.
     pub(super) async fn running(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
-        let what = format!("look for {}", self.program);
-        let text = script(node, &what, scripts::probe(self.base), SCRIPT_TIMEOUT).await?;
-        match parse(&text) {
-            Some(ScriptStatus::Running(pid)) => Ok(Some(pid)),
-            Some(ScriptStatus::Absent) => Ok(None),
-            _ => Err(unexpected_output(&what, node, &text)),
-        }
+        Ok(self.running_by_files(node).await?)
     }
 
     /// The process that was started last, whether it still runs or not.
@@ -155,7 +155,7 @@ impl Supervised {
         Ok(first.and_then(|pid| pid.parse().ok()))
     }
 
-    /// Like [`Self::running`], but reads two files instead of spawning a process, which suits polling.
+    /// Like [`Self::running`], with the transport's own error. It reads two files and starts no process.
     pub(super) async fn running_by_files(
         &self,
         node: &Node,
