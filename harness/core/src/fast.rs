@@ -10,6 +10,13 @@ pub fn merge_clock(clock: &mut [u32], other: &[u32]) {
     }
 }
 
+/// Where `wanted` first occurs. It is for a word whose first byte is rare, and needs no preparation as `str::find` does.
+pub(crate) fn find_word(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
+    let first = wanted.first()?;
+    let mut windows = bytes.windows(wanted.len());
+    windows.position(|window| window[0] == *first && window == wanted)
+}
+
 /// A multiplicative hash, incremental over 64-bit words. Equality is always compared exactly.
 #[derive(Clone, Copy, Default)]
 pub struct FastHasher(u64);
@@ -19,10 +26,16 @@ impl std::hash::Hasher for FastHasher {
         self.0 ^ (self.0 >> 29)
     }
     fn write(&mut self, bytes: &[u8]) {
-        for chunk in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word[..chunk.len()].copy_from_slice(chunk);
-            self.write_u64(u64::from_le_bytes(word) ^ ((chunk.len() as u64) << 56));
+        let with_length = |word: u64, length: usize| word ^ ((length as u64) << 56);
+        let (words, rest) = bytes.as_chunks::<8>();
+        for word in words {
+            self.write_u64(with_length(u64::from_le_bytes(*word), word.len()));
+        }
+        if !rest.is_empty() {
+            // Copying so few bytes would cost more than shifting them in.
+            let last_first = rest.iter().rev();
+            let word = last_first.fold(0, |word: u64, byte| (word << 8) | u64::from(*byte));
+            self.write_u64(with_length(word, rest.len()));
         }
     }
     fn write_u8(&mut self, word: u8) {

@@ -50,11 +50,21 @@ pub(crate) fn piece(
     first..last
 }
 
+/// Counts in bytes, a block at a time, because the compiler then compares many bytes with one instruction.
+fn newlines(bytes: &[u8]) -> usize {
+    /// The count of one block fits in a byte.
+    const BLOCK_BYTES: usize = 128;
+    let in_block = |block: &[u8]| {
+        let ones = block.iter().map(|byte| u8::from(*byte == b'\n'));
+        usize::from(ones.sum::<u8>())
+    };
+    bytes.chunks(BLOCK_BYTES).map(in_block).sum()
+}
+
 /// Estimates the line count by sampling, since counting would page in a whole mapped file.
 pub fn estimate_lines(bytes: &[u8]) -> usize {
     const SAMPLES: usize = 64;
     const SAMPLE_BYTES: usize = 16 * 1024;
-    let newlines = |part: &[u8]| part.iter().filter(|byte| **byte == b'\n').count();
     if bytes.len() <= SAMPLES * SAMPLE_BYTES {
         return newlines(bytes);
     }

@@ -2,7 +2,12 @@
 //!
 //! A failed allocation aborts the process, so check [`MemoryLimits::refusal`] before large ones.
 
-use std::{fmt, fs, sync::OnceLock};
+use std::{
+    fmt,
+    fs::{self, File},
+    os::unix::fs::FileExt as _,
+    sync::OnceLock,
+};
 
 use harness_core::facts::UnknownCause;
 use rustix::{
@@ -15,6 +20,8 @@ use rustix::{
 pub const MIB: u64 = 1024 * 1024;
 /// The unit in `/proc`.
 const KIB: u64 = 1024;
+/// Enough for the first two numbers of `/proc/self/statm`.
+const STATM_BYTES: usize = 64;
 /// Address space reserved for untracked allocations, capped at half of the remaining space.
 const RESERVE_BYTES: u64 = 128 * MIB;
 /// Growth over the baseline that is always allowed, so that small histories are checked under any limit.
@@ -31,8 +38,14 @@ pub struct MemoryUse {
 impl MemoryUse {
     /// Measures this process; zeros if unavailable.
     pub fn now() -> Self {
-        // `statm` is the cheapest source, which matters when checking many small histories.
-        let pages = fs::read_to_string("/proc/self/statm").unwrap_or_default();
+        // `statm` is the cheapest source, and stays open, which matters when checking many small histories.
+        static STATM: OnceLock<Option<File>> = OnceLock::new();
+        let file = STATM.get_or_init(|| File::open("/proc/self/statm").ok());
+        let mut line = [0; STATM_BYTES];
+        let count = file
+            .as_ref()
+            .and_then(|file| file.read_at(&mut line, 0).ok());
+        let pages = String::from_utf8_lossy(&line[..count.unwrap_or(0)]);
         let mut fields = pages.split(' ').map(|pages| pages.parse().unwrap_or(0));
         let mut bytes = || fields.next().unwrap_or(0) * page_size() as u64;
         Self {
@@ -127,17 +140,18 @@ impl MemoryLimits {
         let left = |limit: u64| limit.saturating_sub(self.before.space_bytes);
         let reserve = |limit| RESERVE_BYTES.min(left(limit) / 2);
         let is_small = resident <= self.baseline_bytes + SMALL_BYTES;
+        let system_bytes = if is_small {
+            None
+        } else {
+            self.system_bytes(now, resident)
+        };
         let limits = [
             (
                 resident,
                 (!is_small).then_some(self.allowed_bytes),
                 self.allowed_by,
             ),
-            (
-                resident,
-                self.system_bytes(now, resident).filter(|_| !is_small),
-                "the system's free memory",
-            ),
+            (resident, system_bytes, "the system's free memory"),
             (
                 space.saturating_add(self.space_bytes.map_or(0, reserve)),
                 self.space_bytes,

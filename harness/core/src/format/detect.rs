@@ -13,7 +13,7 @@
 //! A UTF-8 byte order mark is ignored.
 
 use super::{Format, dbcop, sessions, text};
-use crate::history;
+use crate::{fast::find_word, history};
 
 /// The UTF-8 byte order mark.
 const BOM: &[u8] = b"\xef\xbb\xbf";
@@ -90,8 +90,7 @@ pub(super) fn detect(bytes: &[u8]) -> Format {
 }
 
 fn holds(bytes: &[u8], text: &str) -> bool {
-    let text = text.as_bytes();
-    bytes.windows(text.len()).any(|window| window == text)
+    find_word(bytes, text.as_bytes()).is_some()
 }
 
 fn first_line(text: &[u8]) -> &[u8] {

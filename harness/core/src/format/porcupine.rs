@@ -18,7 +18,7 @@ use super::{
     edn::EdnReader,
     lines,
 };
-use crate::event::Event;
+use crate::{event::Event, fast::find_word};
 
 /// Error kind of a compare-and-set that failed because it saw another value. Our own workloads use it too.
 pub const MISMATCH: &str = "cas-mismatch";
@@ -79,7 +79,7 @@ pub(super) fn offset(bytes: &[u8], number: usize) -> Option<usize> {
 
 /// Process, type, kind and value of a line with an operation, and where the first of them starts.
 fn columns(text: &str) -> Option<(usize, [&str; 4])> {
-    let body = text.find(PREFIX)? + PREFIX.len();
+    let body = find_word(text.as_bytes(), PREFIX.as_bytes())? + PREFIX.len();
     let (process, rest) = column(&text[body..]);
     let (kind, rest) = column(rest);
     let (f, value) = column(rest);

@@ -4,6 +4,7 @@ use super::{EventLines, NEMESIS, RawEvent, event_type, field, piece, uninterned,
 use crate::{
     compact::{Atom, AtomShape, cursor::ByteCursor},
     event::{EventType, OpError},
+    fast::find_word,
     format::{MISMATCH, assemble::op_error, edn::EdnReader},
 };
 
@@ -86,10 +87,10 @@ impl EventLines<'_> {
             .position(|byte| matches!(byte, b'\n' | b'\r'))
             .unwrap_or(rest.len());
         let line = &rest[..length];
-        std::str::from_utf8(line).ok()?;
-        let prefix = line
-            .windows(LOG_PREFIX.len())
-            .position(|window| window == LOG_PREFIX)?;
+        if !line.is_ascii() {
+            std::str::from_utf8(line).ok()?;
+        }
+        let prefix = find_word(line, LOG_PREFIX)?;
         let end = cursor.at + length;
         let mut columns = ByteCursor {
             bytes: &cursor.bytes[..end],
