@@ -15,12 +15,13 @@
 use std::{
     path::Path,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     thread,
 };
 
+use harness_core::sync::Lock;
 use harness_lab::{inventory, provider::ProviderKind, state::StateFolder};
 use harness_run::{
     cancel::{Cancel, CancelLevel},
@@ -29,12 +30,14 @@ use harness_run::{
 use harness_workloads::systems::catalog;
 
 pub mod child;
+mod load;
 mod series;
 pub mod slots;
 
 use crate::{elevate, failure::Failure, observer};
 pub(crate) use child::ChildEnd;
 pub use child::Finished;
+use load::{JobLimit, LoadSample};
 pub(crate) use series::ClassifiedSeries;
 pub use series::Series;
 use slots::Claim;
@@ -42,6 +45,8 @@ use slots::Claim;
 pub const MAX_JOBS: usize = 64;
 /// A membership run mostly waits for timers; `results/figures.md` has its measured cost.
 const LABS_PER_TWO_PROCESSORS: usize = 5;
+/// The most that the measured load may allow. Beyond it, the bursts of several runs would often meet.
+const LABS_PER_PROCESSOR_MAX: usize = 12;
 const MEMORY_PER_LAB_KIB: usize = 1024 * 1024;
 /// Emulated machines keep their processors busy.
 const PROCESSORS_PER_MACHINE_LAB: usize = 4;
@@ -103,7 +108,7 @@ impl Labs {
     /// How many runs this machine can run at once.
     #[must_use]
     pub fn default_jobs(self) -> usize {
-        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let processors = processors();
         let available_kib = harness_lab::memory_bytes("MemAvailable")
             .map_or(usize::MAX, |bytes| (bytes >> 10) as usize);
         let jobs = match self {
@@ -119,7 +124,12 @@ impl Labs {
     }
 }
 
+fn processors() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
+}
+
 pub struct Pool {
+    limit: Mutex<JobLimit>,
     /// `None` for a slot without a lab of its own.
     slots: Vec<Option<Claim>>,
     cancel: Cancel,
@@ -171,6 +181,7 @@ impl Pool {
             .block_on(async { signals::listen(cancel.clone(), on_signal) })
             .map_err(|error| Failure::because("signals cannot be caught", &error))?;
         Ok(Self {
+            limit: Mutex::new(JobLimit::new(jobs, jobs..=jobs)),
             slots,
             cancel,
             interrupted,
@@ -179,9 +190,34 @@ impl Pool {
         })
     }
 
-    /// How many runs it makes at once.
+    /// Opens a pool of containers on this machine that begins with `jobs` runs at once, and then follows the measured
+    /// load. It has at least one run for each processor, or `jobs` if that is fewer. It never has more than `runs`.
+    ///
+    /// The number stays fixed if this process may use only some of the processors, since the load is that of all.
+    pub fn open_following_load(jobs: usize, runs: usize) -> Result<Self, Failure> {
+        let labs = Labs::PerSlot {
+            are_machines: false,
+        };
+        let processors = processors();
+        if LoadSample::read().is_none_or(|load| load.processors != processors) {
+            return Self::open(labs, jobs);
+        }
+        let room = processors * LABS_PER_PROCESSOR_MAX;
+        let most = room.min(runs).min(MAX_JOBS).max(jobs);
+        // A slot gets its lab only with its first run.
+        let pool = Self::open(labs, most)?;
+        *pool.limit.locked() = JobLimit::new(jobs, processors.min(jobs)..=most);
+        Ok(pool)
+    }
+
+    /// How many runs it makes at once now.
     pub fn jobs(&self) -> usize {
-        self.slots.len()
+        self.limit.locked().jobs()
+    }
+
+    /// The most runs that it has allowed at once.
+    pub fn peak_jobs(&self) -> usize {
+        self.limit.locked().peak()
     }
 
     /// Whether a signal arrived.

@@ -36,7 +36,7 @@ pub struct CampaignArgs {
     /// Continue a campaign with its stored plan: its folder, its id or "latest"
     #[arg(long, value_name = "CAMPAIGN", conflicts_with_all = ["file", "shard", "first_seed", "max_runs", "dry_run"])]
     pub resume: Option<PathBuf>,
-    /// Runs at once, each in its own lab [default: 2.5 per processor, at most 1 per GiB of free memory]
+    /// Runs at once, each in its own lab [default: as many as the measured load allows, from 1 to 12 per processor]
     #[arg(long, short, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS as u64))]
     pub jobs: Option<usize>,
     /// Make only the I-th of N equal parts of the runs

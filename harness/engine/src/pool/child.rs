@@ -69,6 +69,8 @@ struct Task {
 enum Message {
     /// A step of an image's build, which takes minutes in which the pool would seem to hang.
     Image(String),
+    /// The image is ready, and the run goes on.
+    ImageReady,
     Answer(ChildAnswer),
 }
 
@@ -152,6 +154,9 @@ pub(super) struct Child {
     started: Instant,
     /// The level that signals have raised, and when.
     signalled: (CancelLevel, Instant),
+    /// Whether this child is to leave, although the pool goes on.
+    is_cut: bool,
+    waits_for_image_since: Option<Instant>,
 }
 
 impl Child {
@@ -181,9 +186,21 @@ impl Child {
                 answer: None,
                 started: Instant::now(),
                 signalled: (CancelLevel::Run, Instant::now()),
+                is_cut: false,
+                waits_for_image_since: None,
             })
         };
         start().map_err(|error| Failure::because("a child process cannot be run", &error))
+    }
+
+    /// Makes it heal and exit without a verdict.
+    pub(super) fn cut(&mut self) {
+        self.is_cut = true;
+    }
+
+    /// Whether it builds an image, or waits while another process builds that image.
+    pub(super) fn waits_for_image(&self) -> bool {
+        self.waits_for_image_since.is_some()
     }
 
     /// Returns its end, or else sends it one signal for each rise of `level`.
@@ -193,6 +210,11 @@ impl Child {
         if let Some(status) = status {
             return Some(self.finished(status));
         }
+        let level = if self.is_cut {
+            CancelLevel::Leave
+        } else {
+            level
+        };
         let (sent, sent_at) = self.signalled;
         // Signals to a child that was not waited for do not fail.
         if level > sent {
@@ -215,7 +237,16 @@ impl Child {
         for line in lines.filter(|line| line.ends_with(b"\n")) {
             self.stdout_read_bytes += line.len() as u64;
             match serde_json::from_slice(line) {
-                Ok(Message::Image(step)) => observer::note(&step),
+                Ok(Message::Image(step)) => {
+                    self.waits_for_image_since.get_or_insert_with(Instant::now);
+                    observer::note(&step);
+                }
+                Ok(Message::ImageReady) => {
+                    // The image is no part of the run's duration, from which later runs are estimated.
+                    if let Some(since) = self.waits_for_image_since.take() {
+                        self.started += since.elapsed();
+                    }
+                }
                 Ok(Message::Answer(answer)) => self.answer = Some(answer),
                 // The code of an added system may print.
                 Err(_) => {}
@@ -321,6 +352,9 @@ fn work(answer: &mut ChildAnswer) -> Result<Exit, ClassifiedFailure> {
     match task.work {
         ChildTask::Run(request) => {
             slots::end_with_pool();
+            if slots::current().is_some() {
+                harness_lab::provider::lxc::use_local_sockets();
+            }
             // A pool that died before that request causes no signal.
             if parent_id() != task.pool_pid {
                 return Ok(Exit::Interrupted);
@@ -345,19 +379,26 @@ fn send(message: &Message) {
     let _ = writeln!(io::stdout().lock(), "\n{line}");
 }
 
-/// Holds the time of the last message.
+/// Holds the time of the last message, while an image is being built.
 #[derive(Default)]
 struct ImageMessages(Mutex<Option<Instant>>);
 
 impl Observer for ImageMessages {
     fn lab_step(&self, step: &LabProgress) {
+        let LabProgress::Image(step) = step else {
+            return self.clear();
+        };
         let mut last = self.0.locked();
-        if let LabProgress::Image(step) = step
-            && last.is_none_or(|at| at.elapsed() >= IMAGE_MESSAGE_INTERVAL)
-        {
+        if last.is_none_or(|at| at.elapsed() >= IMAGE_MESSAGE_INTERVAL) {
             *last = Some(Instant::now());
             let phase = format!("{:?}", step.phase).to_lowercase();
             send(&Message::Image(format!("image: {phase}  {}", step.detail)));
+        }
+    }
+
+    fn clear(&self) {
+        if self.0.locked().take().is_some() {
+            send(&Message::ImageReady);
         }
     }
 }
@@ -365,6 +406,20 @@ impl Observer for ImageMessages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn child_of(command: &mut Command, stdout: File) -> Child {
+        Child {
+            process: command.stdout(stdout.try_clone().unwrap()).spawn().unwrap(),
+            stdout,
+            stdout_read_bytes: 0,
+            stderr: tempfile::tempfile().unwrap(),
+            answer: None,
+            started: Instant::now(),
+            signalled: (CancelLevel::Run, Instant::now()),
+            is_cut: false,
+            waits_for_image_since: None,
+        }
+    }
 
     /// The end of a process that gave this failure as its answer.
     fn end_after(failure: ClassifiedFailure) -> ChildEnd {
@@ -375,17 +430,31 @@ mod tests {
         let stdout = tempfile::tempfile().unwrap();
         let mut shell = Command::new("sh");
         shell.args(["-c", &script, &line]);
-        let mut child = Child {
-            process: shell.stdout(stdout.try_clone().unwrap()).spawn().unwrap(),
-            stdout,
-            stdout_read_bytes: 0,
-            stderr: tempfile::tempfile().unwrap(),
-            answer: None,
-            started: Instant::now(),
-            signalled: (CancelLevel::Run, Instant::now()),
-        };
+        let mut child = child_of(&mut shell, stdout);
         child.process.wait().unwrap();
         child.poll(CancelLevel::Run).unwrap()
+    }
+
+    #[test]
+    fn a_child_waits_for_its_image_until_it_reports_the_image_as_ready_and_can_be_cut() {
+        let mut stdout = tempfile::tempfile().unwrap();
+        let mut child = child_of(Command::new("sleep").arg("60"), stdout.try_clone().unwrap());
+        for (message, waits) in [
+            (Message::Image("image: wait".to_owned()), true),
+            (Message::ImageReady, false),
+        ] {
+            writeln!(stdout, "{}", serde_json::to_string(&message).unwrap()).unwrap();
+            assert!(child.poll(CancelLevel::Run).is_none());
+            assert_eq!(child.waits_for_image(), waits);
+        }
+        child.cut();
+        let end = loop {
+            match child.poll(CancelLevel::Run) {
+                Some(end) => break end,
+                None => std::thread::sleep(POLL),
+            }
+        };
+        assert!(end.finished.was_cut);
     }
 
     #[test]

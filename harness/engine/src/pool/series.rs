@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use harness_core::exit::Exit;
+use harness_core::{exit::Exit, sync::Lock};
 use harness_run::cancel::CancelLevel;
 
 use super::{
@@ -17,6 +17,8 @@ use crate::{failure::Failure, observer, request::RunRequest};
 
 /// Between the first runs of two labs, because forming a cluster is the busiest part of a run.
 const STAGGER: Duration = Duration::from_secs(2);
+/// Runs in labs take many seconds, so their children are polled less often than those of simulations.
+const POLL_WITH_LABS: Duration = Duration::from_millis(50);
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What differs between the commands that make many runs. An error stops the pool.
@@ -42,6 +44,14 @@ pub(crate) trait ClassifiedSeries {
     fn record(&mut self, key: Self::Key, end: ChildEnd) -> Result<(), Failure>;
 
     fn status(&self, running: &[&Self::Key]) -> String;
+
+    /// The positions of the runs that should heal and exit without a verdict. It is asked many times a second.
+    fn runs_to_cut(&mut self, _running: &[&Self::Key]) -> Vec<usize> {
+        Vec::new()
+    }
+
+    /// Is called for each stretch of time in which a run has built an image, or has waited for one.
+    fn record_image_time(&mut self, _time: Duration) {}
 }
 
 impl<S: Series> ClassifiedSeries for S {
@@ -116,12 +126,43 @@ fn running<'a, K>(slots: &'a [Slot<'_, K>]) -> Vec<&'a K> {
     keys.collect()
 }
 
-/// Gives each free slot a run. Returns false if the series has none now.
+/// The children that make runs, in the order of [`running`].
+fn children<'a, K>(slots: &'a mut [Slot<'_, K>]) -> Vec<&'a mut Child> {
+    let children = slots
+        .iter_mut()
+        .filter_map(|slot| match &mut slot.activity {
+            Activity::Running(_, child) => Some(child),
+            _ => None,
+        });
+    children.collect()
+}
+
+/// Cuts the runs that the series no longer wants, and reports to it whether the `elapsed` time went into an image.
+fn supervise<S: ClassifiedSeries>(
+    slots: &mut [Slot<'_, S::Key>],
+    series: &mut S,
+    elapsed: Duration,
+) {
+    if children(slots).iter().any(|child| child.waits_for_image()) {
+        series.record_image_time(elapsed);
+    }
+    for position in series.runs_to_cut(&running(slots)) {
+        if let Some(child) = children(slots).get_mut(position) {
+            child.cut();
+        }
+    }
+}
+
+/// Gives free slots a run each, until `jobs` runs go on. Returns false if the series has none now.
 fn fill<S: ClassifiedSeries>(
     slots: &mut [Slot<'_, S::Key>],
     series: &mut S,
+    jobs: usize,
 ) -> Result<bool, Failure> {
     for at in 0..slots.len() {
+        if running(slots).len() >= jobs {
+            break;
+        }
         if matches!(slots[at].activity, Activity::Idle(from) if from <= Instant::now()) {
             let Some((key, request)) = series.next(&running(slots)) else {
                 return Ok(false);
@@ -168,6 +209,7 @@ impl Pool {
             .zip(0..)
             .map(slot)
             .collect();
+        let has_labs = self.slots.iter().any(Option::is_some);
         let mut first_failure = None;
         let mut unless_failed = |result: Result<bool, Failure>| {
             result.unwrap_or_else(|failure| {
@@ -183,14 +225,18 @@ impl Pool {
                 self.cancel.level()
             }
         };
-        let (mut may_have_more, mut status_due) = (true, began);
+        let (mut may_have_more, mut status_due, mut supervised) = (true, began, began);
         loop {
             for slot in &mut slots {
                 may_have_more |= unless_failed(slot.poll(series, level()));
             }
+            let elapsed = supervised.elapsed();
+            supervised += elapsed;
+            supervise(&mut slots, series, elapsed);
+            self.limit.locked().follow_load(running(&slots).len());
             may_have_more = may_have_more
                 && level() == CancelLevel::Run
-                && unless_failed(fill(&mut slots, series));
+                && unless_failed(fill(&mut slots, series, self.jobs()));
             if !may_have_more
                 && slots
                     .iter()
@@ -202,7 +248,7 @@ impl Pool {
                 observer::status(&series.status(&running(&slots)));
                 status_due = Instant::now() + STATUS_INTERVAL;
             }
-            thread::sleep(POLL);
+            thread::sleep(if has_labs { POLL_WITH_LABS } else { POLL });
         }
         observer::clear();
         first_failure.map_or(Ok(()), Err)
