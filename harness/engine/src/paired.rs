@@ -64,6 +64,36 @@ impl PairedTries {
         self.0[turn].get_or_insert(outcome);
     }
 
+    /// Whether no try has ended.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// How many tries of this side could not be judged.
+    pub fn undecided(&self, side: Side) -> usize {
+        let is_undecided = |(turn, outcome): &(usize, &Option<Recurrence>)| {
+            Side::of_turn(*turn) == side && **outcome == Some(Recurrence::Undecided)
+        };
+        self.0.iter().enumerate().filter(is_undecided).count()
+    }
+
+    /// Pairs each judged try with the change with a try that the base has passed, and says whether the first failed.
+    /// As in [`Self::rate`], a try counts only when all tries before it have ended.
+    pub fn rounds_that_base_passed(&self) -> impl Iterator<Item = bool> {
+        let of_side = |side| {
+            let in_order = self.0.iter().map_while(|outcome| *outcome).enumerate();
+            in_order.filter_map(move |(turn, outcome)| {
+                let is_judged = outcome != Recurrence::Undecided;
+                (Side::of_turn(turn) == side && is_judged)
+                    .then_some(outcome == Recurrence::Reproduced)
+            })
+        };
+        let passes = of_side(Side::Base).take_while(|has_failed| !has_failed);
+        passes
+            .zip(of_side(Side::Change))
+            .map(|(_, has_failed)| has_failed)
+    }
+
     fn has_ended(&self, turn: usize) -> bool {
         self.0.get(turn).is_some_and(Option::is_some)
     }
@@ -77,7 +107,7 @@ impl PairedTries {
         turn
     }
 
-    /// The number of turns that the failures so far justify.
+    /// The number of turns that the failures so far justify for a scenario.
     pub fn turns(&self) -> usize {
         let failures = self.rate(Side::Base).seen + self.rate(Side::Change).seen;
         SIDES * MAX_TRIES.min(TRIES_PER_FAILURE * (failures + 1))

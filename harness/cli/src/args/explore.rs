@@ -17,8 +17,9 @@ use super::{
 const ABOUT: &str = "\
 Search for defects; it chooses the changes, faults and moments
 
-An exploration makes many short runs, each in a lab of its own, and varies those that reached something new. It replays \
-and shrinks each new failure, and writes it as a scenario. --nemesis and --only narrow the search.";
+An exploration begins with the survey. It then makes many short runs, each in a lab of its own, and varies those that \
+reached something new. It replays and shrinks each new failure, and writes it as a scenario. --nemesis and \
+--only narrow the search.";
 
 const HEADINGS: [Heading; 7] = [
     (
@@ -46,7 +47,10 @@ const HEADINGS: [Heading; 7] = [
             "shard",
         ],
     ),
-    ("Testing a checkout", &["source", "base", "bisect"]),
+    (
+        "Testing a checkout",
+        &["source", "base", "overtime", "bisect"],
+    ),
     (
         "Labs",
         &["jobs", "nodes", "lab", "provider", "suite", "with_file"],
@@ -105,7 +109,7 @@ pub fn help(explore: Command) -> Command {
 pub struct ExploreArgs {
     #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
-    /// Time budget of each shard; it includes the time before --resume [default: 30m]
+    /// Time budget of each shard, without builds and images; it includes the time before --resume [default: 30m]
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue an exploration: its folder, its id or "latest"
@@ -114,6 +118,9 @@ pub struct ExploreArgs {
     /// Try each failure on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
     pub base: Option<String>,
+    /// With --base: how long tries may go on past the budget to decide a failure [default: half of the budget]
+    #[arg(long, value_name = "TIME")]
+    pub overtime: Option<String>,
     /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
     #[arg(long)]
     pub bisect: bool,
@@ -148,7 +155,7 @@ pub struct ExploreArgs {
     /// Start from the episodes that earlier explorations kept in this file, and write it at the end
     #[arg(long, value_name = "FILE")]
     pub kept: Option<PathBuf>,
-    /// Kinds of runs [default: all, each with its share of the time; episodes with --only]
+    /// Kinds of runs [default: the survey, and then the others; no survey with --nemesis; episodes with --only]
     #[arg(long, value_enum, value_delimiter = ',', value_name = "LIST")]
     pub kinds: Vec<KindChoice>,
     /// End at the first new failure; --resume shrinks it and searches for the next
@@ -163,7 +170,7 @@ pub struct ExploreArgs {
     /// Number of runs of all shards together, if the budget lasts
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_EPISODES as u64))]
     pub max_episodes: Option<usize>,
-    /// Runs at once, each in its own lab [default: 2.5 per processor, at most 1 per GiB of free memory; 60 % more on dqlite]
+    /// Runs at once, each in its own lab [default: as many as the measured load allows, from 1 to 12 per processor]
     #[arg(long, short, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS as u64))]
     pub jobs: Option<usize>,
     /// Be the I-th of N explorations that `harness campaign merge` joins
@@ -192,6 +199,8 @@ pub enum StrategyChoice {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum KindChoice {
+    /// The fixed list of an operator's situations
+    Survey,
     /// Joins and removals, with faults at chosen points
     Episodes,
     /// Ordered cuts, crashes, stalls and single writes

@@ -13,6 +13,7 @@ use harness_engine::{
         stored::{self, StoredCampaign},
     },
     effects::StoredEffects,
+    explore::{SurveyReport, default_overtime, execute_with_overtime, is_survey},
     failure::Failure,
     lab,
     pool::{Labs, Pool},
@@ -38,6 +39,8 @@ use crate::{
 /// The flags that give a campaign its time and its labs, also when it is resumed.
 pub(super) struct Allotment<'a> {
     pub budget: Option<&'a str>,
+    /// Only an exploration has it.
+    pub overtime: Option<Duration>,
     pub lab: Option<&'a Path>,
     pub jobs: Option<usize>,
 }
@@ -45,6 +48,7 @@ pub(super) struct Allotment<'a> {
 pub fn campaign(args: CampaignArgs) -> Result<Exit, Failure> {
     let allotment = Allotment {
         budget: args.budget.as_deref(),
+        overtime: None,
         lab: args.lab.as_deref(),
         jobs: args.jobs,
     };
@@ -92,7 +96,13 @@ fn start(path: &Path, allotment: &Allotment<'_>, args: &CampaignArgs) -> Result<
         return Ok(Exit::Valid);
     }
     builds::build_all(&mut plan)?;
-    begin(plan, (labs, known), Some(file.text()), &args.output)
+    begin(
+        plan,
+        (labs, known),
+        Some(file.text()),
+        allotment,
+        &args.output,
+    )
 }
 
 /// Adds the flags to a new plan. Returns its labs, and its known signatures if it has a file of them.
@@ -100,7 +110,7 @@ pub(super) fn complete(
     plan: &mut CampaignPlan,
     allotment: &Allotment<'_>,
     output: &CampaignOutput,
-) -> Result<(Labs, Option<KnownSignatures>), Failure> {
+) -> Result<(AllottedLabs, Option<KnownSignatures>), Failure> {
     output.judgement().apply(plan, &output.results)?;
     let known = plan
         .known
@@ -113,16 +123,17 @@ pub(super) fn complete(
 /// `source` is the text of the campaign's file.
 pub(super) fn begin(
     mut plan: CampaignPlan,
-    (labs, known): (Labs, KnownSignatures),
+    (labs, known): (AllottedLabs, KnownSignatures),
     source: Option<&str>,
+    allotment: &Allotment<'_>,
     output: &CampaignOutput,
 ) -> Result<Exit, Failure> {
-    let pool = Pool::open(labs, plan.jobs)?;
+    let pool = labs.open_pool(&plan)?;
     plan.started_wall_ns = clock::wall_ns();
     let campaign = StoredCampaign::create(&output.results, plan, known)?;
     origin::mark(&campaign.folder);
     source.map_or(Ok(()), |text| campaign.write(stored::SOURCE, text))?;
-    run(campaign, pool, labs, output)
+    run(campaign, pool, labs.kind, allotment.overtime, output)
 }
 
 pub(super) fn resume(
@@ -154,11 +165,11 @@ pub(super) fn resume(
         exploration.kept_file.take_if(|_| !effects.is_recorded_here);
     }
     consent::confirm(&effects, consent)?;
-    let pool = Pool::open(labs, campaign.plan.jobs)?;
+    let pool = labs.open_pool(&campaign.plan)?;
     campaign.plan.state = CampaignState::Unfinished;
     campaign.plan.missing_shards.clear();
     campaign.save()?;
-    run(campaign, pool, labs, output)
+    run(campaign, pool, labs.kind, allotment.overtime, output)
 }
 
 fn open(which: &Path, output: &CampaignOutput) -> Result<StoredCampaign, Failure> {
@@ -169,10 +180,36 @@ fn open(which: &Path, output: &CampaignOutput) -> Result<StoredCampaign, Failure
     Ok(campaign)
 }
 
+/// The labs of a plan, and who chooses their number.
+#[derive(Clone, Copy)]
+pub(super) struct AllottedLabs {
+    pub kind: Labs,
+    /// If not, the pool keeps to the plan's `jobs`.
+    follows_load: bool,
+}
+
+impl AllottedLabs {
+    fn open_pool(self, plan: &CampaignPlan) -> Result<Pool, Failure> {
+        if self.follows_load {
+            Pool::open_following_load(plan.jobs, most_runs(plan))
+        } else {
+            Pool::open(self.kind, plan.jobs)
+        }
+    }
+}
+
+fn most_runs(plan: &CampaignPlan) -> usize {
+    match &plan.exploration {
+        Some(exploration) => exploration.max_episodes.unwrap_or(usize::MAX),
+        None => plan.own_runs().count(),
+    }
+}
+
 /// Settles time budget, lab and the number of runs at once.
-fn allot(args: &Allotment<'_>, plan: &mut CampaignPlan) -> Result<Labs, Failure> {
+fn allot(args: &Allotment<'_>, plan: &mut CampaignPlan) -> Result<AllottedLabs, Failure> {
     if let Some(budget) = args.budget {
         plan.budget_ms = Some(length::ms(positive_time("budget", budget)?));
+        harness_engine::explore::require_time_for_a_run(plan)?;
     }
     plan.lab = args.lab.map(absolute).or(plan.lab.take());
     let labs = Labs::of(
@@ -184,33 +221,48 @@ fn allot(args: &Allotment<'_>, plan: &mut CampaignPlan) -> Result<Labs, Failure>
         .iter()
         .map(|it| it.options.get("provider").map(String::as_str));
     let labs = providers.fold(labs, Labs::with_provider);
-    let jobs = match (args.jobs, plan.jobs) {
-        (Some(jobs), _) => jobs,
-        (None, 0) => harness_engine::explore::default_jobs(plan, labs),
-        (None, before) => before.min(harness_engine::explore::default_jobs(plan, labs)),
-    };
-    let runs = match &plan.exploration {
-        Some(exploration) => exploration.max_episodes.unwrap_or(usize::MAX),
-        None => plan.own_runs().count(),
-    };
-    plan.jobs = jobs.min(runs).max(1);
-    Ok(labs)
+    let default_jobs = harness_engine::explore::default_jobs(plan, labs);
+    // A campaign that had fewer labs than this machine takes keeps that number when it is resumed.
+    let earlier_jobs = Some(plan.jobs).filter(|jobs| (1..default_jobs).contains(jobs));
+    let chosen_jobs = args.jobs.or(earlier_jobs);
+    plan.jobs = chosen_jobs
+        .unwrap_or(default_jobs)
+        .min(most_runs(plan))
+        .max(1);
+    // The nodes of a lab's file may be on another machine, whose load is not known here.
+    let are_local_containers = plan.lab.is_none()
+        && labs
+            == Labs::PerSlot {
+                are_machines: false,
+            };
+    Ok(AllottedLabs {
+        kind: labs,
+        follows_load: chosen_jobs.is_none() && are_local_containers,
+    })
 }
 
 fn run(
     mut campaign: StoredCampaign,
     pool: Pool,
     labs: Labs,
+    overtime: Option<Duration>,
     output: &CampaignOutput,
 ) -> Result<Exit, Failure> {
     campaign.write_reports()?;
     let page = display_path(&campaign.folder).join(PAGE);
+    let exploration = campaign.plan.exploration.as_ref();
+    let has_base = exploration.is_some_and(|exploration| exploration.base.is_some());
+    let overtime = has_base.then(|| overtime.unwrap_or(default_overtime(&campaign.plan)));
     terminal::eprint(&format!(
         "{}\npage  {}",
-        outline(&campaign.plan),
+        outline(&campaign.plan, overtime),
         page.display()
     ));
-    let executed = execute::execute(&mut campaign, &pool, labs);
+    let executed = match overtime {
+        Some(overtime) => execute_with_overtime(&mut campaign, &pool, labs, overtime),
+        None => execute::execute(&mut campaign, &pool, labs),
+    };
+    campaign.plan.jobs = pool.peak_jobs();
     let interrupted = pool.is_interrupted();
     let closed = pool.close();
     let exit = conclude(&campaign, output);
@@ -226,12 +278,18 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
     campaign.save()?;
     let summary = campaign.write_reports()?;
     let folder = display_path(&campaign.folder).display().to_string();
+    let survey = SurveyReport::read(&campaign.folder)?;
+    let is_survey_alone = campaign.plan.exploration.as_ref().is_some_and(is_survey);
     if output.json {
         let mut all = json!(summary);
+        if let Some(survey) = &survey {
+            all["survey"] = json!(survey);
+        }
         all["report"] = json!(format!("{folder}/{PAGE}"));
         all["folder"] = json!(folder);
         crate::json::print(all);
     } else {
+        print_survey(survey.as_ref(), is_survey_alone);
         let annotations = output.annotations.then(|| campaign.annotations(&summary));
         for line in annotations
             .transpose()?
@@ -263,7 +321,23 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
     if campaign.results() != campaign.folder {
         harness_engine::results::catalog::refresh_index(campaign.results());
     }
-    Ok(summary.exit(campaign.plan.fail_on_known))
+    let has_survey_gaps = is_survey_alone && survey.is_none_or(|survey| survey.has_gaps());
+    Ok(match summary.exit(campaign.plan.fail_on_known) {
+        Exit::Valid if has_survey_gaps => Exit::Unknown,
+        exit => exit,
+    })
+}
+
+/// A survey on its own lists every situation. Before a search, only the problems are worth the space.
+fn print_survey(survey: Option<&SurveyReport>, is_alone: bool) {
+    let lines = match survey {
+        Some(survey) if is_alone => survey.lines(),
+        Some(survey) => survey.lines_of_problems(),
+        None => Vec::new(),
+    };
+    for line in lines {
+        terminal::print(&line);
+    }
 }
 
 /// The lab's file, if there are findings and their scenarios cannot name it.
@@ -279,7 +353,11 @@ fn print_warnings(known: &KnownSignatures) {
     }
 }
 
-pub(super) fn outline(plan: &CampaignPlan) -> String {
+/// `overtime` is set for an exploration with a base.
+pub(super) fn outline(plan: &CampaignPlan, overtime: Option<Duration>) -> String {
+    let overtime = overtime
+        .filter(|time| !time.is_zero())
+        .map(|time| format!(", and {} more to decide a failure", length::write(time)));
     let shard = plan.shard.map(|shard| format!(", shard {shard}"));
     let budget = plan
         .budget_ms
@@ -293,11 +371,12 @@ pub(super) fn outline(plan: &CampaignPlan) -> String {
         }
     };
     format!(
-        "{kind}{}{}: {runs}, {} at once{}",
+        "{kind}{}{}: {runs}, {} at once{}{}",
         plan.name,
         shard.unwrap_or_default(),
         plan.jobs,
-        budget.unwrap_or_default()
+        budget.unwrap_or_default(),
+        overtime.unwrap_or_default()
     )
 }
 
@@ -315,5 +394,5 @@ fn print_plan(plan: &CampaignPlan, as_json: bool) {
         let label = &plan.configurations[run.configuration].label;
         terminal::print(&format!("{number:4}  {label} · seed {}", Seed(run.seed)));
     }
-    terminal::print(&outline(plan));
+    terminal::print(&outline(plan, None));
 }

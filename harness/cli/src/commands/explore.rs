@@ -1,5 +1,8 @@
 //! `harness explore`: a campaign that chooses its own runs.
 
+use std::time::Duration;
+
+use harness_config::options::parse_time;
 use harness_core::{
     campaign::exploration::{Exploration, RunKind, Strategy},
     exit::Exit,
@@ -26,6 +29,7 @@ const DEFAULT_BUDGET: &str = "30m";
 pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
     let mut allotment = Allotment {
         budget: args.budget.as_deref(),
+        overtime: overtime(args)?,
         lab: args.choice.lab.as_deref(),
         jobs: args.jobs,
     };
@@ -48,6 +52,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
         shrinks: !args.no_shrink && args.base.is_none(),
         stops_at_first: args.stop_at_first,
         kinds: Vec::from_iter(args.kinds.iter().map(|kind| match kind {
+            KindChoice::Survey => RunKind::Survey,
             KindChoice::Episodes => RunKind::Episodes,
             KindChoice::Plays => RunKind::Plays,
             KindChoice::Lanes => RunKind::Lanes,
@@ -84,7 +89,13 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
     let (plan, labs, known) = planned(&request, &exploration)?;
     if !args.dry_run {
         let known = known.unwrap_or_else(|| KnownSignatures::built_in().clone());
-        return Ok(campaign::begin(plan, (labs, known), None, &args.output)?);
+        return Ok(campaign::begin(
+            plan,
+            (labs, known),
+            None,
+            &allotment,
+            &args.output,
+        )?);
     }
     let outline = explore::outline(&plan)?;
     if args.output.json {
@@ -101,8 +112,23 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
             terminal::print(&format!("  {item}"));
         }
     }
-    terminal::print(&campaign::outline(&plan));
+    let overtime = allotment
+        .overtime
+        .unwrap_or(explore::default_overtime(&plan));
+    terminal::print(&campaign::outline(&plan, base.map(|_| overtime)));
     Ok(Exit::Valid)
+}
+
+fn overtime(args: &ExploreArgs) -> Result<Option<Duration>, Failure> {
+    let Some(text) = &args.overtime else {
+        return Ok(None);
+    };
+    if args.base.is_none() && args.resume.is_none() {
+        return Err(Failure::usage(
+            "overtime: it is for comparing failures with a base; add --source DIR --base REF, or give a larger --budget",
+        ));
+    }
+    Ok(Some(parse_time("overtime", text)?))
 }
 
 /// Adds the options of the system and of its runs to a request that has chosen the system and its lab.

@@ -265,6 +265,8 @@ fn what_a_command_chooses_itself_is_refused_with_what_to_write() {
         ("explore --nemesis @lanes.yaml", "no file of lanes"),
         ("explore --nemesis kill:leader@join", "write kill:leader in"),
         ("explore --nemesis kill:n5", "canary"),
+        ("explore --budget 5s", "give at least 30s"),
+        ("explore --overtime 1m", "add --source DIR --base REF"),
         ("explore --changes force", "to one with --only"),
         ("explore --only join --kinds plays", "only episodes"),
         ("explore --only join --nemesis kill:removed", "no change"),

@@ -1,7 +1,15 @@
 //! With `--base`: the tries of findings on the change and on the base, in place of shrinking.
 //!
 //! A change can cause, in a new way, a failure that old defects cause too. So known findings are tried as well, and
-//! several runs of one finding are compared each on its own.
+//! several runs of one finding are compared each on its own. Such a run is a case.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `evidence` | decides whether the tries of a case blame the change |
+//! | `schedule` | chooses the next try, and `share` limits the time of each class of tries |
+//! | `clues` | reads from a failing run what makes its tries shorter, and whether the change touches the failure |
+//! | `variants` | varies a case that does not recur |
+//! | `unknown` | gives a signature to a run that is unknown |
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
@@ -12,22 +20,29 @@ use harness_core::{
 use harness_run::{load::load_faults, shrink::search::Recurrence, unformed};
 use serde::{Deserialize, Serialize};
 
+pub mod clues;
+mod evidence;
+pub mod schedule;
+pub mod share;
+#[cfg(test)]
+mod simulation_tests;
+#[cfg(test)]
+pub(super) mod tests;
+pub mod unknown;
+pub mod variants;
+
+use self::{clues::Clues, evidence::Level};
 use super::{finding::SearchFinding, trial::Trial};
 use crate::{
-    paired::{PairedTries, SIDES, Side},
+    paired::{PairedTries, Side},
     pool::Finished,
     recorded::JudgedTry,
 };
 
 /// The most runs of one finding that are compared. Each takes several tries, and the search needs the labs too.
 const MAX_CASES: usize = 6;
-/// The most tries of one case that run at once: one on each side. Any failure on the base ends the case, which would
-/// waste all further tries. Only a suspect case may take more labs.
-const MAX_RUNNING_PER_CASE: usize = SIDES;
-/// A new failure is suspect once this many tries with the change have shown it, and none on the base.
-const SUSPECT_FAILURES: usize = 1;
-/// An old failure needs more, because it is expected to come now and then on either side.
-const SUSPECT_FAILURES_IF_OLD: usize = 2;
+/// A case with this many failures, all with the change, says more than a case that has failed on the base.
+const FAILURES_OF_SUSPECT_CASE: usize = 2;
 
 /// One run that showed a finding.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,6 +53,49 @@ pub struct Case {
     /// The kinds of faults that took effect in that run.
     #[serde(default)]
     pub fault_kinds: BTreeSet<String>,
+    #[serde(default)]
+    pub clues: Clues,
+    /// Set before its first try. Tries without a level are from an older file, and Fisher's test decides them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    level: Option<Level>,
+    /// How many variants of its trial have been started.
+    #[serde(default)]
+    variants_tried: usize,
+}
+
+impl Case {
+    pub fn new(trial: Trial, signature: Signature, fault_kinds: BTreeSet<String>) -> Self {
+        Self {
+            trial,
+            signature,
+            tries: PairedTries::default(),
+            fault_kinds,
+            clues: Clues::default(),
+            level: None,
+            variants_tried: 0,
+        }
+    }
+
+    /// Whether a try has been started for it. A try that was started before the case was found does not count for it.
+    fn has_begun(&self) -> bool {
+        self.level.is_some() || !self.tries.is_empty()
+    }
+
+    fn has_failed_on_base(&self) -> bool {
+        self.tries.rate(Side::Base).seen > 0
+    }
+
+    fn compare(&self, is_old: bool) -> Comparison {
+        let (change, base) = (self.tries.rate(Side::Change), self.tries.rate(Side::Base));
+        let mut comparison = Comparison::of_finding(change, base, is_old);
+        match self.level {
+            Some(_) if comparison.answer == Answer::AlsoOnBase => {}
+            Some(level) if level.is_met_by(&self.tries) => comparison.answer = Answer::Introduced,
+            Some(_) => comparison.answer = Answer::Undecided,
+            None => {}
+        }
+        comparison
+    }
 }
 
 /// How a try on either side ended.
@@ -50,51 +108,51 @@ pub struct EndedTurn {
 }
 
 impl EndedTurn {
-    fn signatures(&self) -> impl Iterator<Item = &Signature> {
+    pub fn signatures(&self) -> impl Iterator<Item = &Signature> {
         let of_run = self.judged.iter().flat_map(|run| &run.signatures);
         of_run.chain(&self.unformed)
     }
 }
 
-/// The kinds of faults that took effect in a run.
+/// The kinds of faults that took effect in a run. A fault at a function or a line is also a kind of its own, so that
+/// another fault of its kind cannot stand in for it on a side that never reaches that point.
 pub fn fault_kinds(end: &Finished) -> BTreeSet<String> {
     let ledger = end.folder.as_ref().map(|run| run.join("ledger.jsonl"));
     let faults = ledger.and_then(|path| load_faults(&path, &mut Vec::new()).ok());
     let effective = faults.iter().flatten().filter(|fault| fault.took_effect());
-    effective.map(|fault| fault.kind.clone()).collect()
+    let mut kinds = BTreeSet::new();
+    for fault in effective {
+        kinds.insert(fault.kind.clone());
+        let crash_point = fault.facts().function;
+        kinds.extend(crash_point.map(|point| format!("{}@{point}", fault.kind)));
+    }
+    kinds
 }
 
 impl SearchFinding {
     /// Whether the failure is older than the change: it is a known defect, or the base has shown it.
-    fn is_old(&self) -> bool {
-        self.is_known
-            || self
-                .cases
-                .iter()
-                .any(|case| case.tries.rate(Side::Base).seen > 0)
-    }
-
-    fn compare(&self, case: &Case) -> Comparison {
-        Comparison::of_finding(
-            case.tries.rate(Side::Change),
-            case.tries.rate(Side::Base),
-            self.is_old(),
-        )
+    pub fn is_old(&self) -> bool {
+        self.is_known || self.cases.iter().any(Case::has_failed_on_base)
     }
 
     /// The case whose comparison says most about the change. `None` without a base.
-    fn best_case(&self) -> Option<&Case> {
-        self.cases.iter().min_by_key(|case| {
-            let comparison = self.compare(case);
+    fn best_case(&self) -> Option<(&Case, Comparison)> {
+        let is_old = self.is_old();
+        let compared = self.cases.iter().map(|case| (case, case.compare(is_old)));
+        compared.min_by_key(|(_, comparison)| {
             (
-                Significance::of(comparison),
+                Significance::of(*comparison),
                 Reverse(comparison.change.seen),
             )
         })
     }
 
+    /// `None` without a base, and for a known defect that has had no try.
     pub fn comparison(&self) -> Option<Comparison> {
-        self.best_case().map(|case| self.compare(case))
+        if self.is_known && self.cases.iter().all(|case| case.tries.is_empty()) {
+            return None;
+        }
+        self.best_case().map(|(_, comparison)| comparison)
     }
 
     pub fn is_introduced(&self) -> bool {
@@ -110,13 +168,12 @@ impl SearchFinding {
         self.signature.id == unformed::ID && self.comparison().is_some_and(is_only_with_change)
     }
 
-    /// Adds new cases up to the limit. A case that another shard has tried is always added, so that no try is lost.
+    /// Adds new cases up to the limit. A case that has tries already is always added, so that no try is lost.
     pub fn add_cases(&mut self, cases: Vec<Case>) {
         for case in cases {
             let is_new = self.cases.iter().all(|own| own.trial != case.trial);
             let has_room = self.cases.len() < MAX_CASES;
-            let was_tried = case.tries.next_turn(&[]) > 0;
-            if (is_new && has_room) || was_tried {
+            if (is_new && has_room) || !case.tries.is_empty() {
                 self.cases.push(case);
             }
         }
@@ -125,23 +182,44 @@ impl SearchFinding {
 
     /// The finding's scenario is the one whose counts are shown.
     fn show_best_case(&mut self) {
-        if let Some(case) = self.best_case().cloned() {
-            (self.trial, self.signature) = (case.trial, case.signature);
+        if let Some((case, _)) = self.best_case() {
+            (self.trial, self.signature) = (case.trial.clone(), case.signature.clone());
         }
     }
 
-    /// Returns the outcome if the finding has a case of this trial.
+    /// Returns the outcome if the try counts for this finding. It does if the finding has a case of this trial, or if
+    /// the try is the first to show the finding on the base.
     pub fn record_turn(
         &mut self,
         trial: &Trial,
         turn: usize,
         ended: &EndedTurn,
     ) -> Option<Recurrence> {
-        let at = self.cases.iter().position(|case| case.trial == *trial)?;
+        let has_trial = |case: &Case| case.trial == *trial && case.has_begun();
+        let Some(at) = self.cases.iter().position(has_trial) else {
+            return self.record_foreign_turn(trial, turn, ended);
+        };
         let outcome = self.outcome_of(&self.cases[at], ended);
         self.cases[at].tries.record(turn, outcome);
         self.show_best_case();
         Some(outcome)
+    }
+
+    /// A try that was made for another finding can only show that the base has this failure too.
+    fn record_foreign_turn(
+        &mut self,
+        trial: &Trial,
+        turn: usize,
+        ended: &EndedTurn,
+    ) -> Option<Recurrence> {
+        if Side::of_turn(turn) != Side::Base || self.cases.iter().any(Case::has_failed_on_base) {
+            return None;
+        }
+        let signature = ended.signatures().find(|other| self.covers(other))?;
+        let mut case = Case::new(trial.clone(), signature.clone(), ended.fault_kinds.clone());
+        case.tries.record(turn, Recurrence::Reproduced);
+        self.add_cases(vec![case]);
+        Some(Recurrence::Reproduced)
     }
 
     /// A try clears its side only if it met the case's faults, and no other failure can hide the finding.
@@ -159,35 +237,6 @@ impl SearchFinding {
             _ => Recurrence::Undecided,
         }
     }
-
-    /// The rank of the next try of one of this finding's cases. `None` if the case needs no try now.
-    fn rank_of_try(
-        &self,
-        case_index: usize,
-        running_turns: &[usize],
-        is_change_blamed: bool,
-    ) -> Option<TryRank> {
-        let case = &self.cases[case_index];
-        let (comparison, is_old) = (self.compare(case), self.is_old());
-        let turn = case.tries.next_turn(running_turns);
-        if comparison.answer != Answer::Undecided || turn >= case.tries.turns() {
-            return None;
-        }
-        let is_suspect = !is_change_blamed && is_suspect(comparison, is_old);
-        if !is_suspect && running_turns.len() >= MAX_RUNNING_PER_CASE {
-            return None;
-        }
-        let is_first_case = case_index == 0;
-        let is_first_try = is_first_case && turn == 0;
-        let may_blame_change = is_first_case && !is_old && !is_change_blamed;
-        Some(TryRank {
-            can_wait: !(is_suspect || is_first_try || may_blame_change),
-            failure_percent: Reverse(estimated_failure_percent(comparison)),
-            is_old,
-            turn: Reverse(turn),
-            case_index,
-        })
-    }
 }
 
 /// How much the comparison of a case says about the change, from most to least.
@@ -204,170 +253,11 @@ impl Significance {
     fn of(comparison: Comparison) -> Self {
         match comparison.answer {
             Answer::Introduced => Self::Introduced,
-            Answer::Undecided
-                if has_failed_only_with_change(comparison, SUSPECT_FAILURES_IF_OLD) =>
-            {
+            Answer::Undecided if comparison.change.seen >= FAILURES_OF_SUSPECT_CASE => {
                 Self::Suspect
             }
             Answer::Undecided => Self::Undecided,
             _ => Self::AlsoOnBase,
         }
-    }
-}
-
-/// Whether the change is likely enough to be the cause that the case should be decided before the search goes on.
-fn is_suspect(comparison: Comparison, is_old: bool) -> bool {
-    let failures = if is_old {
-        SUSPECT_FAILURES_IF_OLD
-    } else {
-        SUSPECT_FAILURES
-    };
-    has_failed_only_with_change(comparison, failures)
-}
-
-fn has_failed_only_with_change(comparison: Comparison, at_least: usize) -> bool {
-    comparison.base.seen == 0 && comparison.change.seen >= at_least
-}
-
-/// How often the case fails with the change, by Laplace's rule of succession. It is 50 before the first try.
-fn estimated_failure_percent(comparison: Comparison) -> usize {
-    100 * (comparison.change.seen + 1) / (comparison.change.tries + 2)
-}
-
-/// The order in which tries are made: the lowest rank first. An earlier field outweighs all later ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct TryRank {
-    /// Urgent tries come first. [`next_turn`] lists them.
-    can_wait: bool,
-    /// The most frequent failure is decided soonest.
-    failure_percent: Reverse<usize>,
-    /// A new failure is more likely to be the change's than an old one.
-    is_old: bool,
-    /// The case with the most tries is nearest to its answer.
-    turn: Reverse<usize>,
-    case_index: usize,
-}
-
-/// The trial and turn to run next. `has_share` says that tries have not used up their share of the labs' time.
-///
-/// Otherwise only urgent tries are made. A finding's very first try is always urgent. Until some finding is blamed
-/// on the change, so are all tries of a suspect case, and those of the first case of a new finding.
-pub fn next_turn<'a>(
-    findings: &'a [SearchFinding],
-    running: &[(&Trial, usize)],
-    has_share: bool,
-) -> Option<(&'a Trial, usize)> {
-    let is_change_blamed = findings.iter().any(SearchFinding::is_introduced);
-    let mut candidates = Vec::new();
-    for finding in findings.iter().filter(|finding| !finding.is_introduced()) {
-        for (case_index, case) in finding.cases.iter().enumerate() {
-            let running_turns: Vec<usize> = running
-                .iter()
-                .filter(|(trial, _)| **trial == case.trial)
-                .map(|(_, turn)| *turn)
-                .collect();
-            if let Some(rank) = finding.rank_of_try(case_index, &running_turns, is_change_blamed)
-                && (has_share || !rank.can_wait)
-            {
-                candidates.push((rank, &case.trial));
-            }
-        }
-    }
-    let (rank, trial) = candidates.into_iter().min_by_key(|(rank, _)| *rank)?;
-    let Reverse(turn) = rank.turn;
-    Some((trial, turn))
-}
-
-#[cfg(test)]
-mod tests {
-    use harness_core::verdict::{CheckResult, Verdict, VerdictFile};
-
-    use super::{super::episode::Episode, *};
-
-    fn case(label: &str) -> Case {
-        Case {
-            trial: Trial::Episode(Episode {
-                setting: label.to_owned(),
-                ..Episode::default()
-            }),
-            signature: Signature::default(),
-            tries: PairedTries::default(),
-            fault_kinds: BTreeSet::from(["kill".to_owned()]),
-        }
-    }
-
-    fn known_finding(cases: Vec<Case>) -> SearchFinding {
-        SearchFinding {
-            signature: Signature::default(),
-            is_known: true,
-            found_ms: 0,
-            versions: String::new(),
-            trial: cases[0].trial.clone(),
-            tries: Vec::new(),
-            cases,
-        }
-    }
-
-    #[test]
-    fn a_try_clears_its_side_only_if_it_could_have_shown_the_finding() {
-        let mut finding = known_finding(vec![case("")]);
-        finding.signature.id = "1".to_owned();
-        finding.signature.checker = "service".to_owned();
-        let outcome = |checker, verdict, fault: &str, symptoms: &[&str]| {
-            let others = symptoms.iter().map(|symptom| Signature {
-                symptoms: vec![(*symptom).to_owned()],
-                ..Signature::default()
-            });
-            let judged = JudgedTry {
-                meta: Default::default(),
-                verdict: VerdictFile {
-                    format_version: 1,
-                    verdict,
-                    results: vec![CheckResult::new(checker, verdict, "")],
-                },
-                signatures: others.collect(),
-            };
-            let ended = EndedTurn {
-                judged: Some(judged),
-                unformed: None,
-                fault_kinds: BTreeSet::from([fault.to_owned()]),
-            };
-            finding.outcome_of(&finding.cases[0], &ended)
-        };
-        let (valid, invalid) = (Verdict::Valid, Verdict::Invalid);
-        assert_eq!(outcome("service", valid, "kill", &[]), Recurrence::Missed);
-        for undecided in [
-            outcome("service", Verdict::Unknown, "kill", &[]),
-            outcome("logs", valid, "kill", &[]),
-            outcome("service", valid, "pause", &[]),
-            outcome("service", invalid, "kill", &["service"]),
-        ] {
-            assert_eq!(undecided, Recurrence::Undecided);
-        }
-    }
-
-    #[test]
-    fn an_old_defect_costs_one_try_and_does_not_hide_a_new_cause_of_its_signature() {
-        let new = case("new");
-        let mut findings = [known_finding(vec![case("old"), new.clone()])];
-        let mut run = |has_share| {
-            let mut count = 0;
-            while let Some((trial, turn)) = next_turn(&findings, &[], has_share) {
-                let is_new = *trial == new.trial;
-                let passes = is_new && Side::of_turn(turn) == Side::Base;
-                let outcome = if passes {
-                    Recurrence::Missed
-                } else {
-                    Recurrence::Reproduced
-                };
-                findings[0].cases[usize::from(is_new)]
-                    .tries
-                    .record(turn, outcome);
-                count += 1;
-            }
-            (count, findings[0].comparison().unwrap().answer)
-        };
-        assert_eq!(run(false), (1, Answer::AlsoOnBase));
-        assert_eq!(run(true), (12, Answer::Introduced));
     }
 }

@@ -10,7 +10,7 @@
 //!
 //! Only the tries are stored. The state of the shrinking is computed from them whenever it is needed.
 
-use harness_core::rate::Rate;
+use harness_core::{rate::Rate, verdict::Verdict};
 use harness_report::signature::Signature;
 use harness_run::{
     scenario::file::{Condition, ScenarioFile, Versions},
@@ -22,7 +22,7 @@ use harness_run::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    base::Case,
+    base::{Case, unknown},
     episode::{Episode, PLAIN_SETTING},
     play::Play,
     trial::Trial,
@@ -153,6 +153,16 @@ impl SearchFinding {
             0 => "It has not been replayed.".to_owned(),
             _ => format!("Replays on fresh clusters reproduced it in {rate}."),
         };
+        // A difference from the base has a condition already, since no run has its signature.
+        let mut reproduced = smallest.reproduced.clone();
+        if unknown::is_unknown(&self.signature) {
+            reproduced = vec![Condition {
+                verdict: Some(Verdict::Unknown.as_str().to_owned()),
+                ..Condition::default()
+            }];
+        } else if reproduced.is_empty() {
+            reproduced.push(Condition::of_signature(&self.signature));
+        }
         ScenarioFile {
             title: self.signature.words.clone(),
             summary: format!("Found by harness explore: {}. {replays}", smallest.title),
@@ -160,7 +170,7 @@ impl SearchFinding {
                 affected: self.versions.clone(),
                 ..Versions::default()
             },
-            reproduced: vec![Condition::of_signature(&self.signature)],
+            reproduced,
             ..smallest
         }
     }
@@ -178,6 +188,10 @@ fn space_of<'a>(trial: &Trial, is_runnable: &'a dyn Fn(&Candidate) -> bool) -> C
             (episode.faults().count(), names)
         }
         Trial::Play(play) => (play.moves.len(), play.variations.clone()),
+        // The walk of a finding is short from the start, and is only replayed.
+        Trial::Walk(_) => (0, Vec::new()),
+        // Trials are edited only with a base, and then nothing is shrunk.
+        Trial::Edited(_) => (0, Vec::new()),
     };
     let numbers: Vec<u32> = (0..).take(numbered_parts).collect();
     CandidateSpace {
@@ -204,6 +218,7 @@ fn reduced_trial(trial: &Trial, candidate: &Candidate) -> Option<Trial> {
     match trial {
         Trial::Episode(episode) => reduced_episode(episode, candidate).map(Trial::Episode),
         Trial::Play(play) => reduced_play(play, candidate).map(Trial::Play),
+        Trial::Walk(_) | Trial::Edited(_) => Some(trial.clone()),
     }
 }
 

@@ -2,6 +2,7 @@
 //! compares a finding with the base, a try that shrinks a finding, or a new run of the search.
 //!
 //! `next` chooses the task, `request` turns it into a request for a run, and `record` learns from the run's end.
+//! `period` cuts runs short. With a base, `compare` has the tries, and `steer` aims the search at the change.
 
 use std::{fs, time::Duration};
 
@@ -12,13 +13,18 @@ use harness_core::{
 };
 use harness_run::shrink::candidate::Proposal;
 
+mod compare;
 mod next;
+mod period;
 mod record;
 mod request;
+mod steer;
+mod survey;
 
+use self::period::Pacing;
 use super::{
-    episode::Episode, finding::SearchFinding, state::SearchState, trial::Trial,
-    vocabulary::Vocabulary,
+    base::share::Claim, episode::Episode, finding::SearchFinding, planning::default_overtime,
+    state::SearchState, survey::Survey, trial::Trial, vocabulary::Vocabulary,
 };
 use crate::{
     failure::Failure,
@@ -31,8 +37,10 @@ use crate::{
 const ONLY_SHARD: Shard = Shard { number: 1, of: 1 };
 
 enum ExplorerTask {
-    /// A run of the survey, or a drawn run.
+    /// A walk of the survey, one of the first episodes, or a drawn run.
     Search { run: Box<CampaignRun>, trial: Trial },
+    /// A walk of the survey on the base. `serial` names the file of its scenario.
+    BaseWalk { trial: Trial, serial: usize },
     /// A try that replays a finding's trial, or a smaller form of that trial.
     Shrink {
         /// The index of the finding in the state of the search.
@@ -47,6 +55,13 @@ enum ExplorerTask {
         turn: usize,
         /// The number of the try among all comparing tries. It names the file of the scenario.
         serial: usize,
+        claim: Claim,
+    },
+    /// A variant of a finding that does not recur, with the change. It shares the serial numbers of `Compare`.
+    Vary {
+        trial: Trial,
+        serial: usize,
+        claim: Claim,
     },
 }
 
@@ -54,8 +69,10 @@ impl ExplorerTask {
     fn trial(&self) -> &Trial {
         match self {
             Self::Search { trial, .. }
+            | Self::BaseWalk { trial, .. }
             | Self::Shrink { trial, .. }
-            | Self::Compare { trial, .. } => trial,
+            | Self::Compare { trial, .. }
+            | Self::Vary { trial, .. } => trial,
         }
     }
 }
@@ -64,7 +81,9 @@ struct Explorer<'a> {
     recorder: CampaignRecorder<'a>,
     exploration: Exploration,
     vocabulary: Vocabulary,
-    survey: Vec<Episode>,
+    survey: Survey,
+    base_walks_started: usize,
+    first_episodes: Vec<Episode>,
     state: SearchState,
     pool: &'a Pool,
     /// Whether `--stop-at-first` has stopped the pool. Any other stop is an interruption.
@@ -72,6 +91,7 @@ struct Explorer<'a> {
     /// The number of the next run of the search. The shards share one sequence of numbers.
     next_number: usize,
     comparisons_started: usize,
+    pacing: Pacing,
     /// The duration of the longest run so far. A try is assumed to take as long.
     longest_run_ms: u64,
     /// Why no more runs can be started.
@@ -80,9 +100,24 @@ struct Explorer<'a> {
 
 /// Runs or resumes the exploration. Even if this fails, the campaign holds every run that has ended.
 pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result<(), Failure> {
+    let overtime = default_overtime(&campaign.plan);
+    execute_with_overtime(campaign, pool, labs, overtime)
+}
+
+/// Runs or resumes the exploration. With a base, tries may go on for `overtime` past the budget to decide a finding.
+pub fn execute_with_overtime(
+    campaign: &mut StoredCampaign,
+    pool: &Pool,
+    labs: Labs,
+    overtime: Duration,
+) -> Result<(), Failure> {
     let mut explorer = Explorer::open(campaign, pool, labs)?;
-    let budget = explorer.recorder.left_ms().map(Duration::from_millis);
-    let outcome = pool.drive_classified(&mut explorer, budget);
+    if explorer.exploration.base.is_some() {
+        explorer.pacing = Pacing::new(overtime);
+    }
+    explorer.update_demand();
+    // The explorer keeps the time itself, since images do not count against its budget.
+    let outcome = pool.drive_classified(&mut explorer, None);
     let stored = explorer.finish();
     outcome.and(stored)
 }
@@ -107,11 +142,14 @@ impl<'a> Explorer<'a> {
         Ok(Self {
             next_number: first_free_number(campaign, &exploration),
             longest_run_ms: durations_ms.max().unwrap_or(0),
+            survey: Survey::of(&campaign.plan, &vocabulary),
+            base_walks_started: 0,
+            first_episodes: vocabulary.first_episodes(),
             recorder: CampaignRecorder::new(campaign, labs),
-            survey: vocabulary.survey(),
             pool,
             has_stopped_at_finding: false,
             comparisons_started: 0,
+            pacing: Pacing::default(),
             failure: None,
             exploration,
             vocabulary,
@@ -194,14 +232,17 @@ impl ClassifiedSeries for Explorer<'_> {
         let end = &child.finished;
         // The run has its own copy of the scenario, and a file that stays does no harm.
         let _ = fs::remove_file(self.scenario_path(&task));
+        self.charge_old_try(&task, end);
         if end.was_cut {
             return Ok(());
         }
-        if end.exit != Exit::HarnessFailure {
+        // A walk of the survey takes far longer than any try.
+        if end.exit != Exit::HarnessFailure && task.trial().as_walk().is_none() {
             self.longest_run_ms = self.longest_run_ms.max(length::ms(end.elapsed));
         }
         let findings_before = self.state.new_findings();
         self.record_task(task, &child)?;
+        self.update_demand();
         if self.exploration.stops_at_first && self.state.new_findings() > findings_before {
             self.has_stopped_at_finding = true;
             self.pool.stop();
@@ -211,6 +252,14 @@ impl ClassifiedSeries for Explorer<'_> {
             state.store(campaign, vocabulary)?;
             campaign.save_plan()
         })
+    }
+
+    fn runs_to_cut(&mut self, running: &[&ExplorerTask]) -> Vec<usize> {
+        self.tasks_to_cut(running)
+    }
+
+    fn record_image_time(&mut self, time: Duration) {
+        self.recorder.exclude(time);
     }
 
     fn status(&self, running: &[&ExplorerTask]) -> String {

@@ -18,6 +18,8 @@ use super::{
     episode::Episode,
     finding::SearchFinding,
     knowledge::{FORMAT_VERSION, Knowledge},
+    steering::Steering,
+    survey::SurveyProgress,
 };
 use crate::{
     failure::{Failure, unwritable},
@@ -34,13 +36,21 @@ const MAX_FILE_BYTES: u64 = MAX_FILE_MIB << 20;
 pub struct SearchState {
     #[serde(flatten)]
     pub knowledge: Knowledge,
-    /// The episodes of the survey that have ended.
+    /// The first episodes that have ended, or whose points the survey has shown.
     pub surveyed: Vec<Episode>,
+    #[serde(default)]
+    pub survey: SurveyProgress,
     /// The labels of the settings with which no cluster could be made.
     pub broken_settings: Vec<String>,
     pub findings: Vec<SearchFinding>,
     /// The time that the labs have spent on tries of findings.
     pub tries_ms: u64,
+    /// The part of that time that went to old failures which the change does not touch.
+    #[serde(default)]
+    pub old_tries_ms: u64,
+    /// Empty without a base.
+    #[serde(default, skip_serializing_if = "Steering::is_empty")]
+    pub steering: Steering,
     /// Problems of the search itself, which the page shows.
     pub notes: Vec<String>,
     #[serde(default)]
@@ -104,7 +114,7 @@ impl SearchState {
         files::write_atomic(path, &text, owner).map_err(unwritable(path))
     }
 
-    /// Whether a run has ended. Older files record that only for the survey.
+    /// Whether a run has ended. Older files record that only for the first episodes.
     pub fn has_begun(&self) -> bool {
         !self.surveyed.is_empty() || !self.spent.is_empty()
     }
@@ -159,6 +169,7 @@ impl SearchState {
         self.knowledge.format_version = shard.knowledge.format_version;
         self.knowledge.merge(shard.knowledge);
         self.surveyed = shard.surveyed;
+        self.survey.merge(shard.survey);
         for (kind, spent) in shard.spent {
             let total = self.spent.entry(kind).or_default();
             total.add(spent.runs, spent.spent_ms);

@@ -6,7 +6,9 @@ use harness_core::campaign::exploration::{RunKind, Spending};
 use harness_run::scenario::file::ScenarioFile;
 use serde::{Deserialize, Serialize};
 
-use super::{episode::Episode, play::Play, vocabulary::Vocabulary};
+use super::{
+    edit::EditedTrial, episode::Episode, play::Play, survey::Walk, vocabulary::Vocabulary,
+};
 
 /// The percent of the labs' time that each kind of run gets. Most goes to plays, which aim at the consensus protocol.
 const USUAL_SHARES: [(RunKind, u64); 3] = [
@@ -22,7 +24,7 @@ const SHARES_WITH_REVERTS: [(RunKind, u64); 3] = [
 ];
 
 /// The time that a run is assumed to take, until a run of its kind has ended.
-const ASSUMED_RUN_MS: u64 = 30_000;
+pub const ASSUMED_RUN_MS: u64 = 30_000;
 /// Each run is charged at least this time, so that a kind whose runs fail at once does not get every turn.
 const MIN_CHARGE_MS: u64 = 10_000;
 
@@ -33,6 +35,9 @@ pub enum Trial {
     Episode(Episode),
     /// A play, or a run of lanes.
     Play(Play),
+    /// Situations of the survey.
+    Walk(Walk),
+    Edited(Box<EditedTrial>),
 }
 
 impl Trial {
@@ -41,13 +46,22 @@ impl Trial {
             Self::Episode(_) => RunKind::Episodes,
             Self::Play(play) if play.has_lanes() => RunKind::Lanes,
             Self::Play(_) => RunKind::Plays,
+            Self::Walk(_) => RunKind::Survey,
+            Self::Edited(edited) => edited.original.kind(),
         }
     }
 
     pub fn as_episode(&self) -> Option<&Episode> {
         match self {
             Self::Episode(episode) => Some(episode),
-            Self::Play(_) => None,
+            _ => None,
+        }
+    }
+
+    pub fn as_walk(&self) -> Option<&Walk> {
+        match self {
+            Self::Walk(walk) => Some(walk),
+            _ => None,
         }
     }
 
@@ -57,6 +71,8 @@ impl Trial {
         match self {
             Self::Episode(episode) => vocabulary.scenario(episode),
             Self::Play(play) => play.scenario(vocabulary),
+            Self::Walk(walk) => walk.scenario(vocabulary),
+            Self::Edited(edited) => edited.scenario(vocabulary),
         }
     }
 }

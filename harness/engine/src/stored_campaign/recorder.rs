@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use harness_core::{
@@ -59,6 +59,11 @@ impl<'a> CampaignRecorder<'a> {
     pub fn spent_ms(&self) -> u64 {
         self.spent_before_ms
             .saturating_add(length::ms(self.started.elapsed()))
+    }
+
+    /// Takes this much of the time since the start out of the spent time.
+    pub(crate) fn exclude(&mut self, time: Duration) {
+        self.started += time;
     }
 
     pub fn left_ms(&self) -> Option<u64> {
@@ -266,7 +271,7 @@ mod tests {
             exit: Exit::Valid,
             folder: None,
             error: String::new(),
-            elapsed: std::time::Duration::ZERO,
+            elapsed: Duration::ZERO,
             was_cut: false,
         };
         let signature = Signature {

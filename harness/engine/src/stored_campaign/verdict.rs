@@ -55,7 +55,7 @@ fn reason_of(undecided: &[&CheckResult]) -> String {
 
 /// Whether the result is unknown only because a trigger did not fire, a kind of change never succeeded, or a fault was
 /// too short to judge a restart during it.
-fn is_expected_of_a_search(result: &CheckResult, kinds: &OperationKinds) -> bool {
+pub(crate) fn is_expected_of_a_search(result: &CheckResult, kinds: &OperationKinds) -> bool {
     let by_f = result.figures.get("by_f").and_then(|it| it.as_object());
     let is_change = |f: &str| {
         matches!(membership::change(f), Some((_, Purpose::Load))) || kinds.is_procedure(f)

@@ -26,6 +26,7 @@ fn shards_watch_functions_and_their_merge_has_what_both_reached() {
             "explore",
             "--settle=5s",
             "--nodes=4",
+            "--kinds=episodes",
             "--max-episodes=2",
             "--no-shrink",
         ];
@@ -35,7 +36,7 @@ fn shards_watch_functions_and_their_merge_has_what_both_reached() {
         )
     };
     let first = shard("--shard=1/2", "--results=one");
-    assert_eq!(first["runs"][0]["episode"], "no change");
+    assert_eq!(first["runs"][0]["episode"], "load only");
     let second = shard("--shard=2/2", "--results=two");
     let functions = |summary: &Value, at: fn(&[Value]) -> Option<&Value>| {
         let points = summary["exploration"]["curves"][1]["points"]
@@ -59,11 +60,30 @@ fn shards_watch_functions_and_their_merge_has_what_both_reached() {
 
 #[test]
 #[ignore = "needs --full"]
+fn a_survey_reaches_every_situation_that_applies() {
+    let folder = Folder::new();
+    let arguments = ["survey", "--system=dqlite@app", "--nodes=4", "--jobs=3"];
+    let survey = &summary(&folder, &arguments)["survey"];
+    let situations = survey["situations"].as_array().unwrap();
+    let count = |status: &str| {
+        situations
+            .iter()
+            .filter(|it| it["status"] == status)
+            .count()
+    };
+    assert_eq!(count("not-reached"), 0, "{survey}");
+    assert!(count("passed") * 2 > situations.len(), "{survey}");
+    let left_out = survey["left_out"].to_string();
+    assert!(left_out.contains("serve/5/all-up"), "{left_out}");
+}
+
+#[test]
+#[ignore = "needs --full"]
 fn the_nightly_carries_its_kept_episodes() {
     let folder = Folder::new();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.github/nightly/explore");
     let output = Command::new(script)
-        .arg("dqlite")
+        .args(["dqlite", "--kinds=episodes"])
         .env("NIGHTLY_HARNESS", env!("CARGO_BIN_EXE_harness"))
         .env("NIGHTLY_BUDGET", "2m")
         .env("NIGHTLY_JOBS", "2")

@@ -150,10 +150,10 @@ fn neither_side_of_a_comparison_is_made_of_old_objects() {
         expect_code(&output, 0);
         stdout(&output)
     };
-    // The budget ends before the first run, so that only the builds are made.
+    // The only run belongs to the other shard, so that only the builds are made.
     let build_after = |edit: &str| {
         sh(&format!(
-            r#"cd untidy; {edit}; https_proxy=http://proxy.invalid "$0" explore --source . --base HEAD --budget 1ms 7<make 2>&1 || true"#
+            r#"cd untidy; {edit}; https_proxy=http://proxy.invalid "$0" explore --source . --base HEAD --shard 2/2 --max-episodes 1 7<make 2>&1 || true"#
         ))
     };
     let built_data = || {

@@ -1,7 +1,7 @@
 //! Chooses the task for a free lab.
 //!
-//! Tries of findings come first, as far as their share of the labs allows. All other time goes to the search, in which
-//! the episodes of the survey alternate with drawn episodes, plays and runs of lanes.
+//! Tries of findings come first, as far as their share of the labs allows. The survey is next. All other time
+//! goes to the search, in which the first episodes alternate with drawn episodes, plays and runs of lanes.
 
 use harness_core::{
     campaign::{
@@ -14,27 +14,34 @@ use harness_core::{
 use harness_run::clock;
 use rand::Rng;
 
-use super::{Explorer, ExplorerTask, ONLY_SHARD};
+use super::{Explorer, ExplorerTask, ONLY_SHARD, period::Period};
 use crate::explore::{
-    MAX_EPISODES, base,
+    MAX_EPISODES,
     draw::Drawing,
     draw_play::PlayDrawing,
     episode::Episode,
     finding::SearchFinding,
+    survey,
     trial::{Trial, next_kind},
 };
 
-/// Tries get at most a third of the labs and of their time, so that a noisy system cannot bring the search to a halt.
+/// Shrinking gets at most a third of the labs and of their time, so that a noisy system cannot bring the search to a halt.
 const TRIES_GET_ONE_IN: usize = 3;
-/// Until the survey has tried the plain setting, few points are known, so only one episode in four is drawn.
+/// Until the first episodes have tried the plain setting, few points are known, so only one episode in four is drawn.
 const EARLY_DRAWN_ONE_IN: usize = 4;
-/// After that, the rest of the survey and the drawn episodes take turns.
+/// After that, the rest of the first episodes and the drawn ones take turns.
 const LATER_DRAWN_ONE_IN: usize = 2;
 
 impl Explorer<'_> {
     pub(super) fn next_task(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
+        match self.period() {
+            Period::Budget => {}
+            Period::Overtime => return self.next_comparison(running),
+            Period::Over => return None,
+        }
         self.next_comparison(running)
             .or_else(|| self.next_shrink(running))
+            .or_else(|| self.next_base_walk(running))
             .or_else(|| self.next_search(running))
     }
 
@@ -45,24 +52,6 @@ impl Explorer<'_> {
         let share_ms = budget_ms.saturating_mul(labs as u64) / TRIES_GET_ONE_IN as u64;
         let needed_ms = self.state.tries_ms + self.longest_run_ms * (running_tries as u64 + 1);
         running_tries < labs.div_ceil(TRIES_GET_ONE_IN) && needed_ms <= share_ms
-    }
-
-    fn next_comparison(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
-        let comparing: Vec<(&Trial, usize)> = running
-            .iter()
-            .filter_map(|task| match task {
-                ExplorerTask::Compare { trial, turn, .. } => Some((trial, *turn)),
-                _ => None,
-            })
-            .collect();
-        let has_share = self.has_share_for_try(comparing.len());
-        let (trial, turn) = base::next_turn(&self.state.findings, &comparing, has_share)?;
-        self.comparisons_started += 1;
-        Some(ExplorerTask::Compare {
-            trial: trial.clone(),
-            turn,
-            serial: self.comparisons_started,
-        })
     }
 
     /// The next try of the new finding that has had the fewest tries.
@@ -104,7 +93,14 @@ impl Explorer<'_> {
             .map(|task| task.trial())
             .collect();
         let run_seed = self.exploration.seed.wrapping_add(number as u64);
-        let trial = self.draw_trial(&searching, run_seed);
+        let trial = match self.next_walk(running) {
+            Some(walk) => {
+                self.state.survey.has_begun = true;
+                Trial::Walk(walk)
+            }
+            None if survey::is_alone(&self.exploration) => return None,
+            None => self.draw_steered(run_seed, |own| own.draw_trial(&searching, run_seed)),
+        };
         let run = Box::new(CampaignRun {
             number,
             seed: Seed(run_seed).to_string(),
@@ -120,8 +116,9 @@ impl Explorer<'_> {
     /// Each run's number has random draws of its own, so shards do not repeat each other.
     fn draw_trial(&mut self, running: &[&Trial], run_seed: u64) -> Trial {
         let running_kinds: Vec<RunKind> = running.iter().map(|trial| trial.kind()).collect();
-        let (wanted, spent) = (&self.exploration.kinds, &self.state.spent);
-        let kind = next_kind(&self.vocabulary, wanted, spent, &running_kinds);
+        let (wanted, state) = (&self.exploration.kinds, &self.state);
+        let spent = state.steering.unsteered(&state.spent);
+        let kind = next_kind(&self.vocabulary, wanted, &spent, &running_kinds);
         let turn = self.started_runs_of(kind, &running_kinds);
         let stream = Seed(self.exploration.seed).stream("explore");
         let mut rng = stream.draw(self.next_number as u64);
@@ -146,7 +143,7 @@ impl Explorer<'_> {
 
     /// `turn` counts the episodes that were started before this one.
     fn next_episode(&mut self, running: &[&Trial], turn: usize, rng: impl Rng) -> Episode {
-        if let Some(episode) = self.next_of_survey(running, turn) {
+        if let Some(episode) = self.next_first_episode(running, turn) {
             return episode.clone();
         }
         let mut drawing = Drawing {
@@ -160,24 +157,24 @@ impl Explorer<'_> {
         }
     }
 
-    /// `None` if the survey has no episode left, or if this turn belongs to a drawn episode.
-    fn next_of_survey(&self, running: &[&Trial], turn: usize) -> Option<&Episode> {
+    /// `None` if none of the first episodes is left, or if this turn belongs to a drawn episode.
+    fn next_first_episode(&self, running: &[&Trial], turn: usize) -> Option<&Episode> {
         let is_running = |episode: &Episode| {
             let mut episodes = running.iter().filter_map(|trial| trial.as_episode());
             episodes.any(|other| other == episode)
         };
         let remaining: Vec<&Episode> = self
-            .survey
+            .first_episodes
             .iter()
             .filter(|episode| !self.state.surveyed.contains(episode) && !is_running(episode))
-            .filter(|episode| self.vocabulary.offers(episode))
+            .filter(|episode| self.vocabulary.offers(episode) && !self.will_survey(episode))
             .collect();
         let drawn_one_in = if remaining.iter().any(|episode| episode.has_plain_setting()) {
             EARLY_DRAWN_ONE_IN
         } else {
             LATER_DRAWN_ONE_IN
         };
-        // Before the first episode of the survey has ended, there is nothing to draw from.
+        // Before a first episode or a walk has ended, there is nothing to draw from.
         let can_draw = !self.state.surveyed.is_empty();
         if can_draw && (turn + 1).is_multiple_of(drawn_one_in) {
             return None;

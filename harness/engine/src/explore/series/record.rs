@@ -1,6 +1,6 @@
 //! Records how a task has ended: what a run of the search reached and found, or the outcome of a try.
 
-use harness_core::{campaign::CampaignRun, length, verdict::Verdict};
+use harness_core::{campaign::CampaignRun, length, signature::Signature, verdict::Verdict};
 use harness_run::{
     load::LoadedRun,
     shrink::{candidate::Proposal, search::Recurrence},
@@ -9,8 +9,8 @@ use harness_run::{
 
 use super::{Explorer, ExplorerTask};
 use crate::{
+    changed_lines,
     explore::{
-        base::{self, Case, EndedTurn},
         episode::Episode,
         feedback::RunFeedback,
         finding::{FindingTry, SearchFinding},
@@ -18,7 +18,6 @@ use crate::{
     },
     failure::Failure,
     observer,
-    paired::{PairedTries, Side},
     pool::{ChildEnd, Finished},
     recorded::JudgedTry,
     stored_campaign::recorder::completed,
@@ -30,11 +29,19 @@ impl Explorer<'_> {
         task: ExplorerTask,
         child: &ChildEnd,
     ) -> Result<(), Failure> {
+        if let Some(lines) = changed_lines::of_plan(&mut self.recorder.campaign.plan) {
+            changed_lines::count_run(lines, child.finished.folder.as_deref(), child.finished.exit);
+        }
         match task {
             ExplorerTask::Search { run, trial } => return self.record_search(*run, trial, child),
+            ExplorerTask::BaseWalk { trial, .. } => {
+                self.record_base_walk(&trial, &child.finished);
+                return self.recorder.require_healed(&child.finished);
+            }
             ExplorerTask::Compare { trial, turn, .. } => {
                 self.record_comparison(&trial, turn, child);
             }
+            ExplorerTask::Vary { trial, .. } => self.record_variant(&trial, child),
             ExplorerTask::Shrink {
                 finding, proposal, ..
             } => self.record_shrink(finding, &proposal, &child.finished),
@@ -53,18 +60,23 @@ impl Explorer<'_> {
         let run = completed(started, end, &self.recorder.campaign.plan);
         let spent = self.state.spent.entry(trial.kind()).or_default();
         spent.add(1, run.duration_ms);
+        let steering = &mut self.state.steering;
+        steering.record_end(run.number, trial.kind(), run.duration_ms);
         if let Some(episode) = trial.as_episode() {
-            self.record_if_of_survey(episode, &run, end);
+            self.record_if_first_episode(episode, &run, end);
         }
 
         let judged_folder = end.folder.as_deref().filter(|_| run.verdict.is_some());
         let loaded = judged_folder.and_then(|folder| LoadedRun::load(RunFolder::at(folder)).ok());
         let verdict = loaded.as_ref().and_then(|loaded| loaded.verdict.as_ref());
         let has_new_situation = verdict.is_some_and(|verdict| self.state.add_situations(verdict));
-        let feedback = match loaded {
-            Some(loaded) => self.read_feedback(&trial, &loaded),
-            None => RunFeedback::default(),
-        };
+        let walked = trial.as_walk().zip(loaded.as_ref());
+        let walk_end = walked.and_then(|(walk, loaded)| self.learn_from_walk(walk, loaded));
+        let mut feedback = RunFeedback::default();
+        if let Some(loaded) = loaded {
+            feedback = self.read_feedback(&trial, &loaded);
+            self.learn_lines(&trial, &feedback.episode, &loaded);
+        }
         let effective = feedback.episode.clone();
         let at_ms = self.recorder.spent_ms();
         let is_failing = run.verdict == Some(Verdict::Invalid);
@@ -72,23 +84,36 @@ impl Explorer<'_> {
         let has_new_coverage = knowledge.learn(feedback, is_failing, at_ms / 1000);
 
         let number = run.number;
-        let is_routine = !has_new_situation && !has_new_coverage;
+        // An unknown run is a finding only if a base can show that the change is the cause.
+        let has_base = self.exploration.base.is_some();
+        let unknown = has_base
+            .then(|| self.unknown_signature(&trial, end))
+            .flatten();
+        let is_news = has_new_situation || has_new_coverage || unknown.is_some();
+        let is_routine = !is_news && trial.as_walk().is_none();
         // The findings of the run are kept even if the recorder ends the search.
         let added = self
             .recorder
             .add(run, &format!("[{number}]"), is_routine, end);
-        let to_replay = self.trial_to_replay(trial, effective);
-        self.add_findings(number, &to_replay, at_ms, child);
+        if let (Some(walk), Some(walk_end)) = (trial.as_walk(), &walk_end) {
+            self.record_walk(walk, walk_end, number, end);
+        } else {
+            if let Some(walk) = trial.as_walk() {
+                self.state.survey.record_failure(walk, number, &end.error);
+            }
+            let to_replay = self.trial_to_replay(trial, effective);
+            self.add_findings(number, &to_replay, unknown, child);
+        }
         if self.is_blocked() {
             self.recorder.forget_errors();
         }
         added
     }
 
-    /// Marks an episode of the survey as done. If it got no verdict, its setting is taken to form no cluster, and the
+    /// Marks one of the first episodes as done. If it got no verdict, its setting is taken to form no cluster, and the
     /// search goes on without that setting.
-    fn record_if_of_survey(&mut self, episode: &Episode, run: &CampaignRun, end: &Finished) {
-        if !self.survey.contains(episode) || self.state.surveyed.contains(episode) {
+    fn record_if_first_episode(&mut self, episode: &Episode, run: &CampaignRun, end: &Finished) {
+        if !self.first_episodes.contains(episode) || self.state.surveyed.contains(episode) {
             return;
         }
         self.state.surveyed.push(episode.clone());
@@ -117,7 +142,7 @@ impl Explorer<'_> {
     /// The simplest trial that should show a run's failures again. `effective` is the run's episode without the faults
     /// that took no effect. For a play it has no rounds, so the vocabulary does not offer it.
     fn trial_to_replay(&self, trial: Trial, effective: Episode) -> Trial {
-        let simplest = match self.survey.first() {
+        let simplest = match self.first_episodes.first() {
             // If no cluster has formed yet, the shortest episode will show that.
             Some(shortest) if self.has_no_verdict() => shortest.clone(),
             _ => effective,
@@ -130,7 +155,13 @@ impl Explorer<'_> {
     }
 
     /// Adds a finding for each signature of the run with this number, unless the recorder has deleted the run.
-    fn add_findings(&mut self, number: usize, trial: &Trial, found_ms: u64, child: &ChildEnd) {
+    fn add_findings(
+        &mut self,
+        number: usize,
+        trial: &Trial,
+        unknown: Option<Signature>,
+        child: &ChildEnd,
+    ) {
         let campaign = &self.recorder.campaign;
         let Some(run) = campaign.runs.get(&number) else {
             return;
@@ -138,45 +169,17 @@ impl Explorer<'_> {
         let has_base = self.exploration.base.is_some();
         // A cluster that does not form is a finding only if a base can show that the change is the cause.
         let unformed = child.unformed_signature().filter(|_| has_base);
-        for signature in run.signatures.iter().chain(&unformed) {
-            let case = has_base.then(|| Case {
-                trial: trial.clone(),
-                signature: signature.clone(),
-                tries: PairedTries::default(),
-                fault_kinds: base::fault_kinds(&child.finished),
-            });
+        for signature in run.signatures.iter().chain(&unformed).chain(&unknown) {
+            let case = has_base.then(|| self.short_case_of(trial, signature, &child.finished));
             self.state.add_finding(SearchFinding {
                 is_known: campaign.known.find(run, signature).is_some(),
                 signature: signature.clone(),
-                found_ms,
+                found_ms: run.spent_ms,
                 versions: run.versions.clone(),
                 trial: trial.clone(),
                 tries: Vec::new(),
                 cases: Vec::from_iter(case),
             });
-        }
-    }
-
-    /// The try counts for every finding that has a case of this trial.
-    fn record_comparison(&mut self, trial: &Trial, turn: usize, child: &ChildEnd) {
-        let end = &child.finished;
-        let judged = JudgedTry::read(end);
-        let side = Side::of_turn(turn).words();
-        if let Err(why) = &judged {
-            // The try's folder is left out, so that equal errors make only one note.
-            let why = child.error_without_path.as_ref().unwrap_or(why);
-            self.note(&format!("a try on {side} has no verdict: {why}"));
-        }
-        let ended = EndedTurn {
-            judged: judged.ok(),
-            unformed: child.unformed_signature(),
-            fault_kinds: base::fault_kinds(end),
-        };
-        for finding in &mut self.state.findings {
-            if let Some(outcome) = finding.record_turn(trial, turn, &ended) {
-                let (id, outcome) = (&finding.signature.id, outcome.as_str());
-                observer::note(&format!("try      {id} on {side}: {outcome}"));
-            }
         }
     }
 
@@ -201,10 +204,11 @@ impl Explorer<'_> {
             ));
             finding.tries.push(FindingTry::new(proposal, outcome));
         }
+        self.fall_back_to_whole_walks();
     }
 
     /// Prints the note and adds it to the exploration's page, unless it is there already.
-    fn note(&mut self, note: &str) {
+    pub(super) fn note(&mut self, note: &str) {
         if self.state.add_note(note) {
             observer::note(note);
         }

@@ -17,8 +17,11 @@ impl ExplorerTask {
     fn scenario_name(&self) -> String {
         match self {
             Self::Search { run, .. } => format!("episode-{}.yaml", run.number),
+            Self::BaseWalk { serial, .. } => format!("base-walk-{serial}.yaml"),
             Self::Shrink { finding, .. } => format!("try-{finding}.yaml"),
-            Self::Compare { serial, .. } => format!("turn-{serial}.yaml"),
+            Self::Compare { serial, .. } | Self::Vary { serial, .. } => {
+                format!("turn-{serial}.yaml")
+            }
         }
     }
 }
@@ -37,12 +40,16 @@ impl Explorer<'_> {
         if let Some(lab) = &campaign.plan.lab {
             request = request.with("lab", lab.to_string_lossy());
         }
+        if let Some(base) = &self.exploration.base {
+            request = request.watching_lines(base);
+        }
         if let ExplorerTask::Compare { turn, .. } = task
             && Side::of_turn(*turn) == Side::Base
             && let Some(base) = &self.exploration.base
         {
             request = request.on_base(base);
         }
+        request = self.with_options_of_walk(task, request);
         let ExplorerTask::Search { run, trial } = task else {
             return Ok(request.with("results", campaign.folder.join(TRIES).to_string_lossy()));
         };
@@ -65,7 +72,7 @@ impl Explorer<'_> {
                 ..Condition::default()
             },
             // A scenario must have a condition. Any will do here, because the explorer reads the whole verdict.
-            ExplorerTask::Search { .. } | ExplorerTask::Compare { .. } => Condition {
+            _ => Condition {
                 checker: Some("availability".to_owned()),
                 ..Condition::default()
             },

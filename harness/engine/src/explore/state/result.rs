@@ -11,17 +11,26 @@ use harness_core::{
 
 use super::SearchState;
 use crate::{
-    explore::{STATE, finding::SearchFinding, vocabulary::Vocabulary},
+    explore::{
+        STATE,
+        finding::SearchFinding,
+        survey::{Survey, SurveyReport},
+        vocabulary::Vocabulary,
+    },
     failure::Failure,
+    paired::Side,
     results::display_path,
     stored_campaign::StoredCampaign,
 };
 
+/// A difference that comes in most runs shows within this many tries.
+const TRIES_OF_DIFFERENCE: usize = 3;
+
 /// The order in which findings are listed: the lowest rank first. An earlier field outweighs all later ones.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ListingRank {
-    /// With a base, what the change introduced comes first.
-    answer: Option<Answer>,
+    /// With a base, what the change introduced comes first. A known defect without tries counts as one of the base.
+    answer: Answer,
     is_known: bool,
     /// A failure that no replay has shown may be due to a busy machine.
     is_unconfirmed: bool,
@@ -37,12 +46,12 @@ impl SearchState {
     ) -> Result<(), Failure> {
         let mut summaries = Vec::new();
         for finding in &self.findings {
-            if !self.yields_its_file(finding) {
+            if !self.yields_its_file(finding) && !is_chance_difference(finding) {
                 summaries.extend(write_finding(finding, campaign, vocabulary)?);
             }
         }
         summaries.order_by_key(|summary| ListingRank {
-            answer: summary.answer(),
+            answer: summary.answer().unwrap_or(Answer::AlsoOnBase),
             is_known: summary.is_known,
             is_unconfirmed: summary.rate.seen == 0,
             found_ms: summary.found_ms,
@@ -50,7 +59,26 @@ impl SearchState {
         if let Some(exploration) = &mut campaign.plan.exploration {
             exploration.result = self.result(summaries);
         }
+        self.store_survey(campaign, vocabulary)?;
         self.write(&campaign.folder.join(STATE))
+    }
+
+    /// Writes the survey's report, and adds its totals to the page.
+    fn store_survey(
+        &self,
+        campaign: &mut StoredCampaign,
+        vocabulary: &Vocabulary,
+    ) -> Result<(), Failure> {
+        if !self.survey.has_begun {
+            return Ok(());
+        }
+        let survey = Survey::of(&campaign.plan, vocabulary);
+        let Some(exploration) = &mut campaign.plan.exploration else {
+            return Ok(());
+        };
+        let report = SurveyReport::new(&survey, &self.survey, exploration.base.is_some());
+        exploration.result.notes.insert(0, report.totals());
+        report.write(campaign)
     }
 
     /// A signature that is a known defect in only some runs has two findings, but only one file. If the change
@@ -89,6 +117,20 @@ impl SearchState {
     }
 }
 
+/// Whether the finding is a difference from the base that several tries with the change have not shown again. It rests
+/// on one run of each side, and no checker objects to it, so it is taken for chance.
+fn is_chance_difference(finding: &SearchFinding) -> bool {
+    let walk = finding.trial.as_walk();
+    let on_change = finding
+        .cases
+        .iter()
+        .map(|case| case.tries.rate(Side::Change));
+    let (seen, tries) = on_change.fold((0, 0), |(seen, tries), rate| {
+        (seen + rate.seen, tries + rate.tries)
+    });
+    walk.is_some_and(|walk| walk.difference.is_some()) && seen == 0 && tries >= TRIES_OF_DIFFERENCE
+}
+
 /// Writes the scenario of the finding's smallest trial. Returns `None` if that trial cannot run here.
 fn write_finding(
     finding: &SearchFinding,
@@ -101,7 +143,9 @@ fn write_finding(
     };
     let episode = smallest.title.clone();
     let mut scenario = finding.scenario(smallest, progress.rate);
-    let portable = vocabulary.plain_run.portable_options(&campaign.folder)?;
+    let mut portable = vocabulary.plain_run.portable_options(&campaign.folder)?;
+    // A walk may need more nodes than the exploration's other runs.
+    portable.retain(|name, _| name != "nodes" || !scenario.options.contains_key(name));
     scenario.options.extend(portable);
     let text = serde_yaml::to_string(&scenario)
         .map_err(|error| Failure::because("encode the scenario", &error))?;
