@@ -4,7 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use harness_core::{order::OrderBy, trigger::FILE_POINT};
+use harness_core::{
+    order::OrderBy,
+    trigger::{FILE_POINT, LINE_POINT},
+};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use super::{
@@ -41,6 +44,9 @@ pub struct Knowledge {
     #[serde(with = "pairs")]
     pub points: BTreeMap<Point, PointRecord>,
     pub kept: Vec<KeptEpisode>,
+    /// Each command upgrades from its own base once, so this is not stored.
+    #[serde(skip)]
+    pub has_drawn_upgrade: bool,
 }
 
 /// What the runs have reached, each item with the second of the exploration in which it was first reached.
@@ -216,6 +222,14 @@ impl Knowledge {
 
     /// Marks everything as reached before the start. An exploration does that with the knowledge of an earlier one.
     pub fn carry_over(&mut self) {
+        // The number of a line means nothing in another build.
+        let is_at_line = |cue: &Cue| text_of(cue).is_some_and(|name| name.starts_with(LINE_POINT));
+        self.kept.retain(|kept| {
+            !kept
+                .episode
+                .faults()
+                .any(|(_, fault)| is_at_line(&fault.cue))
+        });
         let Reached {
             states, functions, ..
         } = &mut self.reached;
