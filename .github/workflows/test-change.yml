@@ -10,10 +10,12 @@ on:
       source: { type: string, default: ".", description: "The folder of the checkout to build" }
       base: { type: string, default: "", description: "The commit to compare with; by default the target of the pull request" }
       budget: { type: string, default: 10m, description: "How long to search" }
+      overtime: { type: string, default: "", description: "How much longer a failure may take to decide; by default half of the budget" }
+      fail-on-undecided: { type: boolean, default: false, description: "Fail, and not only warn, if the search ends without an answer" }
       suite: { type: string, default: "", description: "The Debian suite of the nodes" }
       artifact: { type: string, default: harness-report, description: "The name of the upload; each job of a matrix needs its own" }
       with-node-files: { type: boolean, default: false, description: "Also upload data folders and cores, which hold keys" }
-      timeout-minutes: { type: number, default: 0, description: "When the job is cancelled; by default 90 with the default budget, and otherwise 360" }
+      timeout-minutes: { type: number, default: 0, description: "When the job is cancelled; by default 95 with the default budget and overtime, and otherwise 360" }
       cache: { type: boolean, default: true, description: "Keep images and compiled files for later jobs" }
     secrets:
       harness-token: { required: false, description: "A token that can read the harness's repository, if that is private" }
@@ -22,14 +24,16 @@ permissions:
 jobs:
   explore:
     runs-on: ubuntu-24.04
-    # An expression cannot add to the budget, so any other one gets GitHub's own limit.
-    timeout-minutes: ${{ inputs.timeout-minutes || (inputs.budget == '10m' && 90 || 360) }}
+    # An expression cannot add to the budget, so any other budget or overtime gets GitHub's own limit.
+    timeout-minutes: ${{ inputs.timeout-minutes || (inputs.budget == '10m' && inputs.overtime == '' && 95 || 360) }}
     env:
       CHANGE_CHECKOUT: product
       CHANGE_SYSTEM: ${{ inputs.system }}
       CHANGE_SOURCE: ${{ inputs.source }}
       CHANGE_BASE: ${{ inputs.base || github.base_ref }}
       CHANGE_BUDGET: ${{ inputs.budget }}
+      CHANGE_OVERTIME: ${{ inputs.overtime }}
+      CHANGE_FAIL_ON_UNDECIDED: ${{ inputs.fail-on-undecided }}
       CHANGE_SUITE: ${{ inputs.suite }}
       CHANGE_WITH_NODE_FILES: ${{ inputs.with-node-files }}
     steps:

@@ -184,6 +184,41 @@ exit 254"#;
     );
 }
 
+/// The harness is replaced by a script whose search ends undecided.
+#[test]
+fn an_undecided_change_fails_the_job_only_on_request() {
+    const HARNESS: &str = r#"#!/bin/sh
+[ "$1" = explore ] || exec cat
+mkdir -p out/results/campaigns/latest
+echo '{"mostly_unknown": false}' >out/results/campaigns/latest/campaign.json
+echo "$@"
+exit 2"#;
+    let steps = r#"printf %s "$1" >harness; chmod +x harness; PATH=$PWD:$PATH; "$0/explore" out"#;
+    for (input, code, annotation) in [("false", 0, "::warning"), ("true", 2, "::error")] {
+        let folder = Folder::new();
+        let output = Command::new("sh")
+            .args(["-c", steps])
+            .arg(top().join(".github/change"))
+            .arg(HARNESS)
+            .current_dir(folder.path())
+            .envs([
+                ("CHANGE_SYSTEM", "dqlite"),
+                ("CHANGE_BASE", "main"),
+                ("CHANGE_OVERTIME", "2m"),
+                ("CHANGE_FAIL_ON_UNDECIDED", input),
+            ])
+            .output()
+            .unwrap();
+        expect_code(&output, code);
+        let log = stdout(&output);
+        assert!(log.contains(" --overtime=2m"), "{log}");
+        assert!(
+            log.contains(&format!("{annotation} title=undecided")),
+            "{log}"
+        );
+    }
+}
+
 #[test]
 fn doctor_runs_as_root_for_an_ordinary_user() {
     let folder = Folder::new();
