@@ -26,7 +26,6 @@ use rustix::{
 use super::{
     Layer,
     entries::{FolderEntry, NameChange},
-    gate::IoKind,
     table::{FuseHandle, Inode},
     wire::{FuseReply, FuseRequest, ROOT, decode_device},
 };
@@ -129,7 +128,7 @@ impl Layer {
         let (uid, gid) = (request.u32()?, request.u32()?);
         let is = |what: u32| valid & what != 0;
         if is(SET_SIZE) {
-            self.gate.pass(IoKind::Write, inode.ours)?;
+            self.gate.pass_resize(inode.ours)?;
             self.resize(&inode, size)?;
             self.observe(request, "write", &inode);
         }
