@@ -101,7 +101,7 @@ fn only_the_requested_io_fails() {
         ("EIO read 100", [io, None, None, None, None, None, None]),
         (
             "ENOSPC write 100",
-            [None, full, None, None, full, full, full],
+            [None, full, None, None, None, full, full],
         ),
         ("EIO sync 100", [None, None, io, io, None, None, io]),
     ] {
