@@ -63,7 +63,11 @@ impl StepCluster {
     }
 
     /// A node's current copies of a source. A node outside the cluster has none.
-    async fn read(&self, node: &Node, source: Source) -> Result<Vec<Vec<Member>>, String> {
+    pub(super) async fn read(
+        &self,
+        node: &Node,
+        source: Source,
+    ) -> Result<Vec<Vec<Member>>, String> {
         let lacking = || format!("the system has no source {source}");
         let sources = self.system.capabilities().sources.ok_or_else(lacking)?;
         let stores = cheap_locations(sources.stores(), source);

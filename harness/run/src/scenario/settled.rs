@@ -1,0 +1,171 @@
+//! The step `wait: settled`: waits until the members have caught up with all that happened before it.
+//!
+//! A member has caught up if it accepts a write, and each of its sources lists exactly the members, none as pending.
+//! If the step waits for all members, their sources must also show as many voters as the system aims at. A cluster of
+//! three does not tolerate a fault before that. A node whose join was made to fail counts as no member.
+//!
+//! This is less than the rest that the checkers need, which must also last. It is enough for the next request.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use harness_core::{
+    history::{self, Outcome},
+    membership::{JoinValue, member_of, roles},
+    view::{Member, MemberState, Role, Source},
+};
+use harness_lab::Node;
+use harness_nemesis::exec::is_same_node;
+use serde::Deserialize as _;
+use tokio::time::Instant;
+
+use super::actions::{StepAttempt, StepCluster, WITHIN};
+
+impl StepCluster {
+    /// Waits for each of these members in turn. Without `within`, the step may take the system's settle time, and at
+    /// least as long as other steps.
+    pub(super) async fn settled(&self, asked: &[Node], within: Option<Duration>) -> StepAttempt {
+        let settle = self.system.timing().map(|timing| timing.settle);
+        let deadline = Instant::now() + within.unwrap_or(WITHIN.max(settle.unwrap_or_default()));
+        let left = || deadline.saturating_duration_since(Instant::now());
+        let failed_joiners = self.failed_joiners()?;
+        let is_member = |node: &Node| !failed_joiners.contains(node.name.as_str());
+        let members = Vec::from_iter(self.current_members().into_iter().filter(is_member));
+        let asked = Vec::from_iter(asked.iter().filter(|node| is_member(node)));
+        let expected = ExpectedList {
+            voters: self
+                .wanted_voters(&members)
+                .filter(|_| asked.len() == members.len()),
+            members: &members,
+        };
+        for node in asked {
+            let mut result = self
+                .poll(left(), || self.write(std::slice::from_ref(node)))
+                .await?;
+            // The sources of fixed members never change.
+            if result.0 == Outcome::Ok && self.members.is_some() {
+                result = self.poll(left(), || self.lists(node, &expected)).await?;
+            }
+            if result.0 != Outcome::Ok {
+                return Ok(result);
+            }
+        }
+        Ok((Outcome::Ok, String::new()))
+    }
+
+    /// The nodes whose last change is a join that was made to fail, and has an unknown outcome. The product must revert
+    /// such a join.
+    fn failed_joiners(&self) -> Result<BTreeSet<String>, String> {
+        let history = history::pair(self.recorder.changes()).map_err(|error| error.to_string())?;
+        let mut nodes = BTreeSet::new();
+        for operation in &history.operations {
+            let Some(name) = member_of(operation) else {
+                continue;
+            };
+            let join = JoinValue::deserialize(&*operation.input).ok();
+            let was_made_to_fail = join.is_some_and(|join| join.obstacle().is_some());
+            if operation.outcome == Outcome::Info && was_made_to_fail {
+                nodes.insert(name.to_owned());
+            } else if operation.outcome != Outcome::Fail {
+                nodes.remove(name);
+            }
+        }
+        Ok(nodes)
+    }
+
+    /// `None` if the system has no target for a cluster of this size.
+    fn wanted_voters(&self, members: &[Node]) -> Option<usize> {
+        let max_voters = self.system.timing()?.max_voters?;
+        roles::wanted(members.len(), max_voters, 0).map(|(voters, _)| voters)
+    }
+
+    /// `ok` if every source that can be read on the node shows what is expected.
+    async fn lists(&self, node: &Node, expected: &ExpectedList<'_>) -> StepAttempt {
+        let readable = self.system.capabilities().sources;
+        let stores = readable.iter().flat_map(|sources| sources.stores());
+        let sources: BTreeSet<Source> = stores.map(|store| store.source).collect();
+        for source in sources {
+            for copy in self.read(node, source).await? {
+                if let Some(difference) = expected.difference(source, &copy) {
+                    let text = format!("{source} of {} {difference}", node.name);
+                    return Ok((Outcome::Fail, text));
+                }
+            }
+        }
+        Ok((Outcome::Ok, String::new()))
+    }
+}
+
+/// What each source of a settled cluster shows.
+struct ExpectedList<'a> {
+    members: &'a [Node],
+    /// The number of voters in raft, if the step waits for it.
+    voters: Option<usize>,
+}
+
+impl ExpectedList<'_> {
+    /// The first way in which a copy of the source differs, as the end of a sentence.
+    fn difference(&self, source: Source, copy: &[Member]) -> Option<String> {
+        for node in self.members {
+            match copy.iter().find(|listed| is_same_node(listed, node)) {
+                None => return Some(format!("does not list {}", node.name)),
+                Some(listed) if listed.state == Some(MemberState::Pending) => {
+                    return Some(format!("lists {} as pending", node.name));
+                }
+                Some(_) => {}
+            }
+        }
+        if copy.len() != self.members.len() {
+            let (listed, members) = (copy.len(), self.members.len());
+            return Some(format!("has {listed} entries for {members} members"));
+        }
+        let is_voter = |listed: &&Member| listed.role == Some(Role::Voter);
+        let voters = copy.iter().filter(is_voter).count();
+        match self.voters {
+            Some(wanted) if source == Source::Raft && voters != wanted => {
+                Some(format!("has {voters} of {wanted} voters"))
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_workloads::systems::sim;
+
+    use super::*;
+
+    #[test]
+    fn a_source_is_settled_only_with_exactly_the_members_and_their_voters() {
+        let nodes = sim::nodes(4);
+        let expected = ExpectedList {
+            members: &nodes[..3],
+            voters: Some(3),
+        };
+        let listing = |count: usize| -> Vec<Member> {
+            let entry = |node: &Node| Member {
+                name: Some(node.name.to_string()),
+                role: Some(Role::Voter),
+                ..Member::default()
+            };
+            nodes[..count].iter().map(entry).collect()
+        };
+        let (mut pending, mut spare) = (listing(3), listing(3));
+        pending[2].state = Some(MemberState::Pending);
+        spare[2].role = Some(Role::Spare);
+        for (source, copy, difference) in [
+            (Source::Raft, listing(3), None),
+            (Source::Raft, listing(2), Some("does not list sim3")),
+            (
+                Source::Raft,
+                listing(4),
+                Some("has 4 entries for 3 members"),
+            ),
+            (Source::Database, pending, Some("lists sim3 as pending")),
+            (Source::Raft, spare.clone(), Some("has 2 of 3 voters")),
+            (Source::Database, spare, None),
+        ] {
+            assert_eq!(expected.difference(source, &copy).as_deref(), difference);
+        }
+    }
+}
