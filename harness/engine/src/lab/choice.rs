@@ -1,10 +1,15 @@
 //! Selects the lab: from a file, the running one, or the built-in one.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Mutex,
+};
 
 use harness_config::options::Values;
+use harness_core::sync::Lock;
 use harness_lab::{
-    image::{OwnBuild, Recipe, Software, Suite, source::is_build},
+    image::{OwnBuild, OwnBuildError, Recipe, Software, Suite, source::is_build},
     inventory,
     provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec, ProviderKind},
     state::StateFolder,
@@ -143,13 +148,27 @@ pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
         )));
     }
     let read = |path: &PathBuf| {
-        OwnBuild::read(path).map_err(|error| {
+        read_own_build(path).map_err(|error| {
             let may_be_split = paths.len() > 1 && !path.exists();
             let hint = if may_be_split { COMMA_HINT } else { "" };
             Failure::usage(format!("with-file: {}{hint}", chain(&error)))
         })
     };
     paths.iter().map(read).collect()
+}
+
+/// A finished build of a checkout never changes, so it is hashed only once. An exploration validates hundreds of
+/// requests before its first run, and each of them names the build.
+fn read_own_build(path: &Path) -> Result<OwnBuild, OwnBuildError> {
+    static OF_CHECKOUTS: Mutex<BTreeMap<PathBuf, OwnBuild>> = Mutex::new(BTreeMap::new());
+    if let Some(build) = OF_CHECKOUTS.locked().get(path) {
+        return Ok(build.clone());
+    }
+    let build = OwnBuild::read(path)?;
+    if is_build(path) {
+        OF_CHECKOUTS.locked().insert(path.to_owned(), build.clone());
+    }
+    Ok(build)
 }
 
 /// Selects the lab for inspection only, so files that the lab.yaml refers to may be missing.
@@ -220,10 +239,31 @@ pub(crate) fn spec_of_options(
         provider: values.text("provider").map(str::to_owned),
         nodes: values.count("nodes"),
         suite: values.text("suite").map(str::to_owned),
-        with_file: BuildPaths::beside_checkout(values).into(),
+        with_file: first_builds(values)?,
         ignores_running: in_pool,
     };
     spec_with_checkout(&choice, software, values.text("source"))
+}
+
+/// The builds on which the cluster forms.
+fn first_builds(values: &Values) -> Result<Vec<PathBuf>, Failure> {
+    let option = BuildPaths::UPGRADE_FROM;
+    let is_from_base = BuildPaths::upgrades_from_base(values);
+    // The base of a checkout is built together with it, and until then there is nothing to read.
+    let is_unbuilt = is_from_base && values.get("source").is_some();
+    let Some(text) = values.text(option).filter(|_| !is_unbuilt) else {
+        return Ok(BuildPaths::beside_checkout(values).into());
+    };
+    let paths: Vec<PathBuf> = BuildPaths::parse(text).into();
+    if text == BuildPaths::BASE || (is_from_base && !paths.iter().all(|path| path.exists())) {
+        return Err(Failure::usage(format!(
+            "{option}: the base is not built; use harness scenario run with --source and --base"
+        )));
+    }
+    own_builds(&paths).map_err(|failure| {
+        Failure::usage(format!("{option}: {}", failure.problem_of("with-file")))
+    })?;
+    Ok(paths)
 }
 
 fn spec_with_checkout(
