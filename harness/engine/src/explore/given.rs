@@ -26,8 +26,8 @@ use crate::failure::Failure;
 pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
     let given = &vocabulary.given_faults;
     if let Some(change) = vocabulary.given_change {
-        let survey = vocabulary.survey();
-        let mut rounds = survey.iter().flat_map(|episode| &episode.rounds);
+        let episodes = vocabulary.first_episodes();
+        let mut rounds = episodes.iter().flat_map(|episode| &episode.rounds);
         if rounds.all(|round| round.change == DrawnChange::Idle) {
             return Err(Failure::usage(format!(
                 "only: the lab is too small for a {} that leaves enough members; give it more with --nodes",

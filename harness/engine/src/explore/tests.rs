@@ -75,13 +75,13 @@ pub(super) fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play
     }
 }
 
-/// Runs the survey and then `count` drawn episodes on that system.
+/// Runs the first episodes and then `count` drawn episodes on that system.
 pub(super) fn search(
     vocabulary: &Vocabulary,
     count: u64,
     function: fn(u64) -> String,
 ) -> (Knowledge, Vec<Episode>) {
-    let (mut knowledge, mut episodes) = (Knowledge::default(), vocabulary.survey());
+    let (mut knowledge, mut episodes) = (Knowledge::default(), vocabulary.first_episodes());
     for episode in &episodes {
         knowledge.learn(observe(episode, ""), false, 1);
     }

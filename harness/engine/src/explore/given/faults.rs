@@ -237,7 +237,7 @@ impl GivenFaults {
         stays_at_point.then_some(target)
     }
 
-    /// The first given target of the kind that needs no change, for the survey.
+    /// The first given target of the kind that needs no change, for the first episodes.
     pub fn first_fixed(&self, kind: &str) -> Option<Victim> {
         self.targets_of(kind).iter().find_map(|given| match given {
             GivenTarget::Fixed(fixed) => Some(*fixed),
@@ -293,7 +293,7 @@ impl GivenFaults {
                 Move::Lane { kind, target, .. } => {
                     *target = self.draw_for_play(kind, rng).or(*target);
                 }
-                Move::Heal(_) | Move::Request(_) => {}
+                Move::Heal(_) | Move::Request(_) | Move::Outlast(_) => {}
             }
         }
     }

@@ -37,7 +37,7 @@ fn search_of(options: &[(&str, &str)], faults: &[&str]) -> (Exploration, Vocabul
 /// Guided episodes on a system in which each node enters a function of its own during each change.
 fn episodes(vocabulary: &Vocabulary) -> Vec<Episode> {
     let mut knowledge = Knowledge::default();
-    for (number, episode) in vocabulary.survey().into_iter().enumerate() {
+    for (number, episode) in vocabulary.first_episodes().into_iter().enumerate() {
         let mut seen = RunFeedback {
             episode,
             ..RunFeedback::default()

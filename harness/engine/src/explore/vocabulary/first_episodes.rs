@@ -1,5 +1,6 @@
-//! The survey: the fixed episodes that an exploration begins with. They try each change and each setting once, and so
-//! show which points there are.
+//! The first episodes of a search. They try each change and each setting once, and so show which points there are.
+//!
+//! A situation of the survey can show the same points as one of these episodes. That episode is then not run.
 
 use std::collections::BTreeMap;
 
@@ -13,28 +14,28 @@ use crate::explore::episode::{
 /// A procedure is slow, and rare in use. So it counts as this many turns of its group.
 const TURNS_OF_PROCEDURE: usize = 4;
 
-/// The groups of episodes that take turns in the survey.
+/// The groups of episodes that take turns.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum SurveyGroup {
+enum EpisodeGroup {
     /// The episodes of the plain setting whose first change is of this family.
     Plain(ChangeFamily),
     OtherSettings,
 }
 
 impl Vocabulary {
-    /// The episodes of the survey, in the order in which they run.
-    pub fn survey(&self) -> Vec<Episode> {
-        let mut episodes = self.survey_of_plain_setting();
-        episodes.extend(self.survey_of_other_settings());
+    /// The first episodes, in the order in which they run.
+    pub fn first_episodes(&self) -> Vec<Episode> {
+        let mut episodes = self.episodes_of_plain_setting();
+        episodes.extend(self.episodes_of_other_settings());
         if !self.has_changes {
-            episodes.extend(self.survey_of_recoveries());
+            episodes.extend(self.episodes_of_recoveries());
         }
         episodes.retain(|episode| self.offers(episode));
         interleaved(episodes)
     }
 
     /// Each change once, and the repairs after a dead member and after a failed join.
-    fn survey_of_plain_setting(&self) -> Vec<Episode> {
+    fn episodes_of_plain_setting(&self) -> Vec<Episode> {
         let joiner = self.initial_members();
         let follower = joiner - 1;
         let join = |node| DrawnChange::Join(node, None);
@@ -60,13 +61,13 @@ impl Vocabulary {
     }
 
     /// The first change of every other setting, then the second change of every such setting, and so on.
-    fn survey_of_other_settings(&self) -> Vec<Episode> {
+    fn episodes_of_other_settings(&self) -> Vec<Episode> {
         let Some((plain, others)) = self.settings.split_first() else {
             return Vec::new();
         };
         let mut numbered = Vec::new();
         for setting in others {
-            let changes = self.changes_to_survey(setting, plain).into_iter();
+            let changes = self.changes_to_try(setting, plain).into_iter();
             let episodes = changes.map(|change| Episode::of(&setting.label, change));
             numbered.extend(episodes.enumerate());
         }
@@ -74,11 +75,7 @@ impl Vocabulary {
     }
 
     /// A join, each failed join, and a removal of the leader.
-    fn changes_to_survey(
-        &self,
-        setting: &EpisodeSetting,
-        plain: &EpisodeSetting,
-    ) -> Vec<DrawnChange> {
+    fn changes_to_try(&self, setting: &EpisodeSetting, plain: &EpisodeSetting) -> Vec<DrawnChange> {
         let joiner = setting.initial;
         let mut changes = vec![DrawnChange::Join(joiner, None)];
         // A setting with other faults has the data layer. That does not change what the system does, so the join
@@ -91,7 +88,7 @@ impl Vocabulary {
     }
 
     /// Each kind of fault once, on the leader. With fixed members, only the recovery from a fault has new points.
-    fn survey_of_recoveries(&self) -> impl Iterator<Item = Episode> {
+    fn episodes_of_recoveries(&self) -> impl Iterator<Item = Episode> {
         self.faults().into_iter().filter_map(|kind| {
             let setting = self.settings.iter().find(|setting| setting.has(&kind))?;
             let given = self.given_faults.first_fixed(&kind);
@@ -115,14 +112,14 @@ fn longest_fault(kind: String, target: Victim) -> EpisodeFault {
 
 /// Lets the groups take turns, so that even a short search has seen some episodes of each group.
 fn interleaved(episodes: Vec<Episode>) -> Vec<Episode> {
-    let mut turns_taken: BTreeMap<SurveyGroup, usize> = BTreeMap::new();
+    let mut turns_taken: BTreeMap<EpisodeGroup, usize> = BTreeMap::new();
     let mut numbered = Vec::new();
     for episode in episodes {
         let first_change = episode.rounds[0].change;
         let group = if episode.has_plain_setting() {
-            SurveyGroup::Plain(first_change.family())
+            EpisodeGroup::Plain(first_change.family())
         } else {
-            SurveyGroup::OtherSettings
+            EpisodeGroup::OtherSettings
         };
         let turn = turns_taken.entry(group).or_default();
         *turn += match first_change {
