@@ -43,6 +43,7 @@ pub mod scenario;
 pub mod serve;
 mod shared;
 pub mod shrink;
+pub mod survey;
 mod sweep;
 pub mod system;
 mod trace;
@@ -92,6 +93,7 @@ impl Cli {
         match &self.command {
             Command::Run(args) => args.bisect,
             Command::Explore(args) => args.bisect,
+            Command::Survey(args) => args.bisect,
             Command::Scenario(args) => {
                 matches!(&args.command, scenario::ScenarioCommand::Run(run) if run.bisect)
             }
@@ -106,6 +108,7 @@ impl Cli {
             .mut_subcommand("sweep", sweep::help)
             .mut_subcommand("trace", trace::help)
             .mut_subcommand("explore", explore::help)
+            .mut_subcommand("survey", survey::help)
     }
 
     /// Parses the arguments of this process. A request for help is returned as an error.
@@ -177,6 +180,8 @@ pub enum Command {
     Shrink(Box<shrink::ShrinkArgs>),
     /// Run a matrix of configurations, and group the failures by signature
     Campaign(Box<campaign::CampaignArgs>),
+    /// Try a fixed list of an operator's requests, as a quick test
+    Survey(Box<survey::SurveyArgs>),
     /// Search for defects; it chooses the changes, faults and moments
     Explore(Box<explore::ExploreArgs>),
     /// Show what differs between two runs

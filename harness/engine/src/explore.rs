@@ -5,6 +5,8 @@
 //!                                      └────► finding ──► replay, shrink ──► scenario
 //! ```
 //!
+//! It begins with the `survey`, a fixed list of situations, which also shows the first points.
+//!
 //! Besides episodes, there are plays and runs of lanes, which `draw_play` draws without feedback. `trial` divides the
 //! time among these three kinds of runs, and `series` is the loop that hands them to the labs.
 //!
@@ -26,6 +28,7 @@ use harness_core::{
 mod base;
 mod draw;
 mod draw_play;
+mod edit;
 mod episode;
 mod feedback;
 mod finding;
@@ -37,7 +40,12 @@ mod planning;
 mod play;
 mod procedure;
 mod series;
+mod site;
+#[cfg(test)]
+mod special_tests;
 mod state;
+mod steering;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -45,12 +53,14 @@ mod vocabulary;
 mod weights;
 
 pub use feedback::states;
-pub use planning::{default_jobs, plan};
+pub use planning::{default_jobs, default_overtime, plan, require_time_for_a_run};
 pub(crate) use series::execute;
+pub use series::execute_with_overtime;
+pub use survey::{SurveyReport, is_alone as is_survey};
 
-use self::{state::SearchState, vocabulary::Vocabulary};
+use self::{state::SearchState, survey::Survey, vocabulary::Vocabulary};
 pub use crate::stored_campaign::MAX_EPISODES;
-use crate::{failure::Failure, paths, run::copied_lab, stored_campaign::StoredCampaign};
+use crate::{changed_lines, failure::Failure, paths, run::copied_lab, stored_campaign::StoredCampaign};
 
 /// The file with the state of the search, in the exploration's folder.
 pub const STATE: &str = paths::SEARCH_STATE;
@@ -71,7 +81,7 @@ fn open(plan: &CampaignPlan) -> Result<(Exploration, Vocabulary), Failure> {
 
 /// What the runs will consist of, as three headings with their items. A dry run prints this.
 pub fn outline(plan: &CampaignPlan) -> Result<[(&'static str, Vec<String>); 3], Failure> {
-    let (_, vocabulary) = open(plan)?;
+    let (exploration, vocabulary) = open(plan)?;
     let options = plan
         .configurations
         .iter()
@@ -79,14 +89,16 @@ pub fn outline(plan: &CampaignPlan) -> Result<[(&'static str, Vec<String>); 3], 
         .map(|(name, value)| format!("{name} {value}"));
     let kinds = vocabulary.faults().into_iter();
     let faults = kinds.flat_map(|kind| vocabulary.given_faults.describe(&kind));
-    let survey = vocabulary.survey();
-    let survey = survey
-        .iter()
-        .map(|episode| episode.describe(&vocabulary.nodes));
+    let survey = Survey::of(plan, &vocabulary);
+    let mut first_tried: Vec<String> = survey.situations().map(|it| it.name()).collect();
+    if !survey::is_alone(&exploration) {
+        let episodes = survey.episodes_not_shown(&vocabulary).into_iter();
+        first_tried.extend(episodes.map(|episode| episode.describe(&vocabulary.nodes)));
+    }
     Ok([
         ("options", options.collect()),
         ("faults", faults.collect()),
-        ("survey", survey.collect()),
+        ("survey", first_tried),
     ])
 }
 
@@ -97,6 +109,7 @@ pub(crate) fn merge(merged: &mut StoredCampaign, shards: &[StoredCampaign]) -> R
         let mut folders = shards.iter().map(|shard| &shard.folder);
         merged.plan.lab = folders.find_map(|folder| copied_lab(folder));
     }
+    changed_lines::merge(&mut merged.plan, shards.iter().map(|shard| &shard.plan));
     let (_, vocabulary) = open(&merged.plan)?;
     let mut state = SearchState::default();
     let mut findings = Vec::new();

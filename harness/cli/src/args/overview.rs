@@ -7,7 +7,7 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Run tests",
-        &["run", "scenario", "campaign", "explore", "faults"],
+        &["run", "scenario", "campaign", "survey", "explore", "faults"],
     ),
     (
         "Read results",

@@ -42,6 +42,7 @@ pub fn dispatch(cli: Cli) -> Result<Exit, ClassifiedFailure> {
         // These three have `--bisect`, which asks for the class of a failure.
         Command::Run(args) => return run::run(*args),
         Command::Scenario(args) => return scenario::scenario(*args),
+        Command::Survey(args) => return explore::explore(&args.into_exploration()),
         Command::Explore(args) => return explore::explore(&args),
         Command::Check(args) => check::check(args),
         Command::Report(args) => report::report(args),

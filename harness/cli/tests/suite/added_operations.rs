@@ -95,7 +95,7 @@ fn a_run_that_describes_no_added_procedure_is_unknown_without_its_program() {
 fn an_exploration_tries_the_added_procedures_that_the_system_offers() {
     let plan = dry_run("explore --system dqlite --jobs 1");
     let survey = plan["survey"].as_array().unwrap();
-    assert!(survey.contains(&json!("restart-member n3")), "{plan}");
+    assert!(survey.contains(&json!("restart-member/3/all-up")), "{plan}");
     assert!(!plan["survey"].to_string().contains("relabel"), "{plan}");
 }
 

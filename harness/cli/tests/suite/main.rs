@@ -23,6 +23,7 @@ mod source;
 mod speed;
 mod stored_runs;
 mod support;
+mod survey;
 mod sweep;
 mod system_files;
 mod systems;

@@ -3,7 +3,10 @@
 //! A point counts only if it was passed after the run's last fault took effect. A variation of the episode keeps all
 //! those faults, and a new fault at an earlier point could keep their triggers from firing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use harness_core::{
     meta::NodeMeta,
@@ -143,13 +146,44 @@ impl RunFeedback {
             points: BTreeSet::new(),
             problems: coverage.problems,
         };
-        for entered in &coverage.entered {
-            feedback.add_entry_points(entered, &run.meta.nodes, &times);
-        }
-        feedback.add_view_points(run, &times);
-        feedback.add_log_points(run, &times);
-        feedback.points.retain(|(_, point)| is_writable(&point.cue));
+        feedback.add_points(&coverage.entered, run, &run.meta.nodes, &times);
         feedback
+    }
+
+    /// The points of an episode of one round, taken from a longer run that made the same change during `span_ns`.
+    /// `nodes` are that run's nodes, in the order in which the episode numbers them.
+    pub fn of_span(
+        episode: Episode,
+        span_ns: Range<u64>,
+        nodes: &[NodeMeta],
+        run: &LoadedRun,
+    ) -> Self {
+        let coverage = Coverage::read(&run.folder).ok().flatten();
+        let times = RoundTimes {
+            bounds_ns: vec![span_ns.start, span_ns.end],
+            last_fault_ns: None,
+        };
+        let mut feedback = Self {
+            episode,
+            ..Self::default()
+        };
+        feedback.add_points(&coverage.unwrap_or_default().entered, run, nodes, &times);
+        feedback
+    }
+
+    fn add_points(
+        &mut self,
+        entries: &[Entered],
+        run: &LoadedRun,
+        nodes: &[NodeMeta],
+        times: &RoundTimes,
+    ) {
+        for entered in entries {
+            self.add_entry_points(entered, nodes, times);
+        }
+        self.add_view_points(run, nodes, times);
+        self.add_log_points(run, nodes, times);
+        self.points.retain(|(_, point)| is_writable(&point.cue));
     }
 
     /// Adds for each round the first time that counts at which a node reached a function or a file operation.
@@ -170,12 +204,12 @@ impl RunFeedback {
     }
 
     /// Adds a point for each log line that has a phrase to wait for.
-    fn add_log_points(&mut self, run: &LoadedRun, times: &RoundTimes) {
+    fn add_log_points(&mut self, run: &LoadedRun, nodes: &[NodeMeta], times: &RoundTimes) {
         for log in &run.logs {
-            let Some(node) = position_of(&log.node, &run.meta.nodes) else {
+            let Some(node) = position_of(&log.node, nodes) else {
                 continue;
             };
-            let clock = LogClock::of(&run.meta, &run.meta.nodes[node]);
+            let clock = LogClock::of(&run.meta, &nodes[node]);
             let lines = log.bytes.split(|byte| *byte == b'\n');
             for line in lines.take(MAX_LINES_PER_LOG) {
                 let text = String::from_utf8_lossy(&line[..line.len().min(MAX_LINE_BYTES)]);
@@ -192,8 +226,7 @@ impl RunFeedback {
     }
 
     /// Adds a point wherever a node's copy of a source begins to show the subject of a round in some state.
-    fn add_view_points(&mut self, run: &LoadedRun, times: &RoundTimes) {
-        let nodes = &run.meta.nodes;
+    fn add_view_points(&mut self, run: &LoadedRun, nodes: &[NodeMeta], times: &RoundTimes) {
         for (index, round) in self.episode.rounds.iter().enumerate() {
             let Some(subject) = round.change.subject() else {
                 continue;

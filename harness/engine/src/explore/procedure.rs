@@ -44,6 +44,11 @@ impl NamedProcedure {
         self.has(ClusterChange::RaftConfiguration)
     }
 
+    /// Whether a sound system may refuse it every time.
+    pub fn may_be_refused(self) -> bool {
+        procedures::named(self.name).is_some_and(|known| known.may_be_refused)
+    }
+
     /// The fewest members with which it may begin.
     pub fn members_min(self) -> usize {
         procedures::named(self.name).map_or(usize::MAX, |known| known.members_min)

@@ -22,10 +22,11 @@ const READING: [&str; 9] = [
     "explain",
     "campaign report",
 ];
-const WITH_DRY_RUN: [&str; 6] = [
+const WITH_DRY_RUN: [&str; 7] = [
     "run",
     "replay",
     "scenario run",
+    "survey",
     "explore",
     "sweep",
     "system check",

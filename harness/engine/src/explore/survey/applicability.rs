@@ -1,0 +1,183 @@
+//! Decides whether a situation applies to a system and a lab.
+
+use harness_workloads::{
+    procedures::wrong::{Needs, Offer},
+    workload::set,
+};
+
+use super::situation::{
+    Asked, ClusterState, FEWEST_TOLERANT_MEMBERS, OperatorRequest, Removed, SurveySetting,
+    SurveySituation,
+};
+use crate::explore::vocabulary::{KILL, Variation, Vocabulary};
+
+/// The kind of fault that stops a member gracefully.
+pub const STOP: &str = "stop";
+/// Five members, a joiner and the canary. The built-in lab grows to this size for the walks that need it.
+const MAX_NODES: usize = 7;
+
+pub fn wrong_request(name: &str, vocabulary: &Vocabulary) -> Option<Offer> {
+    let mut offers = vocabulary.wrong_requests.iter().copied();
+    offers.find(|offer| offer.name == name)
+}
+
+/// The system's own setting that the situation has, if any.
+pub fn variation<'a>(
+    situation: &SurveySituation,
+    vocabulary: &'a Vocabulary,
+) -> Option<&'a Variation> {
+    let SurveySetting::Own(label) = &situation.setting else {
+        return None;
+    };
+    let mut variations = vocabulary.variations.iter();
+    variations.find(|variation| variation.label == *label)
+}
+
+/// The most voters that the situation's cluster has. It is `usize::MAX` if every member votes.
+pub fn max_voters(situation: &SurveySituation, vocabulary: &Vocabulary) -> usize {
+    variation(situation, vocabulary).map_or(vocabulary.voters, |variation| variation.voters)
+}
+
+/// Whether members can come and go in the situation's run. Otherwise all nodes of the lab are members.
+pub fn has_changes(situation: &SurveySituation, vocabulary: &Vocabulary) -> bool {
+    let variation = variation(situation, vocabulary);
+    vocabulary.has_changes && variation.is_none_or(|variation| variation.allows_changes)
+}
+
+/// The members, the node that joins if one does, and the canary.
+pub fn needed_nodes(situation: &SurveySituation, vocabulary: &Vocabulary) -> usize {
+    let has_joiner = match &situation.request {
+        OperatorRequest::Join(_) | OperatorRequest::FailedJoin(_) => true,
+        OperatorRequest::Wrong(name, _) => {
+            wrong_request(name, vocabulary).is_some_and(|offer| offer.needs == Needs::FormerMember)
+        }
+        _ => false,
+    };
+    let others = usize::from(has_joiner) + usize::from(has_changes(situation, vocabulary));
+    situation.members.saturating_add(others)
+}
+
+/// Why the situation does not apply. `None` if it does.
+pub fn obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
+    size_obstacle(situation, vocabulary)
+        .or_else(|| setting_obstacle(situation, vocabulary))
+        .or_else(|| state_obstacle(situation, vocabulary))
+        .or_else(|| request_obstacle(situation, vocabulary))
+        .or_else(|| leader_obstacle(situation, vocabulary))
+}
+
+fn size_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
+    let lab_size = vocabulary.all_nodes.len();
+    if !has_changes(situation, vocabulary) {
+        let applies = situation.request.keeps_members() && situation.members == lab_size;
+        return (!applies).then_some("the members are fixed");
+    }
+    let sizes = vocabulary.settings.iter().map(|setting| setting.initial);
+    if Some(situation.members) < sizes.min() {
+        return Some("the system forms no cluster of so few members");
+    }
+    let available = if can_add_nodes(vocabulary) {
+        MAX_NODES.max(lab_size)
+    } else {
+        lab_size
+    };
+    (needed_nodes(situation, vocabulary) > available).then_some("the lab has too few nodes")
+}
+
+/// Whether the user has left the lab and its size to the harness.
+fn can_add_nodes(vocabulary: &Vocabulary) -> bool {
+    let mut settings = vocabulary.settings.iter();
+    vocabulary.plain_run.config.lab.is_none()
+        && settings.all(|setting| !setting.options.contains_key("nodes"))
+}
+
+fn setting_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
+    match (&situation.setting, variation(situation, vocabulary)) {
+        (SurveySetting::Own(_), None) => Some("the system has no such setting"),
+        (_, Some(variation)) if !variation.allows_changes && !has_set(vocabulary) => {
+            Some("the setting needs fixed members, and the system has no workload for them")
+        }
+        (SurveySetting::Sql, _) => lack_of_sql(vocabulary),
+        _ => None,
+    }
+}
+
+pub fn has_set(vocabulary: &Vocabulary) -> bool {
+    vocabulary.workloads.contains(&set::DESCRIPTOR.name)
+}
+
+fn lack_of_sql(vocabulary: &Vocabulary) -> Option<&'static str> {
+    if !vocabulary.has_sql {
+        return Some("the system takes no SQL");
+    }
+    let membership = vocabulary.capabilities.membership.as_ref();
+    let is_database = membership.is_some_and(|membership| membership.exposes_raft());
+    (!is_database).then_some("SQL would test only the database that the product embeds")
+}
+
+fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
+    let fault = match situation.state {
+        ClusterState::AllUp => return None,
+        ClusterState::Large => return lack_of_sql(vocabulary),
+        ClusterState::FollowerStopped
+        | ClusterState::LeaderStopped
+        | ClusterState::Stopped
+        | ClusterState::StoppedInTurn => STOP,
+        _ => KILL,
+    };
+    let all_vote = max_voters(situation, vocabulary) == usize::MAX;
+    let is_small = situation.members < FEWEST_TOLERANT_MEMBERS;
+    if situation.state.has_dead_member() && all_vote && is_small {
+        return Some("the other member alone has no quorum");
+    }
+    lack_of_fault(fault, vocabulary)
+}
+
+fn lack_of_fault(kind: &str, vocabulary: &Vocabulary) -> Option<&'static str> {
+    let plain = vocabulary.settings.first();
+    let has_fault = plain.is_some_and(|plain| plain.has(kind));
+    (!has_fault).then_some("the search may not end a member in this way")
+}
+
+fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
+    let can_transfer = vocabulary.capabilities.transfer.is_some();
+    let is_offered = match &situation.request {
+        OperatorRequest::Serve | OperatorRequest::Join(_) => true,
+        OperatorRequest::Remove(Removed::NonVoter, _) | OperatorRequest::HandOver
+            if situation.members <= max_voters(situation, vocabulary) =>
+        {
+            return Some("every member votes");
+        }
+        OperatorRequest::Remove(_, asked) | OperatorRequest::ForceRemove(_, asked) => {
+            *asked != Asked::Itself || vocabulary.can_leave()
+        }
+        OperatorRequest::FailedJoin(fail_by) => vocabulary.join_failures.contains(fail_by),
+        OperatorRequest::HandOver => vocabulary.capabilities.sources.is_some(),
+        OperatorRequest::Transfer => can_transfer,
+        OperatorRequest::Procedure(procedure) => {
+            vocabulary.procedures.contains(procedure)
+                && situation.members >= procedure.members_min()
+        }
+        OperatorRequest::Wrong(name, _) => match wrong_request(name, vocabulary) {
+            Some(offer) if offer.may_damage => return Some("it is known to damage the product"),
+            offer => offer.is_some(),
+        },
+        OperatorRequest::Vacuum => vocabulary.has_sql,
+        OperatorRequest::TransferInTransaction => vocabulary.has_sql && can_transfer,
+        OperatorRequest::KillInTransaction => {
+            return lack_of_sql(vocabulary).or_else(|| lack_of_fault(KILL, vocabulary));
+        }
+    };
+    (!is_offered).then_some("the system has no such request")
+}
+
+/// Every request but the plainest is made through, or about, the leader or a follower.
+fn leader_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
+    let treats_members_alike = situation.request == OperatorRequest::Serve
+        && matches!(
+            situation.state,
+            ClusterState::AllUp | ClusterState::Killed | ClusterState::Stopped
+        );
+    let applies = treats_members_alike || vocabulary.reports_leader();
+    (!applies).then_some("the system does not say which member leads")
+}

@@ -1,0 +1,242 @@
+//! The fixed list of situations, in groups that each share a cluster.
+//!
+//! Within a group, a situation usually leaves as many members as the next one needs. Otherwise the walk joins or
+//! removes members in between. A request that products often refuse comes last in its group, because a refusal ends
+//! the walk. The longest groups come first, so that the labs finish at about the same time.
+
+use harness_core::{
+    membership::{FailBy, wrong::WRONG_REQUEST},
+    operation::ClusterChange,
+    order::OrderBy,
+};
+use harness_workloads::procedures::wrong::Needs;
+
+use super::situation::{
+    Asked,
+    ClusterState::{
+        self, AllUp, FollowerDown, FollowerStopped, Killed, KilledInTurn, Large, LeaderDown,
+        LeaderStopped, Stopped, StoppedInTurn,
+    },
+    OperatorRequest::{
+        self, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure, Remove, Serve,
+        Transfer, TransferInTransaction, Vacuum, Wrong,
+    },
+    Removed, SurveySetting, SurveySituation,
+};
+use crate::explore::{procedure::NamedProcedure, vocabulary::Vocabulary};
+
+/// The number of members, their state, and the request.
+type Row = (usize, ClusterState, OperatorRequest);
+
+/// The size of cluster on which a request is tried if it is tried on only one.
+const USUAL_MEMBERS: usize = 3;
+
+const JOIN_VIA_LEADER: OperatorRequest = Join(Asked::Leader);
+const JOIN_VIA_FOLLOWER: OperatorRequest = Join(Asked::Follower);
+const REMOVE_VIA_LEADER: OperatorRequest = Remove(Removed::Follower, Asked::Leader);
+const REMOVE_VIA_FOLLOWER: OperatorRequest = Remove(Removed::Follower, Asked::Follower);
+const REMOVE_LEADER: OperatorRequest = Remove(Removed::Leader, Asked::Follower);
+const FOLLOWER_LEAVES: OperatorRequest = Remove(Removed::Follower, Asked::Itself);
+const LEADER_LEAVES: OperatorRequest = Remove(Removed::Leader, Asked::Itself);
+const EVICT_VIA_LEADER: OperatorRequest = ForceRemove(Removed::Dead, Asked::Leader);
+const EVICT_VIA_FOLLOWER: OperatorRequest = ForceRemove(Removed::Dead, Asked::Follower);
+
+const THREE_ALL_UP: &[Row] = &[
+    (3, AllUp, Serve),
+    (3, AllUp, Transfer),
+    (3, AllUp, REMOVE_VIA_LEADER),
+    (2, AllUp, JOIN_VIA_LEADER),
+    (3, AllUp, REMOVE_LEADER),
+    (2, AllUp, JOIN_VIA_FOLLOWER),
+    (3, AllUp, JOIN_VIA_LEADER),
+    (3, AllUp, JOIN_VIA_FOLLOWER),
+    (3, AllUp, REMOVE_VIA_FOLLOWER),
+    (3, AllUp, FOLLOWER_LEAVES),
+    (3, AllUp, LEADER_LEAVES),
+    (3, AllUp, ForceRemove(Removed::Follower, Asked::Leader)),
+];
+
+const THREE_RESTARTED: &[Row] = &[
+    (3, KilledInTurn, Serve),
+    (3, StoppedInTurn, Serve),
+    (3, Killed, Serve),
+    (3, Killed, Transfer),
+    (3, Killed, REMOVE_VIA_LEADER),
+    (2, Killed, JOIN_VIA_LEADER),
+    (3, Stopped, Serve),
+    (3, Stopped, REMOVE_LEADER),
+    (2, Stopped, JOIN_VIA_FOLLOWER),
+    (3, Stopped, JOIN_VIA_FOLLOWER),
+];
+
+const THREE_ONE_DOWN: &[Row] = &[
+    (3, FollowerDown, Serve),
+    (3, LeaderStopped, Serve),
+    (3, FollowerDown, Transfer),
+    (3, LeaderDown, EVICT_VIA_FOLLOWER),
+    (3, FollowerDown, EVICT_VIA_LEADER),
+    (3, FollowerDown, JOIN_VIA_LEADER),
+    (3, FollowerDown, Remove(Removed::Dead, Asked::Leader)),
+];
+
+const ONE_AND_TWO: &[Row] = &[
+    (1, AllUp, Serve),
+    (1, AllUp, JOIN_VIA_LEADER),
+    (2, AllUp, Serve),
+    (2, FollowerDown, Serve),
+    (2, KilledInTurn, Serve),
+    (2, StoppedInTurn, Serve),
+    (2, FollowerDown, EVICT_VIA_LEADER),
+    (1, Killed, Serve),
+    (1, Stopped, JOIN_VIA_LEADER),
+    (2, AllUp, REMOVE_VIA_LEADER),
+    (2, AllUp, FOLLOWER_LEAVES),
+    (2, Killed, REMOVE_VIA_LEADER),
+    (2, AllUp, REMOVE_LEADER),
+    (2, AllUp, LEADER_LEAVES),
+];
+
+const FIVE_ALL_UP: &[Row] = &[
+    (5, AllUp, Serve),
+    (5, AllUp, Transfer),
+    (5, AllUp, JOIN_VIA_LEADER),
+    (5, AllUp, Remove(Removed::NonVoter, Asked::Follower)),
+    (4, AllUp, JOIN_VIA_FOLLOWER),
+    (5, AllUp, REMOVE_LEADER),
+    (4, AllUp, JOIN_VIA_LEADER),
+    (5, AllUp, FOLLOWER_LEAVES),
+];
+
+const FIVE_DISTURBED: &[Row] = &[
+    (5, Killed, Serve),
+    (5, Killed, REMOVE_VIA_LEADER),
+    (4, Killed, JOIN_VIA_LEADER),
+    (5, LeaderDown, Serve),
+    (5, FollowerDown, EVICT_VIA_LEADER),
+    (5, LeaderStopped, HandOver),
+    (5, FollowerDown, Remove(Removed::NonVoter, Asked::Leader)),
+];
+
+/// These are for a setting in which the system does not adjust its roles, so that only the member itself hands over.
+const FIXED_ROLES: &[Row] = &[(5, FollowerStopped, HandOver), (5, LeaderStopped, HandOver)];
+
+/// Each of the system's other settings gets these. They end with five members, among which the checkers judge the roles.
+const EACH_SETTING: &[Row] = &[
+    (3, AllUp, REMOVE_VIA_LEADER),
+    (2, AllUp, JOIN_VIA_LEADER),
+    (3, AllUp, REMOVE_LEADER),
+    (3, AllUp, JOIN_VIA_LEADER),
+    (4, Large, JOIN_VIA_FOLLOWER),
+];
+
+const SQL: &[Row] = &[
+    (3, AllUp, Serve),
+    (3, AllUp, Vacuum),
+    (3, AllUp, TransferInTransaction),
+    (3, AllUp, KillInTransaction),
+    (3, Large, Vacuum),
+    (3, Killed, Serve),
+    (3, Large, JOIN_VIA_LEADER),
+];
+
+/// All situations, also those that do not apply to the system.
+pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
+    let group = |rows: &[Row], setting: &SurveySetting| -> Vec<SurveySituation> {
+        let situations = rows.iter().map(|row| situation(row, setting, vocabulary));
+        situations.collect()
+    };
+    let plain = |rows: &[Row]| group(rows, &SurveySetting::Plain);
+    let tables = [
+        THREE_ALL_UP,
+        THREE_RESTARTED,
+        THREE_ONE_DOWN,
+        ONE_AND_TWO,
+        FIVE_DISTURBED,
+    ];
+    let mut groups = Vec::from(tables.map(plain));
+    for variation in &vocabulary.variations {
+        let rows = if variation.allows_changes {
+            EACH_SETTING
+        } else {
+            FIXED_ROLES
+        };
+        groups.push(group(rows, &SurveySetting::Own(variation.label.clone())));
+    }
+    groups.push(plain(&failed_joins(vocabulary)));
+    groups.push(plain(&wrong(vocabulary)));
+    groups.push(plain(FIVE_ALL_UP));
+    groups.push(group(SQL, &SurveySetting::Sql));
+    groups.extend(procedures(vocabulary).iter().map(|rows| plain(rows)));
+    groups
+}
+
+/// A cluster of fixed members has only one size. It stands in for the usual size where no member comes or goes.
+fn situation(row: &Row, setting: &SurveySetting, vocabulary: &Vocabulary) -> SurveySituation {
+    let (mut members, state, request) = row.clone();
+    if !vocabulary.has_changes && request.keeps_members() {
+        let all = vocabulary.all_nodes.len();
+        // The two sizes trade places, so that no two situations get the same name.
+        if members == USUAL_MEMBERS {
+            members = all;
+        } else if members == all {
+            members = USUAL_MEMBERS;
+        }
+    }
+    SurveySituation {
+        request,
+        members,
+        state,
+        setting: setting.clone(),
+    }
+}
+
+/// A failure while the joiner opens its database is the hardest to revert, so it comes last.
+fn failed_joins(vocabulary: &Vocabulary) -> Vec<Row> {
+    let mut ways = vocabulary.join_failures.clone();
+    ways.order_by_key(|way| *way == FailBy::SchemaError);
+    let row = |way| (USUAL_MEMBERS, AllUp, FailedJoin(way));
+    ways.into_iter().map(row).collect()
+}
+
+/// Each wrong request to the leader and to a follower. Those about another node take seconds, and go only to a
+/// follower, which passes them on. A restart follows, because some damage shows only then.
+fn wrong(vocabulary: &Vocabulary) -> Vec<Row> {
+    let (mut alone, mut rows) = (Vec::new(), Vec::new());
+    for offer in &vocabulary.wrong_requests {
+        let request = |asked| Wrong(offer.name.to_owned(), asked);
+        if offer.needs == Needs::OnlyMember {
+            alone.push((1, AllUp, request(Asked::Leader)));
+            continue;
+        }
+        if !matches!(offer.needs, Needs::Outsider | Needs::FormerMember) {
+            rows.push((USUAL_MEMBERS, AllUp, request(Asked::Leader)));
+        }
+        rows.push((USUAL_MEMBERS, AllUp, request(Asked::Follower)));
+    }
+    if !rows.is_empty() {
+        rows.push((USUAL_MEMBERS, Killed, JOIN_VIA_LEADER));
+    }
+    alone.extend(rows);
+    alone
+}
+
+/// A procedure that changes the members, their names or their addresses is the last of its group. The end of the run
+/// completes it. An upgrade is left to the search, which has a release for it.
+fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
+    let row = |procedure: NamedProcedure| (USUAL_MEMBERS, AllUp, Procedure(procedure));
+    let changes_members = |procedure: &NamedProcedure| {
+        use ClusterChange::{Name, RaftConfiguration, Wipe};
+        let mut changes = [Wipe, RaftConfiguration, Name].into_iter();
+        changes.any(|change| procedure.has(change))
+    };
+    let offered = vocabulary.procedures.iter().copied().filter(|procedure| {
+        procedure.as_str() != WRONG_REQUEST && !procedure.has(ClusterChange::Release)
+    });
+    let (last, others): (Vec<NamedProcedure>, Vec<NamedProcedure>) =
+        offered.partition(changes_members);
+    let mut groups: Vec<Vec<Row>> = last.into_iter().map(|last| vec![row(last)]).collect();
+    let mut shared: Vec<Row> = others.into_iter().map(row).collect();
+    shared.extend(groups.pop().into_iter().flatten());
+    groups.insert(0, shared);
+    groups
+}

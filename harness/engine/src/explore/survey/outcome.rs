@@ -1,0 +1,187 @@
+//! Reads from a stored walk how each of its situations ended, and which of them each signature belongs to.
+
+use std::ops::Range;
+
+use harness_core::{
+    history::Outcome,
+    signature::{self, Signature},
+    verdict::Witness,
+};
+use harness_run::{
+    load::LoadedRun,
+    scenario::outcome::{StepLog, StepRecord},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{steps::WalkScript, walk::Walk};
+use crate::explore::vocabulary::Vocabulary;
+
+/// The parts of a situation, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Stage {
+    /// The cluster is brought to the situation's size and state.
+    Preparation,
+    Request,
+    /// The cluster is repaired if it needs that, and settles.
+    Aftermath,
+}
+
+/// How a situation ended. It leaves out texts and times, which differ between any two runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "end")]
+pub enum SituationOutcome {
+    /// Every step ended as expected.
+    Completed,
+    /// A step of this stage ended otherwise, with this answer.
+    Stopped { stage: Stage, answer: Outcome },
+    /// A step could not be tried, which says nothing about the system.
+    NotReached,
+}
+
+impl Stage {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Preparation => "preparation",
+            Self::Request => "request",
+            Self::Aftermath => "aftermath",
+        }
+    }
+}
+
+impl SituationOutcome {
+    /// Whether the product answered the request itself with an error.
+    pub(super) fn is_refusal(self) -> bool {
+        matches!(self, Self::Stopped { stage: Stage::Request, answer } if answer != Outcome::Ok)
+    }
+
+    /// The outcome as a part of a signature. Unlike [`Self::words`], it never changes.
+    pub(super) fn key(self) -> String {
+        match self {
+            Self::Completed => "completed".to_owned(),
+            Self::Stopped { stage, answer } => format!("{}:{}", stage.as_str(), answer.as_str()),
+            Self::NotReached => "not-reached".to_owned(),
+        }
+    }
+
+    pub(super) fn words(self) -> &'static str {
+        let (stage, answer) = match self {
+            Self::Completed => return "it succeeds",
+            Self::NotReached => return "it was not reached",
+            Self::Stopped { stage, answer } => (stage, answer),
+        };
+        match (stage, answer) {
+            (Stage::Preparation, _) => "the cluster does not get into this state",
+            (Stage::Request, Outcome::Ok) => "the request succeeds although it was made to fail",
+            (Stage::Request, Outcome::Fail) => "the request fails",
+            (Stage::Request, Outcome::Info) => "the request ends with an unknown outcome",
+            (Stage::Aftermath, _) => "the cluster does not settle afterwards",
+        }
+    }
+}
+
+/// One situation that a walk has begun.
+#[derive(Clone, Debug)]
+pub struct EndedSituation {
+    pub outcome: SituationOutcome,
+    /// The step that did not end as expected, with its answer, for a person.
+    pub last_step: Option<String>,
+    pub span_ns: Range<u64>,
+}
+
+/// What became of a walk.
+pub struct WalkEnd {
+    pub(super) script: WalkScript,
+    /// One for each step that ran, in the order of the script.
+    pub(super) records: Vec<StepRecord>,
+    /// The situations that were begun, in the order of the walk. All but the last were completed.
+    pub situations: Vec<EndedSituation>,
+    /// The run's signatures, each with the indices of the situations that it belongs to, the earliest first.
+    pub signatures: Vec<(Signature, Vec<usize>)>,
+}
+
+impl WalkEnd {
+    /// `None` if the run has no record of its steps.
+    pub fn read(walk: &Walk, run: &LoadedRun, vocabulary: &Vocabulary) -> Option<Self> {
+        let log = StepLog::read(&run.folder).ok()??;
+        if log.steps.is_empty() {
+            return None;
+        }
+        let mut end = Self::of_records(walk.script(vocabulary)?, log.steps);
+        if let Some(verdict) = &run.verdict {
+            for group in signature::grouped(&run.meta, verdict, &run.faults) {
+                let mut witnesses = Vec::from_iter(group.own.iter().map(|(witness, _)| *witness));
+                // A line of a log has no time, but the crash that is its symptom has.
+                if !witnesses.iter().any(|witness| witness.has_times()) {
+                    witnesses = group.all;
+                }
+                let culprits = end.culprits(witnesses.into_iter());
+                end.signatures.push((group.signature, culprits));
+            }
+        }
+        Some(end)
+    }
+
+    pub(super) fn of_records(script: WalkScript, records: Vec<StepRecord>) -> Self {
+        let mut situations: Vec<EndedSituation> = Vec::new();
+        for (position, (step, record)) in script.steps.iter().zip(&records).enumerate() {
+            if step.situation == situations.len() {
+                situations.push(EndedSituation {
+                    outcome: SituationOutcome::NotReached,
+                    last_step: None,
+                    span_ns: record.start_ns..record.end_ns,
+                });
+            }
+            let situation = &mut situations[step.situation];
+            situation.span_ns.end = situation.span_ns.end.max(record.end_ns);
+            if !record
+                .outcome
+                .is_some_and(|answer| step.expected.accepts(answer))
+            {
+                if let Some(answer) = record.outcome {
+                    let stage = step.stage;
+                    situation.outcome = SituationOutcome::Stopped { stage, answer };
+                }
+                situation.last_step = Some(record.to_string());
+                break;
+            }
+            let next = script.steps.get(position + 1);
+            if next.is_none_or(|next| next.situation != step.situation) {
+                situation.outcome = SituationOutcome::Completed;
+            }
+        }
+        Self {
+            script,
+            records,
+            situations,
+            signatures: Vec::new(),
+        }
+    }
+
+    /// The outcome of the walk's last situation, if the walk got that far.
+    pub fn last_outcome(&self) -> SituationOutcome {
+        let last = self.script.casts.len().checked_sub(1);
+        let ended = last.and_then(|index| self.situations.get(index));
+        ended.map_or(SituationOutcome::NotReached, |ended| ended.outcome)
+    }
+
+    /// The situations during which these witnesses begin. What begins after the steps belongs to the last situation.
+    /// A witness without times belongs to a situation only if that one stopped the walk.
+    pub(super) fn culprits<'a>(&self, witnesses: impl Iterator<Item = &'a Witness>) -> Vec<usize> {
+        let situation_at = |witness: &Witness| {
+            let mut situations = self.situations.iter();
+            situations.rposition(|situation| situation.span_ns.start <= witness.start_ns)
+        };
+        let timed = witnesses.filter(|witness| witness.has_times());
+        let mut culprits: Vec<usize> = timed.filter_map(situation_at).collect();
+        if culprits.is_empty() {
+            let mut situations = self.situations.iter();
+            let has_stopped =
+                |ended: &EndedSituation| matches!(ended.outcome, SituationOutcome::Stopped { .. });
+            culprits.extend(situations.position(has_stopped));
+        }
+        culprits.sort_unstable();
+        culprits.dedup();
+        culprits
+    }
+}

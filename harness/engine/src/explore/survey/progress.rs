@@ -1,0 +1,214 @@
+//! How far the survey has come on each side, and which walk is next. It is a part of `search.json`.
+//!
+//! The base tries only the situations whose outcome there could make a finding: those that a product may refuse, and
+//! those that stopped with the change although no checker objects. Any other situation has either passed, so that the
+//! base could only be worse, or has a signature, which is tried on the base anyway.
+
+use std::collections::BTreeMap;
+
+use harness_core::length;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Survey,
+    outcome::{SituationOutcome, WalkEnd},
+    situation::SurveySituation,
+    walk::Walk,
+};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SurveyProgress {
+    /// Whether a walk was started. Explorations of earlier releases have none.
+    pub has_begun: bool,
+    /// By the name of the situation.
+    pub(super) with_change: BTreeMap<String, TriedSituation>,
+    pub(super) on_base: BTreeMap<String, SituationOutcome>,
+    /// Without a base: the walk to replay if a finding's short walk does not show it, by the id of its signature.
+    pub fallbacks: BTreeMap<String, Walk>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TriedSituation {
+    pub outcome: SituationOutcome,
+    /// The ids of the signatures that belong to it.
+    pub signatures: Vec<String>,
+    /// Whether one of those is no known defect.
+    pub has_new_signature: bool,
+    /// Why it was not completed, for a person.
+    pub why: Option<String>,
+    /// The number of its walk among the exploration's runs.
+    pub run: usize,
+    pub duration_ms: u64,
+}
+
+impl SurveyProgress {
+    pub fn is_tried(&self, situation: &SurveySituation) -> bool {
+        self.with_change.contains_key(&situation.name())
+    }
+
+    /// The untried situations of the first group that has some, and of which no walk is running.
+    pub fn next_walk(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
+        let idle = survey
+            .groups
+            .iter()
+            .filter(|group| !is_walked(group, running));
+        idle.map(|group| selection(group, |situation| !self.is_tried(situation)))
+            .find(|walk| !walk.situations.is_empty())
+    }
+
+    /// The same for the base. A group gets its turn once the change has finished it.
+    pub fn next_walk_on_base(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
+        let is_ready = |group: &&Vec<SurveySituation>| {
+            group.iter().all(|situation| self.is_tried(situation)) && !is_walked(group, running)
+        };
+        let ready = survey.groups.iter().filter(is_ready);
+        ready
+            .map(|group| selection(group, |situation| self.awaits_base(situation)))
+            .find(|walk| !walk.situations.is_empty())
+    }
+
+    /// Whether the base has yet to try a situation that could differ there.
+    pub(super) fn awaits_base(&self, situation: &SurveySituation) -> bool {
+        let name = situation.name();
+        let could_differ = self
+            .with_change
+            .get(&name)
+            .is_some_and(|tried| match tried.outcome {
+                _ if tried.has_new_signature => false,
+                SituationOutcome::Completed => situation.may_be_refused(),
+                SituationOutcome::Stopped { .. } => true,
+                SituationOutcome::NotReached => false,
+            });
+        could_differ && !self.on_base.contains_key(&name)
+    }
+
+    /// Records the situations that a walk with the change has begun. A situation that was cut short by the end of the
+    /// survey's time stays untried.
+    pub fn record(&mut self, walk: &Walk, end: &WalkEnd, run: &WalkRun<'_>) {
+        for (index, (situation, ended)) in walk.situations.iter().zip(&end.situations).enumerate() {
+            if ended.outcome == SituationOutcome::NotReached && run.is_out_of_time {
+                continue;
+            }
+            let own = end
+                .signatures
+                .iter()
+                .filter(|(_, culprits)| culprits.contains(&index));
+            let signatures: Vec<String> = own.map(|(signature, _)| signature.id.clone()).collect();
+            let span_ns = ended.span_ns.end.saturating_sub(ended.span_ns.start);
+            let tried = TriedSituation {
+                outcome: ended.outcome,
+                has_new_signature: signatures.iter().any(|id| run.new_signatures.contains(id)),
+                signatures,
+                why: ended.last_step.clone(),
+                run: run.number,
+                duration_ms: length::ms(std::time::Duration::from_nanos(span_ns)),
+            };
+            self.with_change.insert(situation.name(), tried);
+        }
+    }
+
+    /// Gives up a walk whose run has no record of any step. Another cluster would hardly fare better.
+    pub fn record_failure(&mut self, walk: &Walk, run: usize, why: &str) {
+        for situation in &walk.situations {
+            let tried = TriedSituation {
+                outcome: SituationOutcome::NotReached,
+                signatures: Vec::new(),
+                has_new_signature: false,
+                why: Some(why.to_owned()),
+                run,
+                duration_ms: 0,
+            };
+            self.with_change.insert(situation.name(), tried);
+        }
+    }
+
+    /// Records a walk on the base. Without an `end`, its situations count as not reached. Returns, for each situation
+    /// whose outcome is a finding, the walks that repeat that finding.
+    pub fn record_base(
+        &mut self,
+        survey: &Survey,
+        walk: &Walk,
+        end: Option<&WalkEnd>,
+    ) -> Vec<Vec<Walk>> {
+        let Some(end) = end else {
+            let names = walk.situations.iter().map(SurveySituation::name);
+            self.on_base
+                .extend(names.map(|name| (name, SituationOutcome::NotReached)));
+            return Vec::new();
+        };
+        let mut differences = Vec::new();
+        for (index, (situation, ended)) in walk.situations.iter().zip(&end.situations).enumerate() {
+            self.on_base.insert(situation.name(), ended.outcome);
+            let mut signatures = end.signatures.iter();
+            let has_breached = signatures.any(|(_, culprits)| culprits.contains(&index));
+            if let Some(tried) = self.with_change.get(&situation.name())
+                && is_finding(tried.outcome, ended.outcome, has_breached)
+            {
+                differences.push(self.repetitions(survey, situation, tried));
+            }
+        }
+        differences
+    }
+
+    /// The short walk of a difference, and the walk with the change up to its situation.
+    fn repetitions(
+        &self,
+        survey: &Survey,
+        situation: &SurveySituation,
+        tried: &TriedSituation,
+    ) -> Vec<Walk> {
+        let is_of_same_run = |other: &&SurveySituation| {
+            let other = self.with_change.get(&other.name());
+            other.is_some_and(|other| other.run == tried.run)
+        };
+        let earlier = survey.situations().take_while(|other| *other != situation);
+        let situations = earlier.filter(is_of_same_run).chain([situation]);
+        let mut walk = Walk::of_survey(situations.cloned().collect());
+        walk.difference = Some(tried.outcome);
+        let count = walk.situations.len();
+        walk.repetitions(Some(count - 1), count)
+    }
+
+    /// Adds what another shard has tried.
+    pub fn merge(&mut self, other: Self) {
+        self.has_begun |= other.has_begun;
+        self.with_change.extend(other.with_change);
+        self.on_base.extend(other.on_base);
+        self.fallbacks.extend(other.fallbacks);
+    }
+}
+
+/// The run of a walk with the change.
+pub struct WalkRun<'a> {
+    pub number: usize,
+    /// The ids of its signatures that are no known defects.
+    pub new_signatures: &'a [String],
+    /// Whether the survey's time has ended meanwhile, or the exploration was interrupted.
+    pub is_out_of_time: bool,
+}
+
+/// Whether two outcomes of a situation differ in a way that the change has to answer for. It has not, if it merely
+/// completes a situation in which the base goes wrong. A request that the base refuses is another matter.
+fn is_finding(
+    with_change: SituationOutcome,
+    on_base: SituationOutcome,
+    has_base_breached: bool,
+) -> bool {
+    let is_base_sound = on_base.is_refusal() && !has_base_breached;
+    match (with_change, on_base) {
+        (SituationOutcome::NotReached, _) | (_, SituationOutcome::NotReached) => false,
+        (SituationOutcome::Completed, _) => is_base_sound,
+        (_, SituationOutcome::Completed) => true,
+        _ => with_change != on_base && is_base_sound,
+    }
+}
+
+fn is_walked(group: &[SurveySituation], running: &[&Walk]) -> bool {
+    let mut firsts = running.iter().filter_map(|walk| walk.situations.first());
+    firsts.any(|first| group.contains(first))
+}
+
+fn selection(group: &[SurveySituation], is_wanted: impl Fn(&SurveySituation) -> bool) -> Walk {
+    let wanted = group.iter().filter(|situation| is_wanted(situation));
+    Walk::of_survey(wanted.cloned().collect())
+}

@@ -1,0 +1,564 @@
+//! Writes a walk as the steps of a scenario.
+//!
+//! Which node leads is known only when a step runs. So members are named by `pick`, anew for each request, and a node
+//! outside the cluster may be known only by the name under which it was removed.
+
+use harness_core::{membership::wrong::WRONG_REQUEST, operation::ClusterChange};
+use harness_run::scenario::{
+    file::{Expected, Pick, WrittenStep},
+    script::SETTLED,
+};
+use harness_workloads::{procedures::wrong::Needs, workload::membership::data};
+
+use super::{
+    applicability::{self, STOP},
+    outcome::{SituationOutcome, Stage},
+    situation::{
+        Asked, ClusterState, FEWEST_TOLERANT_MEMBERS, OperatorRequest, Removed, SurveySituation,
+    },
+    walk::Walk,
+};
+use crate::explore::{
+    procedure::NamedProcedure,
+    vocabulary::{KILL, Vocabulary},
+};
+
+/// The time between the starts of two members that are started in turn. Each has then tried to reach the others.
+const START_GAP: &str = "3s";
+/// A joiner may answer its failed join before it has reset itself, and no condition shows when it is done.
+const TIME_FOR_REVERT: &str = "1s";
+/// By then a client has opened its transaction, which it holds for three seconds.
+const TIME_TO_OPEN_TRANSACTION: &str = "500ms";
+/// A member hands over its role before it ends. This allows for a product that demotes it a little later.
+const TIME_TO_HAND_OVER: &str = "5s";
+/// Some operations write several MiB. This is longer than the time that the checkers allow a request.
+const SEND_DEADLINE: &str = "40s";
+/// The name of the write that runs in the background.
+const OPEN_WRITE: &str = "open-write";
+
+/// The steps of a walk, with what is needed to read their records.
+pub struct WalkScript {
+    pub nodes: Vec<String>,
+    pub steps: Vec<WalkStep>,
+    /// One for each situation.
+    pub casts: Vec<Cast>,
+}
+
+pub struct WalkStep {
+    pub written: WrittenStep,
+    /// The index of its situation in the walk.
+    pub situation: usize,
+    pub stage: Stage,
+    /// The outcomes with which the situation goes on.
+    pub expected: Expected,
+}
+
+/// The parts that nodes have in a situation's request. Each is a node's name, or a `$NAME` of a `pick`.
+#[derive(Clone, Default)]
+pub struct Cast {
+    pub leader: Option<String>,
+    /// The member that is removed, or that a procedure is about.
+    pub subject: Option<String>,
+    /// The nodes that are no members, without the canary. The first is the next to join.
+    pub outside: Vec<String>,
+}
+
+/// The walk must have situations, and they must all apply.
+pub fn write(walk: &Walk, vocabulary: &Vocabulary) -> WalkScript {
+    let nodes = walk.nodes(vocabulary);
+    let first = &walk.situations[0];
+    let usable = nodes.len() - usize::from(applicability::has_changes(first, vocabulary));
+    let mut writer = WalkWriter {
+        vocabulary,
+        steps: Vec::new(),
+        situation: 0,
+        stage: Stage::Preparation,
+        members: first.members,
+        all_vote: applicability::max_voters(first, vocabulary) == usize::MAX,
+        outside: nodes[first.members..usable].to_vec(),
+        dead: None,
+        picked: Vec::new(),
+        has_former_member: false,
+        state: ClusterState::AllUp,
+        cast: Cast::default(),
+    };
+    let casts = walk
+        .situations
+        .iter()
+        .map(|situation| writer.situation(situation));
+    let casts = casts.collect();
+    let mut steps = writer.steps;
+    if let Some(difference) = walk.difference {
+        name_stages(&mut steps, walk.situations.len() - 1, difference);
+    }
+    WalkScript {
+        nodes,
+        steps,
+        casts,
+    }
+}
+
+/// Names the requests of this situation after their stage, so that the scenario's condition can refer to them.
+fn name_stages(steps: &mut [WalkStep], situation: usize, difference: SituationOutcome) {
+    for step in steps.iter_mut().filter(|step| step.situation == situation) {
+        let written = &mut step.written;
+        let is_timed_wait = written.wait.as_deref().is_some_and(|wait| wait != SETTLED);
+        let takes_no_name = [&written.phase, &written.heal, &written.r#await];
+        let is_request = !is_timed_wait && takes_no_name.iter().all(|field| field.is_none());
+        if !is_request || written.r#as.is_some() || written.fault.is_some() {
+            continue;
+        }
+        written.r#as = Some(step.stage.as_str().to_owned());
+        // The base refuses this request. A scenario whose steps stop could not say that the base lacks the failure.
+        if difference == SituationOutcome::Completed {
+            written.expect = Some(Expected::Any);
+        }
+    }
+}
+
+struct WalkWriter<'a> {
+    vocabulary: &'a Vocabulary,
+    steps: Vec<WalkStep>,
+    /// The index of the current situation.
+    situation: usize,
+    stage: Stage,
+    members: usize,
+    all_vote: bool,
+    /// The nodes that can join, the next first.
+    outside: Vec<String>,
+    /// The member that is down.
+    dead: Option<String>,
+    /// The members that have a part in the current request.
+    picked: Vec<String>,
+    /// Whether a node is outside that this walk has joined and removed.
+    has_former_member: bool,
+    /// The state of the previous situation.
+    state: ClusterState,
+    cast: Cast,
+}
+
+impl WalkWriter<'_> {
+    fn situation(&mut self, situation: &SurveySituation) -> Cast {
+        self.stage = Stage::Preparation;
+        self.push(WrittenStep {
+            phase: Some(situation.name()),
+            ..WrittenStep::default()
+        });
+        if self.situation == 0 {
+            self.settle();
+        }
+        self.resize(situation.members);
+        self.make_former_member(&situation.request);
+        // A restart takes an election, so the requests after it share one. `Serve` asks for a restart of its own.
+        let is_restart = matches!(
+            situation.state,
+            ClusterState::Killed | ClusterState::Stopped
+        );
+        let shares_restart = is_restart
+            && situation.state == self.state
+            && situation.request != OperatorRequest::Serve;
+        if !shares_restart {
+            self.enter(situation.state);
+        }
+        self.state = situation.state;
+
+        self.stage = Stage::Request;
+        self.picked.clear();
+        self.cast = Cast {
+            outside: self.outside.clone(),
+            ..Cast::default()
+        };
+        self.request(&situation.request);
+        let cast = self.cast.clone();
+
+        self.stage = Stage::Aftermath;
+        self.aftermath(&situation.request);
+        self.situation += 1;
+        cast
+    }
+
+    fn push(&mut self, written: WrittenStep) {
+        self.steps.push(WalkStep {
+            expected: written.expect.unwrap_or(Expected::Ok),
+            written,
+            situation: self.situation,
+            stage: self.stage,
+        });
+    }
+
+    fn wait(&mut self, time: &str) {
+        self.push(WrittenStep {
+            wait: Some(time.to_owned()),
+            ..WrittenStep::default()
+        });
+    }
+
+    /// Waits until the running members have caught up.
+    fn settle(&mut self) {
+        self.push(WrittenStep {
+            wait: Some(SETTLED.to_owned()),
+            via: self.dead.as_ref().map(|dead| format!("not {dead}")),
+            ..WrittenStep::default()
+        });
+    }
+
+    fn fault(&mut self, kind: &str, target: &str, name: Option<String>) {
+        self.push(WrittenStep {
+            fault: Some(format!("{kind}:{target}")),
+            r#as: name,
+            ..WrittenStep::default()
+        });
+    }
+
+    fn heal(&mut self, name: &str) {
+        self.push(WrittenStep {
+            heal: Some(name.to_owned()),
+            ..WrittenStep::default()
+        });
+    }
+
+    /// Names a running member that has no other part in the current request, and returns `$NAME`.
+    fn pick(&mut self, pick: Pick, part: &str) -> String {
+        let is_in_use = |node: &String| {
+            let mut all = self.outside.iter().chain(&self.dead).chain(&self.picked);
+            all.any(|other| other == node)
+        };
+        let numbered = (2..).map(|number| format!("${part}{number}"));
+        let mut candidates = [format!("${part}")].into_iter().chain(numbered);
+        let node = candidates.find(|node| !is_in_use(node)).unwrap_or_default();
+        let excluded: Vec<&str> = self
+            .dead
+            .iter()
+            .chain(&self.picked)
+            .map(String::as_str)
+            .collect();
+        let via = (!excluded.is_empty()).then(|| format!("not {}", excluded.join("+")));
+        self.push(WrittenStep {
+            pick: Some(pick),
+            r#as: node.strip_prefix('$').map(str::to_owned),
+            via,
+            // Names from earlier requests still stand for members.
+            force: pick != Pick::Leader,
+            ..WrittenStep::default()
+        });
+        self.picked.push(node.clone());
+        node
+    }
+
+    /// Begins the picks of a request.
+    fn pick_leader(&mut self) -> String {
+        self.picked.clear();
+        let leader = self.pick(Pick::Leader, "leader");
+        self.cast.leader = Some(leader.clone());
+        leader
+    }
+
+    /// The leader must have been picked. In a small cluster, the follower need not be a voter.
+    fn pick_follower(&mut self) -> String {
+        if self.all_vote || self.members < FEWEST_TOLERANT_MEMBERS {
+            self.pick(Pick::Member, "follower")
+        } else {
+            self.pick(Pick::Follower, "follower")
+        }
+    }
+
+    /// Picks the members that have no part yet.
+    fn pick_others(&mut self) -> Vec<String> {
+        let count = self.members - self.picked.len();
+        (0..count)
+            .map(|_| self.pick(Pick::Member, "member"))
+            .collect()
+    }
+
+    /// The member that gets a request which is about no member.
+    fn pick_asked(&mut self, asked: Asked) -> String {
+        let leader = self.pick_leader();
+        match asked {
+            Asked::Follower => self.pick_follower(),
+            Asked::Leader | Asked::Itself => leader,
+        }
+    }
+
+    fn resize(&mut self, members: usize) {
+        while self.members != members {
+            if self.members < members {
+                self.join(Asked::Leader);
+            } else {
+                self.remove(Removed::Follower, Asked::Leader, false);
+            }
+            self.settle();
+        }
+    }
+
+    /// Some wrong requests are about a node that was a member.
+    fn make_former_member(&mut self, request: &OperatorRequest) {
+        let OperatorRequest::Wrong(name, _) = request else {
+            return;
+        };
+        let offer = applicability::wrong_request(name, self.vocabulary);
+        if self.has_former_member || offer.is_none_or(|offer| offer.needs != Needs::FormerMember) {
+            return;
+        }
+        let node = self.join(Asked::Leader);
+        self.settle();
+        self.push_removal(node, None, false);
+        self.settle();
+        self.has_former_member = true;
+    }
+
+    /// Brings the cluster into the state. A write comes first, which the end of the run must still find.
+    fn enter(&mut self, state: ClusterState) {
+        if state == ClusterState::AllUp {
+            return;
+        }
+        let leader = self.vocabulary.reports_leader().then(|| self.pick_leader());
+        let leader = leader.unwrap_or_default();
+        self.send("add", &leader);
+        match state {
+            ClusterState::AllUp => {}
+            ClusterState::FollowerDown => {
+                let follower = self.pick_follower();
+                self.end(KILL, follower);
+            }
+            ClusterState::FollowerStopped => {
+                let follower = self.pick_follower();
+                self.end(STOP, follower);
+            }
+            ClusterState::LeaderDown => self.end(KILL, leader),
+            ClusterState::LeaderStopped => self.end(STOP, leader),
+            ClusterState::Killed => self.restart_at_once(KILL),
+            ClusterState::Stopped => self.restart_at_once(STOP),
+            ClusterState::KilledInTurn => {
+                let members = [vec![leader], self.pick_others()].concat();
+                self.restart_in_turn(KILL, &members);
+            }
+            ClusterState::StoppedInTurn => {
+                let members = [self.pick_others(), vec![leader]].concat();
+                self.restart_in_turn(STOP, &members);
+            }
+            ClusterState::Large => self.push(sending("ballast", &leader)),
+        }
+        self.settle();
+    }
+
+    /// Ends the member with this kind of fault. It stays down until the aftermath.
+    fn end(&mut self, kind: &str, member: String) {
+        self.fault(kind, &member, None);
+        self.dead = Some(member);
+    }
+
+    fn restart_at_once(&mut self, kind: &str) {
+        self.fault(kind, "all", None);
+        self.heal("all");
+    }
+
+    /// Ends all these members, and then starts them in the same order.
+    fn restart_in_turn(&mut self, kind: &str, members: &[String]) {
+        let fault_name = |position: usize| format!("end{}", position + 1);
+        for (position, member) in members.iter().enumerate() {
+            self.fault(kind, member, Some(fault_name(position)));
+        }
+        for position in 0..members.len() {
+            if position > 0 {
+                self.wait(START_GAP);
+            }
+            self.heal(&fault_name(position));
+        }
+    }
+
+    /// Sends a read or a write, if the workload lets steps do that. The checkers judge its outcome.
+    fn send(&mut self, operation: &str, member: &str) {
+        let has_set = applicability::has_set(self.vocabulary);
+        let workload = &self.vocabulary.plain_run.config.workload;
+        if has_set && data::has_elements(&**workload) && !member.is_empty() {
+            self.push(WrittenStep {
+                expect: Some(Expected::Any),
+                ..sending(operation, member)
+            });
+        }
+    }
+
+    fn request(&mut self, request: &OperatorRequest) {
+        match request {
+            OperatorRequest::Serve => self.serve(),
+            OperatorRequest::Join(asked) => {
+                self.join(*asked);
+            }
+            OperatorRequest::FailedJoin(fail_by) => {
+                self.pick_leader();
+                self.push(WrittenStep {
+                    join: self.outside.first().cloned(),
+                    fail_by: Some(fail_by.to_string()),
+                    expect: Some(Expected::Error),
+                    ..WrittenStep::default()
+                });
+                self.wait(TIME_FOR_REVERT);
+            }
+            OperatorRequest::Remove(removed, asked) => self.remove(*removed, *asked, false),
+            OperatorRequest::ForceRemove(removed, asked) => self.remove(*removed, *asked, true),
+            OperatorRequest::Transfer => {
+                let follower = self.pick_asked(Asked::Follower);
+                self.transfer(follower);
+            }
+            OperatorRequest::HandOver => {
+                let leader = self.pick_leader();
+                self.push(WrittenStep {
+                    view: self.dead.as_ref().map(|dead| format!("raft:{dead}:spare")),
+                    via: Some(leader),
+                    within: Some(TIME_TO_HAND_OVER.to_owned()),
+                    ..WrittenStep::default()
+                });
+            }
+            OperatorRequest::Procedure(procedure) => self.procedure(*procedure),
+            OperatorRequest::Wrong(name, asked) => {
+                let member = self.pick_asked(*asked);
+                self.push(WrittenStep {
+                    procedure: Some(format!("{WRONG_REQUEST}:{member}:{name}")),
+                    ..WrittenStep::default()
+                });
+            }
+            OperatorRequest::Vacuum => {
+                let leader = self.pick_leader();
+                // Older releases refuse it. The checker `sql-errors` knows which.
+                self.push(WrittenStep {
+                    expect: Some(Expected::Any),
+                    ..sending("vacuum", &leader)
+                });
+            }
+            OperatorRequest::TransferInTransaction | OperatorRequest::KillInTransaction => {
+                self.lose_leader_in_transaction(*request == OperatorRequest::KillInTransaction);
+            }
+        }
+    }
+
+    fn serve(&mut self) {
+        if !self.vocabulary.reports_leader() {
+            return;
+        }
+        let mut members = vec![self.pick_leader()];
+        if self.members - usize::from(self.dead.is_some()) > 1 {
+            members.push(self.pick(Pick::Member, "member"));
+        }
+        for operation in ["add", "read"] {
+            for member in &members {
+                self.send(operation, member);
+            }
+        }
+    }
+
+    /// Returns the node that joins.
+    fn join(&mut self, asked: Asked) -> String {
+        let via = self.pick_asked(asked);
+        let node = self.outside.remove(0);
+        self.push(WrittenStep {
+            join: Some(node.clone()),
+            via: Some(via),
+            ..WrittenStep::default()
+        });
+        self.members += 1;
+        self.has_former_member = false;
+        node
+    }
+
+    fn remove(&mut self, removed: Removed, asked: Asked, force: bool) {
+        let leader = self.pick_leader();
+        let subject = match (removed, self.dead.clone()) {
+            (Removed::Leader, _) => leader.clone(),
+            (Removed::NonVoter, _) => self.pick(Pick::NonVoter, "non-voter"),
+            (Removed::Dead, Some(dead)) => dead,
+            (Removed::Follower | Removed::Dead, _) => self.pick_follower(),
+        };
+        let via = match asked {
+            Asked::Leader => leader,
+            Asked::Follower => self.pick_follower(),
+            Asked::Itself => "itself".to_owned(),
+        };
+        self.cast.subject = Some(subject.clone());
+        self.push_removal(subject, Some(via), force);
+    }
+
+    fn push_removal(&mut self, member: String, via: Option<String>, force: bool) {
+        self.push(WrittenStep {
+            remove: Some(member.clone()),
+            via,
+            force,
+            ..WrittenStep::default()
+        });
+        self.members -= 1;
+        // A node that was never a member joins first, since it needs no wipe.
+        self.outside.push(member);
+    }
+
+    fn transfer(&mut self, follower: String) {
+        self.push(WrittenStep {
+            transfer: Some(follower),
+            via: self.cast.leader.clone(),
+            ..WrittenStep::default()
+        });
+    }
+
+    fn procedure(&mut self, procedure: NamedProcedure) {
+        let leader = self.pick_leader();
+        let subject = self.pick_follower();
+        // A recovery is for a cluster that has lost its quorum, so all other members are lost first.
+        if procedure.has(ClusterChange::DropsOthers) {
+            let others = [vec![leader], self.pick_others()].concat();
+            self.push(WrittenStep {
+                lose: Some(others.join("+")),
+                ..WrittenStep::default()
+            });
+        }
+        self.cast.subject = Some(subject.clone());
+        self.push(procedure.step(subject));
+    }
+
+    fn lose_leader_in_transaction(&mut self, is_killed: bool) {
+        let leader = self.pick_leader();
+        let follower = self.pick_follower();
+        self.push(WrittenStep {
+            r#as: Some(OPEN_WRITE.to_owned()),
+            background: true,
+            expect: Some(Expected::Any),
+            ..sending("held-add", &follower)
+        });
+        self.wait(TIME_TO_OPEN_TRANSACTION);
+        if is_killed {
+            self.end(KILL, leader);
+        } else {
+            self.transfer(follower);
+        }
+        self.push(WrittenStep {
+            r#await: Some(OPEN_WRITE.to_owned()),
+            ..WrittenStep::default()
+        });
+    }
+
+    /// Leaves a settled cluster in which all members run.
+    fn aftermath(&mut self, request: &OperatorRequest) {
+        let had_dead_member = self.dead.take().is_some();
+        if had_dead_member {
+            self.heal("all");
+        }
+        match request {
+            // These end only once the members serve. After a procedure, a source may also have other names for them.
+            OperatorRequest::Procedure(_) | OperatorRequest::Wrong(..) => return,
+            OperatorRequest::Serve if !had_dead_member => return,
+            // One join shows that a node can try again. A finding's short walk has it too.
+            OperatorRequest::FailedJoin(_) if self.situation == 0 => {
+                self.settle();
+                self.join(Asked::Leader);
+            }
+            _ => {}
+        }
+        self.settle();
+    }
+}
+
+fn sending(operation: &str, member: &str) -> WrittenStep {
+    WrittenStep {
+        send: Some(operation.to_owned()),
+        via: Some(member.to_owned()),
+        within: Some(SEND_DEADLINE.to_owned()),
+        ..WrittenStep::default()
+    }
+}

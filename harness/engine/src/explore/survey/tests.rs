@@ -1,0 +1,373 @@
+use std::collections::BTreeSet;
+
+use harness_core::{campaign::Shard, history::Outcome, verdict::Witness};
+use harness_run::scenario::{
+    file::{Condition, Expected, Pick, WrittenStep},
+    outcome::StepRecord,
+};
+
+use super::{
+    outcome::Stage,
+    situation::{Asked, OperatorRequest, SurveySetting},
+    steps::WalkStep,
+    walk::WalkPurpose,
+    *,
+};
+use crate::{
+    explore::{episode::DrawnChange, open, plan, trial::Trial},
+    request::RunRequest,
+    run::PreparedRun,
+};
+
+const SECOND_NS: u64 = 1_000_000_000;
+const REFUSED: SituationOutcome = SituationOutcome::Stopped {
+    stage: Stage::Request,
+    answer: Outcome::Fail,
+};
+
+fn survey_with(given: &RunRequest, exploration: Exploration) -> (Survey, Vocabulary) {
+    let plan = plan(given, exploration).unwrap();
+    let (_, vocabulary) = open(&plan).unwrap();
+    (Survey::of(&plan, &vocabulary), vocabulary)
+}
+
+fn survey_of(system: &str) -> (Survey, Vocabulary) {
+    let given = RunRequest::default().with("system", system);
+    survey_with(&given, Exploration::default())
+}
+
+fn names(survey: &Survey) -> Vec<String> {
+    survey.situations().map(SurveySituation::name).collect()
+}
+
+fn walk_of(survey: &Survey, names: &[&str]) -> Walk {
+    let named = |name: &&str| survey.situations().find(|it| it.name() == *name).cloned();
+    Walk::of_survey(names.iter().map(|name| named(name).unwrap()).collect())
+}
+
+/// The end of a walk in which each step takes a second, n2 leads, and each other pick finds n1. The steps stop at the
+/// first change of the situation `refused`, which fails.
+fn walked(walk: &Walk, vocabulary: &Vocabulary, refused: Option<&str>) -> WalkEnd {
+    let script = walk.script(vocabulary).unwrap();
+    let is_refused = |step: &WalkStep| {
+        let is_change = step.written.join.is_some() || step.written.remove.is_some();
+        let name = walk.situations[step.situation].name();
+        is_change && step.stage == Stage::Request && refused == Some(&name)
+    };
+    let mut records = Vec::new();
+    for (second, step) in (0..).zip(&script.steps) {
+        let fails = is_refused(step) || step.expected == Expected::Error;
+        let leads = step.written.pick == Some(Pick::Leader);
+        records.push(StepRecord {
+            line: 1,
+            step: String::new(),
+            name: None,
+            start_ns: second * SECOND_NS,
+            end_ns: (second + 1) * SECOND_NS,
+            outcome: Some(if fails { Outcome::Fail } else { Outcome::Ok }),
+            answer: if leads { "n2" } else { "n1" }.to_owned(),
+        });
+        if is_refused(step) {
+            break;
+        }
+    }
+    WalkEnd::of_records(script, records)
+}
+
+/// Runs the survey with the change, on a system that refuses only this situation. Returns the number of walks.
+fn run_change(
+    progress: &mut SurveyProgress,
+    (survey, vocabulary): &(Survey, Vocabulary),
+    refused: Option<&str>,
+) -> usize {
+    let mut number = 0;
+    while let Some(walk) = progress.next_walk(survey, &[]) {
+        number += 1;
+        let run = WalkRun {
+            number,
+            new_signatures: &[],
+            is_out_of_time: false,
+        };
+        progress.record(&walk, &walked(&walk, vocabulary, refused), &run);
+    }
+    number
+}
+
+fn assert_accepted(walk: &Walk, vocabulary: &Vocabulary) {
+    let mut scenario = walk.scenario(vocabulary).unwrap();
+    if scenario.reproduced.is_empty() {
+        scenario.reproduced.push(Condition {
+            checker: Some("availability".to_owned()),
+            ..Condition::default()
+        });
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("walk.yaml");
+    std::fs::write(&file, serde_yaml::to_string(&scenario).unwrap()).unwrap();
+    let mut request = RunRequest::default().with("scenario", file.to_string_lossy());
+    request.in_pool = true;
+    let refusal = PreparedRun::new(&request).err().map(|it| it.message);
+    assert_eq!(refusal, None, "{:?}: {}", scenario.options, scenario.title);
+}
+
+#[test]
+fn a_run_accepts_every_walk_and_no_two_situations_share_a_name() {
+    for system in [
+        "dqlite@app",
+        "incus",
+        "microcluster",
+        "nats",
+        "valkey",
+        "rabbitmq",
+    ] {
+        let (survey, vocabulary) = survey_of(system);
+        let mut all = names(&survey);
+        assert!(!all.is_empty(), "{system}");
+        all.extend(survey.left_out.iter().map(|(it, _)| it.name()));
+        let mut seen = BTreeSet::new();
+        let repeated = all.iter().find(|name| !seen.insert(*name));
+        assert_eq!(repeated, None, "{system}");
+        for group in survey.groups {
+            assert_accepted(&Walk::of_survey(group), &vocabulary);
+        }
+    }
+}
+
+#[test]
+fn each_situation_can_run_alone_in_a_few_steps() {
+    let (survey, vocabulary) = survey_of("microcluster");
+    for group in survey.groups {
+        let walk = Walk::of_survey(group);
+        for index in 0..walk.situations.len() {
+            let [short, whole] = &walk.repetitions(Some(index), index + 1)[..] else {
+                panic!("a finding has two walks");
+            };
+            assert_eq!(whole.situations, walk.situations[..=index]);
+            assert_accepted(short, &vocabulary);
+            let steps = short.scenario(&vocabulary).unwrap().steps;
+            let is_change = |step: &&WrittenStep| step.join.is_some() || step.remove.is_some();
+            // Some wrong requests need a join and a removal first.
+            assert!(steps.iter().filter(is_change).count() <= 2, "{short:?}");
+        }
+    }
+}
+
+#[test]
+fn what_does_not_apply_is_left_out_with_its_reason() {
+    let reason = |survey: &Survey, name: &str| {
+        let mut left_out = survey.left_out.iter();
+        left_out
+            .find(|(it, _)| it.name() == name)
+            .map(|(_, reason)| *reason)
+    };
+    let (all, _) = survey_of("microcluster");
+    let (fixed, _) = survey_of("valkey");
+    let four_nodes = RunRequest::default()
+        .with("system", "microcluster")
+        .with("nodes", 4);
+    let (small, _) = survey_with(&four_nodes, Exploration::default());
+    for name in ["join-via-leader/3/all-up", "serve/5/leader-down"] {
+        assert!(names(&all).contains(&name.to_owned()), "{name}");
+        assert_eq!(reason(&small, name), Some("the lab has too few nodes"));
+    }
+    let of_join = reason(&fixed, "join-via-leader/3/all-up");
+    assert_eq!(of_join, Some("the members are fixed"));
+    assert!(
+        names(&fixed)
+            .iter()
+            .any(|name| name.ends_with("/all-killed"))
+    );
+}
+
+#[test]
+fn a_narrowed_search_has_no_survey_and_shards_divide_it() {
+    let given = RunRequest::default().with("system", "microcluster");
+    for (kinds, faults, has_survey) in [
+        (vec![RunKind::Plays], vec![], false),
+        (vec![], vec!["pause".to_owned()], false),
+        (vec![RunKind::Survey, RunKind::Plays], vec![], true),
+    ] {
+        let exploration = Exploration {
+            kinds,
+            faults,
+            ..Exploration::default()
+        };
+        assert!(!is_alone(&exploration));
+        assert_eq!(
+            survey_with(&given, exploration).0.groups.is_empty(),
+            !has_survey
+        );
+    }
+    let mut plan = plan(&given, Exploration::default()).unwrap();
+    let (_, vocabulary) = open(&plan).unwrap();
+    let mut whole = names(&Survey::of(&plan, &vocabulary));
+    let mut of_shards = Vec::new();
+    for number in 1..=3 {
+        plan.shard = Some(Shard { number, of: 3 });
+        of_shards.extend(names(&Survey::of(&plan, &vocabulary)));
+    }
+    whole.sort_unstable();
+    of_shards.sort_unstable();
+    assert_eq!(of_shards, whole);
+}
+
+#[test]
+fn a_situation_that_stops_its_walk_hides_no_other() {
+    let of_system = survey_of("microcluster");
+    let (survey, name) = (&of_system.0, "join-via-leader/2/all-up");
+    let mut progress = SurveyProgress::default();
+    assert!(SurveyReport::new(survey, &progress, false).has_gaps());
+    let walks = run_change(&mut progress, &of_system, Some(name));
+    assert_eq!(walks, survey.groups.len() + 1);
+    for (other, tried) in &progress.with_change {
+        let expected = if other == name {
+            REFUSED
+        } else {
+            SituationOutcome::Completed
+        };
+        assert_eq!(tried.outcome, expected, "{other}");
+    }
+    let report = SurveyReport::new(survey, &progress, false);
+    assert!(!report.has_gaps() && report.lines_of_problems().is_empty());
+    assert!(
+        report.totals().contains(" passed, 1 refused"),
+        "{}",
+        report.totals()
+    );
+    assert!(SurveyReport::new(survey, &progress, true).has_gaps());
+}
+
+#[test]
+fn an_outcome_that_differs_from_the_base_is_a_finding_with_a_short_scenario() {
+    let of_system = survey_of("microcluster");
+    let (survey, vocabulary) = &of_system;
+    let (plain, open) = (
+        "join-via-leader/2/all-up",
+        "join-via-leader/3/follower-down",
+    );
+    for (refused_with_change, refused_on_base, found) in [
+        (None, None, None),
+        (Some(open), Some(open), None),
+        (Some(plain), None, Some((plain, REFUSED))),
+        (None, Some(open), Some((open, SituationOutcome::Completed))),
+        // The change has repaired this one.
+        (None, Some(plain), None),
+    ] {
+        let mut progress = SurveyProgress::default();
+        run_change(&mut progress, &of_system, refused_with_change);
+        let mut differences = Vec::new();
+        while let Some(walk) = progress.next_walk_on_base(survey, &[]) {
+            let end = walked(&walk, vocabulary, refused_on_base);
+            differences.extend(progress.record_base(survey, &walk, Some(&end)));
+        }
+        assert!(progress.on_base.len() * 4 < progress.with_change.len());
+        assert_eq!(differences.len(), usize::from(found.is_some()));
+        let Some((name, outcome)) = found else {
+            continue;
+        };
+        let [short, whole] = &differences[0][..] else {
+            panic!("a finding has two walks");
+        };
+        assert_eq!(short.situations, walk_of(survey, &[name]).situations);
+        assert_eq!(
+            (short.purpose, short.difference),
+            (WalkPurpose::Short, Some(outcome))
+        );
+        assert!(whole.situations.len() > 1 && whole.situations.ends_with(&short.situations));
+        assert_eq!(
+            whole.signature_of_difference("x"),
+            short.signature_of_difference("x")
+        );
+        assert_eq!(
+            walked(short, vocabulary, refused_with_change).last_outcome(),
+            outcome
+        );
+        assert_ne!(
+            walked(short, vocabulary, refused_on_base).last_outcome(),
+            outcome
+        );
+        assert_accepted(short, vocabulary);
+        let stored = serde_json::json!(Trial::Walk(short.clone()));
+        assert_eq!(
+            serde_json::from_value::<Trial>(stored).unwrap().as_walk(),
+            Some(short)
+        );
+    }
+}
+
+#[test]
+fn a_witness_belongs_to_the_situation_in_which_it_begins() {
+    let (survey, vocabulary) = survey_of("microcluster");
+    let last = "join-via-leader/3/all-up";
+    let walk = walk_of(&survey, &["serve/3/all-up", "serve/3/all-killed", last]);
+    let culprits = |refused, start_ns: Option<u64>| {
+        let witness = Witness {
+            start_ns: start_ns.unwrap_or(0),
+            end_ns: start_ns.map_or(0, |at_ns| at_ns + 1),
+            ..Witness::default()
+        };
+        walked(&walk, &vocabulary, refused).culprits([&witness].into_iter())
+    };
+    let second = walked(&walk, &vocabulary, None).situations[1]
+        .span_ns
+        .clone();
+    assert_eq!(culprits(None, Some(second.start - 1)), [0]);
+    assert_eq!(culprits(None, Some(second.end - 1)), [1]);
+    assert_eq!(culprits(None, Some(1000 * SECOND_NS)), [2]);
+    assert!(culprits(None, None).is_empty());
+    assert_eq!(culprits(Some(last), None), [2]);
+}
+
+#[test]
+fn the_nodes_of_a_situation_are_renumbered_as_its_episode_has_them() {
+    let (survey, vocabulary) = survey_of("microcluster");
+    let walk = walk_of(
+        &survey,
+        &[
+            "remove-follower-via-leader/3/all-up",
+            "join-via-leader/2/all-up",
+        ],
+    );
+    let episodes = walk
+        .situations
+        .iter()
+        .map(|it| it.episode(&vocabulary).unwrap());
+    let [removal, join] = &Vec::from_iter(episodes)[..] else {
+        panic!("each has an episode");
+    };
+    assert_eq!(*removal, Episode::plain(DrawnChange::Remove(2)));
+    assert_eq!(*join, Episode::of("initial 2", DrawnChange::Join(2, None)));
+    let remaining = survey.episodes_not_shown(&vocabulary);
+    assert!(!remaining.contains(removal) && remaining.contains(&Episode::plain(DrawnChange::Idle)));
+
+    let end = walked(&walk, &vocabulary, None);
+    assert_eq!(
+        end.nodes_in_order_of_episode(0),
+        ["n2", "n3", "n1", "n4", "n5"]
+    );
+    assert_eq!(
+        end.nodes_in_order_of_episode(1),
+        ["n2", "n3", "n4", "n1", "n5"]
+    );
+}
+
+#[test]
+fn a_situation_from_a_foreign_file_becomes_no_scenario() {
+    let (survey, vocabulary) = survey_of("microcluster");
+    let changes: [fn(&mut SurveySituation); 5] = [
+        |it| it.members = 0,
+        |it| it.members = usize::MAX,
+        |it| it.setting = SurveySetting::Own("with-file /etc".to_owned()),
+        |it| it.request = OperatorRequest::Wrong("x+restart".to_owned(), Asked::Leader),
+        |it| {
+            it.members = 1;
+            it.request = OperatorRequest::Remove(situation::Removed::Leader, Asked::Itself);
+        },
+    ];
+    for change in changes {
+        let mut walk = walk_of(&survey, &["serve/3/all-up"]);
+        change(&mut walk.situations[0]);
+        assert_eq!(walk.scenario(&vocabulary), None, "{walk:?}");
+    }
+    assert_eq!(Walk::of_survey(Vec::new()).scenario(&vocabulary), None);
+}

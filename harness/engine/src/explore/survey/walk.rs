@@ -1,0 +1,176 @@
+//! A walk: one run that takes one cluster through situations of the survey.
+//!
+//! A walk may come from the file of another exploration. It becomes a scenario only if this survey has its situations.
+
+use harness_core::{
+    history::Outcome,
+    signature::{ID_DIGITS, Signature},
+};
+use harness_run::scenario::file::{Condition, Expected, FinalPhase, ScenarioFile};
+use harness_workloads::{membership::digest, workload::set};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    applicability, list,
+    outcome::{SituationOutcome, Stage},
+    situation::{SurveySetting, SurveySituation},
+    steps::{self, WalkScript},
+};
+use crate::{
+    explore::{play::is_option_of_membership, vocabulary::Vocabulary},
+    recorded::node_names,
+};
+
+/// The kind of the signature of an outcome that differs from the base's. No checker makes that signature.
+const DIFFERENCE: &str = "outcome-differs";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Walk {
+    /// They all have the same setting.
+    pub situations: Vec<SurveySituation>,
+    pub purpose: WalkPurpose,
+    /// Set if the walk repeats a difference from the base: the outcome of its last situation with the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub difference: Option<SituationOutcome>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WalkPurpose {
+    /// It tries its situations for the first time.
+    Survey,
+    /// It repeats a finding with only the finding's situation. It leaves out the final probes, to end sooner.
+    Short,
+    /// It repeats a finding with all that its cluster went through, in case the short walk does not show it.
+    Fallback,
+}
+
+impl Walk {
+    pub fn of_survey(situations: Vec<SurveySituation>) -> Self {
+        Self {
+            situations,
+            purpose: WalkPurpose::Survey,
+            difference: None,
+        }
+    }
+
+    /// The walks that repeat a finding, in the order in which to try them. `culprit` is the index of the situation
+    /// that the finding is attributed to, and the first `begun` situations were begun.
+    pub fn repetitions(&self, culprit: Option<usize>, begun: usize) -> Vec<Self> {
+        let walk = |situations: &[SurveySituation], purpose| Self {
+            situations: situations.to_vec(),
+            purpose,
+            difference: self.difference,
+        };
+        let short = culprit.map(|index| walk(&self.situations[index..=index], WalkPurpose::Short));
+        let all = &self.situations[..begun.clamp(1, self.situations.len())];
+        short
+            .into_iter()
+            .chain([walk(all, WalkPurpose::Fallback)])
+            .collect()
+    }
+
+    /// The names of the walk's nodes. The last is the canary, unless the members are fixed.
+    pub(super) fn nodes(&self, vocabulary: &Vocabulary) -> Vec<String> {
+        let situations = self.situations.iter();
+        let needed = situations.map(|situation| applicability::needed_nodes(situation, vocabulary));
+        match needed.max() {
+            Some(count) if count > vocabulary.all_nodes.len() => node_names(count),
+            _ => vocabulary.all_nodes.clone(),
+        }
+    }
+
+    /// `None` if the walk is empty, mixes settings, or has a situation that is not in the list or does not apply here.
+    pub(super) fn script(&self, vocabulary: &Vocabulary) -> Option<WalkScript> {
+        let first = self.situations.first()?;
+        let listed = list::groups(vocabulary).concat();
+        let fits = |situation: &SurveySituation| {
+            situation.setting == first.setting
+                && listed.contains(situation)
+                && applicability::obstacle(situation, vocabulary).is_none()
+        };
+        if !self.situations.iter().all(fits) {
+            return None;
+        }
+        Some(steps::write(self, vocabulary))
+    }
+
+    /// The walk as a scenario. It has a condition only if it repeats a difference. `None` if it cannot run here.
+    pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
+        let script = self.script(vocabulary)?;
+        let first = self.situations.first()?;
+        let mut options = vocabulary.settings.first()?.options.clone();
+        if let Some(variation) = applicability::variation(first, vocabulary) {
+            options.extend(variation.options.clone());
+        }
+        if first.setting == SurveySetting::Sql {
+            options.insert("sql".to_owned(), "all".into());
+        }
+        let has_changes = applicability::has_changes(first, vocabulary);
+        if has_changes {
+            options.insert("initial".to_owned(), first.members.into());
+        } else if vocabulary.has_changes {
+            options.retain(|name, _| !is_option_of_membership(name));
+            options.insert("workload".to_owned(), set::DESCRIPTOR.name.into());
+        }
+        if script.nodes.len() > vocabulary.all_nodes.len() {
+            options.insert("nodes".to_owned(), script.nodes.len().into());
+        }
+        let skips_probes = self.purpose == WalkPurpose::Short && has_changes;
+        Some(ScenarioFile {
+            title: self.title(),
+            options,
+            steps: script.steps.into_iter().map(|step| step.written).collect(),
+            skip: Vec::from_iter(skips_probes.then_some(FinalPhase::Probes)),
+            reproduced: Vec::from_iter(self.difference.map(condition)),
+            ..ScenarioFile::default()
+        })
+    }
+
+    fn title(&self) -> String {
+        match &self.situations[..] {
+            [first, .., last] => format!(
+                "survey: {} situations, from {} to {}",
+                self.situations.len(),
+                first.name(),
+                last.name()
+            ),
+            [only] => format!("survey: {}", only.name()),
+            [] => "survey".to_owned(),
+        }
+    }
+
+    /// The signature of the difference that the walk repeats. Like that of a cluster that does not form, it has no
+    /// checker.
+    pub fn signature_of_difference(&self, system: &str) -> Option<Signature> {
+        let (name, outcome) = (self.situations.last()?.name(), self.difference?);
+        let detail = format!("{name} {}", outcome.key());
+        let mut id = digest(&[system, DIFFERENCE, &detail].join("\n"));
+        id.truncate(ID_DIGITS);
+        Some(Signature {
+            id,
+            words: format!("{name} differs from the base: {}", outcome.words()),
+            system: system.to_owned(),
+            kind: DIFFERENCE.to_owned(),
+            detail: Some(detail),
+            ..Signature::default()
+        })
+    }
+}
+
+/// Holds if the last situation has this outcome. Its steps are named after their stage.
+fn condition(outcome: SituationOutcome) -> Condition {
+    let (stage, answer) = match outcome {
+        SituationOutcome::Stopped { stage, answer } => (stage, answer),
+        SituationOutcome::Completed | SituationOutcome::NotReached => (Stage::Request, Outcome::Ok),
+    };
+    Condition {
+        step: Some(stage.as_str().to_owned()),
+        outcome: Some(match answer {
+            Outcome::Ok => Expected::Ok,
+            Outcome::Fail => Expected::Fail,
+            Outcome::Info => Expected::Info,
+        }),
+        ..Condition::default()
+    }
+}
