@@ -8,7 +8,7 @@
 //! Contract:
 //! - a probe is armed when [`Probes::arm`] returns, and not before;
 //! - it counts and fires in its node only, also where other nodes run the very same file;
-//! - it fires once: at the n-th hit of a site, counted over all processes of the node, also restarted ones;
+//! - it fires once: when the first site has its n-th hit, counted over all processes of the node, also restarted ones;
 //! - a probe that was never hit reports that ([`ProbeEnd::hits`]);
 //! - a lost connection is reported and removes the probe, unless it is kept ([`Keep`]): then arming it on a
 //!   new connection resumes it ([`ProbeArmed::kept`]);

@@ -85,6 +85,7 @@ Triggers:
   @join, @remove.done        when an operation starts or completes
   @fn=main.run#2             at the second call of a function (only some faults);
                              harness points lists functions
+  @line=src/raft.c:120#2     the same, just before that line of C or Go runs
   @io=rename:GLOB#2          the same, just after a file operation; also create,
                              write, sync, remove (needs --data-layer)
   @log=REGEX#2               at the second matching log line

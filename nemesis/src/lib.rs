@@ -9,6 +9,7 @@ pub mod fault;
 pub mod faults;
 pub mod file_points;
 pub mod instant;
+pub mod line_points;
 pub mod plan;
 pub mod points;
 pub mod symbols;

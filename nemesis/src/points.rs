@@ -12,6 +12,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_core::campaign::lines::SourceLine;
 use harness_lab::{
     Exec, Node, TransportError,
     probe::{Fire, Keep, MAX_SITES, Probe, ProbeOrder, ProbeSignal, Site},
@@ -19,7 +20,10 @@ use harness_lab::{
 use thiserror::Error;
 use tokio::sync::Mutex;
 
-use crate::symbols::{Function, SymbolError, Symbols};
+use crate::{
+    line_points::{self, LineProblem},
+    symbols::{Function, SymbolError, Symbols},
+};
 
 /// The maximum size of a program, library or debug file.
 pub const MAX_PROGRAM_BYTES: u64 = 1024 * 1024 * 1024;
@@ -42,6 +46,11 @@ pub enum PointError {
         program: String,
         #[source]
         source: SymbolError,
+    },
+    #[error("{place}: {problem}")]
+    Line {
+        place: SourceLine,
+        problem: LineProblem,
     },
     /// More functions than can be probed at once.
     #[error(
@@ -110,6 +119,18 @@ pub trait Functions: Send + Sync {
         fire: Fire,
         keep: Option<Keep>,
     ) -> Result<ArmedPoint, PointError>;
+
+    /// Arms a line of the program, or of a library that it loads. Only [`line_points::LinePoints`] can do that.
+    async fn arm_line(
+        &self,
+        _node: &Node,
+        _program: &Path,
+        place: &SourceLine,
+        _fire: Fire,
+        _keep: Option<Keep>,
+    ) -> Result<Probe, PointError> {
+        Err(line_points::refusal(place, LineProblem::OutsideRun))
+    }
 }
 
 #[async_trait]
@@ -242,7 +263,7 @@ fn site(function: &Function) -> Site {
     }
 }
 
-async fn arm(node: &Node, order: ProbeOrder) -> Result<Probe, PointError> {
+pub(crate) async fn arm(node: &Node, order: ProbeOrder) -> Result<Probe, PointError> {
     let probes = node
         .transport
         .probes()
@@ -254,13 +275,12 @@ async fn arm(node: &Node, order: ProbeOrder) -> Result<Probe, PointError> {
 
 /// The program's real path and digest.
 async fn identify(node: &Node, program: &Path) -> Result<(PathBuf, String), PointError> {
-    // A library is not executable, so only a bare name goes through PATH. sha256sum reads stdin, so that
-    // it prints no escaped file name.
+    // A library is not executable, so only a bare name goes through PATH.
     let script = "p=$1\ncase $p in /*) ;; *) p=$(command -v -- \"$p\") || exit 44 ;; esac\n\
                   p=$(realpath -e -- \"$p\") && [ -f \"$p\" ] || exit 44\n\
-                  printf '%s\\n' \"$p\"\nsha256sum <\"$p\"";
+                  printf '%s\\n' \"$p\"\ndigest_of \"$p\"";
     let name = program.to_string_lossy().into_owned();
-    let mut exec = Exec::shell(script);
+    let mut exec = Exec::shell(harness_lab::shell::digest_function() + script);
     exec.argv.extend(["harness".into(), name.clone()]);
     let output = node.transport.exec(exec).await?;
     let text = output.stdout_text();
@@ -312,7 +332,7 @@ async fn parse(bytes: Vec<u8>, debug: Option<Vec<u8>>) -> Result<(Vec<u8>, Symbo
     })
 }
 
-async fn download(node: &Node, path: &Path) -> Result<Vec<u8>, PointError> {
+pub(crate) async fn download(node: &Node, path: &Path) -> Result<Vec<u8>, PointError> {
     let local = |source| PointError::Local {
         program: path.display().to_string(),
         source,

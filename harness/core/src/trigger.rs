@@ -14,7 +14,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 pub use crate::frame::watch::FileEvent;
-use crate::view::{Member, MemberState, Role, Source};
+use crate::{
+    campaign::lines::SourceLine,
+    view::{Member, MemberState, Role, Source},
+};
 
 /// The event that a fault waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,10 +45,12 @@ pub struct OperationPhase {
 
 /// Begins the name of a crash point that is a file operation, such as `io=rename:cluster.yaml`.
 pub const FILE_POINT: &str = "io=";
+/// Begins the name of a crash point that is a line of the source, such as `line=src/raft.c:120`.
+pub const LINE_POINT: &str = "line=";
 /// The kinds of file operations.
 pub const FILE_OPERATIONS: [&str; 5] = ["create", "write", "sync", "rename", "remove"];
 
-/// A crash point: an entry of a function, or a file operation if the name begins with [`FILE_POINT`].
+/// A crash point: an entry of a function, unless the name begins with [`FILE_POINT`] or [`LINE_POINT`].
 /// `{"on":"function","name":"main.run","nth":1,"after":{"f":"join","moment":"invoked","delay_ms":0}}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionEntry {
@@ -62,6 +67,11 @@ impl FunctionEntry {
     /// `KIND:GLOB`, if it is a file operation.
     pub fn file_operation(&self) -> Option<&str> {
         self.name.strip_prefix(FILE_POINT)
+    }
+
+    /// The line of the source, if it is one.
+    pub fn source_line(&self) -> Option<SourceLine> {
+        SourceLine::of_trigger(&self.name)
     }
 
     /// The name without the path of its package: `cluster.Join`.
@@ -93,6 +103,9 @@ impl fmt::Display for Trigger {
             Self::Function(entry) => {
                 if let Some(after) = &entry.after {
                     write!(f, "{after}, then ")?;
+                }
+                if let Some(line) = entry.source_line() {
+                    return write!(f, "execution {} of {line}", entry.nth);
                 }
                 match entry.file_operation() {
                     Some(operation) => write!(f, "file operation {} of {operation}", entry.nth),

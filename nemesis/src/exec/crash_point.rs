@@ -1,5 +1,5 @@
-//! Injects a fault when the system's process enters a function, where the kernel sends the signal, or makes a file
-//! operation, where the layer does.
+//! Injects a fault when the system's process enters a function or reaches a line, where the kernel sends the signal, or
+//! makes a file operation, where the layer does.
 //!
 //! ```text
 //! intent ──► arm ──► hit ──► triggered, asked, observed
@@ -91,6 +91,9 @@ async fn arm(
         .as_ref()
         .map(|it| it.program())
         .unwrap_or_default();
+    if let Some(place) = entry.source_line() {
+        return functions.arm_line(node, &program, &place, fire, keep).await;
+    }
     Ok(functions
         .arm(node, &program, &entry.name, fire, keep)
         .await?
@@ -277,7 +280,8 @@ async fn final_hit(point: &Probe, disarm: bool) -> Result<Result<ProbeHit, u64>,
     }
     let end = point.disarm().await?;
     // A hit during the disarming counts.
-    Ok(point.fired().ok_or(end.hits.iter().sum()))
+    let entries = end.hits.iter().copied().max().unwrap_or(0);
+    Ok(point.fired().ok_or(entries))
 }
 
 /// One function on one node.
@@ -405,7 +409,11 @@ impl CrashSite<'_> {
     }
 
     fn verb(&self) -> &'static str {
-        self.entry.file_operation().map_or("entered", |_| "done")
+        match (self.entry.file_operation(), self.entry.source_line()) {
+            (Some(_), _) => "done",
+            (None, Some(_)) => "reached",
+            (None, None) => "entered",
+        }
     }
 
     fn describe_miss(&self, entries: u64, given_up: Option<&str>) -> String {

@@ -2,7 +2,8 @@
 //! `@at=12s`.
 //!
 //! ```text
-//! trigger   = phase | "at=" delay [ ".." delay ] | [ phase "/" ] ( ( "fn=" function | "io=" kind ":" glob ) [ "#" entry ] | watch )
+//! trigger   = phase | "at=" delay [ ".." delay ] | [ phase "/" ] ( point [ "#" entry ] | watch )
+//! point     = "fn=" function | "line=" file ":" number | "io=" kind ":" glob
 //! watch     = see [`super::watch`]
 //! phase     = operation [ ".done" ] [ "+" delay [ ".." delay ] ]
 //! delay     = a duration with its unit: 300ms, 2s, 1m30s
@@ -19,14 +20,16 @@
 //!   its completion. If the function is not entered, it tries the join after that. The join is delayed
 //!   until the probe is armed. Watches work the same way.
 //! - `lose-writes:n4@io=rename:**/cluster.yaml` acts just after that file operation, and otherwise like `fn=`.
+//! - `kill:n4@line=src/raft.c:120` acts just before that line of the source runs, and otherwise like `fn=`.
 //! - `partition@at=12s` is injected once, 12 s after the load starts.
 
 use std::{fmt, ops::RangeInclusive};
 
 use harness_core::{
+    campaign::lines::SourceLine,
     meta::{FunctionEntry, Trigger},
     suggest::nearest,
-    trigger::{FILE_OPERATIONS, FILE_POINT},
+    trigger::{FILE_OPERATIONS, FILE_POINT, LINE_POINT},
 };
 use thiserror::Error;
 
@@ -130,7 +133,7 @@ pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
     // A function's name, a pattern and a path may have slashes of their own.
     let begins = |text: &str| {
         text.starts_with(FUNCTION)
-            || text.starts_with(FILE_POINT)
+            || keeps_keyword(text)
             || watch::starts_with_keyword(text)
     };
     let slash = text
@@ -147,8 +150,8 @@ pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
             return Ok(TriggerSpec::Phase(phase?));
         }
     };
-    let file_point = what.starts_with(FILE_POINT).then_some(what);
-    match what.strip_prefix(FUNCTION).or(file_point) {
+    let other_point = keeps_keyword(what).then_some(what);
+    match what.strip_prefix(FUNCTION).or(other_point) {
         Some(function) => parse_entry(function, after)
             .map(TriggerSpec::Entry)
             .map_err(wrong),
@@ -158,12 +161,17 @@ pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
     }
 }
 
+/// Whether this is a crash point whose name includes its keyword, because it is no function.
+fn keeps_keyword(text: &str) -> bool {
+    text.starts_with(FILE_POINT) || text.starts_with(LINE_POINT)
+}
+
 /// The message for an unknown keyword before `=`.
 fn unknown(text: &str) -> Option<String> {
     let (head, _) = text.split_once('=')?;
     let word = head.rsplit('/').next().unwrap_or(head);
     let word = word.split(':').next().unwrap_or(word);
-    let words = watch::WORDS.into_iter().chain(["fn", "io", "at"]);
+    let words = watch::WORDS.into_iter().chain(["fn", "line", "io", "at"]);
     let hint = nearest(word, words)
         .map(|near| format!("; did you mean {near:?}?"))
         .unwrap_or_default();
@@ -186,6 +194,13 @@ fn parse_entry(text: &str, after: Option<PhaseTrigger>) -> Result<EntryTrigger, 
     };
     if let Some(operation) = name.strip_prefix(FILE_POINT) {
         check_file_operation(operation)?;
+    }
+    let is_line = SourceLine::of_trigger(name).is_some() && !name.contains(char::is_whitespace);
+    if name.starts_with(LINE_POINT) && !is_line {
+        return Err(
+            "line= needs a file and the number of a line, as in line=src/raft.c:120; write a space as %20"
+                .to_owned(),
+        );
     }
     if name.is_empty() || name.contains(char::is_whitespace) {
         return Err(format!("{name:?} is not a function name"));
@@ -246,7 +261,7 @@ impl fmt::Display for TriggerSpec {
         if let Some(after) = &entry.after {
             write!(f, "{after}/")?;
         }
-        let keyword = if entry.is_file_operation() {
+        let keyword = if keeps_keyword(&entry.name) {
             ""
         } else {
             FUNCTION
@@ -302,6 +317,13 @@ mod tests {
                 2,
                 None,
                 "io=rename:a/**/b.yaml#2".to_owned(),
+            ),
+            (
+                "join/line=my%20db/a.c:12#2".to_owned(),
+                "line=my%20db/a.c:12",
+                2,
+                Some(0..=0),
+                "join/line=my%20db/a.c:12#2".to_owned(),
             ),
             (format!("fn={JOIN}#1"), JOIN, 1, None, format!("fn={JOIN}")),
             (
@@ -376,6 +398,9 @@ mod tests {
             ("join+9999s", "at most"),
             ("join+99999999999999999999s", "not a duration"),
             ("fn=", "not a function name"),
+            ("line=a.c", "the number of a line"),
+            ("line=a b.c:3", "%20"),
+            ("lines=a.c:3", "did you mean \"line\""),
             ("io=flush:a", "there are create, write"),
             ("io=write", "needs a path"),
             ("io=write:/etc/a", "needs a path"),

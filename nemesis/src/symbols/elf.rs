@@ -4,7 +4,7 @@ use std::{cell::OnceCell, collections::HashMap};
 
 use harness_core::order::OrderBy;
 use object::{
-    LittleEndian, Object as _, ObjectSection as _, ObjectSymbol as _,
+    CompressedData, LittleEndian, Object as _, ObjectSection as _, ObjectSymbol as _,
     elf::{
         EM_X86_64, ET_DYN, PF_X, PT_LOAD, R_X86_64_RELATIVE, SHF_EXECINSTR, SHN_UNDEF, STT_FUNC,
     },
@@ -91,6 +91,17 @@ impl<'a> Elf<'a> {
     pub(super) fn section(&self, name: &str) -> Option<(u64, &'a [u8])> {
         let section = self.file.section_by_name(name)?;
         Some((section.address(), section.data().ok()?))
+    }
+
+    /// A section as the file has it, which may be compressed.
+    pub(super) fn packed_section(&self, name: &str) -> Option<CompressedData<'a>> {
+        self.file.section_by_name(name)?.compressed_data().ok()
+    }
+
+    /// The offset in the file of the byte that is mapped at this address.
+    pub(super) fn file_offset(&self, address: u64) -> Option<u64> {
+        let segment = self.segment(address)?;
+        Some(segment.file_offset + (address - segment.address))
     }
 
     /// The bytes of the file that are mapped from this address on, to the end of their segment.

@@ -1,4 +1,4 @@
-//! Finds the functions of an unmodified ELF binary and their addresses, for probes.
+//! Finds the functions of an unmodified ELF binary and their addresses, for probes. [`lines`] finds its lines.
 //!
 //! A probe at a wrong address arms without an error and never fires, so each address is verified first:
 //!
@@ -16,7 +16,9 @@
 //! Sources: ELF-64 object file format; Go's `runtime/symtab.go` and `debug/gosym`; GDB's manual on mini
 //! debug information.
 
+mod dwarf;
 mod elf;
+pub mod lines;
 mod pclntab;
 mod xz;
 
@@ -119,6 +121,8 @@ pub enum SymbolError {
     /// The function exists, but its address could not be verified.
     #[error("{name} is in the program, but its address is not proven: {reason}")]
     Unproven { name: String, reason: String },
+    #[error("its line table cannot be read: {detail}")]
+    LineTable { detail: String },
 }
 
 /// The functions of one program or library.
@@ -216,9 +220,7 @@ impl Symbols {
 
     /// The path of this build's debug file, such as `/usr/lib/debug/.build-id/4f/8c6b….debug`.
     pub fn debug_file_path(&self) -> Option<String> {
-        let (first, rest) = self.build_id()?.split_first()?;
-        let rest = hexadecimal(rest);
-        Some(format!("/usr/lib/debug/.build-id/{first:02x}/{rest}.debug"))
+        debug_file_path(self.build_id()?)
     }
 
     /// The functions whose names match, by name.
@@ -294,6 +296,12 @@ impl Symbols {
             hint,
         }
     }
+}
+
+fn debug_file_path(build_id: &[u8]) -> Option<String> {
+    let (first, rest) = build_id.split_first()?;
+    let rest = hexadecimal(rest);
+    Some(format!("/usr/lib/debug/.build-id/{first:02x}/{rest}.debug"))
 }
 
 /// `NAME@0xADDRESS` of each.

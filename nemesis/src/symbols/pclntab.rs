@@ -7,7 +7,7 @@
 //!             56 pc tables, 64 functions
 //! functions   (entry, descriptor) offsets as u32 pairs, then the end of the last function
 //! descriptor  0 entry, 4 name, 8 arguments, 12 defer return, 16 pc-to-stack-pointer table,
-//!             20 pc-to-file table, 32 unit
+//!             20 pc-to-file table, 24 pc-to-line table, 32 unit
 //! units       the u32 at index (unit + file number) is the offset of the file's name
 //! ```
 //!
@@ -19,6 +19,8 @@
 //! the next entry with 0xcc. Only the correct text start makes all those gaps fall on padding.
 //!
 //! Source: `runtime/symtab.go`, `runtime/runtime2.go`, `cmd/link/internal/ld/pcln.go` of Go 1.18 to 1.26.
+
+pub(super) mod lines;
 
 use super::{MAX_NAME_BYTES, PADDING, SymbolCandidate, SymbolOrigin, elf::Elf};
 
@@ -180,7 +182,12 @@ impl<'a> GoFunctionTable<'a> {
             return None;
         }
         let unit = (u32_at(descriptor, 32)? as usize).checked_add((step >> 1) as usize - 1)?;
-        let at = u32_at(self.units, unit.checked_mul(4)?)?;
+        self.file_name(unit)
+    }
+
+    /// The name at this index of the table of units.
+    fn file_name(&self, index: usize) -> Option<&'a str> {
+        let at = u32_at(self.units, index.checked_mul(4)?)?;
         let name = self.files.get(at as usize..)?;
         let name = &name[..name.len().min(MAX_NAME_BYTES + 1)];
         let length = name.iter().position(|byte| *byte == 0)?;

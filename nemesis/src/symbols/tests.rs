@@ -83,11 +83,24 @@ fn table(names: &[String], header: HeaderTextStart) -> (Vec<u8>, u64, u64) {
         pairs.extend([entry, at]);
         let stack = u32::try_from(pc_tables.len()).unwrap();
         pc_tables.extend([2, u8::try_from(code_bytes(index)).unwrap(), 0]);
+        // The first 8 bytes are of line 10 + index, the next 4 of line 5, and the others of the first line again.
+        let lines = u32::try_from(pc_tables.len()).unwrap();
+        let [first, rest] =
+            [10 + index, code_bytes(index) - 12].map(|it| u8::try_from(it).unwrap());
+        pc_tables.extend([
+            2 * (first + 1),
+            8,
+            2 * (first - 5) - 1,
+            4,
+            2 * (first - 5),
+            rest,
+            0,
+        ]);
         let name_at = u32::try_from(name_bytes.len()).unwrap();
         name_bytes.extend_from_slice(name.as_bytes());
         name_bytes.push(0);
         // The stack table doubles as the file table: its first value is 0. The second unit has the file.
-        for word in [entry, name_at, 0, 0, stack, stack, 0, 0, 1, 0] {
+        for word in [entry, name_at, 0, 0, stack, stack, lines, 0, 1, 0] {
             descriptors.extend_from_slice(&word.to_le_bytes());
         }
     }
@@ -181,6 +194,25 @@ fn go_functions_are_found_with_each_source_of_the_text_start() {
         };
         assert_eq!(*function, expected, "{header:?}");
     }
+}
+
+#[test]
+fn go_lines_have_a_site_wherever_the_table_begins_them() {
+    let made = go_program(&[], HeaderTextStart::Right, false);
+    let program = lines::CompiledProgram::parse(&made.bytes).unwrap();
+    let read = |suffix: &str| {
+        let is_wanted = &mut |file: &str| file.ends_with(suffix);
+        program
+            .lines(lines::LineFormat::Go, None, is_wanted)
+            .unwrap()
+    };
+    assert!(read("other.go").is_empty());
+    let lines = &read("run.go")["example.org/app/run.go"];
+    let offsets = lines[&12].sites.iter().map(|site| site.offset);
+    let entry = 0x1000 + GO_TEXT_SKIP + entry_of(2);
+    assert_eq!(Vec::from_iter(offsets), [entry, entry + 12]);
+    assert_eq!(Vec::from_iter(&lines[&12].functions), ["main.f2"]);
+    assert_eq!(lines[&5].functions.len(), made.names.len());
 }
 
 #[test]

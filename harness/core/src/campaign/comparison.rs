@@ -3,8 +3,11 @@
 //! A failure belongs to one side if the other never showed it, and Fisher's exact test says that chance does not
 //! explain that. The run that first showed it is not counted: it was chosen because it failed.
 
+use std::path::PathBuf;
+
 use serde::{Deserialize, Serialize};
 
+use super::lines::ChangedLines;
 use crate::rate::Rate;
 
 /// The significance level: at most this share of the failures that both sides have is blamed on one of them.
@@ -24,6 +27,12 @@ pub struct Base {
     pub with_file: String,
     /// The flags that repeat the comparison, quoted for a shell.
     pub flags: String,
+    /// The lines in which the change differs from this commit, with the runs that have reached them so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lines: Option<ChangedLines>,
+    /// The value of the option `changed-lines` in the runs of both sides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lines_file: Option<PathBuf>,
 }
 
 impl Base {
@@ -33,6 +42,8 @@ impl Base {
             change,
             with_file,
             flags,
+            lines: None,
+            lines_file: None,
         }
     }
 }

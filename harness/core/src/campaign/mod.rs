@@ -4,6 +4,7 @@
 
 pub mod comparison;
 pub mod exploration;
+pub mod lines;
 mod run;
 mod wording;
 

@@ -73,6 +73,9 @@ pub fn short_name(function: &str) -> &str {
     if let Some(operation) = function.strip_prefix(crate::trigger::FILE_POINT) {
         return operation;
     }
+    let function = function
+        .strip_prefix(crate::trigger::LINE_POINT)
+        .unwrap_or(function);
     let end = function.find(['(', '[']).unwrap_or(function.len());
     let start = function[..end].rfind('/').map_or(0, |slash| slash + 1);
     &function[start..]
@@ -394,6 +397,7 @@ mod tests {
         assert_eq!(short_name("a.org/b/cluster.Join"), "cluster.Join");
         assert_eq!(short_name("a.org/db.Map[a.org/b.T]"), "db.Map[a.org/b.T]");
         assert_eq!(short_name("main.f"), "main.f");
+        assert_eq!(short_name("line=src/raft.c:12"), "raft.c:12");
     }
 
     #[test]

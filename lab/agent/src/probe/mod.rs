@@ -164,7 +164,7 @@ impl Armed {
         let file = check_file(request)?;
         let ring = Ring::new().map_err(|error| failure("create the ring buffer", &error))?;
         let counters =
-            BpfCounters::new(sites + 2).map_err(|error| failure("create the counters", &error))?;
+            BpfCounters::new(sites + 3).map_err(|error| failure("create the counters", &error))?;
         let namespace =
             pid_namespace().map_err(|error| failure("identify the pid namespace", &error))?;
         let plan = BpfProgramSpec {

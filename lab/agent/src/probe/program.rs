@@ -3,7 +3,7 @@
 //! ```text
 //! not this pid namespace → elsewhere += 1, done
 //! hit = hits[site] += 1
-//! hit = nth             → send the signal, report
+//! hit = nth             → send the signal unless another site has, report
 //! hit ≤ report_hits     → report
 //! no room for a report  → lost += 1
 //! ```
@@ -51,7 +51,7 @@ pub struct BpfProgramSpec {
     pub counters: i32,
     /// File descriptor of the ring.
     pub ring: i32,
-    /// How many sites there are. Their counters come first, then `elsewhere`, then `lost`.
+    /// How many sites there are. Their counters come first, then `elsewhere`, `lost`, and the sites that reached `nth`.
     pub sites: u32,
     /// Whether the site's number is the probe's cookie; otherwise there is just one.
     pub cookies: bool,
@@ -289,6 +289,12 @@ pub fn assemble(plan: &BpfProgramSpec) -> Vec<[u8; 8]> {
     if let Some(fire) = plan.fire {
         code.set_wide(R1, 0, fire.nth);
         code.if_not_equal(HIT, R1, Label::AfterFire);
+        // A second signal would hit a process that was restarted or resumed meanwhile.
+        code.store_half_value(KEY, index(plan.sites + 2));
+        code.look_up(plan.counters);
+        code.set(R1, 1);
+        code.add_atomically(R0, R1, true);
+        code.if_not_zero(R1, Label::AfterFire);
         code.store_half_value(slot(AT_FIRED), 1);
         if let Some(signal) = fire.signal {
             let number = match signal {
