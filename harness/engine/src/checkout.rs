@@ -10,6 +10,7 @@
 //!    place of the checkout. So all runs test the same files, and the code that makes them knows no checkouts.
 
 mod build;
+mod lines;
 mod programs;
 mod settings;
 
@@ -112,6 +113,11 @@ impl Checkout {
             .with_given("source", self.is_named_in_file.then_some(NO_FILE))
             .with_given("suite", suite.map(|suite| suite.name()))
             .with_builds(&builds);
+        let old_builds = base
+            .as_ref()
+            .filter(|_| BuildPaths::upgrades_from_base(&self.values))
+            .map(|base| base.with_file.as_str());
+        let request = request.with_given(BuildPaths::UPGRADE_FROM, old_builds);
         BuiltCheckout {
             request,
             builds,

@@ -22,7 +22,7 @@
 //!
 //! | subject | modules |
 //! | --- | --- |
-//! | what all others use | `failure`, `observer`, `paths`, `builds`, `paired`, `elevate`, `secrets` |
+//! | what all others use | `failure`, `observer`, `paths`, `builds`, `changed_lines`, `paired`, `elevate`, `secrets` |
 //! | what a run is to do | `lab`, `options`, `request`, `schema`, `system_file`, `checkout` |
 //! | one run | `results`, `run`, `effects`, `registry` |
 //! | many runs | `pool`, `recorded`, `tries`, `matrix`, `shrink`, `sweep` |
@@ -31,6 +31,7 @@
 
 pub mod builds;
 pub mod campaign;
+mod changed_lines;
 pub mod checkout;
 pub mod effects;
 pub mod elevate;

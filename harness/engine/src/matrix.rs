@@ -28,11 +28,12 @@ use crate::{
 };
 
 /// Options that a try may get from outside its scenario, and still count.
-const NEUTRAL_OPTIONS: [&str; 8] = [
+const NEUTRAL_OPTIONS: [&str; 9] = [
     "scenario",
     "variant",
     "suite",
     "with-file",
+    crate::changed_lines::OPTION,
     "lab",
     "provider",
     "results",

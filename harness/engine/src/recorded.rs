@@ -28,6 +28,7 @@ use serde_json::Value;
 
 use crate::{
     builds::BuildPaths,
+    changed_lines,
     effects::StoredEffects,
     failure::{Failure, chain},
     observer,
@@ -283,6 +284,9 @@ fn choose_lab(options: &mut OptionMap, args: &RecordedRunChoice, meta: &Meta) {
             Some(value) => options.insert(name.to_owned(), value.into()),
         };
     }
+    // The file is in the cache of the machine that made the run, and describes only the builds that were compared.
+    let is_there = |file: &Value| file.as_str().is_some_and(|file| Path::new(file).is_file());
+    options.retain(|name, file| name != changed_lines::OPTION || is_there(file));
     if !options.contains_key("lab") {
         if args.lab.is_some() && options.contains_key("scenario") && !meta.simulated {
             // Otherwise a lab that the scenario names would apply.

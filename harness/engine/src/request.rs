@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::{
     builds::BuildPaths,
+    changed_lines,
     failure::Failure,
     lab::Afterwards,
     options::{
@@ -88,6 +89,15 @@ impl RunRequest {
     #[must_use]
     pub fn on_base(self, base: &Base) -> Self {
         self.with_builds(&BuildPaths::of_base(base))
+            .watching_lines(base)
+    }
+
+    /// A run on the change then records which changed lines it reaches. A run on the base moves each trigger at a
+    /// line to the corresponding line there.
+    #[must_use]
+    pub fn watching_lines(self, base: &Base) -> Self {
+        let file = base.lines_file.as_ref().map(|file| file.to_string_lossy());
+        self.with_given(changed_lines::OPTION, file)
     }
 
     /// The options with their declared types.

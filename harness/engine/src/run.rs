@@ -12,6 +12,7 @@ use harness_lab::{
 };
 use harness_nemesis::{
     exec::check_capabilities,
+    line_points::SideOfLines,
     plan::{FaultTiming, Lane, Schedule},
 };
 use harness_run::{
@@ -40,6 +41,7 @@ pub use scenario::suite_has_system;
 
 pub use crate::results::repeat::{relocated, relocated_as};
 use crate::{
+    changed_lines,
     checkout::{self, Checkout, CheckoutBuilder, ResolvedRequest},
     failure::{ClassifiedFailure, Failure, chain},
     lab::{self, Afterwards, LabRequest},
@@ -62,6 +64,8 @@ pub struct PreparedRun {
     checkout: Option<Checkout>,
     /// The defects that the results call known, in place of the built-in ones.
     known: Option<KnownSignatures>,
+    /// Set if the run is on one side of a comparison.
+    lines: Option<SideOfLines>,
     pub config: RunConfig,
     pub faults: RequestedFaults,
     pub scenario: Option<NamedScenario>,
@@ -164,6 +168,7 @@ impl PreparedRun {
             had_file,
             checkout: None,
             known: None,
+            lines: changed_lines::side_of_run(&config.values)?,
             config,
             faults,
             scenario,
@@ -187,6 +192,14 @@ impl PreparedRun {
             return Err(Failure::usage(
                 "only: the scenario's steps make the changes; leave it out",
             ));
+        }
+        if let Some(step) = run.script.first_step_with_sql()
+            && !run.config.has_sql()
+        {
+            let (line, needs) = (step.line, crate::options::sql::NEEDS_SQL);
+            return Err(Failure::usage(format!(
+                "scenario: the send in line {line} {needs}; write send: add"
+            )));
         }
         run.check_procedures()?;
         let plan = run.plan(seed)?;
@@ -378,7 +391,7 @@ impl PreparedRun {
             ..setup
         };
         let files = NodeFiles::new(&setup.nodes, &setup.system);
-        let conducted = conduct::conduct(setup, &live, cancel).await;
+        let conducted = conduct::conduct_compared(setup, self.lines.clone(), &live, cancel).await;
         if let Some(task) = watching {
             task.abort();
             // It must not set a status after the last one is cleared.

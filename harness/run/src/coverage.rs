@@ -2,6 +2,8 @@
 //!
 //! Coverage never changes a verdict. What cannot be watched is left out, and `problems` says why.
 
+pub mod lines;
+
 use std::collections::BTreeSet;
 
 use harness_capabilities::Program;

@@ -15,7 +15,10 @@ use harness_engine::{
     tries::{self, EndedTry, ScenarioTries, SignedTry, TryCounts, TryOptions},
 };
 use harness_report::{
-    campaign::comparison::{Answer, Base},
+    campaign::{
+        self,
+        comparison::{Answer, Base},
+    },
     model::warning,
     text::{clip, one_line},
 };
@@ -215,6 +218,7 @@ fn compare(
         (summary["scenario"], summary["column"]) = (json!(name), json!(column));
         (summary["comparison"], summary["base"]) = (json!(found), json!(base));
         summary["base"]["tries"] = json!(tried.on_base);
+        summary["base"]["lines"] = json!(tried.lines);
         summary["only_with_change"] = json!(tried.other_failures);
         crate::json::print(summary);
     } else {
@@ -223,7 +227,13 @@ fn compare(
             Answer::Undecided if tried.exit == Exit::Invalid => "the change fails in another way",
             other => other.words(),
         };
+        for line in tried.lines.iter().flat_map(campaign::lines::terminal) {
+            terminal::print(&line);
+        }
         terminal::print(&format!("{name}: {answer}: {found} {}", base.commit));
+        if let Some(lines) = &tried.lines {
+            terminal::print(&format!("  {}", campaign::lines::clause(lines)));
+        }
         for other in &tried.other_failures {
             terminal::print(&format!("  only with the change: {other}"));
         }

@@ -19,7 +19,9 @@ use harness_run::files::{self, FileOwner};
 use harness_workloads::systems::{self, catalog};
 
 use super::{
-    BaseCommit, BuiltCheckout, Checkout, own_program_advice, programs, refusal,
+    BaseCommit, BuiltCheckout, Checkout,
+    lines::{self, BuiltSnapshot},
+    own_program_advice, programs, refusal,
     settings::BuildChoice,
 };
 use crate::{
@@ -82,15 +84,22 @@ impl CheckoutBuilder {
         };
         let of_base = container.build(base, Side::Base, BuildStart::Clean)?;
         let of_change = container.build_unlike(change, &of_base)?;
+        let built = |snapshot, build| BuiltSnapshot { snapshot, build };
+        let (lines, lines_file) = lines::find(
+            built(base, &of_base),
+            built(change, &of_change),
+            &container.store.builds_folder(),
+        )?;
         let commit = base.revision(COMMIT_DIGITS);
         let folder = shell_word(checkout.values.text("source").unwrap_or_default());
         let flags = format!("--source {folder} --base {commit}");
-        let base = Base::new(
+        let mut base = Base::new(
             commit,
             change.revision(COMMIT_DIGITS),
             all_builds(checkout, of_base).to_string(),
             flags,
         );
+        (base.lines, base.lines_file) = (Some(lines), Some(lines_file));
         Ok(checkout.replaced_by(all_builds(checkout, of_change), suite, Some(base)))
     }
 

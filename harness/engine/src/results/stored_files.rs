@@ -9,7 +9,7 @@ use harness_workloads::systems;
 use super::PAGE;
 use crate::failure::Failure;
 
-const RUN_FILES: [&str; 15] = [
+const RUN_FILES: [&str; 16] = [
     "meta.json",
     "plan.json",
     "history.jsonl",
@@ -21,6 +21,7 @@ const RUN_FILES: [&str; 15] = [
     "steps.json",
     harness_run::collect::CAPTURED,
     harness_run::coverage::FILE,
+    harness_run::coverage::lines::FILE,
     "lanes.yaml",
     "lab.yaml",
     "system.yaml",

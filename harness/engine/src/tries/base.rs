@@ -1,7 +1,10 @@
 //! `scenario run --base`: tries on a change and on its base, until the counts give an answer.
 
 use harness_core::{
-    campaign::comparison::{Base, Comparison},
+    campaign::{
+        comparison::{Base, Comparison},
+        lines::ChangedLines,
+    },
     exit::Exit,
 };
 use harness_run::{scenario::outcome::Reproduction, shrink::search::Recurrence};
@@ -9,6 +12,7 @@ use harness_run::{scenario::outcome::Reproduction, shrink::search::Recurrence};
 pub use super::evidence::OtherFailure;
 use super::{EndedTry, ScenarioTries, SignedTry, TryOptions, evidence::TryEvidence};
 use crate::{
+    changed_lines,
     failure::Failure,
     observer,
     paired::{SIDES, Side, round_of_turn},
@@ -27,6 +31,8 @@ pub struct ComparedTries {
     pub on_change: Vec<EndedTry>,
     pub on_base: Vec<EndedTry>,
     pub exit: Exit,
+    /// The changed lines, with the tries that reached each.
+    pub lines: Option<ChangedLines>,
 }
 
 /// The series of tries, which alternates between the base and the change.
@@ -38,6 +44,7 @@ struct Turns<'a> {
     /// Whether each slot has a lab of its own, which is replaced if a try leaves a fault in it.
     has_own_labs: bool,
     evidence: TryEvidence,
+    lines: Option<ChangedLines>,
     on_change: Vec<EndedTry>,
     on_base: Vec<EndedTry>,
 }
@@ -58,6 +65,7 @@ pub fn compare(
         most,
         has_own_labs,
         evidence: TryEvidence::default(),
+        lines: base.lines.clone(),
         on_change: Vec::new(),
         on_base: Vec::new(),
     };
@@ -74,6 +82,7 @@ pub fn compare(
         on_change: turns.on_change,
         on_base: turns.on_base,
         exit,
+        lines: turns.lines,
     })
 }
 
@@ -91,7 +100,7 @@ impl ClassifiedSeries for Turns<'_> {
         let request = self.scenario.request(round_of_turn(turn));
         Some(match Side::of_turn(turn) {
             Side::Base => (turn, request.on_base(self.base)),
-            Side::Change => (turn, request),
+            Side::Change => (turn, request.watching_lines(self.base)),
         })
     }
 
@@ -108,6 +117,9 @@ impl ClassifiedSeries for Turns<'_> {
         }
         if child.was_cut {
             return Ok(());
+        }
+        if let Some(lines) = &mut self.lines {
+            changed_lines::count_run(lines, child.folder.as_deref(), child.exit);
         }
         let SignedTry { ended, signatures } = self.scenario.judge_child(round_of_turn(turn), &end);
         let outcome = match ended.end.outcome {

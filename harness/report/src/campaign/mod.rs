@@ -4,6 +4,7 @@
 //! The plan and the records are defined in [`harness_core::campaign`], and keep their released paths here.
 
 mod history;
+pub mod lines;
 pub mod page;
 mod summary;
 pub mod text;

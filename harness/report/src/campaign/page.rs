@@ -6,8 +6,11 @@ use askama::Template;
 use harness_core::{order::InsertAll, verdict::Verdict};
 
 use super::{
-    CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup, comparison::Answer,
-    exploration::FindingSummary, text::duration,
+    CampaignRun, CampaignSummary, ConfigurationSummary, SignatureGroup,
+    comparison::Answer,
+    exploration::FindingSummary,
+    lines::{self, LineList},
+    text::duration,
 };
 use crate::{RenderError, text::capital, wall};
 
@@ -24,6 +27,8 @@ struct CampaignPage<'a> {
     headline: String,
     started: String,
     facts: Vec<String>,
+    line_lists: Vec<LineList>,
+    line_notes: Vec<String>,
     signatures: Vec<SignatureRow<'a>>,
     configurations: Vec<ConfigurationRow<'a>>,
     undecided: Vec<RunLink<'a>>,
@@ -109,7 +114,11 @@ pub fn render_with(
             runs: links_where(&|run| run.configuration == at),
         }
     });
+    let changed = summary.changed_lines();
+    let line_notes = changed.into_iter().flat_map(lines::notes);
     let page = CampaignPage {
+        line_lists: changed.map(lines::lists).unwrap_or_default(),
+        line_notes: line_notes.map(|note| capital(&note)).collect(),
         summary,
         results_flag,
         policy: crate::runs::policy_with(None, CSS),
@@ -118,6 +127,7 @@ pub fn render_with(
         tone: match (summary.alarms(), summary.has_gaps()) {
             (1.., _) => Verdict::Invalid,
             (_, true) => Verdict::Unknown,
+            _ if changed.is_some_and(lines::is_unseen) => Verdict::Unknown,
             _ => Verdict::Valid,
         },
         headline: capital(&summary.headline()),

@@ -10,6 +10,7 @@ use harness_core::{
         CampaignPlan, CampaignRun, CampaignState, FORMAT_VERSION, RunCounts, Shard, SignatureRate,
         comparison::{Answer, Base},
         exploration::{Exploration, FindingSummary},
+        lines::ChangedLines,
     },
     exit::Exit,
     order::OrderBy,
@@ -18,7 +19,7 @@ use harness_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{PastCampaign, PastSignature, SignatureHistory};
+use super::{PastCampaign, PastSignature, SignatureHistory, lines};
 
 /// `campaign.json`, and the output of `--json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -203,6 +204,12 @@ impl CampaignSummary {
         self.exploration.as_ref()?.base.as_ref()
     }
 
+    /// `None` without a base, and until a run has been judged.
+    pub(super) fn changed_lines(&self) -> Option<&ChangedLines> {
+        let lines = self.base()?.lines.as_ref();
+        lines.filter(|_| self.counts.judged() > 0)
+    }
+
     pub(super) fn answered(&self, answer: Answer) -> usize {
         self.findings()
             .iter()
@@ -223,6 +230,7 @@ impl CampaignSummary {
             || (self.counts.judged() == 0
                 && (self.counts.planned > 0 || self.exploration.is_some()))
             || self.state == CampaignState::Unfinished
+            || self.changed_lines().is_some_and(lines::is_untested)
     }
 
     pub fn exit(&self, fail_on_known: bool) -> Exit {

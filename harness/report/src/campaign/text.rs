@@ -6,6 +6,7 @@ use super::{
     CampaignRun, CampaignState, CampaignSummary, KnownAs, PastSignature, SignatureGroup,
     comparison::Answer,
     exploration::{ExplorationResult, FindingSummary},
+    lines,
 };
 use crate::{
     model::warning,
@@ -45,8 +46,19 @@ fn spending_facts(result: &ExplorationResult) -> Vec<String> {
 }
 
 impl CampaignSummary {
-    /// Answers whether anything new broke.
+    /// Answers whether anything new broke, and with a base, how much of the change ran.
     pub fn headline(&self) -> String {
+        let answer = self.answer();
+        match self.changed_lines() {
+            None => answer,
+            Some(changed) if self.alarms() == 0 && lines::has_gap(changed) => {
+                format!("{answer}, but {}", lines::clause(changed))
+            }
+            Some(changed) => format!("{answer}; {}", lines::clause(changed)),
+        }
+    }
+
+    fn answer(&self) -> String {
         let new = self.new_signatures() as u64;
         match (new, self.signatures.len() as u64 - new) {
             _ if self.alarms() == 0 && self.counts.judged() == 0 => "no run was judged".to_owned(),
@@ -334,10 +346,12 @@ fn shortened(mut items: Vec<String>) -> Vec<String> {
 
 /// New signatures come last, where they stay on the screen.
 pub fn terminal(summary: &CampaignSummary) -> Vec<String> {
+    let changed = summary.changed_lines().map(lines::terminal);
     let mut lines: Vec<_> = summary
         .undecided_lines()
         .into_iter()
         .chain(summary.gone_lines())
+        .chain(changed.into_iter().flatten())
         .collect();
     for finding in summary.findings().iter().rev() {
         lines.push(format!(
@@ -450,6 +464,7 @@ pub fn markdown(summary: &CampaignSummary) -> String {
             .chain(summary.undecided_lines())
             .map(item),
     );
+    text.extend(summary.changed_lines().map(lines::markdown));
     text
 }
 
@@ -506,6 +521,12 @@ pub fn annotations(summary: &CampaignSummary) -> Vec<String> {
     for gap in unfinished.into_iter().chain(summary.undecided_lines()) {
         lines.push(format!("::warning title=no result::{}", data(&gap)));
     }
+    lines.extend(
+        summary
+            .changed_lines()
+            .into_iter()
+            .flat_map(lines::annotations),
+    );
     let warnings = summary.warnings().into_iter();
     lines.extend(warnings.map(|warning| format!("::warning::{}", data(&warning))));
     lines

@@ -34,6 +34,7 @@ use harness_core::{
 use harness_lab::{BoxFuture, Node, patience::scaled};
 use harness_nemesis::{
     exec::{Executor, HealReport, PrepareError},
+    line_points::{ComparedSide, SideOfLines},
     plan::Schedule,
     points::{Functions, Programs},
 };
@@ -50,7 +51,10 @@ use crate::{
     cancel::{Cancel, CancelLevel},
     clock::{self, RunClock},
     collect::ChangeSpan,
-    coverage::CoverageProbes,
+    coverage::{
+        CoverageProbes,
+        lines::{LineWatch, ReachedLines},
+    },
     deadlines::Deadlines,
     heartbeat::{Heartbeat, HeartbeatTiming},
     integrity,
@@ -190,15 +194,27 @@ pub fn conduct<'a>(
     live: &'a LiveProgress,
     cancel: &'a Cancel,
 ) -> BoxFuture<'a, Result<CompletedRun, ConductError>> {
-    Box::pin(conduct_run(setup, live, cancel))
+    conduct_compared(setup, None, live, cancel)
+}
+
+/// As [`conduct`]. `lines` is set if the run is on one side of a comparison.
+pub fn conduct_compared<'a>(
+    setup: RunSetup,
+    lines: Option<SideOfLines>,
+    live: &'a LiveProgress,
+    cancel: &'a Cancel,
+) -> BoxFuture<'a, Result<CompletedRun, ConductError>> {
+    Box::pin(conduct_run(setup, lines, live, cancel))
 }
 
 async fn conduct_run(
     setup: RunSetup,
+    lines: Option<SideOfLines>,
     live: &LiveProgress,
     cancel: &Cancel,
 ) -> Result<CompletedRun, ConductError> {
     let mut run = ActiveRun::new(setup, live, cancel.clone());
+    run.lines = lines;
     let ended = tokio::select! {
         ended = run.run_phases() => ended,
         () = cancel.reached(CancelLevel::Leave) => Err(ConductError::Abandoned),
@@ -220,6 +236,7 @@ async fn conduct_run(
         Err(error) => error,
     };
     run.daemons = None;
+    run.line_watch = None;
     let abandoned = matches!(failure, ConductError::Abandoned);
     if !abandoned {
         run.meta
@@ -270,6 +287,9 @@ struct ActiveRun<'a> {
     sampler: Option<Sampler>,
     raft: Option<raft::RaftObserver>,
     coverage: Option<CoverageProbes>,
+    /// Set if the run is on one side of a comparison.
+    lines: Option<SideOfLines>,
+    line_watch: Option<LineWatch>,
     daemons: Option<daemons::DaemonWatchers>,
     observed: SharedObserved,
     /// Joins and removes, once all are recorded.
@@ -298,6 +318,8 @@ impl<'a> ActiveRun<'a> {
             sampler: None,
             raft: None,
             coverage: None,
+            lines: None,
+            line_watch: None,
             daemons: None,
             observed: Arc::default(),
             changes: Vec::new(),
@@ -418,6 +440,11 @@ impl<'a> ActiveRun<'a> {
             // If the run ends early, the elements that are still in the queue must not count as lost.
             self.record_measurement(|measured| measured.drain = Some(DrainState::Unfinished));
         }
+        if let Some(lines) = &self.lines
+            && lines.side == ComparedSide::Change
+        {
+            self.line_watch = Some(LineWatch::arm(&lines.plan, &self.setup.nodes).await);
+        }
         match self.setup.point.clone() {
             Some(point) => self.point(point).await,
             None => self.run_full().await,
@@ -428,6 +455,9 @@ impl<'a> ActiveRun<'a> {
     async fn load_and_heal(&mut self) -> Result<(Recorder, HealReport), ConductError> {
         if !self.load_forms() {
             self.prove_source().await?;
+        }
+        if let Some(watch) = &self.line_watch {
+            watch.restart();
         }
         self.provide_releases().await?;
         if self.setup.records_coverage {
@@ -509,6 +539,12 @@ impl<'a> ActiveRun<'a> {
             probes.finish(&self.meta).write(&self.setup.folder)?;
         }
         self.changes = recorder.changes();
+        if let Some(watch) = self.line_watch.take() {
+            let hits = watch.finish().await;
+            let capabilities = self.setup.system.capabilities();
+            let reached = ReachedLines::new(&hits, &capabilities, &self.meta, &self.changes);
+            reached.write(&self.setup.folder)?;
+        }
         let recorder = recorder.clone();
         let recorded = tokio::task::spawn_blocking(move || recorder.finish())
             .await

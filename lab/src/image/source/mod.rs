@@ -11,6 +11,7 @@
 mod base;
 mod compile;
 mod copy;
+mod files;
 mod git;
 pub mod go_checkout;
 mod log;
@@ -28,7 +29,10 @@ use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
-pub use self::snapshot::CheckoutSnapshot;
+pub use self::{
+    files::{SnapshotFolder, binaries_of},
+    snapshot::CheckoutSnapshot,
+};
 
 /// The released name of [`CheckoutSnapshot`].
 pub use self::CheckoutSnapshot as Snapshot;
@@ -183,7 +187,7 @@ impl ImageStore {
     ) -> Result<PathBuf, SourceError> {
         let how = match method {
             BuildMethod::Command(command) => (*command).to_owned(),
-            BuildMethod::Module(_, program) => program.canonical_text(),
+            BuildMethod::Module(_, program) => program.canonical_text() + go_checkout::race_flag(),
         };
         let (checkout, revision) = (&snapshot.checkout, snapshot.revision(64));
         let key = short_hash(&format!(
@@ -230,6 +234,8 @@ impl ImageStore {
         let started = compile_copy(&compilation, &sources, start, on_event)?;
         let (out, done) = (compilation.folder.join("out"), done(started));
         write_manifest(&out, &revision)?;
+        // These libraries are not the user's code, so the manifest does not list them.
+        super::sanitizers::add_runtimes(&out, &builder.rootfs)?;
         for (tool, change) in [("chmod", "ug-s"), ("chown", "0:0")] {
             let arguments = [Path::new("-R"), Path::new(change), &out];
             host::run(tool, &arguments, host::QUICK_TIMEOUT)?;

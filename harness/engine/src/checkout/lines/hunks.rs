@@ -1,0 +1,153 @@
+//! Decides for the hunks of one file of C or Go which lines stand for them, and which lines of the base correspond.
+//!
+//! A fault at a line is fair only if the base gets it at the same point of its own code. A fault at a nearby point
+//! could miss an old defect on the base, and the change would be blamed. So a line has no counterpart in case of doubt.
+
+use std::collections::BTreeMap;
+
+use super::{
+    diff::{ChangedFile, Hunk, LineDiff},
+    syntax::SourceText,
+    tables::BuiltLine,
+};
+
+/// A changed file of C or Go. Its hunks are of the lines that have more than comments.
+pub(super) struct SourceDiff {
+    pub change: SourceText,
+    pub base: SourceText,
+    pub diff: LineDiff,
+}
+
+impl SourceDiff {
+    pub fn new(file: &ChangedFile) -> Self {
+        let is_go = file.name.ends_with(".go");
+        let [base, change] = [&file.base_text, &file.text].map(|text| SourceText::new(text, is_go));
+        let [old, new] =
+            [&base, &change].map(|text| Vec::from_iter(text.lines.iter().map(|line| &line.text)));
+        let diff = LineDiff::new(&old, &new);
+        Self { change, base, diff }
+    }
+
+    /// The numbers that each unchanged line has in the change and on the base.
+    pub fn unchanged_numbers(&self) -> impl Iterator<Item = (u32, u32)> {
+        let pairs = self.diff.unchanged.iter();
+        pairs.map(|(own, old)| (self.change.lines[*own].number, self.base.lines[*old].number))
+    }
+}
+
+/// The text of a file with the code that one build has for it. Lines are named by their index in the text.
+#[derive(Clone, Copy)]
+pub(super) struct BuiltText<'a> {
+    pub text: &'a SourceText,
+    /// `None` if the build has nothing of the file.
+    pub code: Option<&'a BTreeMap<u32, BuiltLine>>,
+}
+
+impl<'a> BuiltText<'a> {
+    pub fn code_of(&self, index: usize) -> Option<&'a BuiltLine> {
+        self.code?.get(&self.text.lines.get(index)?.number)
+    }
+
+    /// The code of a closing bracket may be that of any path through its function.
+    fn is_statement(&self, index: usize) -> bool {
+        self.code_of(index).is_some() && !self.text.lines[index].is_layout()
+    }
+
+    /// The code of a line, or else that of the statement which the line continues.
+    pub fn code_of_statement(&self, index: usize) -> Option<&'a BuiltLine> {
+        for earlier in (self.text.lines[index].top..=index).rev() {
+            if let Some(code) = self.code_of(earlier) {
+                return Some(code);
+            }
+            if !self.text.lines[earlier].is_continuation {
+                break;
+            }
+        }
+        None
+    }
+
+    /// The lines from `next` to the end of its function. Empty if `next` is not inside one.
+    fn rest_of_function(&self, next: usize) -> impl Iterator<Item = usize> + use<'a> {
+        let lines = &self.text.lines;
+        (next..lines.len()).take_while(move |index| lines[*index].depth > 0)
+    }
+
+    /// The line that runs when lines would have run that were deleted just before the line `next`.
+    ///
+    /// That is the next line with code in the function. But if the deleted lines ended a block, the next line runs
+    /// also when the block does not, so the block's last line is taken.
+    pub fn beside_deletion(&self, next: usize) -> Option<usize> {
+        let lines = &self.text.lines;
+        let at = lines.get(next).filter(|line| line.depth > 0)?;
+        let is_in_block =
+            |index: &usize| lines[*index].lowest_depth >= at.depth && !lines[*index].is_label();
+        let is_statement = |index: &usize| self.is_statement(*index);
+        let later_in_block = self.rest_of_function(next).take_while(is_in_block);
+        let earlier_in_block = (at.top..next).rev().take_while(is_in_block);
+        // Only a jump to a label could reach lines that followed a `return`.
+        let earlier_in_block = earlier_in_block
+            .filter(|index| lines[*index].depth == at.depth)
+            .take_while(|index| !lines[*index].is_jump());
+        let mut in_block = later_in_block.chain(earlier_in_block).filter(is_statement);
+        let mut in_function = self.rest_of_function(next).chain((at.top..next).rev());
+        let has_code = |index: &usize| self.code_of(*index).is_some() && !lines[*index].is_label();
+        in_block.next().or_else(|| in_function.find(has_code))
+    }
+}
+
+/// A changed file with the code of both builds.
+#[derive(Clone, Copy)]
+pub(super) struct BuiltDiff<'a> {
+    pub diff: &'a LineDiff,
+    pub change: BuiltText<'a>,
+    pub base: BuiltText<'a>,
+}
+
+impl BuiltDiff<'_> {
+    /// The line that stands for a hunk which has removed lines from a function, and has put no code in their place.
+    pub fn beside_deletion(&self, hunk: &Hunk) -> Option<usize> {
+        // The line after it is outside of all functions if the hunk has removed whole ones.
+        self.change.beside_deletion(hunk.change.start)
+    }
+
+    /// The line of the base that is the same point of the program as this changed line, which has code.
+    pub fn counterpart(&self, hunk: &Hunk, index: usize) -> Option<usize> {
+        if let Some(moved) = self.moved_from(index) {
+            return Some(moved);
+        }
+        let is_in_function = |line: usize| self.change.text.lines[line].depth > 0;
+        let own = hunk.change.clone();
+        let own = Vec::from_iter(own.filter(|line| self.change.is_statement(*line)));
+        let old = hunk.base.clone();
+        let old = Vec::from_iter(old.filter(|line| self.base.is_statement(*line)));
+        let position = own.iter().position(|line| *line == index)?;
+        if own.len() == old.len() {
+            return Some(old[position]);
+        }
+        // Otherwise the hunk has begun a new function before the line.
+        if !(hunk.change.start..=index).all(is_in_function) {
+            return None;
+        }
+        match old.first() {
+            Some(first) => (position == 0).then_some(*first),
+            // The base has only one point here: that before its next line.
+            None => {
+                let mut later = self.base.rest_of_function(hunk.base.start);
+                later.find(|line| self.base.code_of(*line).is_some())
+            }
+        }
+    }
+
+    /// The only deleted line with code that has the text of this line, in a function that begins in the same way.
+    fn moved_from(&self, index: usize) -> Option<usize> {
+        let (lines, old_lines) = (&self.change.text.lines, &self.base.text.lines);
+        let old_top = self.diff.on_base(lines[index].top)?;
+        let deleted = self.diff.hunks.iter().flat_map(|hunk| hunk.base.clone());
+        let mut same = deleted.filter(|old| {
+            old_lines[*old].top == old_top
+                && old_lines[*old].text == lines[index].text
+                && self.base.is_statement(*old)
+        });
+        same.next().filter(|_| same.next().is_none())
+    }
+}
