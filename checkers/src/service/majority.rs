@@ -134,9 +134,11 @@ impl<'a> Timeline<'a> {
             }
         }
         let (operations, kinds) = (input.history.operations.iter(), OperationKinds::of(meta));
-        let changes = Vec::from_iter(
-            operations.filter(|one| one.outcome != Outcome::Fail && kinds.changes_cluster(&one.f)),
-        );
+        let changes = Vec::from_iter(operations.filter(|one| {
+            one.outcome != Outcome::Fail
+                && kinds.changes_cluster(&one.f)
+                && !membership::wrong::must_not_disturb(one)
+        }));
         for (at, change) in changes.iter().enumerate() {
             let member = membership::member_of(change).filter(|_| !kinds.is_procedure(&change.f));
             // It lasts until a change of that member has succeeded, and the voters have been read again.

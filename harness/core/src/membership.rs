@@ -23,7 +23,8 @@
 //! The submodules derive what checkers, report and sweep share: identities ([`roster`]), each member's status
 //! over time ([`standing`]), the readings of each node's copy of a source ([`observations`]), and their combination
 //! across nodes ([`stripes`]); what an error proves ([`refusal`]), which roles to expect ([`roles`]), and when a
-//! scenario ran commands of its own ([`shell`]). [`procedure`] has upgrades, recoveries and the like.
+//! scenario ran commands of its own ([`shell`]). [`procedure`] has upgrades, recoveries and the like, and [`wrong`] the
+//! requests that a product must refuse.
 
 pub mod invariants;
 pub mod known;
@@ -35,6 +36,7 @@ pub mod roster;
 pub mod shell;
 pub mod standing;
 pub mod stripes;
+pub mod wrong;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -9,6 +9,7 @@ use super::{ClusterChange, DataChange, Effect, OperationKind, RECEIPTS};
 use crate::membership::{
     self, RETRY_UNWIPED,
     procedure::{INSPECT, Procedure},
+    wrong::WRONG_REQUEST,
 };
 
 /// Data operations come first, because most look-ups are for them.
@@ -17,6 +18,7 @@ pub(super) static ALL: LazyLock<Vec<OperationKind>> = LazyLock::new(|| {
     all.extend(of_the_harness());
     all.extend(joins_and_removes());
     all.extend(Procedure::ALL.iter().copied().map(of_procedure));
+    all.push(OperationKind::procedure(WRONG_REQUEST, &[]));
     all
 });
 
