@@ -223,9 +223,14 @@ known:
     words: "requests: join fails"
     version: lxd 5.0
     needs: { log: Excluding offline member from operations, any-node: true, operations: [{ error: No matching cluster join operation }] }
-  - { title: *trusted, link: *18617, words: "wrong-requests: taken-name changed the members", version: *family }
+  - title: *trusted
+    link: *18617
+    ids: { f731081f: "lxd wrong-requests: taken-name changed the members" }
+    version: lxd 5.0
   - title: LXD 5.0 takes any name for a member
-    ids: { e26ae7d7: "lxd wrong-requests: invalid-name was accepted" }
+    ids:
+      e26ae7d7: "lxd wrong-requests: invalid-name was accepted"
+      f167ef0a: "lxd wrong-requests: invalid-token was accepted"
     version: lxd 5.0
 
   # dqlite

@@ -30,7 +30,7 @@ const FRESH: &str = "strong-snapshot-isolation";
 const KEEPS_TOTALS: [&str; 2] = ["consistent-view", "repeatable-read"];
 
 /// The checkers of every workload that take options here. Those of `service` are `service-bounds`.
-const GENERAL: [&str; 3] = ["availability", "crashes", "logs"];
+const GENERAL: [&str; 4] = ["availability", "crashes", "logs", "wrong-requests"];
 
 /// By the name of the checker.
 pub type CheckerOptions = BTreeMap<String, Map<String, Value>>;

@@ -276,6 +276,7 @@ impl SharedClientState {
             Ok(()) => {
                 self.group.end_change(&join.member, TrackedStatus::In);
                 let token = invitation.token.as_deref().map(digest);
+                self.group.keep_invitation(&join.member, invitation);
                 Ok(Completion::Ok(json!(JoinValue { token, ..join })))
             }
             Err(problem) => {
@@ -318,7 +319,7 @@ impl SharedClientState {
     }
 
     /// Wipes a node and prepares it to join, regardless of its state.
-    async fn stand_by(&self, node: &Node) -> Result<(), Completion> {
+    pub(crate) async fn stand_by(&self, node: &Node) -> Result<(), Completion> {
         let name = node.name.as_str();
         self.group.begin_wiping(name);
         let made = self.needs.membership.stand_by(node);

@@ -8,6 +8,7 @@ use std::{
     },
 };
 
+use harness_capabilities::Invitation;
 use harness_core::sync::Lock;
 use harness_lab::Node;
 
@@ -38,6 +39,8 @@ pub struct MemberTracker {
     nodes: Vec<Node>,
     entries: Mutex<BTreeMap<String, TrackedNode>>,
     turn: AtomicUsize,
+    /// For each node that has joined in this run, the invitation of its last join.
+    invitations: Mutex<BTreeMap<String, Invitation>>,
 }
 
 /// A certain member, with its generation at the time it was chosen.
@@ -68,6 +71,7 @@ impl MemberTracker {
             nodes: nodes.to_vec(),
             entries: Mutex::new(nodes.iter().enumerate().map(entry).collect()),
             turn: AtomicUsize::new(0),
+            invitations: Mutex::default(),
         }
     }
 
@@ -137,6 +141,16 @@ impl MemberTracker {
     pub fn begin_joining(&self, name: &str) -> TrackedStatus {
         self.change(name, |entry| entry.ready = false);
         self.begin_change(name)
+    }
+
+    pub(crate) fn keep_invitation(&self, name: &str, invitation: Invitation) {
+        let mut invitations = self.invitations.locked();
+        invitations.insert(name.to_owned(), invitation);
+    }
+
+    /// `None` if the node has not joined in this run.
+    pub(crate) fn last_invitation(&self, name: &str) -> Option<Invitation> {
+        self.invitations.locked().get(name).cloned()
     }
 
     /// Records the node's status after a change.

@@ -30,6 +30,7 @@ mod rename;
 mod rotate_certificate;
 mod upgrade;
 mod work;
+pub mod wrong;
 
 pub use work::{Operator, Work};
 
@@ -43,6 +44,7 @@ pub static PROCEDURES: Registered<ProcedureDescriptor> = Registered::new(|| {
         &readdress::PROCEDURE,
         &rename::PROCEDURE,
         &rotate_certificate::PROCEDURE,
+        &wrong::PROCEDURE,
     ]
 });
 

@@ -95,6 +95,7 @@ impl Operator {
             nodes: nodes.collect::<Result<_, _>>()?,
             limit: shared.parameters.change_timeout,
             value,
+            input: invocation.value,
         };
         match super::named(invocation.f) {
             Some(procedure) => (procedure.perform)(&work).await.map(Completion::Ok),
@@ -109,6 +110,8 @@ pub struct Work<'a> {
     pub(super) shared: &'a SharedClientState,
     pub(super) procedures: Arc<dyn Procedures>,
     pub(super) value: ProcedureValue,
+    /// The whole value of the invocation, for a procedure that takes more than a [`ProcedureValue`].
+    pub(super) input: &'a Value,
     pub system: &'a dyn System,
     pub capabilities: Capabilities,
     /// The member, then the others.

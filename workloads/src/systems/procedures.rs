@@ -12,7 +12,7 @@ use harness_core::{
 };
 use harness_lab::{Exec, Node, remedy::chain, shell::quote};
 
-use super::{SystemTiming, certificate::KeyPair, from_file};
+use super::{SystemTiming, certificate::KeyPair, from_file, wrong::WrongRequests};
 use crate::{
     client::op_error,
     replicas::Dump,
@@ -34,6 +34,11 @@ fn not_offered<T>() -> Result<T, ChangeError> {
 pub trait Procedures: Send + Sync {
     /// Why the system does not offer it; `None` if it does.
     fn lacks(&self, procedure: Procedure) -> Option<String>;
+
+    /// The requests that the product must refuse, if the system can send any.
+    fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
+        None
+    }
 
     /// Whether an upgraded member may serve nothing until all are upgraded.
     fn upgrade_waits_for_all(&self) -> bool {

@@ -133,6 +133,11 @@ impl Dqlite {
         Ok(PriorState::read(&text))
     }
 
+    /// The raft id in the node's data folder, if it has one.
+    pub(super) async fn stored_id(&self, node: &Node) -> Result<Option<u64>, CapabilityError> {
+        Ok(self.prior_state(node).await?.id)
+    }
+
     /// Checks a joiner's process and log. An error ends the join.
     async fn check_joiner(&self, member: &Node, log_from: u64) -> Result<(), ChangeError> {
         let log = member

@@ -19,6 +19,7 @@ use crate::systems::{
         write_durably,
     },
     raft_disk, scripts,
+    wrong::WrongRequests,
 };
 
 fn folder(node: &Node) -> String {
@@ -83,6 +84,10 @@ impl Procedures for Dqlite {
             _ => return None,
         };
         Some(why.to_owned())
+    }
+
+    fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
+        Some(self)
     }
 
     async fn local_elements(

@@ -143,6 +143,7 @@ impl Definition {
     fn check_promise(&self) -> Result<(), OptionError> {
         let promise = self.promise();
         promise.check_names(&self.workloads)?;
+        super::wrong::check_promised(&self.file)?;
         for workload in &self.workloads {
             promise.apply(&mut (workload.checkers)(&Meta::default(), None))?;
         }

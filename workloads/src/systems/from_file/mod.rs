@@ -52,6 +52,7 @@ mod sources;
 mod steps;
 pub(super) mod template;
 mod validation;
+mod wrong;
 
 pub use assignments::assignments;
 pub use by_hand::by_hand;
@@ -200,6 +201,11 @@ impl System for FileSystem {
 
     fn save_restore(&self) -> Option<Arc<dyn SaveRestore>> {
         Some(Arc::new(self.clone()))
+    }
+
+    /// The settle time must cover the product's slowest timer.
+    fn longest_timeout(&self) -> Option<std::time::Duration> {
+        Some(self.settings.settle)
     }
 
     fn timing(&self) -> Option<SystemTiming> {

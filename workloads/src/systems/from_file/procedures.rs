@@ -13,6 +13,7 @@ use super::{FileSystem, format::StepDefinition, membership::offered, steps::Node
 use crate::systems::{
     certificate::{KeyPair, fingerprint},
     procedures::{Procedures, unreadable},
+    wrong::WrongRequests,
 };
 
 impl FileSystem {
@@ -85,6 +86,10 @@ impl Procedures for FileSystem {
             _ => self.steps_of(procedure).is_some(),
         };
         (!is_offered).then(|| format!("its file has no field {procedure}"))
+    }
+
+    fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
+        Some(self)
     }
 
     fn upgrade_waits_for_all(&self) -> bool {

@@ -67,7 +67,7 @@ impl<F: Flavor> Cluster<F> {
         succeeded(node, &self.describe(program, arguments), output)
     }
 
-    fn invocation(&self, program: FlavorProgram, arguments: &[&str]) -> Exec {
+    pub(super) fn invocation(&self, program: FlavorProgram, arguments: &[&str]) -> Exec {
         let program = self.options.program(program);
         self.command(std::iter::once(program).chain(arguments.iter().copied()))
     }

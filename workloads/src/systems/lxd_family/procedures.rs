@@ -14,6 +14,7 @@ use crate::systems::{
     certificate::KeyPair,
     procedures::{Procedures, distribute, interrupted, run, source_last},
     rest_daemon::rest::RestError,
+    wrong::WrongRequests,
 };
 
 /// What `cluster edit` leaves in the state folder for the other members, in the releases of LXD that edit only one.
@@ -23,6 +24,10 @@ const ARCHIVE: &str = "database/lxd_recovery_db.tar.gz";
 impl<F: Flavor> Procedures for Cluster<F> {
     fn lacks(&self, _: Procedure) -> Option<String> {
         None
+    }
+
+    fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
+        Some(self)
     }
 
     fn upgrade_waits_for_all(&self) -> bool {

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use harness_capabilities::{
     CapabilityError, ChangeError, Invitation, Leader, Membership, ProcessEvidence,
 };
+use harness_core::length;
 use harness_core::membership::FailBy;
 use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_lab::{Exec, Node};
@@ -109,9 +110,37 @@ impl Microcluster {
             .map_err(|error| RestError::Malformed(error.to_string()))
     }
 
-    /// A name has one token at a time, so one that a failed join left unused is revoked.
-    async fn token(&self, via: &Node, name: &str, until: Instant) -> Result<String, RestError> {
-        let request = json!({ "name": name });
+    pub(super) async fn token(
+        &self,
+        via: &Node,
+        name: &str,
+        until: Instant,
+    ) -> Result<String, RestError> {
+        self.expiring_token(via, name, Duration::ZERO, until).await
+    }
+
+    pub(super) async fn revoke_token(
+        &self,
+        via: &Node,
+        name: &str,
+        until: Instant,
+    ) -> Result<(), RestError> {
+        let [v2, v3] = ["1.0", "control"].map(|api| format!("/core/{api}/tokens/{name}"));
+        self.rest_versioned(via, &Method::DELETE, [&v2, &v3], None, left(until))
+            .await
+            .map(drop)
+    }
+
+    /// A token with the lifetime zero never expires. A name has one token at a time, so one that a failed join left
+    /// unused is revoked.
+    pub(super) async fn expiring_token(
+        &self,
+        via: &Node,
+        name: &str,
+        lifetime: Duration,
+        until: Instant,
+    ) -> Result<String, RestError> {
+        let request = json!({ "name": name, "expire_after": length::ns(lifetime) });
         let issue = || {
             self.rest(
                 via,
@@ -126,9 +155,7 @@ impl Microcluster {
                 if error.message_contains("UNIQUE constraint")
                     || error.message_contains("already exists") =>
             {
-                let [v2, v3] = ["1.0", "control"].map(|api| format!("/core/{api}/tokens/{name}"));
-                self.rest_versioned(via, &Method::DELETE, [&v2, &v3], None, left(until))
-                    .await?;
+                self.revoke_token(via, name, until).await?;
                 issue().await?
             }
             answer => answer?,

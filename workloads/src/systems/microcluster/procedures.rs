@@ -22,18 +22,54 @@ use crate::systems::{
     certificate::KeyPair,
     procedures::{Procedures, distribute, interrupted, run, source_last, unreadable},
     rest_daemon::Product,
+    wrong::WrongRequests,
 };
 
 /// An item of `cluster show`.
 #[derive(Serialize, Deserialize)]
-struct ShownMember {
+pub(super) struct ShownMember {
     id: u64,
     address: String,
     role: String,
     name: String,
 }
 
+/// The edit of a recovery: the survivor votes alone.
+pub(super) fn only_voter(survivor: &Node) -> impl Fn(&mut ShownMember) {
+    |member| {
+        let is_survivor = member.name == survivor.name.as_str();
+        member.role = if is_survivor { "voter" } else { "spare" }.to_owned();
+    }
+}
+
 impl Microcluster {
+    /// The library takes the socket of a killed daemon for a running one.
+    pub(super) async fn remove_stale_socket(
+        &self,
+        node: &Node,
+        limit: Duration,
+    ) -> Result<(), ChangeError> {
+        let socket = self.options.control_socket().display().to_string();
+        let remove = Exec::new(["rm", "-f", &socket]).timeout(limit);
+        run("rm", node, remove).await.map(drop)
+    }
+
+    /// The command that makes this change to the members that the node has now.
+    pub(super) async fn edit_command(
+        &self,
+        node: &Node,
+        change: impl Fn(&mut ShownMember),
+        limit: Duration,
+    ) -> Result<Exec, ChangeError> {
+        let state = format!("--state-dir={}", self.options.state_folder().display());
+        let command = |verb| Exec::new([PROGRAM, &state, "cluster", verb]).timeout(limit);
+        let shown = run("cluster show", node, command("show")).await?;
+        let mut members: Vec<ShownMember> = serde_yaml::from_str(&shown).map_err(unreadable)?;
+        members.iter_mut().for_each(change);
+        let edited = serde_yaml::to_string(&members).map_err(unreadable)?;
+        Ok(command("edit").stdin(edited))
+    }
+
     /// Edits the members on a stopped node, and returns the path of the archive that the others need.
     async fn edit(
         &self,
@@ -41,16 +77,9 @@ impl Microcluster {
         change: impl Fn(&mut ShownMember),
         limit: Duration,
     ) -> Result<String, ChangeError> {
-        let state = format!("--state-dir={}", self.options.state_folder().display());
-        let command = |verb| Exec::new([PROGRAM, &state, "cluster", verb]).timeout(limit);
-        // The library takes the socket of a killed daemon for a running one.
-        let socket = self.options.control_socket().display().to_string();
-        run("rm", node, Exec::new(["rm", "-f", &socket]).timeout(limit)).await?;
-        let shown = run("cluster show", node, command("show")).await?;
-        let mut members: Vec<ShownMember> = serde_yaml::from_str(&shown).map_err(unreadable)?;
-        members.iter_mut().for_each(change);
-        let edited = serde_yaml::to_string(&members).map_err(unreadable)?;
-        let printed = run("cluster edit", node, command("edit").stdin(edited)).await?;
+        self.remove_stale_socket(node, limit).await?;
+        let command = self.edit_command(node, change, limit).await?;
+        let printed = run("cluster edit", node, command).await?;
         Ok(printed.lines().last().unwrap_or_default().to_owned())
     }
 }
@@ -68,6 +97,10 @@ impl Procedures for Microcluster {
         Some(why.to_owned())
     }
 
+    fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
+        Some(self)
+    }
+
     fn upgrade_waits_for_all(&self) -> bool {
         true
     }
@@ -82,11 +115,7 @@ impl Procedures for Microcluster {
 
     async fn recover(&self, survivor: &Node, limit: Duration) -> Result<(), ChangeError> {
         self.kill(survivor).await.map_err(interrupted)?;
-        let only_it_votes = |member: &mut ShownMember| {
-            let is_survivor = member.name == survivor.name.as_str();
-            member.role = if is_survivor { "voter" } else { "spare" }.to_owned();
-        };
-        self.edit(survivor, only_it_votes, limit).await?;
+        self.edit(survivor, only_voter(survivor), limit).await?;
         self.start(survivor).await.map(drop).map_err(interrupted)
     }
 

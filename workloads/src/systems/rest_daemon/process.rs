@@ -6,12 +6,14 @@ use async_trait::async_trait;
 use harness_capabilities::{
     CapabilityError, DataFolder, Kill, LogFiles, Pause, ProcessEvidence, Program, Start, Stop, Wipe,
 };
-use harness_lab::{Node, provider::ssh::LEFTOVERS_SCRIPT, shell::quote};
+use harness_core::membership::wrong::Answer;
+use harness_lab::{Exec, Node, provider::ssh::LEFTOVERS_SCRIPT, shell::quote};
 
 use super::{Product, RestDaemon};
 use crate::systems::{
     from_file::template::{self, Variables},
     scripts,
+    wrong::{self, NotSent},
 };
 
 impl<P: Product> RestDaemon<P> {
@@ -22,6 +24,18 @@ impl<P: Product> RestDaemon<P> {
         }
         let (program, arguments) = self.options.command_line();
         [vec![program.to_owned()], arguments].concat()
+    }
+
+    /// A user's own start command may prepare the folder, or hand the start to a service manager.
+    pub(crate) fn can_run_second_daemon(&self) -> bool {
+        self.options.start_command().is_none()
+    }
+
+    /// Runs the daemon once more beside the one that runs, and ends it if it does not exit by itself.
+    pub(crate) async fn run_second_daemon(&self, node: &Node) -> Result<Answer, NotSent> {
+        let mut exec = Exec::new(self.arguments());
+        exec.env = self.options.environment();
+        wrong::run_second_daemon(node, exec).await
     }
 
     /// A script that removes the state folder, with the mounts in it and all else that outlives the daemon, and

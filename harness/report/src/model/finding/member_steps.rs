@@ -5,7 +5,7 @@ use harness_core::{
     event::ANSWERED_ERROR,
     facts::without_quoted_log,
     history::Outcome,
-    membership::{ChangeKind, JoinValue, Purpose},
+    membership::{ChangeKind, JoinValue, Purpose, wrong::WRONG_REQUEST},
 };
 use serde::Deserialize as _;
 
@@ -153,6 +153,8 @@ impl<'a> FindingInput<'a> {
             text += &format!(" It is made to fail: {obstacle}.");
         }
         let end = match (change.outcome, change.end_ns.or(change.given_up_ns)) {
+            // A wrong request is ok whatever the product answered, and its witness has that answer.
+            (Outcome::Ok, _) if change.f == WRONG_REQUEST => None,
             (Outcome::Ok, Some(end_ns)) => {
                 text += &format!(" It succeeds at {}.", number::instant(end_ns));
                 None

@@ -4,7 +4,9 @@
 
 use harness_core::{
     history::Outcome,
-    membership::{ChangeKind, FailBy, Purpose, RETRY_UNWIPED, procedure::Procedure},
+    membership::{
+        ChangeKind, FailBy, Purpose, RETRY_UNWIPED, procedure::Procedure, wrong::WRONG_REQUEST,
+    },
 };
 
 use super::{FindingInput, steps::Draft};
@@ -110,6 +112,7 @@ pub(super) fn request(change: &ChangeView, name: &str) -> String {
         };
     }
     match (change.kind, change.purpose) {
+        _ if change.f == WRONG_REQUEST => format!("a wrong request to {name}"),
         _ if change.is_procedure() => format!("the procedure {} of {name}", change.f),
         (ChangeKind::Join, Purpose::Load) => format!("a join of {name}"),
         (ChangeKind::Join, Purpose::Canary) => format!("a join of {name}, a fresh node,"),

@@ -1,0 +1,135 @@
+//! The wrong requests of dqlite: raft's own requests to the leader, and programs on a data folder that is in use.
+
+use std::net::SocketAddr;
+
+use async_trait::async_trait;
+use dqlite_wire::{Role, client::Deadline, outcome::Sent};
+use harness_core::membership::wrong::Answer;
+use harness_lab::{Exec, Node, shell::quote};
+
+use super::{Dqlite, outcome, paths, roles::find_member, session};
+use crate::systems::wrong::{
+    NotSent, OwnFiles, Parties, Support, WrongRequest, WrongRequests, answer_of_call, run_command,
+    run_second_daemon,
+};
+
+/// No member has this id: go-dqlite draws ids from all 64 bits, and that of the first member is fixed.
+const STRANGER_ID: u64 = 0x5717_a26e;
+/// Nothing listens at this port.
+const UNUSED_PORT: u16 = paths::DB_PORT + 1;
+
+/// Runs its arguments after the first in a new network namespace, in which the first is an address. A second container
+/// on the same volume is in that position: it can bind the member's ports, so only a lock keeps it from the data.
+/// The code 126 says that the daemon was not run.
+const ISOLATE: &str = r#"unshare --net true || exit 126
+exec unshare --net sh -c 'ip link set lo up && ip address add "$0" dev lo || exit 126; exec "$@"' "$@""#;
+
+impl Dqlite {
+    async fn ask_leader(
+        &self,
+        request: WrongRequest,
+        parties: &Parties,
+    ) -> Result<Answer, NotSent> {
+        use WrongRequest as R;
+        let deadline = Deadline::after(parties.limit);
+        let leader = session::leader_via(&parties.member, deadline).await;
+        let mut leader = leader.map_err(NotSent::preparing)?;
+        let members = session::members(&mut leader, deadline).await;
+        let members = members.map_err(NotSent::preparing)?;
+        let own = find_member(&members, &parties.member).map_err(NotSent::preparing)?;
+        let unused = SocketAddr::new(parties.member.address, UNUSED_PORT).to_string();
+        let raft = &mut leader.connection;
+        let result = match request {
+            R::JoinMember => raft.add(own.id, &own.address, deadline).await,
+            R::DuplicateId => raft.add(own.id, &unused, deadline).await,
+            R::DuplicateAddress => raft.add(STRANGER_ID, &own.address, deadline).await,
+            R::RemoveStranger => raft.remove(STRANGER_ID, deadline).await,
+            R::RemoveLast => raft.remove(own.id, deadline).await,
+            R::RemoveTwice => {
+                let id = self.stored_id(parties.outsider()?).await;
+                let wiped = || NotSent("the removed node has lost its id".to_owned());
+                let id = id.map_err(NotSent::preparing)?.ok_or_else(wiped)?;
+                raft.remove(id, deadline).await
+            }
+            R::AssignStranger => raft.assign(STRANGER_ID, Role::Voter, deadline).await,
+            R::TransferStranger => raft.transfer(STRANGER_ID, deadline).await,
+            _ => return Err(NotSent::lacking(request)),
+        };
+        answer_of_call(result.map_err(|error| outcome::from_wire_error(&error, Sent::Membership)))
+    }
+
+    /// Runs the shell's `.reconfigure` on the member's folder, with the member as the only voter.
+    async fn reconfigure_running(&self, parties: &Parties) -> Result<Answer, NotSent> {
+        let member = &parties.member;
+        let id = self.stored_id(member).await.map_err(NotSent::preparing)?;
+        let id = id.ok_or_else(|| NotSent("the member has no id".to_owned()))?;
+        let address = paths::db_address(member);
+        // The shell reports some errors with exit code 0.
+        let script = format!(
+            r#"members=$(mktemp) && cat >"$members" || exit 126
+said=$(dqlite -s {address} {database} ".reconfigure "{folder}" $members" 2>&1)
+rm -f "$members"
+echo "$said"
+[ "$said" = OK ]"#,
+            database = paths::DATABASE,
+            folder = quote(&paths::data_folder(member).display().to_string()),
+        );
+        let members = format!("- ID: {id}\n  Address: {address:?}\n  Role: 0\n");
+        let exec = Exec::shell(script).stdin(members).timeout(parties.limit);
+        run_command(member, exec).await
+    }
+
+    fn isolated_daemon(&self, node: &Node) -> Exec {
+        let address = node.member_address().to_string();
+        let wrapper = ["/bin/sh", "-c", ISOLATE, "sh", &address].map(str::to_owned);
+        Exec::new(wrapper.into_iter().chain(self.arguments(node)))
+    }
+}
+
+#[async_trait]
+impl WrongRequests for Dqlite {
+    fn support(&self, request: WrongRequest) -> Support {
+        use WrongRequest as R;
+        match request {
+            R::JoinMember
+            | R::RemoveStranger
+            | R::RemoveTwice
+            | R::AssignStranger
+            | R::TransferStranger
+            | R::DuplicateId
+            | R::DuplicateAddress
+            | R::SecondDaemon => Support::Refuses,
+            // Raft takes the request, and then fails an assertion.
+            R::RemoveLast => Support::MayDamage,
+            // `dqlite@app` comes without dqlite's shell.
+            R::RecoverRunning if self.options.app.is_some() => Support::Lacks,
+            R::RecoverRunning | R::SecondDaemonIsolated if self.is_on_bookworm => {
+                Support::MayDamage
+            }
+            R::RecoverRunning | R::SecondDaemonIsolated => Support::Refuses,
+            _ => Support::Lacks,
+        }
+    }
+
+    fn own_files(&self, member: &Node) -> Option<OwnFiles> {
+        Some(OwnFiles {
+            folder: paths::data_folder(member),
+            constant: &["info.yaml", "join"],
+            lasting: &["cluster.yaml", "metadata1", "dqlite-lock"],
+        })
+    }
+
+    async fn send(&self, request: WrongRequest, parties: &Parties) -> Result<Answer, NotSent> {
+        let member = &parties.member;
+        match request {
+            WrongRequest::SecondDaemon => {
+                run_second_daemon(member, Exec::new(self.arguments(member))).await
+            }
+            WrongRequest::SecondDaemonIsolated => {
+                run_second_daemon(member, self.isolated_daemon(member)).await
+            }
+            WrongRequest::RecoverRunning => self.reconfigure_running(parties).await,
+            _ => self.ask_leader(request, parties).await,
+        }
+    }
+}
