@@ -25,6 +25,9 @@ pub(super) const ELECTION_BEFORE_NS: u64 = 5_000 * MS;
 pub(super) const ELECTION_NOTICED_NS: u64 = 2_000 * MS;
 /// A leader that waits for a processor for more than one part in this many can miss its heartbeats.
 const BUSY_LEADER_PARTS: u64 = 10;
+/// A change that succeeds has the harness's own work in it, such as a wipe before and the polls after. That takes
+/// many seconds on a busy machine, and its waits for a processor are not measured.
+const BOUNDS_FOR_A_SUCCESS: u64 = 2;
 
 pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &mut Tally) {
     for (position, change) in changes.iter().enumerate() {
@@ -118,9 +121,7 @@ fn judge_outcome(
         return tally.leave_out(Hindrance::ShortDeadline);
     }
     let counted_ns = run.counted_ns(Some(&change.member), change.start_ns, change.end_ns);
-    // A procedure may install a release or restart every member, so only its own deadline limits it.
-    let has_bound = !matches!(change.action, Action::Procedure { .. }) || !change.is_ok();
-    let is_late = has_bound && counted_ns > run.bound_ns();
+    let is_late = counted_ns > limit_ns(run, change);
     match change.error_kind() {
         Some(NoAnswer::NotReady | NoAnswer::NotBegun) => tally.leave_out(Hindrance::NotPrepared),
         Some(NoAnswer::Timeout | NoAnswer::NoMember) if !is_late => {
@@ -130,6 +131,16 @@ fn judge_outcome(
         _ if change.is_ok() && is_late => report(run, change, TOO_SLOW, down, tally),
         _ if change.is_ok() || is_documented(run, change) => tally.changes += 1,
         _ => report(run, change, FAILED, down, tally),
+    }
+}
+
+/// How long the change may take while the nodes have the processor.
+fn limit_ns(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> u64 {
+    match change.action {
+        _ if !change.is_ok() => run.bound_ns(),
+        // A procedure may install a release or restart every member, so only its own deadline limits it.
+        Action::Procedure { .. } => u64::MAX,
+        _ => run.bound_ns().saturating_mul(BOUNDS_FOR_A_SUCCESS),
     }
 }
 
@@ -157,7 +168,7 @@ fn report(
     let (name, member) = (&change.name, &change.member);
     let (verb, title, limit) = if kind == TOO_SLOW {
         let title = format!("The {name} of {member} took too long.");
-        let limit = format!(" The bound is {}.", seconds(run.bound_ns()));
+        let limit = format!(" The limit is {}.", seconds(limit_ns(run, change)));
         ("is too slow", title, limit)
     } else {
         let title = format!("The {name} of {member} failed, although it was valid.");
@@ -207,11 +218,9 @@ fn describe(change: &ChangeRequest<'_>) -> String {
 /// one of a leader that then lost its lead. A product's own short timeouts expire on such a machine.
 fn starvation(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> Option<WaitedTime> {
     let (start_ns, end_ns) = (change.start_ns, change.end_ns);
-    let of_majority = run.waits.of_request(None, start_ns, end_ns);
-    let of_member = run.waits.of_node(&change.member, start_ns, end_ns);
-    let mut needed = of_majority.into_iter().chain(of_member);
-    if let Some(waited) = needed.find(|waited| waited.is_starved()) {
-        return Some(waited);
+    let waited = run.waited(Some(&change.member), start_ns, end_ns);
+    if waited.is_some_and(WaitedTime::is_starved) {
+        return waited;
     }
     let from_ns = start_ns.saturating_sub(ELECTION_BEFORE_NS);
     let until_ns = end_ns.saturating_add(ELECTION_NOTICED_NS);

@@ -30,6 +30,9 @@ use crate::{
 const IDLE_NS: u64 = 5_000 * MS;
 /// Fewer failures in a row may all be those of connections that had gone stale.
 const STALL_REQUESTS: usize = 10;
+/// Each request has a short deadline of its own, and all can miss it while the nodes wait for a processor for more than
+/// one part in this many.
+const BUSY_PARTS: u64 = 10;
 const REQUESTS_PER_BUDGET_CHECK: usize = 1_024;
 
 /// Requests of one name that followed each other without a success.
@@ -180,7 +183,9 @@ fn add_to_series<'a>(
         .hindrances(from_ns, until_ns, None)
         .next()
         .is_none();
-    if is_undisturbed && run.counted_ns(None, from_ns, until_ns) > run.bound_ns() {
+    let (length_ns, counted_ns) = (until_ns - from_ns, run.counted_ns(None, from_ns, until_ns));
+    let was_busy = length_ns - counted_ns > length_ns / BUSY_PARTS;
+    if is_undisturbed && !was_busy && counted_ns > run.bound_ns() {
         failures.is_reported = true;
         tally.breaches.push(stall(run, failures, request));
     }

@@ -40,7 +40,7 @@ use harness_core::{
 use self::conditions::{Conditions, Hindrance};
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},
-    processor::ProcessorWaits,
+    processor::{ProcessorWaits, WaitedTime},
     service::MS,
     verify::{self, Verifier},
     words,
@@ -79,11 +79,24 @@ impl RunFacts<'_> {
         self.rules.bound_ms.saturating_mul(MS)
     }
 
-    /// The part of this time in which the nodes had the processor: a majority, and `node` if it had a process.
+    /// The longest wait for a processor among those that a request needs: a majority of the members, each node that
+    /// led in this time, and `node`. `None` if none of them was measured.
+    fn waited(&self, node: Option<&str>, from_ns: u64, until_ns: u64) -> Option<WaitedTime> {
+        let members = self.conditions.members(from_ns);
+        let mut needed = Vec::from_iter(self.conditions.lost_leads(from_ns, until_ns));
+        needed.extend(self.conditions.leader(until_ns));
+        needed.extend(node);
+        let own = needed
+            .iter()
+            .filter_map(|node| self.waits.of_node(node, from_ns, until_ns));
+        own.chain(self.waits.of_majority(&members, from_ns, until_ns))
+            .min_by_key(|time| time.counted_ns())
+    }
+
+    /// The part of this time in which those nodes had the processor.
     fn counted_ns(&self, node: Option<&str>, from_ns: u64, until_ns: u64) -> u64 {
-        let own = self.waits.of_request(node, from_ns, until_ns);
-        let waited = own.or_else(|| self.waits.of_request(None, from_ns, until_ns));
-        waited.map_or(until_ns.saturating_sub(from_ns), |time| time.counted_ns())
+        let waited = self.waited(node, from_ns, until_ns);
+        waited.map_or(until_ns.saturating_sub(from_ns), WaitedTime::counted_ns)
     }
 }
 

@@ -33,8 +33,8 @@ const BOUND_S: u64 = 20;
 const RECOVERY_S: u64 = 10;
 /// When the planted request begins. The excuses are placed around this time.
 pub(super) const REQUEST_S: u64 = 100;
-/// Long enough for a slow request to exceed the bound, also after the time to recover.
-const TOO_LONG_S: u64 = BOUND_S + RECOVERY_S + 5;
+/// Too long for a request that succeeds, and for a start after the time to recover.
+const TOO_LONG_S: u64 = 2 * BOUND_S + 5;
 pub(super) const REJECTED: &str = "rejected";
 pub(super) const BUSY: &str = "busy";
 const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];

@@ -42,13 +42,17 @@ fn settle_at(run: &mut SimulatedRun, second: u64) {
     });
 }
 
-/// Every member waits for a processor for this share of the whole run.
 fn starve(run: &mut SimulatedRun, percent: u64) {
-    let line = |node| {
+    starve_nodes(run, &["n1", "n2", "n3"], percent);
+}
+
+/// These nodes wait for a processor for this share of the whole run.
+fn starve_nodes(run: &mut SimulatedRun, nodes: &[&str], percent: u64) {
+    let line = |node: &&str| {
         let (end_ns, waited_ns) = (200 * SECOND, 2 * percent * SECOND);
         json!({"node": node, "start_ns": 0, "end_ns": end_ns, "waited_ns": waited_ns}).to_string()
     };
-    let text = ["n1", "n2", "n3"].map(line).join("\n");
+    let text = Vec::from_iter(nodes.iter().map(line)).join("\n");
     run.logs.push((processor::FILE.to_owned(), text));
 }
 
@@ -233,6 +237,15 @@ fn a_passing_error_of_data_requests_counts_only_if_it_persists() {
     };
     assert_eq!(with_success_at(52), "add is not served");
     assert_eq!(with_success_at(65), "");
+    for (leaders_percent, expected) in [(5, "add is not served"), (15, "")] {
+        let found = breaches(|run| {
+            starve_nodes(run, &["n1"], leaders_percent);
+            for second in 50..150 {
+                request(run, second, 1, DATA_WRITE, json!(second), Some("timeout"));
+            }
+        });
+        assert_eq!(found, expected, "{leaders_percent} %");
+    }
     let at_election = breaches(|run| {
         change_leader_at(run, 51);
         request(run, 50, 1, DATA_WRITE, json!(1), Some(REJECTED));
@@ -266,5 +279,21 @@ fn a_breach_has_a_signature_of_its_own_unless_an_earlier_failure_explains_it() {
             signatures_beside(checker, start_s),
             ["requests: remove fails"]
         );
+    }
+}
+
+/// The few seeds of the suite's selftest do not reach every pair of a symptom and its excuse.
+#[test]
+fn every_excuse_holds_for_every_planted_symptom() {
+    const CLEAN_SEEDS: u64 = 24;
+    let mut families = crate::selftest::families();
+    families.retain(|family| [super::NAME, crate::membership::spread::NAME].contains(&family.name));
+    assert_eq!(families.len(), 2);
+    for family in &families {
+        let bugs = (0..family.bugs.len()).map(Some);
+        for bug in bugs.chain([None]) {
+            let line = crate::selftest::line(family, bug, CLEAN_SEEDS);
+            assert!(line.is_right(), "{line:#?}");
+        }
     }
 }

@@ -126,7 +126,14 @@ fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
             let has_newer_kind = old.witnesses.iter().any(|witness| {
                 ["supervisor-gave-up", "uncaught-exception"].contains(&witness.kind.as_str())
             });
-            if !has_newer_kind && !["raft-rules", "service"].contains(&old.checker.as_str()) {
+            let newer_checkers = [
+                "raft-rules",
+                "requests",
+                "service",
+                "sql-errors",
+                "wrong-requests",
+            ];
+            if !has_newer_kind && !newer_checkers.contains(&old.checker.as_str()) {
                 old.figures.remove(FIGURE);
             }
             for witness in &mut new.witnesses {
