@@ -11,6 +11,9 @@ use super::{
     tables::BuiltLine,
 };
 
+/// A longer statement is a table of data, whose later lines count as lines without code.
+const MAX_STATEMENT_LINES: usize = 100;
+
 /// A changed file of C or Go. Its hunks are of the lines that have more than comments.
 pub(super) struct SourceDiff {
     pub change: SourceText,
@@ -55,7 +58,10 @@ impl<'a> BuiltText<'a> {
 
     /// The code of a line, or else that of the statement which the line continues.
     pub fn code_of_statement(&self, index: usize) -> Option<&'a BuiltLine> {
-        for earlier in (self.text.lines[index].top..=index).rev() {
+        for earlier in (self.text.lines[index].top..=index)
+            .rev()
+            .take(MAX_STATEMENT_LINES)
+        {
             if let Some(code) = self.code_of(earlier) {
                 return Some(code);
             }
@@ -110,36 +116,30 @@ impl BuiltDiff<'_> {
         self.change.beside_deletion(hunk.change.start)
     }
 
-    /// The line of the base that is the same point of the program as this changed line, which has code.
-    pub fn counterpart(&self, hunk: &Hunk, index: usize) -> Option<usize> {
-        if let Some(moved) = self.moved_from(index) {
-            return Some(moved);
-        }
-        let is_in_function = |line: usize| self.change.text.lines[line].depth > 0;
+    /// The lines of the base that are the same points of the program as the hunk's lines with code, by their place.
+    pub fn counterparts(&self, hunk: &Hunk) -> BTreeMap<usize, usize> {
         let own = hunk.change.clone();
         let own = Vec::from_iter(own.filter(|line| self.change.is_statement(*line)));
         let old = hunk.base.clone();
         let old = Vec::from_iter(old.filter(|line| self.base.is_statement(*line)));
-        let position = own.iter().position(|line| *line == index)?;
         if own.len() == old.len() {
-            return Some(old[position]);
+            return own.into_iter().zip(old).collect();
         }
-        // Otherwise the hunk has begun a new function before the line.
-        if !(hunk.change.start..=index).all(is_in_function) {
-            return None;
-        }
-        match old.first() {
-            Some(first) => (position == 0).then_some(*first),
+        // After these lines, the hunk begins a new function.
+        let in_function = self.change.rest_of_function(hunk.change.start);
+        let end = in_function.take(hunk.change.len()).last();
+        let own = own.into_iter().filter(|line| Some(*line) <= end);
+        if old.is_empty() {
             // The base has only one point here: that before its next line.
-            None => {
-                let mut later = self.base.rest_of_function(hunk.base.start);
-                later.find(|line| self.base.code_of(*line).is_some())
-            }
+            let mut later = self.base.rest_of_function(hunk.base.start);
+            let next = later.find(|line| self.base.code_of(*line).is_some());
+            return own.filter_map(|line| Some((line, next?))).collect();
         }
+        own.zip(old).take(1).collect()
     }
 
     /// The only deleted line with code that has the text of this line, in a function that begins in the same way.
-    fn moved_from(&self, index: usize) -> Option<usize> {
+    pub fn moved_from(&self, index: usize) -> Option<usize> {
         let (lines, old_lines) = (&self.change.text.lines, &self.base.text.lines);
         let old_top = self.diff.on_base(lines[index].top)?;
         let deleted = self.diff.hunks.iter().flat_map(|hunk| hunk.base.clone());

@@ -35,6 +35,8 @@ pub(super) struct LineSorter<'a> {
     tables: &'a BuildTables,
     base_tables: &'a BuildTables,
     using: &'a UsingFiles,
+    /// The code that uses a definition, by its file and name. A definition may have many changed lines.
+    uses: BTreeMap<(String, String), Option<BuiltLine>>,
     targets: BTreeMap<SourceLine, Target>,
     lines: ChangedLines,
     plan: LinePlan,
@@ -50,6 +52,7 @@ impl<'a> LineSorter<'a> {
             tables,
             base_tables,
             using,
+            uses: BTreeMap::new(),
             targets: BTreeMap::new(),
             lines: ChangedLines::default(),
             plan: LinePlan::default(),
@@ -97,9 +100,11 @@ impl<'a> LineSorter<'a> {
             },
         };
         for hunk in &source.diff.hunks {
+            let counterparts = built.counterparts(hunk);
             let mut has_code = false;
             for index in hunk.change.clone() {
-                has_code |= self.add_line(&file.name, built, hunk, index);
+                let counterpart = counterparts.get(&index).copied();
+                has_code |= self.add_line(&file.name, built, index, counterpart);
             }
             if !has_code && !hunk.base.is_empty() {
                 self.add_deletion(&file.name, built, hunk);
@@ -108,14 +113,20 @@ impl<'a> LineSorter<'a> {
     }
 
     /// Returns whether the line counts as one with code.
-    fn add_line(&mut self, file: &str, built: BuiltDiff<'_>, hunk: &Hunk, index: usize) -> bool {
+    fn add_line(
+        &mut self,
+        file: &str,
+        built: BuiltDiff<'_>,
+        index: usize,
+        counterpart: Option<usize>,
+    ) -> bool {
         let text = built.change.text;
         if text.lines[index].is_layout() || text.is_import(index) {
             self.lines.apart.comments += 1;
             return false;
         }
         let place = SourceLine::new(file, text.lines[index].number);
-        if let Some(target) = self.target(file, built, hunk, index) {
+        if let Some(target) = self.target(file, built, index, counterpart) {
             self.targets.insert(place, target);
             return true;
         }
@@ -138,8 +149,8 @@ impl<'a> LineSorter<'a> {
         &mut self,
         file: &str,
         built: BuiltDiff<'_>,
-        hunk: &Hunk,
         index: usize,
+        counterpart: Option<usize>,
     ) -> Option<Target> {
         let text = built.change.text;
         let without_trigger = |kind, code| Target {
@@ -155,12 +166,16 @@ impl<'a> LineSorter<'a> {
                 file,
                 package,
             };
-            if let Some(code) = self.using.code_of_uses(&defined, self.tables) {
+            let uses = self.uses.entry((file.to_owned(), name.to_owned()));
+            let uses = uses.or_insert_with(|| self.using.code_of_uses(&defined, self.tables));
+            if let Some(code) = uses.clone() {
                 return Some(without_trigger(LineKind::Definition, code));
             }
         }
         if let Some(code) = built.change.code_of(index) {
-            let counterpart = built.counterpart(hunk, index);
+            let is_within_limit = self.targets.len() < MAX_LINES;
+            let moved = is_within_limit.then(|| built.moved_from(index)).flatten();
+            let counterpart = moved.or(counterpart);
             return Some(Target {
                 kind: LineKind::Code,
                 code: code.clone(),

@@ -12,6 +12,8 @@ use super::{
 
 /// The uses of one name that get probes. If a name has more, the first ones will hardly all be left out by a run.
 const MAX_USES: usize = 64;
+/// Each name is searched in all files. Further definitions count as lines without code.
+const MAX_NAMES: usize = 100;
 
 /// A name that a changed line defines.
 pub(super) struct Definition<'a> {
@@ -44,11 +46,15 @@ impl Definition<'_> {
     }
 }
 
-/// The files of C and Go that mention a changed name, by their names.
-pub(super) struct UsingFiles(BTreeMap<String, SourceText>);
+/// The files of C and Go that mention a changed name.
+pub(super) struct UsingFiles {
+    searched: Vec<String>,
+    files: BTreeMap<String, SourceText>,
+}
 
 impl UsingFiles {
     pub fn read(tree: SourceTree<'_>, names: &[&str]) -> Self {
+        let names = &names[..names.len().min(MAX_NAMES)];
         let mut files = BTreeMap::new();
         for path in tree.digests.keys().filter(|_| !names.is_empty()) {
             let file = path.to_string_lossy();
@@ -61,11 +67,12 @@ impl UsingFiles {
                 files.insert(file.into_owned(), text);
             }
         }
-        Self(files)
+        let searched = names.iter().map(|name| (*name).to_owned()).collect();
+        Self { searched, files }
     }
 
     pub fn names(&self) -> impl Iterator<Item = &String> {
-        self.0.keys()
+        self.files.keys()
     }
 
     /// The code of the lines that use the name. `None` if the build has none of them.
@@ -74,7 +81,10 @@ impl UsingFiles {
         defined: &Definition<'_>,
         tables: &BuildTables,
     ) -> Option<BuiltLine> {
-        let of_language = self.0.iter();
+        if !self.searched.iter().any(|name| name == defined.name) {
+            return None;
+        }
+        let of_language = self.files.iter();
         let of_language = of_language.filter(|(_, text)| text.is_go == defined.package.is_some());
         let uses = of_language.flat_map(|(file, text)| {
             let code = tables.lines.get(file);
