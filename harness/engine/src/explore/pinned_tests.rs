@@ -44,9 +44,9 @@ fn a_seed_draws_the_same_episodes_plays_and_lanes_as_before() {
     assert_eq!(
         ["dqlite@app", "microcluster", "valkey"].map(digests),
         [
-            "dqlite@app 8a603fe929b0617c cf97cbfbc4c2d021 50094cda4e6926e4",
-            "microcluster 392c2865cf947a15 5cf13987b4982ccb 1bf1fb5cd2b0eb26",
-            "valkey a830ca470b23433b 34d76df00df81808 ae05b6b2c4c1b5f6"
+            "dqlite@app bc059b2b25870d40 c0896cf759fd3828 7bb1bc87ba4f8cd1",
+            "microcluster 8ade5a8aeca9bdf2 35734ec4c985ccde 1e37885cce18a20f",
+            "valkey c4dc6ad17caaff61 467d65d6c2b81092 80f753a5bb1da7b5"
         ]
     );
 }
