@@ -14,10 +14,16 @@ use super::{
 use crate::{request::RunRequest, run::PreparedRun};
 
 const DRAWS: u8 = 200;
+/// Only about one episode in a hundred has a full disk.
+const DRAWS_FOR_RARE_EPISODES: u64 = 600;
 
 /// The scenarios of drawn episodes, of plays, and of runs of lanes.
 fn scenarios(vocabulary: &Vocabulary) -> [Vec<ScenarioFile>; 3] {
-    let (_, episodes) = search(vocabulary, DRAWS.into(), |_| String::new());
+    scenarios_with(vocabulary, DRAWS.into())
+}
+
+fn scenarios_with(vocabulary: &Vocabulary, episode_count: u64) -> [Vec<ScenarioFile>; 3] {
+    let (_, episodes) = search(vocabulary, episode_count, |_| String::new());
     let drawn = episodes.into_iter().skip(vocabulary.first_episodes().len());
     let plays = |has_lanes| (0..DRAWS).map(move |it| Trial::Play(play(vocabulary, it, has_lanes)));
     let trials: [Vec<Trial>; 3] = [
@@ -51,15 +57,23 @@ fn each_kind_of_run_gets_each_special_thing_but_seldom_and_a_run_accepts_it() {
     let folder = tempfile::tempdir().unwrap();
     let specials = ["errno=ENOSPC", "disk-full", "ballast", "sql: all"];
     let long_faults = ["duration: 55000ms", "wait: 55s", "duration: 55s"];
-    for (of_kind, long_fault) in scenarios(&vocabulary("dqlite@app")).iter().zip(long_faults) {
+    let drawn = scenarios_with(&vocabulary("dqlite@app"), DRAWS_FOR_RARE_EPISODES);
+    let mut problems = Vec::new();
+    for (of_kind, long_fault) in drawn.iter().zip(long_faults) {
+        let texts = Vec::from_iter(of_kind.iter().map(text));
         for special in specials.into_iter().chain([long_fault]) {
-            let with = Vec::from_iter(of_kind.iter().filter(|it| text(it).contains(special)));
-            let share = 1..=usize::from(DRAWS) * 2 / 5;
-            assert!(share.contains(&with.len()), "{special}: {}", with.len());
-            let refusal = PreparedRun::new(&request_for(with[0], folder.path())).err();
-            assert_eq!(refusal.map(|it| it.message), None, "{}", with[0].title);
+            let count = texts.iter().filter(|it| it.contains(special)).count();
+            if !(1..texts.len() / 2).contains(&count) {
+                let title = &of_kind[0].title;
+                problems.push(format!("{count} runs like {title:?} have {special}"));
+            }
+            if let Some(first) = texts.iter().position(|it| it.contains(special)) {
+                let refusal = PreparedRun::new(&request_for(&of_kind[first], folder.path())).err();
+                problems.extend(refusal.map(|it| format!("{special}: {}", it.message)));
+            }
         }
     }
+    assert!(problems.is_empty(), "{problems:#?}");
 }
 
 #[test]

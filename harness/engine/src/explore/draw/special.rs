@@ -123,7 +123,9 @@ impl<R: Rng> Drawing<'_, R> {
             }
             _ => self.try_one_change(&setting.label)?,
         };
-        if self.rng.random_bool(CHANCE_OF_FAULT_IN_THEME) {
+        // A user who names the change wants to see it disturbed.
+        let has_given_change = self.vocabulary.given_change.is_some();
+        if has_given_change || self.rng.random_bool(CHANCE_OF_FAULT_IN_THEME) {
             let fault = self.try_timed_fault(&episode, episode.rounds[0].change)?;
             episode.rounds[0].faults.push(fault);
         }
