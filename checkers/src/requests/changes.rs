@@ -215,12 +215,15 @@ fn describe(change: &ChangeRequest<'_>) -> String {
 }
 
 /// The wait for a processor that may have made the change fail: a long one of the nodes that it needs, or a shorter
-/// one of a leader that then lost its lead. A product's own short timeouts expire on such a machine.
+/// one of a leader that then lost its lead. A product's own short timeouts expire on such a machine. A leader that keeps
+/// its lead excuses no error: it does most of the work, and so waits longest on any busy machine.
 fn starvation(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> Option<WaitedTime> {
     let (start_ns, end_ns) = (change.start_ns, change.end_ns);
-    let waited = run.waited(Some(&change.member), start_ns, end_ns);
-    if waited.is_some_and(WaitedTime::is_starved) {
-        return waited;
+    let of_majority = run.waits.of_request(None, start_ns, end_ns);
+    let of_member = run.waits.of_node(&change.member, start_ns, end_ns);
+    let mut needed = of_majority.into_iter().chain(of_member);
+    if let Some(waited) = needed.find(|waited| waited.is_starved()) {
+        return Some(waited);
     }
     let from_ns = start_ns.saturating_sub(ELECTION_BEFORE_NS);
     let until_ns = end_ns.saturating_add(ELECTION_NOTICED_NS);

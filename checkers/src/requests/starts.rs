@@ -11,7 +11,7 @@ use harness_core::{
         record::requests::{START, START_EXITED, START_UNREADY},
     },
     verdict::Witness,
-    view::{Reading, View},
+    view::{Reading, UnreadKind, View},
 };
 
 use super::{
@@ -154,7 +154,7 @@ fn unready_breach(run: &RunFacts<'_>, start: &DaemonStart<'_>) -> Option<Breach>
     Some(breach(start, "does not become ready", witness, last.end_ns))
 }
 
-/// The failed readings of the node's copies since the start, of each copy up to its first answer. A copy that never
+/// The refused readings of the node's copies since the start, of each copy up to its first answer. A copy that never
 /// answered before the start is left out.
 fn silent_copies<'a>(run: &RunFacts<'a>, start: &DaemonStart<'_>) -> Vec<&'a View> {
     let (mut is_awaited, mut failed) = (BTreeMap::new(), Vec::new());
@@ -172,6 +172,10 @@ fn silent_copies<'a>(run: &RunFacts<'a>, start: &DaemonStart<'_>) -> Vec<&'a Vie
             failed.push(view);
         }
     }
+    // A time-out may be the harness's own, as when it reads a large folder. Only the daemon can refuse a reading.
+    failed.retain(
+        |view| matches!(view.reading, Reading::Unread { kind, .. } if kind == UnreadKind::Refused),
+    );
     failed.retain(|view| run.conditions.members(view.end_ns).contains(&&*view.node));
     failed
 }
