@@ -13,7 +13,7 @@
 //! - the socket is only a shortcut: if it fails, the session uses SSH, which also words the error;
 //! - frames, pings and the loss of a silent link are as in [`super::actor`].
 
-use std::{io, path::PathBuf, sync::Arc, time::Instant};
+use std::{io, panic::RefUnwindSafe, path::PathBuf, sync::Arc, time::Instant};
 
 use harness_core::{
     frame::{
@@ -39,7 +39,7 @@ use super::{
 use crate::TransportError;
 
 /// Finds the root folder of a running container in this machine's file system. It may block.
-pub(crate) type FindRoot = Arc<dyn Fn() -> Option<PathBuf> + Send + Sync>;
+pub(crate) type FindRoot = Arc<dyn Fn() -> Option<PathBuf> + Send + Sync + RefUnwindSafe>;
 
 /// The socket's path in a container. Each build of the agent has a listener of its own.
 fn socket_path() -> String {
