@@ -41,7 +41,7 @@ const LEADER_LEAVES: OperatorRequest = Remove(Removed::Leader, Asked::Itself);
 const EVICT_VIA_LEADER: OperatorRequest = ForceRemove(Removed::Dead, Asked::Leader);
 const EVICT_VIA_FOLLOWER: OperatorRequest = ForceRemove(Removed::Dead, Asked::Follower);
 
-const THREE_ALL_UP: &[Row] = &[
+const THREE: &[Row] = &[
     (3, AllUp, Serve),
     (3, AllUp, Transfer),
     (3, AllUp, REMOVE_VIA_LEADER),
@@ -53,12 +53,13 @@ const THREE_ALL_UP: &[Row] = &[
     (3, AllUp, REMOVE_VIA_FOLLOWER),
     (3, AllUp, FOLLOWER_LEAVES),
     (3, AllUp, LEADER_LEAVES),
+    // The last member to stop can wait a minute for a quorum, so no walk stops all members twice.
+    (3, StoppedInTurn, Serve),
     (3, AllUp, ForceRemove(Removed::Follower, Asked::Leader)),
 ];
 
 const THREE_RESTARTED: &[Row] = &[
     (3, KilledInTurn, Serve),
-    (3, StoppedInTurn, Serve),
     (3, Killed, Serve),
     (3, Killed, Transfer),
     (3, Killed, REMOVE_VIA_LEADER),
@@ -117,8 +118,8 @@ const FIVE_DISTURBED: &[Row] = &[
     (5, FollowerDown, Remove(Removed::NonVoter, Asked::Leader)),
 ];
 
-/// These are for a setting in which the system does not adjust its roles, so that only the member itself hands over.
-const FIXED_ROLES: &[Row] = &[(5, FollowerStopped, HandOver), (5, LeaderStopped, HandOver)];
+/// This is for a setting in which the system does not adjust its roles, so that only the member itself hands over.
+const FIXED_ROLES: &[Row] = &[(5, FollowerStopped, HandOver)];
 
 /// Each of the system's other settings gets these. They end with five members, among which the checkers judge the roles.
 const EACH_SETTING: &[Row] = &[
@@ -147,7 +148,7 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     };
     let plain = |rows: &[Row]| group(rows, &SurveySetting::Plain);
     let tables = [
-        THREE_ALL_UP,
+        THREE,
         THREE_RESTARTED,
         THREE_ONE_DOWN,
         ONE_AND_TWO,

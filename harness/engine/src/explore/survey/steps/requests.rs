@@ -1,0 +1,177 @@
+//! Writes the request of a situation, once the cluster has the situation's size and state.
+
+use harness_core::{membership::wrong::WRONG_REQUEST, operation::ClusterChange};
+use harness_run::scenario::file::{Expected, Pick, WrittenStep};
+
+use super::{WalkWriter, sending};
+use crate::explore::{
+    procedure::NamedProcedure,
+    survey::situation::{Asked, OperatorRequest, Removed},
+    vocabulary::KILL,
+};
+
+/// A joiner may answer its failed join before it has reset itself, and no condition shows when it is done.
+const TIME_FOR_REVERT: &str = "1s";
+/// By then a client has opened its transaction, which it holds for three seconds.
+const TIME_TO_OPEN_TRANSACTION: &str = "500ms";
+/// A member hands over its role before it ends. This allows for a product that demotes it a little later.
+const TIME_TO_HAND_OVER: &str = "5s";
+/// The name of the write that runs in the background.
+const OPEN_WRITE: &str = "open-write";
+
+impl WalkWriter<'_> {
+    pub(super) fn request(&mut self, request: &OperatorRequest) {
+        match request {
+            OperatorRequest::Serve => self.serve(),
+            OperatorRequest::Join(asked) => {
+                self.join(*asked);
+            }
+            OperatorRequest::FailedJoin(fail_by) => {
+                self.pick_leader();
+                self.push(WrittenStep {
+                    join: self.outside.first().cloned(),
+                    fail_by: Some(fail_by.to_string()),
+                    expect: Some(Expected::Error),
+                    ..WrittenStep::default()
+                });
+                self.wait(TIME_FOR_REVERT);
+            }
+            OperatorRequest::Remove(removed, asked) => self.remove(*removed, *asked, false),
+            OperatorRequest::ForceRemove(removed, asked) => self.remove(*removed, *asked, true),
+            OperatorRequest::Transfer => {
+                let follower = self.pick_asked(Asked::Follower);
+                self.transfer(follower);
+            }
+            OperatorRequest::HandOver => {
+                let leader = self.pick_leader();
+                self.push(WrittenStep {
+                    view: self.dead.as_ref().map(|dead| format!("raft:{dead}:spare")),
+                    via: Some(leader),
+                    within: Some(TIME_TO_HAND_OVER.to_owned()),
+                    ..WrittenStep::default()
+                });
+            }
+            OperatorRequest::Procedure(procedure) => self.procedure(*procedure),
+            OperatorRequest::Wrong(name, asked) => {
+                let member = self.pick_asked(*asked);
+                self.push(WrittenStep {
+                    procedure: Some(format!("{WRONG_REQUEST}:{member}:{name}")),
+                    ..WrittenStep::default()
+                });
+            }
+            OperatorRequest::Vacuum => {
+                let leader = self.pick_leader();
+                // Older releases refuse it. The checker `sql-errors` knows which.
+                self.push_without_load(WrittenStep {
+                    expect: Some(Expected::Any),
+                    ..sending("vacuum", &leader)
+                });
+            }
+            OperatorRequest::TransferInTransaction | OperatorRequest::KillInTransaction => {
+                self.lose_leader_in_transaction(*request == OperatorRequest::KillInTransaction);
+            }
+        }
+    }
+
+    fn serve(&mut self) {
+        if !self.vocabulary.reports_leader() {
+            return;
+        }
+        let mut members = vec![self.pick_leader()];
+        if self.members - usize::from(self.dead.is_some()) > 1 {
+            members.push(self.pick(Pick::Member, "member"));
+        }
+        for operation in ["add", "read"] {
+            for member in &members {
+                self.send(operation, member);
+            }
+        }
+    }
+
+    /// Returns the node that joins.
+    pub(super) fn join(&mut self, asked: Asked) -> String {
+        let via = self.pick_asked(asked);
+        let node = self.outside.remove(0);
+        self.push(WrittenStep {
+            join: Some(node.clone()),
+            via: Some(via),
+            ..WrittenStep::default()
+        });
+        self.members += 1;
+        self.has_former_member = false;
+        node
+    }
+
+    pub(super) fn remove(&mut self, removed: Removed, asked: Asked, force: bool) {
+        let leader = self.pick_leader();
+        let subject = match (removed, self.dead.clone()) {
+            (Removed::Leader, _) => leader.clone(),
+            (Removed::NonVoter, _) => self.pick(Pick::NonVoter, "non-voter"),
+            (Removed::Dead, Some(dead)) => dead,
+            (Removed::Follower | Removed::Dead, _) => self.pick_follower(),
+        };
+        let via = match asked {
+            Asked::Leader => leader,
+            Asked::Follower => self.pick_follower(),
+            Asked::Itself => "itself".to_owned(),
+        };
+        self.cast.subject = Some(subject.clone());
+        self.push_removal(subject, Some(via), force);
+    }
+
+    pub(super) fn push_removal(&mut self, member: String, via: Option<String>, force: bool) {
+        self.push(WrittenStep {
+            remove: Some(member.clone()),
+            via,
+            force,
+            ..WrittenStep::default()
+        });
+        self.members -= 1;
+        // A node that was never a member joins first, since it needs no wipe.
+        self.outside.push(member);
+    }
+
+    fn transfer(&mut self, follower: String) {
+        self.push(WrittenStep {
+            transfer: Some(follower),
+            via: self.cast.leader.clone(),
+            ..WrittenStep::default()
+        });
+    }
+
+    fn procedure(&mut self, procedure: NamedProcedure) {
+        let leader = self.pick_leader();
+        let subject = self.pick_follower();
+        // A recovery is for a cluster that has lost its quorum, so all other members are lost first.
+        if procedure.has(ClusterChange::DropsOthers) {
+            let others = [vec![leader], self.pick_others()].concat();
+            self.push(WrittenStep {
+                lose: Some(others.join("+")),
+                ..WrittenStep::default()
+            });
+        }
+        self.cast.subject = Some(subject.clone());
+        self.push(procedure.step(subject));
+    }
+
+    fn lose_leader_in_transaction(&mut self, is_killed: bool) {
+        let leader = self.pick_leader();
+        let follower = self.pick_follower();
+        self.push(WrittenStep {
+            r#as: Some(OPEN_WRITE.to_owned()),
+            background: true,
+            expect: Some(Expected::Any),
+            ..sending("held-add", &follower)
+        });
+        self.wait(TIME_TO_OPEN_TRANSACTION);
+        if is_killed {
+            self.end(KILL, leader);
+        } else {
+            self.transfer(follower);
+        }
+        self.push(WrittenStep {
+            r#await: Some(OPEN_WRITE.to_owned()),
+            ..WrittenStep::default()
+        });
+    }
+}
