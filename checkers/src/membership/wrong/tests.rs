@@ -110,3 +110,23 @@ fn a_request_without_a_result_is_unknown() {
     run.history.operations[0].outcome = Outcome::Fail;
     assert_eq!(check(&run).verdict, Verdict::NotApplicable);
 }
+
+#[test]
+fn each_planted_bug_gets_one_witness_of_its_kind_which_the_verifier_confirms() {
+    let family = planted::family();
+    let clean = (family.make)(1, None).unwrap();
+    assert_eq!(check(&clean).verdict, Verdict::Valid);
+    for (number, bug) in family.bugs.iter().enumerate() {
+        let run = (family.make)(1, Some(number)).unwrap();
+        let witnesses = check(&run).witnesses;
+        let kinds = Vec::from_iter(witnesses.iter().map(|witness| witness.kind.as_str()));
+        assert_eq!(kinds, bug.found_by[0].1, "{}", bug.name);
+        let is_confirmed_by = |run: &SimulatedRun| {
+            let options = serde_json::Value::Null;
+            let found = run.with_input(|it| verify::wrong::witness(&options, it, &witnesses[0]));
+            found == verify::Verification::Confirmed
+        };
+        assert!(is_confirmed_by(&run), "{}", bug.name);
+        assert!(!is_confirmed_by(&clean), "{}", bug.name);
+    }
+}
