@@ -53,7 +53,7 @@ mod vocabulary;
 mod weights;
 
 pub use feedback::states;
-pub use planning::{default_jobs, default_overtime, plan, require_time_for_a_run};
+pub use planning::{default_jobs, default_overtime, plan};
 pub(crate) use series::execute;
 pub use series::execute_with_overtime;
 pub use survey::{SurveyReport, is_alone as is_survey};

@@ -209,7 +209,6 @@ fn most_runs(plan: &CampaignPlan) -> usize {
 fn allot(args: &Allotment<'_>, plan: &mut CampaignPlan) -> Result<AllottedLabs, Failure> {
     if let Some(budget) = args.budget {
         plan.budget_ms = Some(length::ms(positive_time("budget", budget)?));
-        harness_engine::explore::require_time_for_a_run(plan)?;
     }
     plan.lab = args.lab.map(absolute).or(plan.lab.take());
     let labs = Labs::of(

@@ -231,7 +231,6 @@ fn all_commands_refuse_a_mistake_in_the_same_words() {
         ("--only join --nemesis slow/dely=1s", "\"delay\"?"),
         ("--only join --nemesis kill:halves", "only other faults"),
         ("--only join --nemesis power-cut", "--provider qemu"),
-        ("--only join --nemesis disk-full", "it needs --data-size"),
         ("--only join --system valkey", "valkey has fixed members"),
         (
             "--only failed-join --system dqlite",
@@ -242,6 +241,11 @@ fn all_commands_refuse_a_mistake_in_the_same_words() {
         for name in ["run", "sweep", "explore"] {
             found.command(&format!("{name} {flags}"), message);
         }
+    }
+    // An exploration gives its runs a small disk by itself.
+    for name in ["run", "sweep"] {
+        let line = format!("{name} --only join --nemesis disk-full");
+        found.command(&line, "it needs --data-size");
     }
     found.assert_none();
 }
@@ -265,7 +269,6 @@ fn what_a_command_chooses_itself_is_refused_with_what_to_write() {
         ("explore --nemesis @lanes.yaml", "no file of lanes"),
         ("explore --nemesis kill:leader@join", "write kill:leader in"),
         ("explore --nemesis kill:n5", "canary"),
-        ("explore --budget 5s", "give at least 30s"),
         ("explore --overtime 1m", "add --source DIR --base REF"),
         ("explore --changes force", "to one with --only"),
         ("explore --only join --kinds plays", "only episodes"),

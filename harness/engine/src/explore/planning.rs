@@ -3,9 +3,8 @@
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use harness_config::options::unquoted;
-use harness_core::{
-    campaign::{CampaignPlan, Configuration, FORMAT_VERSION, exploration::Exploration},
-    length,
+use harness_core::campaign::{
+    CampaignPlan, Configuration, FORMAT_VERSION, exploration::Exploration,
 };
 use harness_workloads::{
     systems::from_file,
@@ -37,8 +36,6 @@ const PREFERRED_WORKLOADS: [&str; 2] = [membership::DESCRIPTOR.name, set::DESCRI
 const CHANGE_TIMEOUT: &str = "75s";
 /// Runs of a system that is cheap to sample mostly wait for elections, so the machine can take more of them at once.
 const JOBS_OF_CHEAP_SYSTEM_PERCENT: usize = 160;
-/// No run ends sooner than this: it forms a cluster, loads it, and waits until the cluster is at rest.
-const SHORTEST_BUDGET_S: u64 = 30;
 
 /// The plan of an exploration. `given` has the options that choose the system and the lab; they are not varied.
 pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<CampaignPlan, Failure> {
@@ -74,30 +71,6 @@ pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<Campaign
     exploration.kinds = given::run_kinds(&vocabulary, &exploration.kinds)?;
     plan.exploration = Some(exploration);
     Ok(plan)
-}
-
-/// Refuses a budget in which no further run of the exploration can end.
-pub fn require_time_for_a_run(plan: &CampaignPlan) -> Result<(), Failure> {
-    let spent_s = plan.spent_ms.div_ceil(1000);
-    let needed = Duration::from_secs(spent_s.saturating_add(SHORTEST_BUDGET_S));
-    let Some(budget) = plan.budget_ms.map(Duration::from_millis) else {
-        return Ok(());
-    };
-    if plan.exploration.is_none() || budget >= needed {
-        return Ok(());
-    }
-    let spent = match spent_s {
-        0 => String::new(),
-        _ => format!(
-            ", of which {} are spent",
-            length::write(Duration::from_secs(spent_s))
-        ),
-    };
-    Err(Failure::usage(format!(
-        "budget: no run can end in {}{spent}; give at least {}",
-        length::write(budget),
-        length::write(needed)
-    )))
 }
 
 /// How long tries may go on past the budget to decide a finding, unless the user says otherwise: half of the budget.
