@@ -60,7 +60,9 @@ pub use survey::{SurveyReport, is_alone as is_survey};
 
 use self::{state::SearchState, survey::Survey, vocabulary::Vocabulary};
 pub use crate::stored_campaign::MAX_EPISODES;
-use crate::{changed_lines, failure::Failure, paths, run::copied_lab, stored_campaign::StoredCampaign};
+use crate::{
+    changed_lines, failure::Failure, paths, run::copied_lab, stored_campaign::StoredCampaign,
+};
 
 /// The file with the state of the search, in the exploration's folder.
 pub const STATE: &str = paths::SEARCH_STATE;

@@ -35,8 +35,8 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Serialize, de::DeserializeOwned};
 
 use self::journal::journal_line;
-pub(crate) use self::{journal::read_journal, verdict::is_expected_of_a_search};
 pub use self::{find::find, reports::read_history, verdict::copy_verdict};
+pub(crate) use self::{journal::read_journal, verdict::is_expected_of_a_search};
 pub(crate) use crate::paths::CAMPAIGN_PLAN as PLAN;
 use crate::{
     failure::{Failure, is_unwritable, unwritable},

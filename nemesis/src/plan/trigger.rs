@@ -132,9 +132,7 @@ pub fn parse_trigger(text: &str) -> Result<TriggerSpec, TriggerError> {
     }
     // A function's name, a pattern and a path may have slashes of their own.
     let begins = |text: &str| {
-        text.starts_with(FUNCTION)
-            || keeps_keyword(text)
-            || watch::starts_with_keyword(text)
+        text.starts_with(FUNCTION) || keeps_keyword(text) || watch::starts_with_keyword(text)
     };
     let slash = text
         .match_indices('/')
