@@ -30,6 +30,8 @@ where
             *votes.entry(reply).or_default() += 1;
         }
         if let Some(winner) = certain_winner(&votes, answers.len()) {
+            // microcluster panics if a client hangs up during its handshake, so the other queries run to their end.
+            answers.detach_all();
             return Some(winner.to_owned());
         }
     }
@@ -117,5 +119,25 @@ mod tests {
             let reply = most_common_answer(queries, timeout).await;
             assert_eq!((reply.as_deref(), began.elapsed()), (Some("a"), waited));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_query_that_is_not_waited_for_is_not_aborted() {
+        let (ended, mut ends) = tokio::sync::mpsc::unbounded_channel();
+        let queries = [0, 0, 1].into_iter().map(|delay_s| {
+            let ended = ended.clone();
+            async move {
+                tokio::time::sleep(Duration::from_secs(delay_s)).await;
+                ended.send(delay_s).unwrap();
+                Some("a".to_owned())
+            }
+        });
+        most_common_answer(queries, Duration::from_secs(5)).await;
+        drop(ended);
+        let mut delays_s = Vec::new();
+        while let Some(delay_s) = ends.recv().await {
+            delays_s.push(delay_s);
+        }
+        assert_eq!(delays_s, [0, 0, 1]);
     }
 }
