@@ -20,7 +20,7 @@ fn an_exploration_begins_with_all_that_a_survey_tries() {
     for name in [
         "join-via-leader/1/all-up",
         "remove-leader-via-follower/2/all-up",
-        "join-via-follower/3/all-killed",
+        "join-via-follower/3/all-stopped",
         "force-remove-dead-via-leader/5/follower-down",
     ] {
         assert!(situations.contains(&json!(name)), "{name}: {alone}");

@@ -183,7 +183,8 @@ fn a_run_accepts_every_trial_on_every_system() {
 #[test]
 fn fixed_members_get_faults_on_each_process_and_a_wipe_alone() {
     let vocabulary = vocabulary("valkey");
-    let plays = (0..60).map(|number| play(&vocabulary, number, number < 40));
+    // A wipe has a low weight, so it takes many runs of lanes to be sure of one.
+    let plays = (0..200).map(|number| play(&vocabulary, number, number < 180));
     let titles = Vec::from_iter(plays.map(|play| play.scenario(&vocabulary).unwrap().title));
     for wanted in [
         "kill/process=sentinel",
