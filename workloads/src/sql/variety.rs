@@ -1,7 +1,7 @@
 //! `--sql` and `--ballast`: other ways to send a workload's operations, and a larger database.
 //!
 //! The operations and their results stay the same, so the workload's checkers judge them as ever. A style either changes
-//! how an operation's statements are sent, or puts an [extra request](Extra) before an operation now and then.
+//! how an operation's statements are sent, or puts an extra request before an operation now and then.
 
 use std::{
     collections::BTreeSet,
