@@ -4,13 +4,16 @@
 //! never makes the database malformed or a parameter unfit. The client recognizes such an [`ImpossibleAnswer`], and
 //! records it as the kind of the operation's error. This checker turns each kind into a witness.
 //!
-//! A missing table is only a warning if a node may rightly have had no data: after a wipe, a damaged file or a `shell`
-//! step, and in a run whose members change.
+//! A missing table is only a warning if a node may rightly have had no data: in a run with a wipe, a damaged file or a
+//! `shell` step, and near a change of the members.
+
+use std::{ops::RangeInclusive, sync::LazyLock};
 
 use harness_core::{
     event::OpError,
     history::{Operation, Outcome},
-    meta::record::{Measurements, MembershipSettings},
+    meta::record::Measurements,
+    operation::{ClusterChange, OperationKinds},
     seed::Seed,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, Witness},
 };
@@ -40,6 +43,9 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 
 /// The fault that deletes a member's data.
 const WIPE: &str = "wipe";
+/// An operation that began before the end of a change has its answer within this time.
+const AFTER_CHANGE_NS: u64 = 5_000_000_000;
+const ALWAYS: RangeInclusive<u64> = 0..=u64::MAX;
 
 /// What is wrong with a server's answer to a valid statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,15 +63,8 @@ pub enum ImpossibleAnswer {
     VacuumRefused,
 }
 
-/// In the order of [`ImpossibleAnswer`].
-static KINDS: [&str; 6] = [
-    "sql-corrupt",
-    "sql-missing-table",
-    "sql-misuse",
-    "sql-garbled",
-    "sql-wrong-result",
-    "sql-vacuum-refused",
-];
+static KINDS: LazyLock<[&str; 6]> =
+    LazyLock::new(|| ImpossibleAnswer::ALL.map(ImpossibleAnswer::kind));
 
 impl ImpossibleAnswer {
     const ALL: [Self; 6] = [
@@ -79,7 +78,14 @@ impl ImpossibleAnswer {
 
     /// The kind of the error in the history, and of the witness.
     pub fn kind(self) -> &'static str {
-        KINDS[self as usize]
+        match self {
+            Self::Corrupt => "sql-corrupt",
+            Self::MissingTable => "sql-missing-table",
+            Self::Misuse => "sql-misuse",
+            Self::Garbled => "sql-garbled",
+            Self::WrongResult => "sql-wrong-result",
+            Self::VacuumRefused => "sql-vacuum-refused",
+        }
     }
 
     fn title(self) -> &'static str {
@@ -104,17 +110,41 @@ struct SqlErrors {
 }
 
 impl SqlErrors {
-    fn excuses(&self, answer: ImpossibleAnswer, input: &CheckInput<'_>) -> bool {
-        let mut faults = input.faults.iter();
-        let may_lack_data = faults.any(|fault| fault.kind == WIPE || fault.damaged_a_file())
-            || MembershipSettings::initial_members_in(input.meta).is_some()
-            || !Measurements::of(input.meta).shell_steps_ns.is_empty();
+    /// The times at which a correct server may give this answer.
+    fn excused_ns(
+        &self,
+        answer: ImpossibleAnswer,
+        input: &CheckInput<'_>,
+    ) -> Vec<RangeInclusive<u64>> {
         match answer {
-            ImpossibleAnswer::MissingTable => self.allow_missing_table || may_lack_data,
-            ImpossibleAnswer::VacuumRefused => self.allow_refused_vacuum,
-            _ => false,
+            ImpossibleAnswer::MissingTable if self.allow_missing_table => vec![ALWAYS],
+            ImpossibleAnswer::MissingTable => times_without_data_ns(input),
+            ImpossibleAnswer::VacuumRefused if self.allow_refused_vacuum => vec![ALWAYS],
+            _ => Vec::new(),
         }
     }
+}
+
+/// The times at which a client may reach a node that rightly lacks the cluster's data. A node that joins or has left can
+/// have a database of its own, and a change that did not succeed can leave it so.
+fn times_without_data_ns(input: &CheckInput<'_>) -> Vec<RangeInclusive<u64>> {
+    let mut faults = input.faults.iter();
+    if faults.any(|fault| fault.kind == WIPE || fault.damaged_a_file())
+        || !Measurements::of(input.meta).shell_steps_ns.is_empty()
+    {
+        return vec![ALWAYS];
+    }
+    let kinds = OperationKinds::of(input.meta);
+    let operations = input.history.operations.iter();
+    let changes = operations.filter(|operation| kinds.changes_cluster(&operation.f));
+    let time_of = |change: &Operation| {
+        let is_recovery = kinds.changes(&change.f, ClusterChange::DropsOthers);
+        if change.outcome == Outcome::Info || is_recovery {
+            return change.invoked_ns..=u64::MAX;
+        }
+        change.invoked_ns..=words::end_ns(change).saturating_add(AFTER_CHANGE_NS)
+    };
+    changes.map(time_of).collect()
 }
 
 impl Checker for SqlErrors {
@@ -130,18 +160,24 @@ impl Checker for SqlErrors {
         result.looked_at = operations.len() as u64;
         for answer in ImpossibleAnswer::ALL {
             let kind = answer.kind();
-            let mut answered = operations.iter().filter_map(|operation| {
-                let error = operation.error.as_deref()?;
-                (error.kind == kind).then_some((operation, error))
+            let excused_ns = self.excused_ns(answer, input);
+            let is_excused = |operation: &&Operation| {
+                let answered_ns = words::end_ns(operation);
+                excused_ns.iter().any(|time| time.contains(&answered_ns))
+            };
+            let answered = operations.iter().filter(|operation| {
+                let error = operation.error.as_deref();
+                error.is_some_and(|error| error.kind == kind)
             });
-            let Some((first, error)) = answered.next() else {
+            let (excused, blamed): (Vec<&Operation>, Vec<&Operation>) =
+                answered.partition(is_excused);
+            if let [first, ref further @ ..] = excused[..] {
+                result.note(kind, Severity::Warning, story(first, further.len()));
+            }
+            let [first, ref further @ ..] = blamed[..] else {
                 continue;
             };
-            let story = story(first, error, answered.count());
-            if self.excuses(answer, input) {
-                result.note(kind, Severity::Warning, story);
-                continue;
-            }
+            let story = story(first, further.len());
             if result.verdict == Verdict::Valid {
                 (result.verdict, result.summary) = (Verdict::Invalid, story.clone());
             }
@@ -153,8 +189,9 @@ impl Checker for SqlErrors {
     }
 }
 
-fn story(first: &Operation, error: &OpError, further_count: usize) -> String {
-    let message = words::excerpt(error.message.as_bytes());
+fn story(first: &Operation, further_count: usize) -> String {
+    let message = first.error.as_deref().map_or("", |error| &error.message);
+    let message = words::excerpt(message.as_bytes());
     let (f, time) = (&first.f, words::seconds(words::end_ns(first)));
     let mut story = format!("the {f} at {time} ended with: {message}");
     if further_count > 0 {
@@ -207,5 +244,38 @@ fn planted() -> Family {
             }
             Some(run)
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::verdict::Unlimited;
+
+    use super::*;
+
+    #[test]
+    fn a_missing_table_is_excused_only_near_a_change_or_after_one_of_unknown_outcome() {
+        for (join, missing_after_s, expected) in [
+            (Outcome::Ok, 1, Verdict::Valid),
+            (Outcome::Ok, 30, Verdict::Invalid),
+            (Outcome::Info, 30, Verdict::Valid),
+        ] {
+            let mut run = SimulatedRun::with_phase("load", 0);
+            run.push(0, "n1", "join", join, ["n4".into(), Value::Null]);
+            run.push(
+                missing_after_s * 1_000_000_000,
+                "n1",
+                "add",
+                Outcome::Fail,
+                [1.into(), Value::Null],
+            );
+            let error = OpError::new(
+                ImpossibleAnswer::MissingTable.kind(),
+                "no such table: elements",
+            );
+            run.history.operations.last_mut().unwrap().error = Some(error.into());
+            let result = run.with_input(|input| SqlErrors::default().check(input, &Unlimited));
+            assert_eq!(result.verdict, expected, "{join:?} {missing_after_s}");
+        }
     }
 }
