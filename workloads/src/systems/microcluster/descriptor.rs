@@ -89,6 +89,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     settings: &[
         &[("hooks", "pre-join=2s,pre-remove=2s")],
         &[("heartbeat", "10s")],
+        &[(DOMAIN, "cluster.test"), (CLUSTER_CA, "true")],
     ],
     // The commands of the library's own example.
     by_hand: &[
@@ -111,6 +112,8 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
 };
 
 const FILE: &str = "microcluster-options";
+const DOMAIN: &str = "member-domain";
+const CLUSTER_CA: &str = "cluster-ca";
 const HEARTBEAT_MS: RangeInclusive<u64> = 500..=60_000;
 
 const OPTIONS: &[OptionSpec] = &[
@@ -130,6 +133,16 @@ const OPTIONS: &[OptionSpec] = &[
         Type::List,
         "Hooks that fail or wait on every node once the cluster is formed, such as pre-join=2s,post-remove=fail: \
          pre-init, pre-join, post-join, on-new-member, pre-remove, post-remove",
+    ),
+    OptionSpec::new(
+        DOMAIN,
+        Type::Text("DOMAIN"),
+        "microcluster: the members are named as hosts of this domain, such as n1.cluster.test",
+    ),
+    OptionSpec::new(
+        CLUSTER_CA,
+        Type::Switch,
+        "microcluster: the formed cluster gets a certificate from a CA, in place of its self-signed one",
     ),
     OptionSpec::new(
         FILE,
@@ -159,6 +172,8 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
         heartbeat_ms,
         settle: values.time("settle")?,
         hooks: hooks.map_err(|message| OptionError::new("hooks", message))?,
+        domain: values.parse(DOMAIN)?,
+        has_ca: values.switch(CLUSTER_CA),
         storage: Storage::from_values(values)?,
         daemon: daemon_options(values)?,
         serves_v3: Arc::default(),
@@ -243,6 +258,8 @@ mod tests {
             ("hooks", "prejoin=fail", "there are pre-init, pre-join"),
             ("hooks", "pre-join", "pre-join=fail"),
             ("hooks", "pre-join=crash", "pre-join=fail"),
+            (DOMAIN, "my domain", "such as cluster.test"),
+            (DOMAIN, ".test", "such as cluster.test"),
             (FILE, file.path().to_str().unwrap(), ":2:"),
         ] {
             let message = configure_with(option, value).err().unwrap().to_string();

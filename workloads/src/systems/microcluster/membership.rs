@@ -1,6 +1,6 @@
 //! Joining and removing members, and which errors prove that nothing changed.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::{
@@ -82,7 +82,7 @@ impl Microcluster {
         timeout: Duration,
     ) -> Result<(), RestError> {
         let request = json!({
-            "name": name,
+            "name": self.options.member_name(name),
             "address": address,
             "bootstrap": token.is_none(),
             "join_token": token.unwrap_or_default(),
@@ -98,16 +98,17 @@ impl Microcluster {
         answer.await.map(drop)
     }
 
-    /// Names of the members that are not pending.
+    /// The names of the nodes that are members, and not pending.
     pub(super) async fn full_members(
         &self,
         node: &Node,
         timeout: Duration,
     ) -> Result<Vec<String>, RestError> {
         let rows = self.member_rows(node, "name", "WHERE role <> 'PENDING'", timeout);
-        let names = rows.await?.concat();
-        serde_json::from_value(names.into())
-            .map_err(|error| RestError::Malformed(error.to_string()))
+        let names: Vec<String> = serde_json::from_value(rows.await?.concat().into())
+            .map_err(|error| RestError::Malformed(error.to_string()))?;
+        let nodes = names.iter().map(|name| self.options.node_name(name));
+        Ok(nodes.collect())
     }
 
     pub(super) async fn token(
@@ -125,6 +126,7 @@ impl Microcluster {
         name: &str,
         until: Instant,
     ) -> Result<(), RestError> {
+        let name = self.options.member_name(name);
         let [v2, v3] = ["1.0", "control"].map(|api| format!("/core/{api}/tokens/{name}"));
         self.rest_versioned(via, &Method::DELETE, [&v2, &v3], None, left(until))
             .await
@@ -140,7 +142,10 @@ impl Microcluster {
         lifetime: Duration,
         until: Instant,
     ) -> Result<String, RestError> {
-        let request = json!({ "name": name, "expire_after": length::ns(lifetime) });
+        let request = json!({
+            "name": self.options.member_name(name),
+            "expire_after": length::ns(lifetime),
+        });
         let issue = || {
             self.rest(
                 via,
@@ -195,6 +200,16 @@ impl Microcluster {
             NoAnswer::Timeout.as_str(),
             message,
         )))
+    }
+
+    /// With an address, the removal is forced. v3 needs the address for a member outside the truststore, and v2
+    /// ignores it.
+    pub(super) fn removal_path(&self, name: &str, address: Option<SocketAddr>) -> String {
+        let path = format!("/core/1.0/cluster/{}", self.options.member_name(name));
+        match address {
+            Some(address) => format!("{path}?force=1&address={address}"),
+            None => path,
+        }
     }
 
     async fn wait_for_reset(&self, node: &Node, until: Instant) {
@@ -281,8 +296,6 @@ impl Membership for Microcluster {
         obstacle::during(member, &PROCESS, obstacle, join).await
     }
 
-    /// A forced removal passes the address, which v3 needs for a member outside the truststore and v2
-    /// ignores.
     async fn remove(
         &self,
         via: &Node,
@@ -297,7 +310,7 @@ impl Membership for Microcluster {
             &daemon.remove
         } {
             let values = [
-                ("node", member.name.to_string()),
+                ("node", self.options.member_name(member.name.as_str())),
                 ("address", member.member_address().to_string()),
             ];
             let script = template::shell(
@@ -318,10 +331,7 @@ impl Membership for Microcluster {
                 .await;
             return Ok(());
         }
-        let mut path = format!("/core/1.0/cluster/{}", member.name);
-        if force {
-            path = format!("{path}?force=1&address={}", self.address(member));
-        }
+        let path = self.removal_path(member.name.as_str(), force.then(|| self.socket(member)));
         let send = async |via: &Node| {
             let answer = self
                 .rest(via, &Method::DELETE, &path, None, left(until))

@@ -40,6 +40,7 @@ use crate::{
 mod descriptor;
 mod facts;
 mod membership;
+mod names;
 mod options;
 mod procedures;
 mod promises;
@@ -372,6 +373,9 @@ impl System for Microcluster {
             scaled(STEP_TIMEOUT) + self.options.longest_heartbeat_gap(),
         )
         .await?;
+        if self.options.has_ca {
+            self.install_issued_certificate(first).await?;
+        }
         // Only now, or a failing hook would keep the cluster from forming.
         for node in &*self.nodes {
             self.install_hooks(node).await?;

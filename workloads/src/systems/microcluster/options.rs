@@ -11,6 +11,7 @@ use std::{
 use harness_config::options::positive_time;
 use serde::{Deserialize, Serialize};
 
+use super::names::Domain;
 use crate::systems::{
     from_file::template,
     rest_daemon::{check_state_folder, is_variable},
@@ -39,6 +40,10 @@ pub struct MicroclusterOptions {
     pub heartbeat_ms: u64,
     pub settle: Option<Duration>,
     pub hooks: Vec<HookAction>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<Domain>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_ca: bool,
     pub storage: Storage,
     pub daemon: DaemonOptions,
     /// Learnt from the daemon's answers, since a product's daemon may embed either major version.

@@ -11,7 +11,7 @@ use harness_core::{
         refusal::NoAnswer,
     },
 };
-use harness_lab::{Exec, Node};
+use harness_lab::{Exec, Node, patience::scaled};
 use hyper::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,11 +19,14 @@ use tokio::time::timeout;
 
 use super::{Microcluster, MicroclusterOptions, options::PROGRAM};
 use crate::systems::{
-    certificate::KeyPair,
+    SystemError,
+    certificate::{IssuedKeyPair, KeyPair},
     procedures::{Procedures, distribute, interrupted, run, source_last, unreadable},
-    rest_daemon::Product,
+    rest_daemon::{Product, STEP_TIMEOUT, not_formed},
     wrong::WrongRequests,
 };
+
+const CERTIFICATE_PATH: &str = "/core/1.0/cluster/certificates/cluster";
 
 /// An item of `cluster show`.
 #[derive(Serialize, Deserialize)]
@@ -34,15 +37,35 @@ pub(super) struct ShownMember {
     name: String,
 }
 
-/// The edit of a recovery: the survivor votes alone.
-pub(super) fn only_voter(survivor: &Node) -> impl Fn(&mut ShownMember) {
-    |member| {
-        let is_survivor = member.name == survivor.name.as_str();
-        member.role = if is_survivor { "voter" } else { "spare" }.to_owned();
-    }
-}
-
 impl Microcluster {
+    /// The edit of a recovery: the survivor votes alone.
+    pub(super) fn only_voter(&self, survivor: &Node) -> impl Fn(&mut ShownMember) + use<> {
+        let name = self.options.member_name(survivor.name.as_str());
+        move |member| {
+            let is_survivor = member.name == name;
+            member.role = if is_survivor { "voter" } else { "spare" }.to_owned();
+        }
+    }
+
+    /// Gives all members a certificate from a new CA, and the CA's own certificate with it.
+    pub(super) async fn install_issued_certificate(&self, via: &Node) -> Result<(), SystemError> {
+        let failed =
+            |cause: String| not_formed(format!("installing a certificate from a CA: {cause}"));
+        let issued = IssuedKeyPair::new().map_err(|error| failed(error.to_string()))?;
+        let body = json!({ "cert": issued.pair.certificate, "key": issued.pair.key, "ca": issued.authority });
+        let answer = self.rest(
+            via,
+            &Method::PUT,
+            CERTIFICATE_PATH,
+            Some(&body),
+            scaled(STEP_TIMEOUT),
+        );
+        answer
+            .await
+            .map(drop)
+            .map_err(|error| failed(error.describe()))
+    }
+
     /// The library takes the socket of a killed daemon for a running one.
     pub(super) async fn remove_stale_socket(
         &self,
@@ -115,7 +138,8 @@ impl Procedures for Microcluster {
 
     async fn recover(&self, survivor: &Node, limit: Duration) -> Result<(), ChangeError> {
         self.kill(survivor).await.map_err(interrupted)?;
-        self.edit(survivor, only_voter(survivor), limit).await?;
+        self.edit(survivor, self.only_voter(survivor), limit)
+            .await?;
         self.start(survivor).await.map(drop).map_err(interrupted)
     }
 
@@ -131,7 +155,7 @@ impl Procedures for Microcluster {
         }
         let new = SocketAddr::new(other_address(member.address), self.options.port());
         let moved = |entry: &mut ShownMember| {
-            if entry.name == member.name.as_str() {
+            if entry.name == self.options.member_name(member.name.as_str()) {
                 entry.address = new.to_string();
             }
         };
@@ -154,12 +178,10 @@ impl Procedures for Microcluster {
                 message,
             )));
         }
-        let (path, body) = (
-            "/core/1.0/cluster/certificates/cluster",
-            json!({ "cert": new.certificate, "key": new.key }),
-        );
-        let answer = self.rest(via, &Method::PUT, path, Some(&body), limit).await;
+        let body = json!({ "cert": new.certificate, "key": new.key });
+        let answer = self.rest(via, &Method::PUT, CERTIFICATE_PATH, Some(&body), limit);
         answer
+            .await
             .map(drop)
             .map_err(|error| ChangeError::Indeterminate(error.to_op_error()))
     }

@@ -196,7 +196,7 @@ impl Microcluster {
         store: &SourceStore,
         deadline: Duration,
     ) -> SourceResult {
-        let members = match *store {
+        let mut members = match *store {
             RAFT => {
                 return self
                     .read_raft(node, deadline, self.is_initialized(node, deadline))
@@ -216,6 +216,9 @@ impl Microcluster {
                 .map_err(malformed)?,
             _ => return Err(malformed_value("a source of microcluster", store)),
         };
+        for name in members.iter_mut().filter_map(|member| member.name.as_mut()) {
+            *name = self.options.node_name(name);
+        }
         Ok((members, None))
     }
 }

@@ -1,6 +1,6 @@
 //! The wrong requests of microcluster. All but the recoveries go to the library's REST interface.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::ChangeError;
@@ -9,7 +9,7 @@ use harness_lab::Node;
 use hyper::Method;
 use tokio::time::Instant;
 
-use super::{Microcluster, options::PROGRAM, procedures::only_voter};
+use super::{Microcluster, options::PROGRAM};
 use crate::systems::{
     rest_daemon::{Product, rest::RestError},
     wrong::{
@@ -94,17 +94,24 @@ impl Microcluster {
         answer_of(join.await)
     }
 
-    /// `target` is a name, with a query if it has one.
-    async fn delete_member(&self, target: &str, parties: &Parties) -> Result<Answer, NotSent> {
-        let (via, path) = (&parties.member, format!("/core/1.0/cluster/{target}"));
-        let deleted = self.rest(via, &Method::DELETE, &path, None, parties.limit);
+    /// With an address, the removal is forced.
+    async fn delete_member(
+        &self,
+        name: &str,
+        address: Option<SocketAddr>,
+        parties: &Parties,
+    ) -> Result<Answer, NotSent> {
+        let path = self.removal_path(name, address);
+        let deleted = self.rest(&parties.member, &Method::DELETE, &path, None, parties.limit);
         answer_of(deleted.await)
     }
 
     /// Tries to make the member the only voter.
     async fn recover_wrongly(&self, parties: &Parties) -> Result<Answer, NotSent> {
         let (member, limit) = (&parties.member, parties.limit);
-        let edit = self.edit_command(member, only_voter(member), limit).await;
+        let edit = self
+            .edit_command(member, self.only_voter(member), limit)
+            .await;
         run_command(member, edit.map_err(NotSent::preparing)?).await
     }
 }
@@ -163,7 +170,6 @@ impl WrongRequests for Microcluster {
         use WrongRequest as R;
         let (member, limit) = (&parties.member, parties.limit);
         let name = member.name.as_str();
-        let forced = |address| format!("{STRANGER}?force=1&address={address}");
         match request {
             R::JoinMember => {
                 let token = self.valid_token(parties, STRANGER).await?;
@@ -183,21 +189,21 @@ impl WrongRequests for Microcluster {
                 answer_of(self.token(member, INVALID_NAME, until).await)
             }
             R::InvalidBootstrap => self.initialize_misnamed(None, parties).await,
-            R::RemoveStranger => self.delete_member(STRANGER, parties).await,
+            R::RemoveStranger => self.delete_member(STRANGER, None, parties).await,
             R::ForceRemoveStranger => {
                 let mut unused = self.socket(member);
                 unused.set_port(unused.port().wrapping_add(1));
-                self.delete_member(&forced(unused), parties).await
+                self.delete_member(STRANGER, Some(unused), parties).await
             }
             R::RemoveMisaddressed => {
                 let taken = self.socket(member);
-                self.delete_member(&forced(taken), parties).await
+                self.delete_member(STRANGER, Some(taken), parties).await
             }
             R::RemoveTwice => {
                 let former = parties.outsider()?.name.as_str();
-                self.delete_member(former, parties).await
+                self.delete_member(former, None, parties).await
             }
-            R::RemoveLast => self.delete_member(name, parties).await,
+            R::RemoveLast => self.delete_member(name, None, parties).await,
             R::RecoverRunning => self.recover_wrongly(parties).await,
             R::RecoverWhileOthersRun => {
                 let removed = self.remove_stale_socket(member, limit).await;
