@@ -41,35 +41,54 @@ async fn stored_members(node: &Node, limit: Duration) -> Result<Vec<Member>, Cha
     }
 }
 
-async fn reconfigure(node: &Node, members: &[Member], limit: Duration) -> Result<(), ChangeError> {
-    let entry = |member: &Member| {
-        let role = match member.role {
-            Some(Role::Voter) => 0,
-            Some(Role::StandBy) => 1,
-            _ => 2,
-        };
-        let (id, address) = (
-            member.raft_id.unwrap_or_default(),
-            member.address.as_deref(),
-        );
-        format!(
-            "- ID: {id}\n  Address: {:?}\n  Role: {role}\n",
-            address.unwrap_or_default()
-        )
+/// An item of `cluster.yaml`.
+pub(super) fn member_entry(id: u64, address: &str, role: Option<Role>) -> String {
+    let role = match role {
+        Some(Role::Voter) => 0,
+        Some(Role::StandBy) => 1,
+        _ => 2,
     };
-    // The shell reports some errors with exit code 0.
-    let script = format!(
-        "cd {} && {} || exit 1\n\
-         said=$(dqlite -s {} {} \".reconfigure $PWD $PWD/cluster.yaml\" 2>&1)\necho \"$said\"\n[ \"$said\" = OK ]",
-        folder(node),
-        write_durably("cluster.yaml"),
-        paths::db_address(node),
-        paths::DATABASE
-    );
-    let exec = Exec::shell(script).stdin(String::from_iter(members.iter().map(entry)));
-    run(".reconfigure", node, exec.timeout(limit))
-        .await
-        .map(drop)
+    format!("- ID: {id}\n  Address: {address:?}\n  Role: {role}\n")
+}
+
+impl Dqlite {
+    /// A script that writes the members of the file `$members` into the node's data folder.
+    pub(super) fn reconfigure_script(&self, node: &Node) -> String {
+        let folder = folder(node);
+        if self.options.app.is_some() {
+            let program = self.options.program();
+            return format!(r#"{program} --dir {folder} --reconfigure "$members""#);
+        }
+        let (address, database) = (paths::db_address(node), paths::DATABASE);
+        // The shell reports some errors with exit code 0.
+        format!(
+            r#"said=$(dqlite -s {address} {database} ".reconfigure "{folder}" $members" 2>&1)
+echo "$said"
+[ "$said" = OK ]"#
+        )
+    }
+
+    async fn reconfigure(
+        &self,
+        node: &Node,
+        members: &[Member],
+        limit: Duration,
+    ) -> Result<(), ChangeError> {
+        let entries = members.iter().map(|member| {
+            let address = member.address.as_deref().unwrap_or_default();
+            member_entry(member.raft_id.unwrap_or_default(), address, member.role)
+        });
+        let script = format!(
+            "cd {} && {} || exit 1\nmembers=$PWD/cluster.yaml\n{}",
+            folder(node),
+            write_durably("cluster.yaml"),
+            self.reconfigure_script(node)
+        );
+        let exec = Exec::shell(script).stdin(String::from_iter(entries));
+        run(".reconfigure", node, exec.timeout(limit))
+            .await
+            .map(drop)
+    }
 }
 
 #[async_trait]
@@ -78,9 +97,6 @@ impl Procedures for Dqlite {
         let why = match procedure {
             Procedure::Rename => "its members have no names",
             Procedure::RotateCertificate => "it runs without TLS",
-            Procedure::Recover | Procedure::Readdress if self.options.app.is_some() => {
-                "dqlite@app comes without dqlite's shell, which --system dqlite has"
-            }
             _ => return None,
         };
         Some(why.to_owned())
@@ -114,7 +130,7 @@ impl Procedures for Dqlite {
             .first_mut()
             .ok_or_else(|| unreadable("the survivor does not list itself"))?;
         own.role = Some(Role::Voter);
-        reconfigure(survivor, &members, limit).await?;
+        self.reconfigure(survivor, &members, limit).await?;
         self.start(survivor).await.map(drop).map_err(interrupted)
     }
 
@@ -135,7 +151,7 @@ impl Procedures for Dqlite {
                 entry.address = Some(new.clone());
             }
         }
-        reconfigure(source, &entries, limit).await?;
+        self.reconfigure(source, &entries, limit).await?;
         let pack = format!(
             "cd {} && tar -cz --exclude=info.yaml --exclude='metadata?' .",
             folder(source)

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use dqlite_wire::{Role, client::Deadline, outcome::Sent};
-use harness_core::membership::wrong::Answer;
-use harness_lab::{Exec, Node, shell::quote};
+use harness_core::{membership::wrong::Answer, view};
+use harness_lab::{Exec, Node};
 
-use super::{Dqlite, outcome, paths, roles::find_member, session};
+use super::{Dqlite, outcome, paths, procedures::member_entry, roles::find_member, session};
 use crate::systems::wrong::{
     NotSent, OwnFiles, Parties, Support, WrongRequest, WrongRequests, answer_of_call, run_command,
     run_second_daemon,
@@ -58,23 +58,19 @@ impl Dqlite {
         answer_of_call(result.map_err(|error| outcome::from_wire_error(&error, Sent::Membership)))
     }
 
-    /// Runs the shell's `.reconfigure` on the member's folder, with the member as the only voter.
+    /// Reconfigures the member's folder, with the member as the only voter.
     async fn reconfigure_running(&self, parties: &Parties) -> Result<Answer, NotSent> {
         let member = &parties.member;
         let id = self.stored_id(member).await.map_err(NotSent::preparing)?;
         let id = id.ok_or_else(|| NotSent("the member has no id".to_owned()))?;
         let address = paths::db_address(member);
-        // The shell reports some errors with exit code 0.
         let script = format!(
             r#"members=$(mktemp) && cat >"$members" || exit 126
-said=$(dqlite -s {address} {database} ".reconfigure "{folder}" $members" 2>&1)
-rm -f "$members"
-echo "$said"
-[ "$said" = OK ]"#,
-            database = paths::DATABASE,
-            folder = quote(&paths::data_folder(member).display().to_string()),
+trap 'rm -f "$members"' EXIT
+{}"#,
+            self.reconfigure_script(member)
         );
-        let members = format!("- ID: {id}\n  Address: {address:?}\n  Role: 0\n");
+        let members = member_entry(id, &address, Some(view::Role::Voter));
         let exec = Exec::shell(script).stdin(members).timeout(parties.limit);
         run_command(member, exec).await
     }
@@ -101,8 +97,6 @@ impl WrongRequests for Dqlite {
             | R::SecondDaemon => Support::Refuses,
             // Raft takes the request, and then fails an assertion.
             R::RemoveLast => Support::MayDamage,
-            // `dqlite@app` comes without dqlite's shell.
-            R::RecoverRunning if self.options.app.is_some() => Support::Lacks,
             R::RecoverRunning | R::SecondDaemonIsolated if self.is_on_bookworm => {
                 Support::MayDamage
             }

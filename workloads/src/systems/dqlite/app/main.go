@@ -39,6 +39,7 @@ var (
 	autoRecovery  = flag.Bool("auto-recovery", true, "delete damaged files of raft at the start")
 	failureDomain = flag.Uint64("failure-domain", 0, "number of the node's failure domain")
 	gatewayAt     = flag.String("gateway", "", "address at which statements are taken for go-dqlite's driver")
+	newMembers    = flag.String("reconfigure", "", "write the members of this file into the data folder --dir, and exit")
 )
 
 func main() {
@@ -51,6 +52,9 @@ func main() {
 }
 
 func run(ctx context.Context) error {
+	if *newMembers != "" {
+		return reconfigure(ctx, *dataRoot, *newMembers)
+	}
 	if *apiAddress == "" || *dbAddress == "" || *dataRoot == "" {
 		return fmt.Errorf("--api, --db and --dir are required")
 	}

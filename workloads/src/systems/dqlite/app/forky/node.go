@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"errors"
 
 	dqlite "github.com/canonical/go-dqlite/v3"
 	"github.com/canonical/go-dqlite/v3/app"
+	"github.com/canonical/go-dqlite/v3/client"
 	"github.com/canonical/go-dqlite/v3/driver"
 )
 
@@ -22,6 +24,19 @@ func newNode(folder string, members []string) (*app.App, error) {
 		app.WithNetworkLatency(*latency),
 		app.WithAutoRecovery(*autoRecovery),
 	)
+}
+
+// reconfigure does what the command .reconfigure of dqlite's shell does.
+func reconfigure(ctx context.Context, folder, membersFile string) error {
+	store, err := client.NewYamlNodeStore(membersFile)
+	if err != nil {
+		return err
+	}
+	members, err := store.Get(ctx)
+	if err != nil {
+		return err
+	}
+	return dqlite.ReconfigureMembershipExt(folder, members)
 }
 
 func errorCode(err error) int {
