@@ -38,7 +38,7 @@ use super::{
     Dqlite, http,
     origin::NodeOrigin,
     outcome, paths,
-    roles::find_member,
+    roles::{FailedHandOvers, find_member},
     session::{self, NodeConnector},
 };
 use crate::sql;
@@ -198,10 +198,10 @@ impl Dqlite {
         force: bool,
         deadline: Deadline,
     ) -> Result<(), ChangeError> {
-        let mut tried = BTreeSet::new();
+        let mut hand_overs = FailedHandOvers::default();
         loop {
             match self
-                .remove_once(via, member, force, &mut tried, deadline)
+                .remove_once(via, member, force, &mut hand_overs, deadline)
                 .await
             {
                 Ok(true) => return Ok(()),
@@ -219,7 +219,7 @@ impl Dqlite {
         via: &Node,
         member: &Node,
         force: bool,
-        tried: &mut BTreeSet<u64>,
+        hand_overs: &mut FailedHandOvers,
         deadline: Deadline,
     ) -> Result<bool, ChangeError> {
         let mut leader = session::leader_via(via, deadline).await?;
@@ -233,7 +233,7 @@ impl Dqlite {
                 );
                 return Err(outcome::refused(Refusal::Leads.as_str(), message));
             }
-            self.make_another_lead(&mut leader, &members, tried, deadline)
+            self.make_another_lead(&mut leader, &members, hand_overs, deadline)
                 .await?;
             return Ok(false);
         }

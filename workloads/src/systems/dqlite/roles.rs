@@ -21,6 +21,16 @@ use super::{
 /// Raft itself abandons a leadership transfer after an election timeout (3 s).
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// On a busy machine a hand-over can fail by chance, so a leader with a single successor tries it again.
+const FEWEST_HAND_OVERS: usize = 2;
+
+/// The attempts of one removal to move the leadership away.
+#[derive(Default)]
+pub(super) struct FailedHandOvers {
+    successors: BTreeSet<u64>,
+    errors: Vec<String>,
+}
+
 impl Dqlite {
     /// Assigns a role to `member` through `via`, and waits until the change is committed.
     /// Errors: [`ChangeError::Refused`] if the node is not a member, already has that role, or the leader refuses;
@@ -87,19 +97,24 @@ impl Dqlite {
     }
 
     /// Tries once to move leadership away from a leader that is to be removed. Prefers a voter, and otherwise
-    /// promotes a member first. `tried` collects the ids for which this failed.
+    /// promotes a member first.
     pub(super) async fn make_another_lead(
         &self,
         leader: &mut session::LeaderSession,
         members: &[RaftMember],
-        tried: &mut BTreeSet<u64>,
+        failed: &mut FailedHandOvers,
         deadline: Deadline,
     ) -> Result<(), ChangeError> {
-        let candidates = successors(members, leader.node.id, tried);
+        let mut candidates = successors(members, leader.node.id, &failed.successors);
+        if candidates.is_empty() && failed.errors.len() < FEWEST_HAND_OVERS {
+            candidates = successors(members, leader.node.id, &BTreeSet::new());
+        }
         let Some(successor) = candidates.first() else {
+            let cause = failed.errors.last().map(|error| format!(": {error}"));
             let message = format!(
-                "{} leads, and no other member could take its place",
-                leader.node.address
+                "{} leads, and no other member could take its place{}",
+                leader.node.address,
+                cause.unwrap_or_default()
             );
             return Err(outcome::refused(Refusal::Leads.as_str(), message));
         };
@@ -112,8 +127,9 @@ impl Dqlite {
         if handed.is_ok() {
             handed = connection.transfer(successor.id, within).await;
         }
-        if handed.is_err() {
-            tried.insert(successor.id);
+        if let Err(error) = handed {
+            failed.successors.insert(successor.id);
+            failed.errors.push(error.to_string());
         }
         // The caller finds the leader again, since a transfer may succeed although its response is lost.
         Ok(())
