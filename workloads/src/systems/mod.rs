@@ -143,14 +143,22 @@ pub enum SystemError {
         program: String,
         remedy: String,
     },
-    #[error("the cluster did not form within {} s: {detail}", .waited.as_secs())]
+    #[error("the cluster did not form{}: {detail}", within(*.waited))]
     NotFormed {
+        /// Zero if a step has failed, so that waiting was of no use.
         waited: Duration,
         /// The last observed state or error.
         detail: String,
     },
     #[error("the workload's data could not be set up: {detail}")]
     NotPrepared { detail: String },
+}
+
+fn within(waited: Duration) -> String {
+    if waited.is_zero() {
+        return String::new();
+    }
+    format!(" within {} s", waited.as_secs())
 }
 
 /// Parses `PACKAGE VERSION` lines. A package without a version is not installed.

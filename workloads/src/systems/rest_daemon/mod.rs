@@ -120,9 +120,10 @@ pub struct RestDaemon<P> {
     kept: Arc<polling::KeptConnections>,
 }
 
+/// The error for a step of the forming that has failed.
 pub(super) fn not_formed(detail: impl Into<String>) -> SystemError {
     SystemError::NotFormed {
-        waited: scaled(FORM_TIMEOUT),
+        waited: Duration::ZERO,
         detail: detail.into(),
     }
 }
@@ -303,7 +304,10 @@ impl<P: Product> SaveRestore for RestDaemon<P> {
         let until = Instant::now() + scaled(FORM_TIMEOUT);
         while let Err(missing) = P::check_settled(self, members).await {
             if Instant::now() >= until {
-                return Err(not_formed(missing));
+                return Err(SystemError::NotFormed {
+                    waited: scaled(FORM_TIMEOUT),
+                    detail: missing,
+                });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

@@ -197,7 +197,7 @@ impl<P: Product> RestDaemon<P> {
             .filter(|other| other.name != node.name);
         let mut seeds: Vec<String> = others.map(|seed| self.address(seed)).collect();
         // While there is no leader, each operation would otherwise make a handshake with every member.
-        let in_vain = self.without_leader(&seeds, QUERY_TIMEOUT).await;
+        let in_vain = self.without_leader(&seeds, scaled(QUERY_TIMEOUT)).await;
         seeds.retain(|seed| !in_vain.contains(seed));
         seeds.insert(0, self.address(node));
         let options = DiscoverOptions {
@@ -231,7 +231,10 @@ impl<P: Product> RestDaemon<P> {
         nodes: &[Node],
     ) -> Result<Vec<dqlite_wire::Server>, String> {
         let first = nodes.first().ok_or("there is no node")?;
-        if let Some(servers) = self.servers_of_named_leader(first, QUERY_TIMEOUT).await {
+        if let Some(servers) = self
+            .servers_of_named_leader(first, scaled(QUERY_TIMEOUT))
+            .await
+        {
             return Ok(servers);
         }
         let found = self.leading_dqlite(first, nodes, ATTEMPT_TIMEOUT).await;
