@@ -25,8 +25,8 @@ const TRIES: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(30);
 /// Maximum size of one read.
 const CHUNK_BYTES: usize = 1024 * 1024;
-/// The longest file that is read, in bytes: raft's segments have 8 MiB.
-const FILE_LIMIT_BYTES: u64 = 64 * 1024 * 1024;
+/// The longest file that is read. A segment usually has 8 MiB, but a follower that catches up can write all at once.
+const FILE_LIMIT_BYTES: u64 = 256 * 1024 * 1024;
 /// Limit for one attempt. Decoded segments are cached, so the next attempt gets further.
 const FETCH_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 
