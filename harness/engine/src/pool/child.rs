@@ -18,6 +18,7 @@ use std::{
 
 use harness_core::{exit::Exit, signature::Signature, sync::Lock};
 use harness_lab::{
+    image::BuildPhase,
     patience,
     provider::LabProgress,
     state::{IMAGES_VARIABLE, STATE_VARIABLE},
@@ -389,7 +390,10 @@ impl Observer for ImageMessages {
             return self.clear();
         };
         let mut last = self.0.locked();
-        if last.is_none_or(|at| at.elapsed() >= IMAGE_MESSAGE_INTERVAL) {
+        // The child that builds the image reports the progress, so the others say only once that they wait.
+        let is_due =
+            |at: Instant| step.phase != BuildPhase::Wait && at.elapsed() >= IMAGE_MESSAGE_INTERVAL;
+        if last.is_none_or(is_due) {
             *last = Some(Instant::now());
             let phase = format!("{:?}", step.phase).to_lowercase();
             send(&Message::Image(format!("image: {phase}  {}", step.detail)));

@@ -137,13 +137,17 @@ fn children<'a, K>(slots: &'a mut [Slot<'_, K>]) -> Vec<&'a mut Child> {
     children.collect()
 }
 
+fn is_image_awaited<K>(slots: &mut [Slot<'_, K>]) -> bool {
+    children(slots).iter().any(|child| child.waits_for_image())
+}
+
 /// Cuts the runs that the series no longer wants, and reports to it whether the `elapsed` time went into an image.
 fn supervise<S: ClassifiedSeries>(
     slots: &mut [Slot<'_, S::Key>],
     series: &mut S,
     elapsed: Duration,
 ) {
-    if children(slots).iter().any(|child| child.waits_for_image()) {
+    if is_image_awaited(slots) {
         series.record_image_time(elapsed);
     }
     for position in series.runs_to_cut(&running(slots)) {
@@ -233,7 +237,10 @@ impl Pool {
             let elapsed = supervised.elapsed();
             supervised += elapsed;
             supervise(&mut slots, series, elapsed);
-            self.limit.locked().follow_load(running(&slots).len());
+            // A run that waits for its image takes no processor yet, so the load says nothing about further runs.
+            if !is_image_awaited(&mut slots) {
+                self.limit.locked().follow_load(running(&slots).len());
+            }
             may_have_more = may_have_more
                 && level() == CancelLevel::Run
                 && unless_failed(fill(&mut slots, series, self.jobs()));
