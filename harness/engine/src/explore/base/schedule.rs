@@ -1,6 +1,6 @@
 //! Chooses the next try of a finding.
 //!
-//! 1. The cases of a finding begin in their order, each once the earlier ones have proved rare or are closed.
+//! 1. The cases of a finding begin in their order, each once the earlier ones have missed or are closed.
 //! 2. If all cases of a new finding are rare, variants are tried with the change. Such a try is no evidence. A variant
 //!    that fails becomes a further case, with fresh tries.
 //! 3. No try is urgent once some finding is blamed on the change, since the exit code is then certain.
@@ -29,6 +29,9 @@ const ROUNDS_PER_FAILURE: usize = 6;
 const MAX_ROUNDS: usize = 60;
 /// A case is closed if a side has this many tries that could not be judged, and none that could.
 const MAX_UNJUDGED_TRIES: usize = 3;
+/// A case is reliable while at most one in this many of its tries with the change has missed. Another takes three times
+/// the rounds or more, so the finding's next case is worth a look.
+const RELIABLE_MISSES_ONE_IN: usize = 3;
 /// A case is rare if its estimated rate is below this. Two misses without a failure make it so.
 const RARE_PERCENT: usize = 30;
 /// The most variants that are tried for one finding.
@@ -75,6 +78,11 @@ impl Case {
         100 * (rate.seen + 1) / (rate.tries + 2)
     }
 
+    fn is_reliable(&self) -> bool {
+        let rate = self.tries.rate(Side::Change);
+        (rate.tries - rate.seen) * RELIABLE_MISSES_ONE_IN <= rate.tries
+    }
+
     /// Whether further tries can give it an answer.
     fn is_open(&self, is_old: bool) -> bool {
         let cannot_judge = |side| {
@@ -115,6 +123,11 @@ impl SearchFinding {
     /// run unknown.
     fn is_new_failure(&self) -> bool {
         !self.cases.is_empty() && !self.is_old() && !unknown::is_unknown(&self.signature)
+    }
+
+    /// Whether a try has shown a new failure again.
+    fn has_recurred(&self) -> bool {
+        self.cases.iter().any(|case| case.is_suspect(false))
     }
 
     fn may_be_varied(&self) -> bool {
@@ -198,11 +211,11 @@ impl Scheduler<'_> {
     fn wanted_tries(&self, finding_index: usize, finding: &SearchFinding) -> Vec<TryRank> {
         let is_old = finding.is_old();
         let mut ranks = Vec::new();
-        let mut has_promising_case = false;
+        let (mut has_promising_case, mut has_reliable_case) = (false, false);
         for (case_index, case) in finding.cases.iter().enumerate() {
             let running = self.running_turns(case);
             // Tries that another finding has started before this case was found say nothing about this case.
-            let must_wait = !case.has_begun() && (has_promising_case || !running.is_empty());
+            let must_wait = !case.has_begun() && (has_reliable_case || !running.is_empty());
             if !case.is_open(is_old) {
                 continue;
             }
@@ -210,6 +223,7 @@ impl Scheduler<'_> {
             let has_turn = turn < finding.turns_of(case, is_old);
             let is_alive = has_turn || !running.is_empty();
             has_promising_case |= is_alive && case.failure_percent() >= RARE_PERCENT;
+            has_reliable_case |= is_alive && case.is_reliable();
             let claim = self.claim_of(finding, case, turn);
             // Any failure on the base ends the case, which would waste all further tries.
             let has_room = claim == Claim::Urgent || running.len() < SIDES;
@@ -231,9 +245,11 @@ impl Scheduler<'_> {
 
     fn claim_of(&self, finding: &SearchFinding, case: &Case, turn: usize) -> Claim {
         let is_old = finding.is_old();
-        // A further case of a walk has all situations before the failure's, so it takes minutes.
+        // A further case of a walk has all situations before the failure's, so it can take a minute.
         let is_short = case.trial.is_drawn() || case.trial == finding.cases[0].trial;
-        let is_first_look = finding.is_new_failure() && is_short && turn < SIDES * FIRST_ROUNDS;
+        let is_worth_its_time = is_short || finding.has_recurred();
+        let is_first_look =
+            finding.is_new_failure() && is_worth_its_time && turn < SIDES * FIRST_ROUNDS;
         if is_first_look || case.is_suspect(is_old) {
             Claim::Urgent
         } else if !is_old {
@@ -248,8 +264,7 @@ impl Scheduler<'_> {
 
 /// A variant of each case. The case that fails most often is varied first, and any variant comes before a rare case.
 fn ranks_of_variants(finding_index: usize, finding: &SearchFinding) -> Vec<TryRank> {
-    let has_recurred = finding.cases.iter().any(|case| case.is_suspect(false));
-    let claim = if has_recurred {
+    let claim = if finding.has_recurred() {
         Claim::Urgent
     } else {
         Claim::Lead

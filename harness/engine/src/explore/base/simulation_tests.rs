@@ -196,6 +196,25 @@ fn an_old_defect_does_not_hide_a_new_cause_of_its_signature() {
 }
 
 #[test]
+fn a_case_that_often_misses_gives_way_to_one_that_always_fails() {
+    let rates = |label: &str, side| match (label, side) {
+        (_, Side::Base) => 0.0,
+        ("a", _) => 0.35,
+        _ => 1.0,
+    };
+    let tries = (0..SEARCHES).map(|seed| {
+        let mut short_and_whole = finding("a", false);
+        short_and_whole.add_cases(vec![case("a, whole")]);
+        let search = Simulation::new(vec![short_and_whole], &rates).run(seed);
+        assert!(search.is_blamed(), "{seed}");
+        search.tries.len() as u64
+    });
+    // The first case alone would need about 50.
+    let mean = tries.sum::<u64>() / SEARCHES;
+    assert!(mean <= 30, "{mean}");
+}
+
+#[test]
 fn a_failure_that_does_not_recur_is_varied_and_the_variant_gets_fresh_tries() {
     let rates = |label: &str, side| f64::from(label == "a/7" && side == Side::Change);
     let search = Simulation::new(new_finding(), &rates).run(1);
