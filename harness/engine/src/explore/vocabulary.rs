@@ -86,8 +86,12 @@ pub struct Variation {
     pub options: BTreeMap<String, Value>,
     /// The most voters that a cluster has with this variation.
     pub voters: usize,
+    /// The most stand-bys. Any further member is a spare.
+    pub stand_bys: usize,
     /// False if the system then spreads a change more slowly than the checkers expect its sources to agree.
     pub allows_changes: bool,
+    /// Whether each change waits for a longer heartbeat than in the plain setting.
+    pub has_slow_changes: bool,
 }
 
 #[derive(Clone)]

@@ -84,6 +84,12 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
             (app::ROLES_INTERVAL.name, "10m"),
             (SETTLE_OPTION.name, "45s"),
         ],
+        // The same with a spare, which gets a role only if a member hands it over.
+        &[
+            (app::ROLES_INTERVAL.name, "10m"),
+            (SETTLE_OPTION.name, "45s"),
+            (app::STAND_BYS.name, "1"),
+        ],
         // The fourth member brings a further domain, so one of the first two must give it its vote.
         &[(failure_domains::OPTION.name, "1,1,2,3,2")],
     ],

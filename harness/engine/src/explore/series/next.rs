@@ -36,6 +36,8 @@ impl Explorer<'_> {
     pub(super) fn next_task(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
         match self.period() {
             Period::Budget => {}
+            // Even the shortest budget gives one run's verdict.
+            _ if running.is_empty() && self.ended_runs() == 0 => return self.next_search(running),
             Period::Overtime => return self.next_comparison(running),
             Period::Over => return None,
         }

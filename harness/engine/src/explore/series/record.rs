@@ -142,15 +142,19 @@ impl Explorer<'_> {
     /// The simplest trial that should show a run's failures again. `effective` is the run's episode without the faults
     /// that took no effect. For a play it has no rounds, so the vocabulary does not offer it.
     fn trial_to_replay(&self, trial: Trial, effective: Episode) -> Trial {
+        let has_own_setting = trial
+            .as_walk()
+            .is_some_and(|walk| !walk.has_plain_setting());
         let simplest = match self.first_episodes.first() {
             // If no cluster has formed yet, the shortest episode will show that.
-            Some(shortest) if self.has_no_verdict() => shortest.clone(),
+            Some(shortest) if self.has_no_verdict() && !has_own_setting => shortest.clone(),
             _ => effective,
         };
-        if self.vocabulary.offers(&simplest) {
-            Trial::Episode(simplest)
-        } else {
-            trial
+        match trial {
+            _ if self.vocabulary.offers(&simplest) => Trial::Episode(simplest),
+            // This walk has begun no situation, so its first one will do.
+            Trial::Walk(walk) => Trial::Walk(walk.only_first()),
+            trial => trial,
         }
     }
 

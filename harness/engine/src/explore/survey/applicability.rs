@@ -119,7 +119,11 @@ fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Optio
     let fault = match situation.state {
         ClusterState::AllUp => return None,
         ClusterState::Large => return lack_of_sql(vocabulary),
+        ClusterState::StandByStopped if !has_stand_by_and_spare(situation, vocabulary) => {
+            return Some("the cluster has no stand-by, or no spare to take its role");
+        }
         ClusterState::FollowerStopped
+        | ClusterState::StandByStopped
         | ClusterState::LeaderStopped
         | ClusterState::Stopped
         | ClusterState::StoppedInTurn => STOP,
@@ -131,6 +135,13 @@ fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Optio
         return Some("the other member alone has no quorum");
     }
     lack_of_fault(fault, vocabulary)
+}
+
+fn has_stand_by_and_spare(situation: &SurveySituation, vocabulary: &Vocabulary) -> bool {
+    variation(situation, vocabulary).is_some_and(|variation| {
+        let without_vote = situation.members.saturating_sub(variation.voters);
+        (1..without_vote).contains(&variation.stand_bys)
+    })
 }
 
 fn lack_of_fault(kind: &str, vocabulary: &Vocabulary) -> Option<&'static str> {
@@ -152,6 +163,12 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
             *asked != Asked::Itself || vocabulary.can_leave()
         }
         OperatorRequest::FailedJoin(fail_by) => vocabulary.join_failures.contains(fail_by),
+        // A leader that adjusts the roles can give a new one to the member that is just stopping.
+        OperatorRequest::HandOver
+            if has_changes(situation, vocabulary) && has_fixed_roles(vocabulary) =>
+        {
+            return Some("it is tried in a setting with fixed roles");
+        }
         OperatorRequest::HandOver => vocabulary.capabilities.sources.is_some(),
         OperatorRequest::Transfer => can_transfer,
         OperatorRequest::Procedure(procedure) => {
@@ -169,6 +186,11 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         }
     };
     (!is_offered).then_some("the system has no such request")
+}
+
+fn has_fixed_roles(vocabulary: &Vocabulary) -> bool {
+    let mut variations = vocabulary.variations.iter();
+    variations.any(|variation| !variation.allows_changes)
 }
 
 /// Every request but the plainest is made through, or about, the leader or a follower.

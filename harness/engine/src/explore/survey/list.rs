@@ -15,7 +15,7 @@ use super::situation::{
     Asked,
     ClusterState::{
         self, AllUp, FollowerDown, FollowerStopped, Killed, KilledInTurn, Large, LeaderDown,
-        LeaderStopped, Stopped, StoppedInTurn,
+        LeaderStopped, StandByStopped, Stopped, StoppedInTurn,
     },
     OperatorRequest::{
         self, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure, Remove, Serve,
@@ -119,7 +119,13 @@ const FIVE_DISTURBED: &[Row] = &[
 ];
 
 /// This is for a setting in which the system does not adjust its roles, so that only the member itself hands over.
-const FIXED_ROLES: &[Row] = &[(5, FollowerStopped, HandOver)];
+const FIXED_ROLES: &[Row] = &[
+    (5, StandByStopped, HandOver),
+    (5, FollowerStopped, HandOver),
+    // The first member may have learnt of no other yet, and would then not find them after a restart.
+    (5, AllUp, Transfer),
+    (5, LeaderStopped, HandOver),
+];
 
 /// Each of the system's other settings gets these. They end with five members, among which the checkers judge the roles.
 const EACH_SETTING: &[Row] = &[
@@ -161,7 +167,15 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
         } else {
             FIXED_ROLES
         };
-        groups.push(group(rows, &SurveySetting::Own(variation.label.clone())));
+        let position = if variation.has_slow_changes {
+            0
+        } else {
+            groups.len()
+        };
+        groups.insert(
+            position,
+            group(rows, &SurveySetting::Own(variation.label.clone())),
+        );
     }
     groups.push(plain(&failed_joins(vocabulary)));
     groups.push(plain(&wrong(vocabulary)));

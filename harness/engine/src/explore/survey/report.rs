@@ -181,15 +181,15 @@ impl SurveyReport {
         });
         let mut lines = self.lines_of(&[SituationStatus::Passed]);
         lines.extend(left_out);
-        lines.extend(self.lines_of(&[SituationStatus::Refused]));
+        lines.extend(self.lines_of(&[SituationStatus::Refused, SituationStatus::NotReached]));
         lines.extend(self.lines_of_problems());
         lines
     }
 
-    /// The situations that were not reached, are unclear, or have breached.
+    /// The situations that are unclear or have breached. A search that stops early leaves dozens of others not reached,
+    /// so the totals only counts those.
     pub fn lines_of_problems(&self) -> Vec<String> {
-        use SituationStatus::{Breached, NotReached, Unclear};
-        self.lines_of(&[NotReached, Unclear, Breached])
+        self.lines_of(&[SituationStatus::Unclear, SituationStatus::Breached])
     }
 
     fn lines_of(&self, statuses: &[SituationStatus]) -> Vec<String> {

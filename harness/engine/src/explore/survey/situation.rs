@@ -31,7 +31,7 @@ pub enum OperatorRequest {
     ForceRemove(Removed, Asked),
     /// The leadership goes to a follower.
     Transfer,
-    /// The voter that was stopped is expected to have left its role to another member.
+    /// The member that was stopped is expected to have left its role to another member.
     HandOver,
     Procedure(NamedProcedure),
     /// The wrong request of this name, which the product must refuse.
@@ -76,6 +76,8 @@ pub enum ClusterState {
     FollowerStopped,
     /// The leader was stopped gracefully, and stays down during the request.
     LeaderStopped,
+    /// The first member without a vote was stopped gracefully, and stays down during the request.
+    StandByStopped,
     /// All members were killed, and started at once.
     Killed,
     /// All members were stopped, and started at once.
@@ -179,7 +181,11 @@ impl ClusterState {
     pub fn has_dead_member(self) -> bool {
         matches!(
             self,
-            Self::FollowerDown | Self::LeaderDown | Self::FollowerStopped | Self::LeaderStopped
+            Self::FollowerDown
+                | Self::LeaderDown
+                | Self::FollowerStopped
+                | Self::LeaderStopped
+                | Self::StandByStopped
         )
     }
 
@@ -190,6 +196,7 @@ impl ClusterState {
             Self::LeaderDown => "leader-down",
             Self::FollowerStopped => "follower-stopped",
             Self::LeaderStopped => "leader-stopped",
+            Self::StandByStopped => "stand-by-stopped",
             Self::Killed => "all-killed",
             Self::Stopped => "all-stopped",
             Self::KilledInTurn => "all-killed-in-turn",

@@ -15,7 +15,8 @@ use super::{
     applicability::{self, STOP},
     outcome::{SituationOutcome, Stage},
     situation::{
-        Asked, ClusterState, FEWEST_TOLERANT_MEMBERS, OperatorRequest, Removed, SurveySituation,
+        Asked, ClusterState, FEWEST_TOLERANT_MEMBERS, OperatorRequest, Removed, SurveySetting,
+        SurveySituation,
     },
     walk::Walk,
 };
@@ -25,6 +26,8 @@ use crate::explore::vocabulary::{KILL, Vocabulary};
 const START_GAP: &str = "3s";
 /// Some operations write several MiB. This is longer than the time that the checkers allow a request.
 const SEND_DEADLINE: &str = "40s";
+/// Within this time, the clients of the load send every form of SQL at least once.
+const TIME_FOR_ALL_SQL: &str = "4s";
 
 /// The steps of a walk, with what is needed to read their records.
 pub struct WalkScript {
@@ -164,6 +167,9 @@ impl WalkWriter<'_> {
             ..Cast::default()
         };
         self.request(&situation.request);
+        if situation.setting == SurveySetting::Sql && situation.request == OperatorRequest::Serve {
+            self.wait(TIME_FOR_ALL_SQL);
+        }
         let cast = self.cast.clone();
 
         self.stage = Stage::Aftermath;
@@ -329,6 +335,10 @@ impl WalkWriter<'_> {
             ClusterState::FollowerStopped => {
                 let follower = self.pick_follower();
                 self.end(STOP, follower);
+            }
+            ClusterState::StandByStopped => {
+                let stand_by = self.pick(Pick::NonVoter, "stand-by");
+                self.end(STOP, stand_by);
             }
             ClusterState::LeaderDown => self.end(KILL, leader),
             ClusterState::LeaderStopped => self.end(STOP, leader),

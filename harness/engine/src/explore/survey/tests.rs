@@ -111,6 +111,35 @@ fn assert_accepted(walk: &Walk, vocabulary: &Vocabulary) {
 }
 
 #[test]
+fn roles_are_handed_over_only_where_no_leader_adjusts_them_if_the_system_has_such_a_setting() {
+    let hand_overs = |system| {
+        let mut all = names(&survey_of(system).0);
+        all.retain(|name| name.starts_with("hand-over/"));
+        all
+    };
+    assert_eq!(hand_overs("microcluster"), ["hand-over/5/leader-stopped"]);
+    let of_dqlite = hand_overs("dqlite@app");
+    assert!(
+        of_dqlite
+            .iter()
+            .all(|name| name.contains("roles-interval=10m"))
+    );
+    let of_stand_by = of_dqlite
+        .iter()
+        .filter(|name| name.contains("/stand-by-stopped/"));
+    assert_eq!(
+        Vec::from_iter(of_stand_by),
+        ["hand-over/5/stand-by-stopped/roles-interval=10m+settle=45s+stand-bys=1"]
+    );
+}
+
+#[test]
+fn the_walk_that_waits_for_slow_heartbeats_starts_first() {
+    let first = &names(&survey_of("microcluster").0)[0];
+    assert!(first.ends_with("/heartbeat=10s"), "{first}");
+}
+
+#[test]
 fn a_run_accepts_every_walk_and_no_two_situations_share_a_name() {
     for system in [
         "dqlite@app",

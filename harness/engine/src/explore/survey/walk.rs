@@ -54,6 +54,18 @@ impl Walk {
         }
     }
 
+    pub fn has_plain_setting(&self) -> bool {
+        let mut situations = self.situations.iter();
+        situations.all(|situation| situation.setting == SurveySetting::Plain)
+    }
+
+    /// The short walk of its first situation.
+    pub fn only_first(mut self) -> Self {
+        self.situations.truncate(1);
+        self.purpose = WalkPurpose::Short;
+        self
+    }
+
     /// The walks that repeat a finding, in the order in which to try them. `culprit` is the index of the situation
     /// that the finding is attributed to, and the first `begun` situations were begun.
     pub fn repetitions(&self, culprit: Option<usize>, begun: usize) -> Vec<Self> {

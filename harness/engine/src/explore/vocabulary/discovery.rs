@@ -177,7 +177,10 @@ impl<'a> Discovery<'a> {
                 label: label(options),
                 options: scenario_options(&with_options(&RunRequest::default(), options))?,
                 voters: max_voters(&run),
+                stand_bys: max_stand_bys(&run),
                 allows_changes: spreads_changes_in_time(&run),
+                has_slow_changes: spreads_changes_in_time(&run)
+                    && heartbeat(&run) > heartbeat(&self.plain_run),
             };
             accepted.push(OwnSetting { options, variation });
         }
@@ -245,7 +248,9 @@ impl<'a> Discovery<'a> {
                 label,
                 options: scenario_options(&with_options(&RunRequest::default(), &options))?,
                 voters: max_voters(&self.plain_run),
+                stand_bys: max_stand_bys(&self.plain_run),
                 allows_changes: true,
+                has_slow_changes: false,
             };
             accepted.push(ThemedOptions {
                 theme,
@@ -353,6 +358,16 @@ fn max_voters(run: &PreparedRun) -> usize {
     let timing = run.config.configured.on(&[]).timing();
     let limit = timing.and_then(|timing| timing.max_voters);
     limit.unwrap_or(usize::MAX)
+}
+
+fn max_stand_bys(run: &PreparedRun) -> usize {
+    let timing = run.config.configured.on(&[]).timing();
+    let rest = timing.and_then(|timing| timing.rest);
+    rest.map_or(0, |rest| rest.max_standby)
+}
+
+fn heartbeat(run: &PreparedRun) -> Option<Duration> {
+    Some(run.config.configured.on(&[]).timing()?.heartbeat)
 }
 
 /// Whether the system's heartbeat spreads a change within the time in which its sources must agree.
