@@ -122,8 +122,6 @@ const FIVE_DISTURBED: &[Row] = &[
 const FIXED_ROLES: &[Row] = &[
     (5, StandByStopped, HandOver),
     (5, FollowerStopped, HandOver),
-    // The first member may have learnt of no other yet, and would then not find them after a restart.
-    (5, AllUp, Transfer),
     (5, LeaderStopped, HandOver),
 ];
 

@@ -121,7 +121,6 @@ impl SurveySituation {
                 self.state.has_dead_member() || self.members < FEWEST_TOLERANT_MEMBERS
             }
             OperatorRequest::ForceRemove(removed, _) => *removed != Removed::Dead,
-            OperatorRequest::HandOver => true,
             OperatorRequest::Procedure(procedure) => procedure.may_be_refused(),
             _ => false,
         }

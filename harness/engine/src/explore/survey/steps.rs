@@ -147,6 +147,7 @@ impl WalkWriter<'_> {
         }
         self.resize(situation.members);
         self.make_former_member(&situation.request);
+        self.spare_first_member(situation);
         // A restart takes an election, so the requests after it share one. `Serve` asks for a restart of its own.
         let is_restart = matches!(
             situation.state,
@@ -316,6 +317,18 @@ impl WalkWriter<'_> {
         self.push_removal(node, None, false);
         self.settle();
         self.has_former_member = true;
+    }
+
+    /// Where roles are fixed, the first member has not yet learnt of the others, and would not find them after a
+    /// restart. So it gives up the lead before the leader is stopped.
+    fn spare_first_member(&mut self, situation: &SurveySituation) {
+        let variation = applicability::variation(situation, self.vocabulary);
+        let has_fixed_roles = variation.is_some_and(|variation| !variation.allows_changes);
+        let can_transfer = self.vocabulary.capabilities.transfer.is_some();
+        if has_fixed_roles && can_transfer && situation.state == ClusterState::LeaderStopped {
+            self.request(&OperatorRequest::Transfer);
+            self.settle();
+        }
     }
 
     /// Brings the cluster into the state. A write comes first, which the end of the run must still find.
