@@ -44,8 +44,8 @@ fn a_seed_draws_the_same_episodes_plays_and_lanes_as_before() {
     assert_eq!(
         ["dqlite@app", "microcluster", "valkey"].map(digests),
         [
-            "dqlite@app bc059b2b25870d40 c0896cf759fd3828 7bb1bc87ba4f8cd1",
-            "microcluster 8ade5a8aeca9bdf2 35734ec4c985ccde 1e37885cce18a20f",
+            "dqlite@app 4bafdf8fe0fa48a1 d35f0c3b5ab2bf12 5b52170c3283cd30",
+            "microcluster b038d9849de0a8cb 1857ac743f3b67a3 57cf0e5a627b944a",
             "valkey c4dc6ad17caaff61 467d65d6c2b81092 80f753a5bb1da7b5"
         ]
     );

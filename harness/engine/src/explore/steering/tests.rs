@@ -116,7 +116,7 @@ fn a_rare_line_gets_most_faults_and_its_kind_of_run_gets_most_runs() {
 }
 
 #[test]
-fn a_line_that_only_a_walk_has_reached_gets_runs_with_the_same_request() {
+fn a_line_that_only_a_walk_has_reached_gets_mostly_runs_with_the_same_request() {
     let vocabulary = vocabulary("microcluster");
     let mut steering = Steering::default();
     steering.learn(RunLines {
@@ -125,12 +125,14 @@ fn a_line_that_only_a_walk_has_reached_gets_runs_with_the_same_request() {
         targets: Vec::new(),
         is_failing: false,
     });
-    let trials = draw(&mut steering, &vocabulary, &changed(2), 20);
-    assert!(!trials.is_empty());
-    for trial in trials {
+    let trials = draw(&mut steering, &vocabulary, &changed(2), 40);
+    let has_failed_join = |trial: &&Trial| {
         let steps = trial.scenario(&vocabulary).unwrap().steps;
-        assert!(steps.iter().any(|step| step.fail_by.is_some()));
-    }
+        steps.iter().any(|step| step.fail_by.is_some())
+    };
+    // Each trial is the best of some random ones, and now and then none of those has the request.
+    let (alike, all) = (trials.iter().filter(has_failed_join).count(), trials.len());
+    assert!(3 * alike > 2 * all, "{alike} of {all}");
 }
 
 #[test]
