@@ -19,13 +19,15 @@ use harness_nemesis::{
     faults,
 };
 
-/// A stub `date`: the real clock plus an offset in milliseconds, which an active time service resets.
+/// A stub `date`: the real clock plus an offset in milliseconds, which an active time service resets. The file of the
+/// offset is replaced as a whole, because a strobe sets it while other scripts read it.
 const DATE: &str = r#"#!/bin/sh
 grep -qE "^(chrony|systemd-timesyncd)$" "ACTIVE" 2>/dev/null && rm -f "OFFSET"
 far=$(cat "OFFSET" 2>/dev/null || echo 0)
 now=$(($(/bin/date +%s%N) / 1000000))
 case "$*" in
-  *-s*) for word; do :; done; word=${word#@}; s=${word%.*}; ms=${word#*.}; echo $((s * 1000 + 1$ms - 1000 - now)) >"OFFSET" ;;
+  *-s*) for word; do :; done; word=${word#@}; s=${word%.*}; ms=${word#*.}
+    echo $((s * 1000 + 1$ms - 1000 - now)) >"OFFSET.$$"; mv "OFFSET.$$" "OFFSET" ;;
   *) echo "$((now + far))000000" ;;
 esac
 "#;
