@@ -7,7 +7,7 @@
 //! A missing table is only a warning if a node may rightly have had no data: in a run with a wipe, a damaged file or a
 //! `shell` step, and near a change of the members.
 
-use std::{ops::RangeInclusive, sync::LazyLock};
+use std::{cell::LazyCell, ops::RangeInclusive, sync::LazyLock};
 
 use harness_core::{
     event::OpError,
@@ -160,7 +160,7 @@ impl Checker for SqlErrors {
         result.looked_at = operations.len() as u64;
         for answer in ImpossibleAnswer::ALL {
             let kind = answer.kind();
-            let excused_ns = self.excused_ns(answer, input);
+            let excused_ns = LazyCell::new(|| self.excused_ns(answer, input));
             let is_excused = |operation: &&Operation| {
                 let answered_ns = words::end_ns(operation);
                 excused_ns.iter().any(|time| time.contains(&answered_ns))

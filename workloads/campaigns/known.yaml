@@ -369,6 +369,20 @@ known:
     words: "raft-rules: malformed-log"
     version: libdqlite0 1.11
     needs: { step: "wrong-request:.*(recover-running|second-daemon-isolated)" }
+  - title: A large transaction cannot read its own pages after a checkpoint
+    link: https://github.com/canonical/dqlite/commit/f9802d0e
+    words: "requests: add fails"
+    version: libdqlite0 1.11
+    needs: { operations: [{ f: add, error: "^tour-large: SELECT .* code 522" }] }
+  - title: A read past the end of the database file kills the leader
+    link: https://github.com/canonical/dqlite/commit/7bcb2be4
+    words: process died of SIGSEGV
+    version: libdqlite0 1.11
+    needs: { operations: [{ f: add, of: run, within: 5s, error: "^tour-shrinking: CREATE TABLE wide" }] }
+  - title: Writes that are sent as queries abort the leader
+    words: "assertion `wal->n_tx == 0' failed in vfsFileShmLock"
+    version: libdqlite0 1.11
+    needs: { operations: [{ f: add, of: run, within: 5s, error: "^tour-returning: " }] }
 
   # microcluster
   - title: &revert A joiner that dies in the revert of its failed join stays pending

@@ -122,9 +122,14 @@ pub(super) struct Conditions<'a> {
     voters: VoterReadings,
 }
 
+/// Whether the fault leaves a member down until its heal, and does nothing else.
+pub(super) fn ends_daemon(fault: &FaultRecord) -> bool {
+    ENDING_FAULTS.contains(&&*fault.kind)
+}
+
 /// Whether the heal of this fault starts a daemon on files that are as the daemon left them.
 pub(super) fn restarts_daemon(fault: &FaultRecord) -> bool {
-    fault.took_effect() && (ENDING_FAULTS.contains(&&*fault.kind) || fault.kind == RESTART)
+    fault.took_effect() && (ends_daemon(fault) || fault.kind == RESTART)
 }
 
 impl<'a> Conditions<'a> {
@@ -186,7 +191,7 @@ impl<'a> Conditions<'a> {
         let healed_ns = fault.healed_ns.unwrap_or(FOREVER);
         // If only one of a node's processes has ended, its member is neither up nor down.
         let is_whole_node = fault.took_effect() && fault.facts().process.is_none();
-        if ENDING_FAULTS.contains(&kind) && is_whole_node {
+        if ends_daemon(fault) && is_whole_node {
             let ended_ns = fault.observed_ns.unwrap_or(FOREVER);
             let started_ns = fault.heal_asked_ns.unwrap_or(healed_ns);
             self.add(start_ns, self.recovered_ns(ended_ns), Hindrance::Fault);
@@ -197,7 +202,7 @@ impl<'a> Conditions<'a> {
                     from_ns: start_ns,
                     until_ns: healed_ns,
                 }));
-        } else if ENDING_FAULTS.contains(&kind) || [RESTART, LEADER_TRANSFER].contains(&kind) {
+        } else if ends_daemon(fault) || [RESTART, LEADER_TRANSFER].contains(&kind) {
             self.add(start_ns, self.recovered_ns(healed_ns), Hindrance::Fault);
         } else if DELAYING_FAULTS.contains(&kind) {
             let back_off_ns = healed_ns.saturating_sub(start_ns).min(LONGEST_BACK_OFF_NS);

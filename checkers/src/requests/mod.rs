@@ -12,6 +12,7 @@
 //! | `conditions` | says when the cluster could serve, and which members it had |
 //! | `changes` | judges joins, removals, roles, transfers and procedures |
 //! | `starts` | judges the starts of daemons |
+//! | `stops` | judges their graceful stops |
 //! | `data` | judges reads and writes |
 //!
 //! The checker knows no names of procedures or data operations. It asks `OperationKinds`, so it also judges the
@@ -23,6 +24,7 @@ mod data;
 mod planted;
 mod request;
 mod starts;
+mod stops;
 #[cfg(test)]
 mod tests;
 mod voters;
@@ -227,6 +229,7 @@ impl Checker for RequestChecker {
         let mut tally = Tally::default();
         changes::judge(&run, &changes, &mut tally);
         starts::judge(&run, &mut tally);
+        stops::judge(&run, &mut tally);
         match data::judge(&run, budget, &mut tally) {
             Err(limit) if tally.breaches.is_empty() => {
                 CheckResult::unknown(NAME, format!("{limit} while judging the data requests"))

@@ -14,7 +14,7 @@ use harness_core::{
             Measurements, MembershipSettings,
             requests::{
                 DocumentedRefusal, FAILED, RequestRules, RoleRequest, RoleRequestEnd, STALLED,
-                START_EXITED, START_UNREADY, TOO_SLOW,
+                START_EXITED, START_UNREADY, STOP, STOP_HUNG, TOO_SLOW,
             },
         },
     },
@@ -42,7 +42,7 @@ const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
 /// A bug's name, the kinds of its witnesses, and what it adds to a healthy run.
 type PlantedBug = (&'static str, ExpectedKinds, fn(&mut SimulatedRun));
 
-const BUGS: [PlantedBug; 8] = [
+const BUGS: [PlantedBug; 9] = [
     ("removal-answers-500", &[FAILED], fail_removal),
     ("join-takes-too-long", &[TOO_SLOW], |run| {
         request(
@@ -76,6 +76,7 @@ const BUGS: [PlantedBug; 8] = [
     }),
     ("first-to-start-exits", &[START_EXITED], exit_alone),
     ("start-never-ends", &[START_UNREADY], stay_unready),
+    ("stop-never-ends", &[STOP_HUNG], hang_in_stop),
 ];
 
 pub(super) fn rules() -> RequestRules {
@@ -181,6 +182,23 @@ fn stay_unready(run: &mut SimulatedRun) {
             raft: None,
         });
     }
+}
+
+/// n2 ignores its stop, so the heal kills it.
+pub(super) fn hang_in_stop(run: &mut SimulatedRun) {
+    let killed_s = REQUEST_S + TOO_LONG_S;
+    run.faults.push(FaultRecord {
+        observed_ns: None,
+        ..fault(STOP, "n2", REQUEST_S, killed_s)
+    });
+    run.meta.nodes[1].exits.push(ProcessExit {
+        pid: 7,
+        code: None,
+        signal: Some(9),
+        core: false,
+        wall_ns: killed_s * SECOND,
+        expected: true,
+    });
 }
 
 /// Causes that excuse every planted bug. They come before it in the history.

@@ -11,7 +11,8 @@ use serde_json::json;
 use super::{
     RequestChecker, RequestRules,
     planted::{
-        BUSY, REJECTED, REQUEST_S, SECOND, fail_removal, fault, healthy_run, request, rules,
+        BUSY, REJECTED, REQUEST_S, SECOND, fail_removal, fault, hang_in_stop, healthy_run, request,
+        rules,
     },
 };
 use crate::{processor, selftest::family::SimulatedRun};
@@ -296,4 +297,42 @@ fn every_excuse_holds_for_every_planted_symptom() {
             assert!(line.is_right(), "{line:#?}");
         }
     }
+}
+
+#[test]
+fn a_stop_without_a_quorum_is_judged_only_by_a_bound_of_its_own() {
+    let without_quorum = |run: &mut SimulatedRun| {
+        run.faults.push(fault("kill", "n1", 50, 200));
+        run.faults.push(fault("kill", "n3", 50, 200));
+        hang_in_stop(run);
+    };
+    let with_bound = |bound_ms| {
+        let mut rules = rules();
+        rules.stop_without_quorum_ms = bound_ms;
+        breaches_by(rules, without_quorum)
+    };
+    assert_eq!(breaches(hang_in_stop), "stop does not end");
+    assert_eq!(with_bound(None), "");
+    assert_eq!(with_bound(Some(60_000)), "");
+    assert_eq!(
+        with_bound(Some(30_000)),
+        "stop does not end with a member down"
+    );
+}
+
+#[test]
+fn a_stop_is_not_blamed_for_a_pause_or_for_a_starved_machine() {
+    let paused = breaches(|run| {
+        hang_in_stop(run);
+        run.faults
+            .push(fault("pause", "n2", REQUEST_S + 1, REQUEST_S + 2));
+    });
+    let starved = |percent| {
+        breaches(|run| {
+            hang_in_stop(run);
+            starve(run, percent);
+        })
+    };
+    assert_eq!((&*paused, &*starved(80)), ("", ""));
+    assert_eq!(starved(10), "stop does not end");
 }

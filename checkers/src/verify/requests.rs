@@ -8,7 +8,8 @@ use harness_core::{
     meta::record::{
         Measurements,
         requests::{
-            FAILED, RequestRules, RoleRequestEnd, STALLED, START_EXITED, START_UNREADY, TOO_SLOW,
+            FAILED, RequestRules, RoleRequestEnd, STALLED, START_EXITED, START_UNREADY, STOP,
+            STOP_HUNG, TOO_SLOW,
         },
     },
     operation::OperationKinds,
@@ -36,6 +37,7 @@ pub(crate) fn witness(
     };
     let is_as_claimed = match (witness.kind.as_str(), &named[..]) {
         (START_EXITED, []) => return verify_exit(input, witness),
+        (STOP_HUNG, []) if exceeds_bound => return verify_hung_stop(input, witness),
         (START_UNREADY, []) => exceeds_bound && has_silent_source(input, witness),
         (FAILED, [operation]) => has_failed(operation),
         (FAILED, []) => step_end(input, witness).is_some_and(|end| end != RoleRequestEnd::Done),
@@ -92,6 +94,25 @@ fn verify_exit(input: &CheckInput<'_>, witness: &Witness) -> Verification {
         has_exited && was_started,
         "the run has no such start and exit",
     )
+}
+
+/// The node was asked to stop at the witness's start, and no process of it ended until one was killed at its end.
+fn verify_hung_stop(input: &CheckInput<'_>, witness: &Witness) -> Verification {
+    let mut nodes = input.meta.nodes.iter();
+    let Some(node) = nodes.find(|node| witness.nodes.contains(&node.name)) else {
+        return Verification::of(false, "the run has no such node");
+    };
+    let was_asked = input.faults.iter().any(|fault| {
+        fault.kind == STOP
+            && fault.nodes.contains(&node.name)
+            && fault.asked_ns == Some(witness.start_ns)
+    });
+    let zero_ns = input.meta.started_on(node);
+    let mut exits = node.exits.iter();
+    let first = exits.find(|exit| exit.wall_ns >= zero_ns + witness.start_ns);
+    let was_killed =
+        first.is_some_and(|exit| exit.wall_ns == zero_ns + witness.end_ns && exit.signal.is_some());
+    Verification::of(was_asked && was_killed, "the run has no such stop and kill")
 }
 
 /// Whether some source of the node failed at the witness's end, and at every reading since its daemon ran.

@@ -7,7 +7,7 @@
 //! | rejected write or COMMIT | as [`dqlite_wire::outcome::RULES`] says for the code, row by row with its reason | |
 //! | cas that changed no row | fail | SQLite says that no row matched; judged as having seen another value |
 //! | transfer with insufficient funds | fail | the client rolls back before any change |
-//! | any error in an extra request of `--sql` | fail | the operation itself was not sent |
+//! | any error in an extra request of `--sql`, or in a tour | fail | the operation itself was not sent |
 //! | sent, no answer (timeout, closed, garbage) | info | it may take effect now or later, also if it only reads |
 //!
 //! `SQLITE_BUSY` means that the statement did not run, so the transaction is retried, up to
@@ -34,6 +34,7 @@ use super::{
     impossible::impossible_answer,
     sender::Sender,
     session::{SqlError, SqlSession, SqlStream},
+    tour::{Tour, TourError},
     variety::{Ballast, SqlVariety, Turn, Turns},
 };
 use crate::{
@@ -45,6 +46,8 @@ use crate::{
 pub const DATABASE: &str = "harness";
 /// The error kind of a statement that the leader refuses for a reason other than its lead or a lock.
 pub(super) const REJECTED: &str = "rejected";
+/// The error kind of an optional tour that gets another answer. No checker objects to it.
+const UNSUPPORTED: &str = "unsupported";
 /// Retries of a busy transaction within one operation.
 pub const BUSY_RETRIES: u32 = 30;
 pub const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -248,6 +251,28 @@ fn op_error(error: &ClientError) -> OpError {
     OpError::new(error_kind(error), message)
 }
 
+fn extra_error(error: ExtraError) -> OpError {
+    match error {
+        ExtraError::Wire(error) => op_error(&error),
+        ExtraError::WrongResult(difference) => {
+            OpError::new(ImpossibleAnswer::WrongResult.kind(), difference)
+        }
+    }
+}
+
+fn tour_error(tour: &Tour, TourError { statement, cause }: TourError) -> OpError {
+    let is_answer = matches!(
+        cause,
+        ExtraError::WrongResult(_) | ExtraError::Wire(ClientError::Rejected { .. })
+    );
+    let OpError { mut kind, message } = extra_error(cause);
+    if tour.is_optional() && is_answer && kind != ImpossibleAnswer::Corrupt.kind() {
+        kind = UNSUPPORTED.to_owned();
+    }
+    let name = tour.send_name();
+    OpError::new(kind, format!("{name}: {statement}: {message}"))
+}
+
 /// `fail` needs proof; see the module's table.
 fn completion(error: &ClientError, sent: Sent) -> Completion {
     let recorded = op_error(error);
@@ -262,7 +287,11 @@ fn completion(error: &ClientError, sent: Sent) -> Completion {
 }
 
 impl SqlClient {
-    async fn connect(&mut self, deadline: Deadline) -> Result<(), OpError> {
+    async fn open_on_leader(
+        &mut self,
+        database: &str,
+        deadline: Deadline,
+    ) -> Result<LeaderConnection<SqlStream>, OpError> {
         let left = deadline
             .instant()
             .saturating_duration_since(tokio::time::Instant::now());
@@ -273,7 +302,7 @@ impl SqlClient {
             .map_err(|error| OpError::new("no-leader", error.to_string()))?;
         leader
             .connection
-            .open(DATABASE, deadline)
+            .open(database, deadline)
             .await
             .map_err(|error| {
                 let OpError { kind, message } = op_error(&error);
@@ -281,6 +310,11 @@ impl SqlClient {
                     format!("opening the database, before the operation was sent: {message}");
                 OpError::new(kind, message)
             })?;
+        Ok(leader)
+    }
+
+    async fn connect(&mut self, deadline: Deadline) -> Result<(), OpError> {
+        let leader = self.open_on_leader(DATABASE, deadline).await?;
         let address = leader.node.address.parse::<SocketAddr>();
         self.is_local = address.is_ok_and(|address| address.ip() == self.node.member_address());
         self.connection = Some(leader.connection);
@@ -338,12 +372,18 @@ impl SqlClient {
         let sent = session.send(extra).await;
         self.connection
             .take_if(|connection| connection.is_poisoned());
-        sent.map_err(|error| match error {
-            ExtraError::Wire(error) => op_error(&error),
-            ExtraError::WrongResult(difference) => {
-                OpError::new(ImpossibleAnswer::WrongResult.kind(), difference)
-            }
-        })
+        sent.map_err(extra_error)
+    }
+
+    /// Only a scenario's step makes a tour, and each step is a process of its own. So the database is new.
+    async fn make_tour(&mut self, tour: &Tour, deadline: Deadline) -> Result<(), OpError> {
+        let database = format!("{DATABASE}-tour-{}", self.process);
+        let mut connections = [
+            self.open_on_leader(&database, deadline).await?.connection,
+            self.open_on_leader(&database, deadline).await?.connection,
+        ];
+        let made = tour.make(&mut connections, deadline).await;
+        made.map_err(|error| tour_error(tour, error))
     }
 
     /// The pauses differ between the clients, so that they do not meet again.
@@ -391,6 +431,11 @@ impl Client for SqlClient {
         let deadline = Deadline::after(invocation.deadline);
         let turn = self.next_turn(invocation.f);
         if let Err(error) = self.send_extra(turn, deadline).await {
+            return Completion::Fail(error);
+        }
+        if let Some(tour) = turn.tour
+            && let Err(error) = self.make_tour(tour, deadline).await
+        {
             return Completion::Fail(error);
         }
         if invocation.f == ONLY_EXTRA {

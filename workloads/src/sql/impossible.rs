@@ -60,13 +60,18 @@ pub(super) fn impossible_answer(error: &ClientError) -> Option<ImpossibleAnswer>
         _ => return None,
     };
     let known = MESSAGES.iter().find(|(part, _)| message.contains(part));
-    let is_of_fault = OF_FAULTS.iter().any(|part| message.contains(part));
+    let is_of_fault = is_of_fault(message);
     match known {
         Some((_, Misuse)) if is_of_fault => None,
         Some((_, answer)) => Some(*answer),
         None if is_of_fault || message.starts_with(OF_DRIVER) => None,
         None => BLAMING_CODES.contains(code).then_some(Misuse),
     }
+}
+
+/// Whether a lost leadership or another client's lock can explain an error with this message.
+pub(super) fn is_of_fault(message: &str) -> bool {
+    OF_FAULTS.iter().any(|part| message.contains(part))
 }
 
 /// The options of the checker `sql-errors` for this run. They allow what the release of dqlite is known to do.

@@ -10,6 +10,7 @@ mod sender;
 pub mod session;
 #[cfg(test)]
 mod tests;
+pub mod tour;
 pub mod variety;
 
 use async_trait::async_trait;

@@ -15,6 +15,7 @@ use harness_core::{length, meta::Meta, sync::Lock};
 use super::{
     extras::Extra,
     sender::{Manner, Transport},
+    tour::{TOURS, Tour},
 };
 
 pub const STYLES_OPTION: OptionSpec = OptionSpec::new(
@@ -64,6 +65,7 @@ const STYLES: [(&str, Style); 6] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Occasion {
     Before(Extra),
+    AfterTour(&'static Tour),
     HeldOpen(Duration),
 }
 
@@ -97,6 +99,16 @@ const OCCASIONS: [(&[Style], Occasion, Duration); 5] = [
     ),
 ];
 
+/// The values of a scenario's `send` besides the tours.
+const SENDS: [(&str, Occasion); 3] = [
+    ("vacuum", Occasion::Before(Extra::Vacuum)),
+    (
+        "ballast",
+        Occasion::Before(Extra::Ballast(Ballast::of_size(BALLAST_OF_STEP_BYTES))),
+    ),
+    ("held-add", Occasion::HeldOpen(HOLD_OF_STEP)),
+];
+
 /// How SQL clients send their operations. The default sends each statement once, as text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SqlVariety {
@@ -107,7 +119,10 @@ pub struct SqlVariety {
 
 impl SqlVariety {
     /// The values of a scenario's `send` that are an `add` with something special.
-    pub const SENDS: [&str; 3] = ["vacuum", "ballast", "held-add"];
+    pub fn sends() -> Vec<String> {
+        let plain = SENDS.iter().map(|(name, _)| (*name).to_owned());
+        plain.chain(TOURS.iter().map(Tour::send_name)).collect()
+    }
 
     /// Parses the value of `--sql`.
     pub fn parse(list: &str) -> Result<Self, OptionError> {
@@ -135,17 +150,15 @@ impl SqlVariety {
         Self::parse(meta.settings.get(STYLES_OPTION.name)?.value.as_str()?).ok()
     }
 
-    /// The variety for one of [`Self::SENDS`].
+    /// The variety for one of [`Self::sends`].
     pub fn of_send(name: &str) -> Option<Self> {
-        let occasions = [
-            Occasion::Before(Extra::Vacuum),
-            Occasion::Before(Extra::Ballast(Ballast::of_size(BALLAST_OF_STEP_BYTES))),
-            Occasion::HeldOpen(HOLD_OF_STEP),
-        ];
-        let position = Self::SENDS.iter().position(|send| *send == name)?;
+        let occasion = match SENDS.iter().find(|(own, _)| *own == name) {
+            Some((_, occasion)) => *occasion,
+            None => Occasion::AfterTour(Tour::of_send(name)?),
+        };
         Some(Self {
             styles: BTreeSet::new(),
-            forced: Some(occasions[position]),
+            forced: Some(occasion),
         })
     }
 
@@ -166,7 +179,7 @@ pub struct Ballast {
 }
 
 impl Ballast {
-    fn of_size(bytes: u64) -> Self {
+    const fn of_size(bytes: u64) -> Self {
         Self {
             bytes,
             commits: bytes.div_ceil(BALLAST_BYTES_PER_COMMIT),
@@ -211,6 +224,7 @@ pub(super) struct Turn {
     pub number: u64,
     pub manner: Manner,
     pub extra: Option<Extra>,
+    pub tour: Option<&'static Tour>,
 }
 
 /// Gives each operation its [`Turn`]. All clients of one phase share it.
@@ -254,11 +268,13 @@ impl Turns {
             *last = now;
             Some(*occasion)
         });
-        let (extra, hold) = match occasion {
-            Some(Occasion::Before(extra)) => (Some(extra), None),
-            Some(Occasion::HeldOpen(time)) => (None, Some(time)),
-            None => (None, None),
-        };
+        let (mut extra, mut tour, mut hold) = (None, None, None);
+        match occasion {
+            Some(Occasion::Before(request)) => extra = Some(request),
+            Some(Occasion::AfterTour(statements)) => tour = Some(statements),
+            Some(Occasion::HeldOpen(time)) => hold = Some(time),
+            None => {}
+        }
         // Each step has new clients and a process of its own, so the process counts too.
         let manner = Manner {
             transport: self.transport(number.wrapping_add(process)),
@@ -269,6 +285,7 @@ impl Turns {
             number,
             manner,
             extra,
+            tour,
         }
     }
 

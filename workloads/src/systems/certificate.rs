@@ -96,7 +96,7 @@ fn common_name(text: &str) -> Result<X509Name, ErrorStack> {
     Ok(name.build())
 }
 
-/// A certificate without extensions.
+/// The caller adds the extensions, and signs it.
 fn unsigned(
     key: &PKey<Private>,
     subject: &str,

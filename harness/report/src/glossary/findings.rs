@@ -41,6 +41,7 @@ findings! {
     "requests-stalled", ["requests"], "All members ran, and yet no data request of one name succeeded within the system's bound.";
     "start-exited", ["requests"], "A daemon exited by itself soon after it was started on the files that it had left.";
     "start-unready", ["requests"], "A daemon ran after its start, but did not serve within the system's bound although all members ran.";
+    "stop-hung", ["requests"], "A daemon was asked to stop, and still ran after the system's bound, so the harness killed it.";
     "voters-not-spread", ["voter-spread"], "At rest, the voters are in fewer failure domains than the system promises.";
     "crash", ["crashes"], "A process died of a signal such as SIGSEGV or SIGABRT, or dumped core while stopping.";
     "killed", ["crashes"], "A process was killed, and not by the harness; the OOM killer is a possible cause.";

@@ -462,7 +462,7 @@ impl StepCompiler<'_> {
             "send" => StepRequest::Send {
                 f: DATA_WRITE.to_owned(),
                 variety: Some(SqlVariety::of_send(&value).ok_or_else(|| {
-                    let of_sql = SqlVariety::SENDS.join(", ");
+                    let of_sql = SqlVariety::sends().join(", ");
                     self.error(kind, format!("write add or read, or one of {of_sql}"))
                 })?),
             },

@@ -41,7 +41,7 @@ async fn stored_members(node: &Node, limit: Duration) -> Result<Vec<Member>, Cha
     }
 }
 
-/// An item of `cluster.yaml`.
+/// The lines that go-dqlite writes for this member into its file `cluster.yaml`.
 pub(super) fn member_entry(id: u64, address: &str, role: Option<Role>) -> String {
     let role = match role {
         Some(Role::Voter) => 0,

@@ -14,6 +14,8 @@ use crate::sql;
 
 /// A removal waits up to 15 s for its node to stop. Any other request takes a second or two.
 const BOUND: Duration = Duration::from_secs(25);
+/// go-dqlite's hand-over gives up after a minute without a leader. The rest of a stop takes less than a second.
+const STOP_WITHOUT_QUORUM_MS: u64 = 65_000;
 /// The first release of go-dqlite whose leader moves votes into the domains that have none.
 const FIRST_TO_REBALANCE: (u64, u64) = (1, 21);
 
@@ -23,6 +25,7 @@ impl Dqlite {
         // Raft needs only a majority for each of them.
         let by_majority = [JOIN, REMOVE, FORCED_REMOVE, ASSIGN, LEADER_TRANSFER];
         rules.with_member_down = by_majority.map(str::to_owned).into();
+        rules.stop_without_quorum_ms = Some(STOP_WITHOUT_QUORUM_MS);
         // go-dqlite's driver reports its own troubles with connections in the same way as a statement's errors.
         if !self.options.uses_driver() {
             rules = sql::with_data_rules(rules);

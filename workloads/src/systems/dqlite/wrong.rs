@@ -1,4 +1,4 @@
-//! The wrong requests of dqlite: raft's own requests to the leader, and programs on a data folder that is in use.
+//! The wrong requests of dqlite: raft's own requests to the leader, and programs that are started where they cannot run.
 
 use std::net::SocketAddr;
 
@@ -23,6 +23,37 @@ const UNUSED_PORT: u16 = paths::DB_PORT + 1;
 /// The code 126 says that the daemon was not run.
 const ISOLATE: &str = r#"unshare --net true || exit 126
 exec unshare --net sh -c 'ip link set lo up && ip address add "$0" dev lo || exit 126; exec "$@"' "$@""#;
+
+/// A daemon that must not start has its data here. The folder exists on every node.
+const SCRATCH: &str = "/mnt";
+/// Runs its arguments after the first with an empty file system on the first, which vanishes with them.
+const WITH_SCRATCH: &str = r#"unshare --mount true || exit 126
+exec unshare --mount sh -c 'mount -t tmpfs scratch "$0" || exit 126; exec "$@"' "$@""#;
+/// Runs its arguments after the first, which is their data folder. If they fail and yet leave an identity there, the
+/// start has had an effect: the node would later found a cluster in place of joining one.
+const LEAVE_NO_IDENTITY: &str = r#"folder=$1; shift; "$@" && exit 0; code=$?
+[ -z "$(find "$folder" -name info.yaml)" ] && exit $code
+echo "Error: the start failed, but it has left the file info.yaml" >&2"#;
+/// Copies the first argument into the second, overwrites the start of each of raft's segments there, and runs the
+/// other arguments. The daemon may rename or delete a file meanwhile.
+const DAMAGE_COPY: &str = r#"cp -a "$1" "$2" 2>/dev/null; copy=$2; shift 2
+segments=$(find "$copy" -name 'open-*' -o -name '[0-9]*-[0-9]*')
+[ -n "$segments" ] || { echo "the member has no segment"; exit 126; }
+for segment in $segments; do printf damaged! | dd of="$segment" conv=notrunc status=none; done
+exec "$@""#;
+
+/// The words that run a script with these arguments. The words of a further command may follow.
+fn script(text: &str, arguments: &[&str]) -> Vec<String> {
+    let words = ["/bin/sh", "-c", text, "sh"].into_iter();
+    words
+        .chain(arguments.iter().copied())
+        .map(str::to_owned)
+        .collect()
+}
+
+fn isolated(node: &Node) -> Vec<String> {
+    script(ISOLATE, &[&node.member_address().to_string()])
+}
 
 impl Dqlite {
     async fn ask_leader(
@@ -75,10 +106,27 @@ trap 'rm -f "$members"' EXIT
         run_command(member, exec).await
     }
 
-    fn isolated_daemon(&self, node: &Node) -> Exec {
-        let address = node.member_address().to_string();
-        let wrapper = ["/bin/sh", "-c", ISOLATE, "sh", &address].map(str::to_owned);
-        Exec::new(wrapper.into_iter().chain(self.arguments(node)))
+    /// Starts the member's command line on the scratch folder, behind these wrappers. Of two flags the last counts.
+    async fn start_on_scratch(
+        &self,
+        parties: &Parties,
+        wrappers: Vec<String>,
+        flags: &[&str],
+    ) -> Result<Answer, NotSent> {
+        let member = &parties.member;
+        let mut words = [script(WITH_SCRATCH, &[SCRATCH]), wrappers].concat();
+        words.extend(self.arguments(member));
+        words.push(format!("--dir={SCRATCH}"));
+        words.extend(flags.iter().map(|flag| (*flag).to_owned()));
+        run_command(member, Exec::new(words).timeout(parties.limit)).await
+    }
+
+    async fn start_on_damaged_copy(&self, parties: &Parties) -> Result<Answer, NotSent> {
+        let folder = paths::data_folder(&parties.member).display().to_string();
+        let damage = script(DAMAGE_COPY, &[&folder, SCRATCH]);
+        let wrappers = [damage, isolated(&parties.member)].concat();
+        self.start_on_scratch(parties, wrappers, &["--auto-recovery=false"])
+            .await
     }
 }
 
@@ -94,7 +142,12 @@ impl WrongRequests for Dqlite {
             | R::TransferStranger
             | R::DuplicateId
             | R::DuplicateAddress
+            | R::TakenPort
             | R::SecondDaemon => Support::Refuses,
+            // Any other program deletes the damaged files, and starts without them.
+            R::DamagedCopy if self.options.app.is_some() && !self.is_on_bookworm => {
+                Support::Refuses
+            }
             // Raft takes the request, and then fails an assertion.
             R::RemoveLast => Support::MayDamage,
             R::RecoverRunning | R::SecondDaemonIsolated if self.is_on_bookworm => {
@@ -120,8 +173,14 @@ impl WrongRequests for Dqlite {
                 run_second_daemon(member, Exec::new(self.arguments(member))).await
             }
             WrongRequest::SecondDaemonIsolated => {
-                run_second_daemon(member, self.isolated_daemon(member)).await
+                let words = [isolated(member), self.arguments(member)].concat();
+                run_second_daemon(member, Exec::new(words)).await
             }
+            WrongRequest::TakenPort => {
+                let wrapper = script(LEAVE_NO_IDENTITY, &[SCRATCH]);
+                self.start_on_scratch(parties, wrapper, &[]).await
+            }
+            WrongRequest::DamagedCopy => self.start_on_damaged_copy(parties).await,
             WrongRequest::RecoverRunning => self.reconfigure_running(parties).await,
             _ => self.ask_leader(request, parties).await,
         }

@@ -19,6 +19,8 @@ pub const ASSIGN: &str = "assign";
 pub const LEADER_TRANSFER: &str = "leader-transfer";
 /// The start of a daemon that a fault had ended.
 pub const START: &str = "start";
+/// The graceful stop of a daemon, by the fault of this name.
+pub const STOP: &str = "stop";
 
 /// The kind of witness for a request that ended with an error.
 pub const FAILED: &str = "request-failed";
@@ -30,6 +32,8 @@ pub const STALLED: &str = "requests-stalled";
 pub const START_EXITED: &str = "start-exited";
 /// The kind of witness for a daemon that runs after its start, but does not serve.
 pub const START_UNREADY: &str = "start-unready";
+/// The kind of witness for a daemon that was asked to stop, and had to be killed.
+pub const STOP_HUNG: &str = "stop-hung";
 
 /// The bound for a system that states none. It is longer than the default deadline of a change, so only a deadline
 /// that the user has raised can show a breach.
@@ -57,6 +61,9 @@ pub struct RequestRules {
     pub refusals: Option<Vec<DocumentedRefusal>>,
     /// The error kinds that no data request gets from a healthy cluster. Other kinds count only if they persist.
     pub data_errors: Vec<String>,
+    /// How long a graceful stop may take if the cluster may lack a quorum. `None` allows any time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_without_quorum_ms: Option<u64>,
 }
 
 impl Default for RequestRules {
@@ -75,6 +82,7 @@ impl RequestRules {
             removes_down_member: false,
             refusals: None,
             data_errors: Vec::new(),
+            stop_without_quorum_ms: None,
         }
     }
 

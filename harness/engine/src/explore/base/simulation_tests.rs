@@ -209,7 +209,6 @@ fn a_case_that_often_misses_gives_way_to_one_that_always_fails() {
         assert!(search.is_blamed(), "{seed}");
         search.tries.len() as u64
     });
-    // The first case alone would need about 50.
     let mean = tries.sum::<u64>() / SEARCHES;
     assert!(mean <= 30, "{mean}");
 }

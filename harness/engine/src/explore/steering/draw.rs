@@ -35,6 +35,8 @@ const CHANCE_OF_AIM_IF_COMMON: f64 = 0.3;
 
 /// The best trial is chosen among this many fresh ones.
 const CANDIDATES: usize = 24;
+/// If no candidate has anything that a line needs, further ones are drawn, up to this many times in all.
+const MAX_BATCHES: usize = 10;
 /// After this many unusable draws in a row, the run goes to the ordinary search.
 const MAX_ATTEMPTS: usize = 50;
 /// A play is not edited more often than this, which leaves room for a fault in the recovery from an added fault.
@@ -176,11 +178,16 @@ impl<R: Rng> SteeredDrawing<'_, R> {
 
     /// `kind` is that of a kept run that reached the line, if there is one.
     fn most_alike(&mut self, line: &str, kind: Option<RunKind>) -> Option<Trial> {
-        let candidates = self.candidates(kind);
-        let needs = &self.steering.lines.get(line)?.needs;
-        let best = candidates
-            .into_iter()
-            .max_by_key(|(_, features)| features.intersection(needs).count());
+        let needs = self.steering.lines.get(line)?.needs.clone();
+        let likeness = |(_, features): &(Trial, Features)| features.intersection(&needs).count();
+        let mut candidates = Vec::new();
+        for _ in 0..MAX_BATCHES {
+            candidates.extend(self.candidates(kind));
+            if needs.is_empty() || candidates.iter().any(|one| likeness(one) > 0) {
+                break;
+            }
+        }
+        let best = candidates.into_iter().max_by_key(likeness);
         best.map(|(trial, _)| trial)
     }
 

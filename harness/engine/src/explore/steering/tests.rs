@@ -116,7 +116,7 @@ fn a_rare_line_gets_most_faults_and_its_kind_of_run_gets_most_runs() {
 }
 
 #[test]
-fn a_line_that_only_a_walk_has_reached_gets_mostly_runs_with_the_same_request() {
+fn a_line_that_only_a_walk_has_reached_gets_runs_with_the_same_request() {
     let vocabulary = vocabulary("microcluster");
     let mut steering = Steering::default();
     steering.learn(RunLines {
@@ -130,9 +130,8 @@ fn a_line_that_only_a_walk_has_reached_gets_mostly_runs_with_the_same_request() 
         let steps = trial.scenario(&vocabulary).unwrap().steps;
         steps.iter().any(|step| step.fail_by.is_some())
     };
-    // Each trial is the best of some random ones, and now and then none of those has the request.
-    let (alike, all) = (trials.iter().filter(has_failed_join).count(), trials.len());
-    assert!(3 * alike > 2 * all, "{alike} of {all}");
+    assert!(!trials.is_empty());
+    assert_eq!(trials.iter().filter(has_failed_join).count(), trials.len());
 }
 
 #[test]

@@ -122,6 +122,9 @@ fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Optio
         ClusterState::StandByStopped if !has_stand_by_and_spare(situation, vocabulary) => {
             return Some("the cluster has no stand-by, or no spare to take its role");
         }
+        ClusterState::QuorumLost if !bounds_stop_without_quorum(vocabulary) => {
+            return Some("the system promises nothing without a quorum");
+        }
         ClusterState::FollowerStopped
         | ClusterState::StandByStopped
         | ClusterState::LeaderStopped
@@ -135,6 +138,11 @@ fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Optio
         return Some("the other member alone has no quorum");
     }
     lack_of_fault(fault, vocabulary)
+}
+
+fn bounds_stop_without_quorum(vocabulary: &Vocabulary) -> bool {
+    let system = vocabulary.plain_run.config.configured.on(&[]);
+    system.request_rules().stop_without_quorum_ms.is_some()
 }
 
 fn has_stand_by_and_spare(situation: &SurveySituation, vocabulary: &Vocabulary) -> bool {
@@ -171,6 +179,7 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         }
         OperatorRequest::HandOver => vocabulary.capabilities.sources.is_some(),
         OperatorRequest::Transfer => can_transfer,
+        OperatorRequest::Stop => return lack_of_fault(STOP, vocabulary),
         OperatorRequest::Procedure(procedure) => {
             vocabulary.procedures.contains(procedure)
                 && situation.members >= procedure.members_min()
@@ -180,6 +189,7 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
             offer => offer.is_some(),
         },
         OperatorRequest::Vacuum => vocabulary.has_sql,
+        OperatorRequest::Tour(_) => return lack_of_sql(vocabulary),
         OperatorRequest::TransferInTransaction => vocabulary.has_sql && can_transfer,
         OperatorRequest::KillInTransaction => {
             return lack_of_sql(vocabulary).or_else(|| lack_of_fault(KILL, vocabulary));

@@ -9,17 +9,17 @@ use harness_core::{
     operation::ClusterChange,
     order::OrderBy,
 };
-use harness_workloads::procedures::wrong::Needs;
+use harness_workloads::{procedures::wrong::Needs, sql::tour::TOURS};
 
 use super::situation::{
     Asked,
     ClusterState::{
         self, AllUp, FollowerDown, FollowerStopped, Killed, KilledInTurn, Large, LeaderDown,
-        LeaderStopped, StandByStopped, Stopped, StoppedInTurn,
+        LeaderStopped, QuorumLost, StandByStopped, Stopped, StoppedInTurn,
     },
     OperatorRequest::{
         self, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure, Remove, Serve,
-        Transfer, TransferInTransaction, Vacuum, Wrong,
+        Stop, Tour, Transfer, TransferInTransaction, Vacuum, Wrong,
     },
     Removed, SurveySetting, SurveySituation,
 };
@@ -40,6 +40,9 @@ const FOLLOWER_LEAVES: OperatorRequest = Remove(Removed::Follower, Asked::Itself
 const LEADER_LEAVES: OperatorRequest = Remove(Removed::Leader, Asked::Itself);
 const EVICT_VIA_LEADER: OperatorRequest = ForceRemove(Removed::Dead, Asked::Leader);
 const EVICT_VIA_FOLLOWER: OperatorRequest = ForceRemove(Removed::Dead, Asked::Follower);
+
+/// The member may wait a minute for a quorum, so no other situation waits behind it.
+const WITHOUT_QUORUM: &[Row] = &[(3, QuorumLost, Stop)];
 
 const THREE: &[Row] = &[
     (3, AllUp, Serve),
@@ -152,6 +155,7 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     };
     let plain = |rows: &[Row]| group(rows, &SurveySetting::Plain);
     let tables = [
+        WITHOUT_QUORUM,
         THREE,
         THREE_RESTARTED,
         THREE_ONE_DOWN,
@@ -179,6 +183,7 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     groups.push(plain(&wrong(vocabulary)));
     groups.push(plain(FIVE_ALL_UP));
     groups.push(group(SQL, &SurveySetting::Sql));
+    groups.push(plain(&tours()));
     groups.extend(procedures(vocabulary).iter().map(|rows| plain(rows)));
     groups
 }
@@ -201,6 +206,13 @@ fn situation(row: &Row, setting: &SurveySetting, vocabulary: &Vocabulary) -> Sur
         state,
         setting: setting.clone(),
     }
+}
+
+fn tours() -> Vec<Row> {
+    let requests = TOURS.iter().map(|tour| Tour(tour.send_name()));
+    requests
+        .map(|request| (USUAL_MEMBERS, AllUp, request))
+        .collect()
 }
 
 /// A failure while the joiner opens its database is the hardest to revert, so it comes last.

@@ -33,10 +33,14 @@ pub enum OperatorRequest {
     Transfer,
     /// The member that was stopped is expected to have left its role to another member.
     HandOver,
+    /// A member that runs is stopped gracefully.
+    Stop,
     Procedure(NamedProcedure),
     /// The wrong request of this name, which the product must refuse.
     Wrong(String, Asked),
     Vacuum,
+    /// The tour of SQL that a step sends under this name.
+    Tour(String),
     /// The leader hands over its role while a client's transaction is open.
     TransferInTransaction,
     /// The leader is killed while a client's transaction is open.
@@ -78,6 +82,8 @@ pub enum ClusterState {
     LeaderStopped,
     /// The first member without a vote was stopped gracefully, and stays down during the request.
     StandByStopped,
+    /// The leader and a follower were killed, and stay down during the request.
+    QuorumLost,
     /// All members were killed, and started at once.
     Killed,
     /// All members were stopped, and started at once.
@@ -146,9 +152,11 @@ impl OperatorRequest {
             }
             Self::Transfer => "transfer".to_owned(),
             Self::HandOver => "hand-over".to_owned(),
+            Self::Stop => "stop".to_owned(),
             Self::Procedure(procedure) => procedure.to_string(),
             Self::Wrong(name, asked) => format!("wrong-{name}-via-{}", asked.as_str()),
             Self::Vacuum => "vacuum".to_owned(),
+            Self::Tour(name) => name.clone(),
             Self::TransferInTransaction => "transfer-in-transaction".to_owned(),
             Self::KillInTransaction => "kill-leader-in-transaction".to_owned(),
         }
@@ -185,6 +193,7 @@ impl ClusterState {
                 | Self::FollowerStopped
                 | Self::LeaderStopped
                 | Self::StandByStopped
+                | Self::QuorumLost
         )
     }
 
@@ -196,6 +205,7 @@ impl ClusterState {
             Self::FollowerStopped => "follower-stopped",
             Self::LeaderStopped => "leader-stopped",
             Self::StandByStopped => "stand-by-stopped",
+            Self::QuorumLost => "quorum-lost",
             Self::Killed => "all-killed",
             Self::Stopped => "all-stopped",
             Self::KilledInTurn => "all-killed-in-turn",

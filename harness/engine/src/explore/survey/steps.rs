@@ -124,7 +124,7 @@ struct WalkWriter<'a> {
     all_vote: bool,
     /// The nodes that can join, the next first.
     outside: Vec<String>,
-    /// The member that is down.
+    /// The member that is down, or several joined by `+`.
     dead: Option<String>,
     /// The members that have a part in the current request.
     picked: Vec<String>,
@@ -353,6 +353,11 @@ impl WalkWriter<'_> {
                 let stand_by = self.pick(Pick::NonVoter, "stand-by");
                 self.end(STOP, stand_by);
             }
+            ClusterState::QuorumLost => {
+                let follower = self.pick_follower();
+                // The member that is left cannot settle.
+                return self.end(KILL, format!("{leader}+{follower}"));
+            }
             ClusterState::LeaderDown => self.end(KILL, leader),
             ClusterState::LeaderStopped => self.end(STOP, leader),
             ClusterState::Killed => self.restart_at_once(KILL),
@@ -416,7 +421,7 @@ impl WalkWriter<'_> {
         match request {
             // These end only once the members serve. After a procedure, a source may also have other names for them.
             OperatorRequest::Procedure(_) | OperatorRequest::Wrong(..) => return,
-            OperatorRequest::Serve if !had_dead_member => return,
+            OperatorRequest::Serve | OperatorRequest::Tour(_) if !had_dead_member => return,
             // One join shows that a node can try again. A finding's short walk has it too.
             OperatorRequest::FailedJoin(_) if self.situation == 0 => {
                 self.settle();

@@ -6,7 +6,10 @@ use harness_run::scenario::file::{Expected, Pick, WrittenStep};
 use super::{WalkWriter, sending};
 use crate::explore::{
     procedure::NamedProcedure,
-    survey::situation::{Asked, OperatorRequest, Removed},
+    survey::{
+        applicability::STOP,
+        situation::{Asked, OperatorRequest, Removed},
+    },
     vocabulary::KILL,
 };
 
@@ -51,6 +54,15 @@ impl WalkWriter<'_> {
                     ..WrittenStep::default()
                 });
             }
+            OperatorRequest::Stop => {
+                let member = self.pick(Pick::Member, "member");
+                // A stop that hangs does not take effect, and the checker `requests` reports that.
+                self.push(WrittenStep {
+                    fault: Some(format!("{STOP}:{member}")),
+                    optional: true,
+                    ..WrittenStep::default()
+                });
+            }
             OperatorRequest::Procedure(procedure) => self.procedure(*procedure),
             OperatorRequest::Wrong(name, asked) => {
                 let member = self.pick_asked(*asked);
@@ -66,6 +78,10 @@ impl WalkWriter<'_> {
                     expect: Some(Expected::Any),
                     ..sending("vacuum", &leader)
                 });
+            }
+            OperatorRequest::Tour(name) => {
+                let leader = self.pick_leader();
+                self.push(sending(name, &leader));
             }
             OperatorRequest::TransferInTransaction | OperatorRequest::KillInTransaction => {
                 self.lose_leader_in_transaction(*request == OperatorRequest::KillInTransaction);
