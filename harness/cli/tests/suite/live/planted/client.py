@@ -21,7 +21,7 @@ def answer(data, f, value):
     elif f == "read":
         is_stale = BUG == "stale" and data["items"] and data.setdefault("stale", [True])
         return {"value": 0 if is_stale and is_stale.pop() else sum(data["items"])}
-    elif BUG == "unsure" and data.setdefault("unsure", [True]):
+    elif BUG == "unsure" and "first" in data and data.setdefault("unsure", [True]):
         data["unsure"].pop()
         return {"type": "info"}
     elif BUG == "endless":
