@@ -125,6 +125,10 @@ pub fn probe(base: &str) -> String {
     )
 }
 
+/// The supervisor writes the record of an exit a moment after the process has gone.
+const AWAIT_EXIT_RECORD: &str = r#"m=0
+while [ ! -s "$base/exit.json" ] && [ $m -lt 25 ]; do m=$((m+1)); sleep 0.02; done"#;
+
 /// If the process runs, runs `before` and then the terminating command, and waits for the exit. Prints
 /// `gone PID`, `absent` or `alive PID`, then the exit record if there is one.
 fn end(base: &str, command: &str, before: &str, wait_s: u32) -> String {
@@ -144,8 +148,7 @@ done
 kill -KILL "-$pid" 2>/dev/null || true
 kill_rest
 echo "gone $pid"
-m=0
-while [ ! -s "$base/exit.json" ] && [ $m -lt 25 ]; do m=$((m+1)); sleep 0.02; done
+{AWAIT_EXIT_RECORD}
 cat "$base/exit.json" 2>/dev/null || true
 "#,
         find = find(base),
@@ -228,9 +231,12 @@ pub fn before_start(base: &str, stop_wait_s: u32) -> String {
 if [ -e "$base/stopping" ]; then
   read -r asked <"$base/stopping" || asked=$(cut -d. -f1 /proc/uptime)
   while alive && read -r now _ </proc/uptime && [ $((${{now%.*}} - asked)) -le {stop_wait_s} ]; do sleep 0.1; done
-  alive && kill -KILL "$pid" "-$pid" 2>/dev/null
-  n=0
-  while alive && [ $n -lt {kill_turns} ]; do n=$((n+1)); sleep 0.02; done
+  if alive; then
+    kill -KILL "$pid" "-$pid" 2>/dev/null
+    n=0
+    while alive && [ $n -lt {kill_turns} ]; do n=$((n+1)); sleep 0.02; done
+    {AWAIT_EXIT_RECORD}
+  fi
   rm -f "$base/stopping"
 fi
 if alive; then echo "running $pid $state"; exit 0; fi

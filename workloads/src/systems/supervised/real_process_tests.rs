@@ -41,6 +41,19 @@ fn a_start_does_not_wait_again_for_a_stop_that_is_overdue() {
 }
 
 #[test]
+fn a_start_keeps_the_exit_record_of_the_process_that_it_kills() {
+    let folder = sleeper();
+    let (base, at) = (folder.path(), folder.path().to_str().unwrap());
+    std::fs::write(base.join("stopping"), "-1000\n").unwrap();
+    // The first pause after the kill stands in for the supervisor.
+    let late_record = format!(r#"sleep() {{ alive || echo killed >{at}/exit.json; }}"#);
+    let start = scripts::before_start(at, 0);
+    run(&format!("{late_record}\n{start}"), base);
+    let records = std::fs::read_to_string(base.join("exits.jsonl")).unwrap();
+    assert_eq!(records.trim(), "killed");
+}
+
+#[test]
 fn what_the_process_put_in_the_background_ends_with_it() {
     let marked = "setsid sleep 300 & echo $!; (sleep 300; :) & echo $!";
     let all = format!("{marked}; env -i sleep 300 & echo $!");
