@@ -379,6 +379,10 @@ known:
     words: process died of SIGSEGV
     version: libdqlite0 1.11
     needs: { operations: [{ f: add, of: run, within: 5s, error: "^tour-shrinking: CREATE TABLE wide" }] }
+  - title: VACUUM of a large database kills the leader
+    words: process died of SIGSEGV
+    version: libdqlite0 1.11
+    needs: { operations: [{ of: run, within: 5s, error: "^while running VACUUM, .* its answer is lost" }] }
   - title: Writes that are sent as queries abort the leader
     words: "assertion `wal->n_tx == 0' failed in vfsFileShmLock"
     version: libdqlite0 1.11

@@ -162,6 +162,7 @@ impl fmt::Display for Expected {
             Self::ChangedRows(count) => write!(out, "{count} changed rows"),
             Self::InsertedId(id) => write!(out, "the last id {id}"),
             Self::Values(values) => write!(out, "the values {values:?}"),
+            Self::Refusal("") => write!(out, "an error"),
             Self::Refusal(part) => write!(out, "the error {part:?}"),
         }
     }

@@ -81,13 +81,14 @@ impl SearchState {
         report.write(campaign)
     }
 
-    /// A signature that is a known defect in only some runs has two findings, but only one file. If the change
-    /// introduced one of the two findings, the other finding is left out.
+    /// A signature that is a known defect in only some runs has two findings, but only one file. That goes to the
+    /// finding that the change introduced, or else to the one that is no known defect. The other is left out.
     fn yields_its_file(&self, finding: &SearchFinding) -> bool {
+        let claim = |finding: &SearchFinding| (finding.is_introduced(), !finding.is_known);
         let takes_file = |other: &SearchFinding| {
-            other.signature.id == finding.signature.id && other.is_introduced()
+            other.signature.id == finding.signature.id && claim(other) > claim(finding)
         };
-        !finding.is_introduced() && self.findings.iter().any(takes_file)
+        self.findings.iter().any(takes_file)
     }
 
     fn result(&self, findings: Vec<FindingSummary>) -> ExplorationResult {
