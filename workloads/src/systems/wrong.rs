@@ -92,7 +92,7 @@ requests! {
     RenameToTaken = "rename-to-taken", OtherMember, "a member is given the name of another";
     RecoverRunning = "recover-running", Nothing, "a member is recovered from a loss of quorum while it runs";
     RecoverWhileOthersRun = "recover-while-others-run", OtherMember, "a stopped member is recovered from a loss of quorum while others run";
-    TakenPort = "taken-port", Nothing, "a new node starts with a port that is taken";
+    ForeignAddress = "foreign-address", Nothing, "a new node starts with an address that its machine does not have";
     DamagedCopy = "damaged-copy", Nothing, "a daemon starts on a damaged copy of a member's data folder";
     SecondDaemonIsolated = "second-daemon-isolated", Nothing, "a second daemon with a network of its own starts on a member's data folder";
     SecondDaemon = "second-daemon", Nothing, "a second daemon starts on a member's data folder";

@@ -17,6 +17,8 @@ use crate::systems::wrong::{
 const STRANGER_ID: u64 = 0x5717_a26e;
 /// Nothing listens at this port.
 const UNUSED_PORT: u16 = paths::DB_PORT + 1;
+/// No node has this address, which is reserved for documentation.
+const OTHER_ADDRESS: &str = "192.0.2.1";
 
 /// Runs its arguments after the first in a new network namespace, in which the first is an address. A second container
 /// on the same volume is in that position: it can bind the member's ports, so only a lock keeps it from the data.
@@ -142,7 +144,7 @@ impl WrongRequests for Dqlite {
             | R::TransferStranger
             | R::DuplicateId
             | R::DuplicateAddress
-            | R::TakenPort
+            | R::ForeignAddress
             | R::SecondDaemon => Support::Refuses,
             // Any other program deletes the damaged files, and starts without them.
             R::DamagedCopy if self.options.app.is_some() && !self.is_on_bookworm => {
@@ -176,9 +178,12 @@ impl WrongRequests for Dqlite {
                 let words = [isolated(member), self.arguments(member)].concat();
                 run_second_daemon(member, Exec::new(words)).await
             }
-            WrongRequest::TakenPort => {
-                let wrapper = script(LEAVE_NO_IDENTITY, &[SCRATCH]);
-                self.start_on_scratch(parties, wrapper, &[]).await
+            WrongRequest::ForeignAddress => {
+                let wrappers = [
+                    script(ISOLATE, &[OTHER_ADDRESS]),
+                    script(LEAVE_NO_IDENTITY, &[SCRATCH]),
+                ];
+                self.start_on_scratch(parties, wrappers.concat(), &[]).await
             }
             WrongRequest::DamagedCopy => self.start_on_damaged_copy(parties).await,
             WrongRequest::RecoverRunning => self.reconfigure_running(parties).await,

@@ -164,3 +164,33 @@ fn write_finding(
         scenario: display_path(&campaign.folder.join(finding.file())),
     }))
 }
+
+#[cfg(test)]
+mod tests {
+    use harness_core::signature::Signature;
+
+    use super::*;
+    use crate::explore::{
+        episode::{DrawnChange, Episode},
+        trial::Trial,
+    };
+
+    #[test]
+    fn a_known_finding_leaves_the_file_to_a_new_one_of_the_same_signature() {
+        let finding = |is_known| SearchFinding {
+            signature: Signature::default(),
+            is_known,
+            found_ms: 0,
+            versions: String::new(),
+            trial: Trial::Episode(Episode::plain(DrawnChange::Idle)),
+            tries: Vec::new(),
+            cases: Vec::new(),
+        };
+        let mut state = SearchState::default();
+        state.add_finding(finding(true));
+        assert!(!state.yields_its_file(&finding(true)));
+        state.add_finding(finding(false));
+        assert!(state.yields_its_file(&finding(true)));
+        assert!(!state.yields_its_file(&finding(false)));
+    }
+}
