@@ -82,7 +82,8 @@ fn the_notices_need_no_earlier_download() {
 fn what_cargo_installs_works_in_any_folder() {
     let top = std::fs::canonicalize(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
     let (root, nowhere) = (Folder::new(), Folder::new());
-    let installed = Command::new(env!("CARGO"))
+    // Only rustup's proxy keeps one toolchain for all crates, some of which name another.
+    let installed = Command::new("cargo")
         .args(["install", "--locked", "--debug", "harness", "--git"])
         .arg(format!("file://{}", top.expect("the project").display()))
         .arg("--root")
