@@ -87,12 +87,12 @@ pub(super) fn by_minority<'a>(
     let shown = election.state;
     let mut candidates = vec![&*shown.node];
     if election.claim.is_none() {
-        let named = epoch
-            .in_order
-            .iter()
-            .filter(|state| state.term == term)
-            .flat_map(|state| voters(state.members()));
-        for node in named.filter_map(|voter| epoch.node_of(voter)) {
+        let in_term = || epoch.in_order.iter().filter(|state| state.term == term);
+        let named = in_term().flat_map(|state| voters(state.members()));
+        // The winner may have given up its role before any folder was read. It has stored its own vote, though.
+        let voted = in_term().filter(|state| state.vote.is_some());
+        let named = named.filter_map(|voter| epoch.node_of(voter));
+        for node in named.chain(voted.map(|state| &*state.node)) {
             candidates.extend((!candidates.contains(&node)).then_some(node));
         }
     }

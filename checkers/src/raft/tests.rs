@@ -143,3 +143,27 @@ fn a_wrong_log_is_put_down_to_an_io_error_only_if_that_left_a_segment_open() {
         assert_eq!(detail.as_deref(), Some(expected), "{left_open_s:?}");
     }
 }
+
+#[test]
+fn a_leader_that_gives_up_its_vote_at_once_is_still_a_possible_winner() {
+    // n3 wins the term 2, and its first entry leaves n1 and n2 as the voters. n1 has the vote that decides.
+    for (vote_of_n1, is_won) in [(3, true), (1, false)] {
+        let after = |number: u64| FolderState {
+            term: 2,
+            vote: Some(if number == 1 { vote_of_n1 } else { number }),
+            log: vec![(1..=5, 1), (6..=6, 2)],
+            ..folder(number, 3, 6, 2)
+        };
+        let later = |number| FolderState {
+            start_ns: 5 * SECOND_NS,
+            end_ns: 5 * SECOND_NS + 1,
+            ..after(number)
+        };
+        let states =
+            [1, 2, 3].map(|number| [folder(number, 1, 5, 3), after(number), later(number)]);
+        let result = with_input(states.concat(), &[], |input| {
+            judge(input, &Unlimited).unwrap()
+        });
+        assert_eq!(result.witnesses.is_empty(), is_won, "{}", result.summary);
+    }
+}
