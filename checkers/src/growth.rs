@@ -7,7 +7,10 @@
 use harness_core::{
     history::Outcome,
     membership,
-    meta::observed::{Observed, Usage},
+    meta::{
+        observed::{Observed, Usage},
+        record::Measurements,
+    },
     operation::OperationKinds,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -75,6 +78,10 @@ impl Checker for Growth {
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
+        if Measurements::of(input.meta).first_holdings.is_some() {
+            let why = "a daemon needs memory and descriptors for each instance that it holds";
+            return CheckResult::new(NAME, Verdict::NotApplicable, why);
+        }
         let load_end_ns = input
             .meta
             .phase("heal")

@@ -21,6 +21,7 @@ pub mod faults;
 pub mod final_reads;
 pub mod generate;
 pub mod growth;
+pub mod holdings;
 pub mod inputs;
 mod keyed;
 pub mod linear;
@@ -87,4 +88,5 @@ const ALL: &[descriptor::CheckerInfo] = &[
     membership::procedures::CHECKER,
     membership::spread::CHECKER,
     membership::wrong::CHECKER,
+    holdings::CHECKER,
 ];

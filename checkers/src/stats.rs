@@ -11,7 +11,7 @@ use harness_core::{
     facts::UnknownCause,
     history::{Operation, Outcome},
     meta::record::{RunSettings, keys},
-    operation::OperationKinds,
+    operation::{ClusterChange, Effect, OperationKinds},
     order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -132,8 +132,14 @@ impl Checker for StatsChecker {
         }
         let may_fail = RunSettings::of(input.meta).may_fail;
         let described = OperationKinds::of(input.meta);
-        let is_exempt =
-            |f: &str| described.may_be_refused(f) || may_fail.iter().any(|own| own == f);
+        // Requests about holdings are of many kinds, each of them rare. The checker `holdings` asks for a success.
+        let is_on_holdings = |f: &str| {
+            described.effect(f) == Some(&Effect::Manage)
+                || described.changes(f, ClusterChange::Holdings)
+        };
+        let is_exempt = |f: &str| {
+            described.may_be_refused(f) || is_on_holdings(f) || may_fail.iter().any(|own| own == f)
+        };
         let never: Vec<&str> = by_f
             .iter()
             .filter(|(f, counts)| counts.ok == 0 && !is_exempt(f))

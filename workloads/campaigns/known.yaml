@@ -232,6 +232,26 @@ known:
       e26ae7d7: "lxd wrong-requests: invalid-name was accepted"
       f167ef0a: "lxd wrong-requests: invalid-token was accepted"
     version: lxd 5.0
+  # An evacuation and a restore are made of moves.
+  - title: A move that is cut short blocks later moves of the instance
+    link: https://github.com/canonical/lxd/issues/17787
+    words: is refused a valid request for good
+    version: *family
+    needs:
+      operations:
+        - { outcome: info }
+        - { error: "already exists on migration target storage|Volume exists in database but not on storage|exists on storage but not in database" }
+      fault: any
+  - title: A rename that is cut short separates the instance from its storage
+    words: "holdings: after an interrupted rename, an instance is listed without its storage"
+    version: *family
+    needs: { operations: [{ f: [rename-instance, rename-resident], outcome: info }], fault: any }
+  - title: A network whose creation is cut short blocks its name
+    words: "holdings: after an interrupted create, a network is refused a valid request for good"
+    version: *family
+    needs:
+      operations: [{ f: create-network, outcome: info }, { f: create-network, error: Network interface .* already exists }]
+      fault: any
 
   # dqlite
   - title: &truncation A follower's truncation of its log is lost during a snapshot
@@ -267,6 +287,9 @@ known:
   - { title: *truncation, words: "sql-errors: ", needs: *around }
   - { title: *unclosed, words: "sql-errors: ", needs: *around }
   # The node logs nothing. A restart repairs it, so the entry is for runs without any other fault.
+  - title: A follower that cannot store a snapshot aborts at its next election
+    ids: { 0b5ae23a: "dqlite logs: assertion `index > 0' failed in logTermOf" }
+    needs: { log: 'save snapshot \d+: ' }
   - title: &unstored A node that cannot store its term leaves raft silently
     words: "availability: not-recovered"
     version: *dqlite
@@ -325,7 +348,10 @@ known:
   - title: &lonely A restarted first member knows only itself
     ids: &unserved { 2cd9a6b4: "dqlite availability: not-recovered" }
     needs: { first-member: true, log: &asks-itself 'attempt \d\d+: server {address}:9001: no known leader', options: { system: dqlite } }
-  - { title: *lonely, ids: *unserved, needs: { first-member: true, log: *asks-itself, options: { roles-interval: 10m } } }
+  # A member that was made a spare while it was cut off needs no restart. Each request then ends its attempts after 5 s.
+  - title: *lonely
+    ids: *unserved
+    needs: { first-member: true, log: 'attempt ([6-9]|\d\d+): server {address}:9001: no known leader', options: { roles-interval: 10m } }
   - title: A node that dies in its first start never starts again
     ids:
       59f31112: "dqlite crashes: process exited with code 1"

@@ -21,6 +21,9 @@ matrix:
   # A rolling upgrade.
   - { system: dqlite, suite: trixie, upgrade-to: forky, nemesis: partition, priority: 1, seeds: 1 }
 
+  # Instances, volumes and networks beside joins and removals.
+  - { system: incus, data-workload: instances, priority: 1, seeds: 1 }
+
   # Blocks take turns, and each of the four shards makes every fourth run. With five blocks of at least four
   # configurations, a shard reaches all of them in its first five runs.
   - system: dqlite

@@ -108,6 +108,12 @@ pub trait Clients: Send + Sync {
         false
     }
 
+    /// Whether a client makes sure by itself that its node is a member when it answers. Otherwise an answer counts
+    /// as `info` if the node's removal began meanwhile.
+    fn answer_only_as_members(&self) -> bool {
+        false
+    }
+
     /// The same clients, but sending their SQL in other ways. `None` unless they speak dqlite's protocol.
     fn with_sql(&self, _variety: &SqlVariety) -> Option<Arc<dyn Clients>> {
         None

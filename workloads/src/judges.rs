@@ -1,7 +1,7 @@
 //! Selects a run's checkers from `meta.json` alone, so that a stored run is judged the same way.
 
 use harness_checkers::{
-    growth, membership, raft,
+    growth, holdings, linear, membership, raft,
     registry::{RegistryError, checker},
     replicas, requests, service,
 };
@@ -13,6 +13,7 @@ use harness_core::{
     },
     verdict::{COMPLETENESS, Checker},
 };
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
@@ -73,6 +74,10 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     if procedure::planned_names(meta).any(|name| name == WRONG_REQUEST) {
         all.push((membership::wrong::NAME, Value::Null));
     }
+    let has_holdings = Measurements::of(meta).first_holdings.is_some();
+    if has_holdings {
+        all.push((holdings::NAME, Value::Null));
+    }
     let is_raft_observed = Measurements::of(meta).is_raft_observed;
     let raft = is_raft_observed.then_some((raft::NAME, Value::Null));
     if SingleChange::is_of(meta) {
@@ -95,6 +100,9 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     }
     if let Ok(workload) = workload::named(&meta.workload) {
         all.extend((workload.checkers)(meta, explain(Symptom::StaleRead)));
+    }
+    if has_holdings {
+        ignore_holdings(&mut all);
     }
     all.extend([
         ("stats", Value::Null),
@@ -140,6 +148,20 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     // A run with a contradiction was refused before it began.
     let _ = Promise::of(meta).apply(&mut all);
     all
+}
+
+/// The checker of linearizability refuses operations that its model lacks, such as those of the phase `audit`.
+fn ignore_holdings(checkers: &mut Checkers) {
+    let own = checkers
+        .iter_mut()
+        .filter(|(name, _)| *name == "linearizable");
+    for (_, options) in own {
+        let given = Vec::<String>::deserialize(&options["ignore"]);
+        let mut ignored = given.unwrap_or_else(|_| linear::Options::default().ignore);
+        let kinds = crate::holdings::operation_kinds();
+        ignored.extend(kinds.iter().map(|kind| kind.f.to_string()));
+        options["ignore"] = json!(ignored);
+    }
 }
 
 fn log_options(system: Option<&SystemDescriptor>) -> Value {

@@ -1,6 +1,7 @@
 //! Systems under test, and the workloads that run on them.
 
 pub mod client;
+pub mod holdings;
 pub mod judges;
 pub mod membership;
 pub mod procedures;

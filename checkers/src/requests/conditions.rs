@@ -9,6 +9,7 @@
 //! | a fault of the network, a pause, a slow disk | after its heal as long again, and then the time to recover |
 //! | any other fault, a `shell` step, a node that was out of reach | for the rest of the run |
 //! | a join or removal | while it runs |
+//! | a request about holdings whose outcome is unknown | for the rest of the run |
 //! | a change of unknown outcome | until a later change of that member has succeeded, and the time to recover |
 //!
 //! A cluster has recovered after the system's time to recover, or once a step has seen every running member serve.
@@ -16,12 +17,13 @@
 use harness_core::{
     fault::FaultRecord,
     history::Outcome,
+    holdings::Request,
     meta::{
         Meta,
         observed::Observed,
         record::{Measurements, MembershipSettings, requests::RequestRules},
     },
-    operation::ClusterChange,
+    operation::{ClusterChange, OperationKinds},
     verdict::CheckInput,
 };
 
@@ -160,6 +162,7 @@ impl<'a> Conditions<'a> {
             conditions.add_fault(fault);
         }
         conditions.add_failures_of_nodes();
+        conditions.add_interrupted_requests(input);
         for position in 0..changes.len() {
             conditions.add_change(position);
         }
@@ -232,6 +235,18 @@ impl<'a> Conditions<'a> {
                 let from_ns = exit_ns.saturating_sub(DYING_NS);
                 self.add(from_ns, until_ns, Hindrance::Exit);
             }
+        }
+    }
+
+    /// What such a request has left may block others. The checker `holdings` judges that.
+    fn add_interrupted_requests(&mut self, input: &CheckInput<'_>) {
+        let kinds = OperationKinds::of(input.meta);
+        let mut operations = input.history.operations.iter();
+        let first = operations.find(|operation| {
+            operation.outcome == Outcome::Info && Request::of(operation, &kinds).is_some()
+        });
+        if let Some(ended_ns) = first.and_then(|first| first.completed_ns) {
+            self.add(ended_ns.saturating_add(1), FOREVER, Hindrance::InDoubt);
         }
     }
 

@@ -76,6 +76,7 @@ pub(super) fn judge(
             continue;
         }
         match must_succeed(run, request) {
+            Ok(Some(_)) if kind.effect == Effect::Manage => tally.leave_out(Hindrance::MemberDown),
             Ok(down) => {
                 judge_failure(run, request, down, tally);
                 if down.is_none() {

@@ -6,6 +6,7 @@
 
 pub(crate) mod classics;
 pub(crate) mod collections;
+pub(crate) mod holdings;
 pub(crate) mod keys;
 pub(crate) mod linear;
 pub(crate) mod lost_writes;

@@ -32,6 +32,8 @@ pub mod generator;
 #[cfg(feature = "model")]
 pub mod history;
 #[cfg(feature = "model")]
+pub mod holdings;
+#[cfg(feature = "model")]
 mod huge;
 #[cfg(feature = "model")]
 pub mod lazy;

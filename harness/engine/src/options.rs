@@ -308,7 +308,15 @@ fn configure_workload(
         system.join_failure(Some(given))?;
     }
     upgrade::set_release(values, chosen.name)?;
-    values.set_default("rate", chosen.rate);
+    let mut rate = chosen.rate;
+    if let Some(on_holdings) = data_workload
+        .or(Some(chosen))
+        .filter(|it| it.needs_holdings())
+    {
+        change::require_holdings(values)?;
+        rate = on_holdings.rate;
+    }
+    values.set_default("rate", rate);
     values.set_defaults(chosen.options);
     (chosen.configure)(values)
 }

@@ -101,7 +101,7 @@ impl Registry {
         let _turn = TURN.locked();
         for &workload in &self.workloads {
             let holder = workload::named(workload.name).ok();
-            let holder = holder.filter(|holder| !holder.is_of_files());
+            let holder = holder.filter(|holder| !holder.may_be_replaced());
             require_free("workload", workload.name, workload, holder)?;
             require_same_types(workload.options)?;
             workload::WORKLOADS.add(workload);
@@ -129,7 +129,7 @@ impl Registry {
             faults::FAULTS.add(fault);
         }
         for &added in &self.procedures {
-            let holder = procedures::named(added.name);
+            let holder = procedures::named(added.name).filter(|it| !it.needs_holdings());
             require_free("procedure", added.name, added, holder)?;
             if holder.is_none() && workload::membership::has_meaning(added.name) {
                 return Err(Failure::usage(format!(
@@ -145,6 +145,10 @@ impl Registry {
         }
         for known in PROCEDURES.all() {
             procedure::NAMES.add(&known.name);
+            let mut described = operation::ADDED.all().iter();
+            if known.needs_holdings() && !described.any(|kind| kind.f == known.name) {
+                operation::ADDED.add(Box::leak(Box::new(known.kind())));
+            }
         }
         for &checker in &self.checkers {
             let holder = checkers::info(checkers::resolve(checker.name).0);
@@ -175,6 +179,7 @@ fn require_possible_changes(procedure: &ProcedureDescriptor) -> Result<(), Failu
         ClusterChange::Release,
         ClusterChange::Rejoin,
         ClusterChange::DropsOthers,
+        ClusterChange::Holdings,
     ];
     match reserved.into_iter().find(|change| procedure.has(*change)) {
         Some(change) => Err(Failure::usage(format!(

@@ -20,6 +20,7 @@ mod echo;
 mod exec;
 mod file;
 mod guard;
+mod init;
 mod layer;
 mod listen;
 mod netem;
@@ -77,6 +78,7 @@ fn main() -> ExitCode {
             println!("harness-agent {}", env!("CARGO_PKG_VERSION"));
             ExitCode::SUCCESS
         }
+        None if init::is_init() => init::main(),
         _ => {
             eprintln!("{USAGE}");
             ExitCode::from(EXIT_USAGE)

@@ -493,7 +493,7 @@ impl MembershipClient {
             ..invocation
         };
         let completion = client.invoke(left).await;
-        if !self.shared.group.stayed(&chosen) {
+        if !self.shared.group.stayed(&chosen) && !self.shared.needs.data.answer_only_as_members() {
             return left_meanwhile(&chosen);
         }
         self.data = Some((chosen, client));

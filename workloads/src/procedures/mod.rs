@@ -22,6 +22,7 @@ use crate::{
     workload::membership::MembershipParameters,
 };
 
+mod holdings;
 mod lose;
 mod readdress;
 mod rebuild;
@@ -36,7 +37,7 @@ pub use work::{Operator, Work};
 
 /// In the order in which a load begins them.
 pub static PROCEDURES: Registered<ProcedureDescriptor> = Registered::new(|| {
-    vec![
+    let mut all = vec![
         &upgrade::PROCEDURE,
         &lose::PROCEDURE,
         &rebuild::PROCEDURE,
@@ -45,7 +46,9 @@ pub static PROCEDURES: Registered<ProcedureDescriptor> = Registered::new(|| {
         &rename::PROCEDURE,
         &rotate_certificate::PROCEDURE,
         &wrong::PROCEDURE,
-    ]
+    ];
+    all.extend(&holdings::ALL);
+    all
 });
 
 /// The value of the operation if it is ok, or else how it ended.
@@ -101,6 +104,11 @@ impl ProcedureDescriptor {
         self.changes.contains(&change)
     }
 
+    /// Whether it is about what a member holds. A program's own procedure may take the name of such a one.
+    pub fn needs_holdings(&self) -> bool {
+        self.has(ClusterChange::Holdings)
+    }
+
     /// Whether it does its work in the product's commands, while members are stopped.
     pub fn reconfigures(&self) -> bool {
         self.has(ClusterChange::RaftConfiguration)
@@ -112,7 +120,13 @@ pub fn named(name: &str) -> Option<&'static ProcedureDescriptor> {
         .all()
         .iter()
         .copied()
-        .find(|known| known.name == name)
+        .rfind(|known| known.name == name)
+}
+
+/// [`PROCEDURES`], without those whose name a later one has taken.
+pub fn all() -> impl Iterator<Item = &'static ProcedureDescriptor> {
+    let all = PROCEDURES.all().iter().copied();
+    all.filter(|known| named(known.name).is_some_and(|last| std::ptr::eq(last, *known)))
 }
 
 /// What a procedure is planned from.

@@ -1,5 +1,7 @@
 //! The option `--failure-domains`, for the systems that take such domains into account when they choose voters.
 
+use std::collections::BTreeSet;
+
 use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::meta::record::requests::FailureDomains;
 use harness_lab::Node;
@@ -20,20 +22,29 @@ pub(crate) struct DomainList(Vec<u64>);
 
 impl DomainList {
     pub fn from_values(values: &Values) -> Result<Self, OptionError> {
+        Self::of_option(values, OPTION.name, "domain")
+    }
+
+    /// Reads another option of the same form, whose numbers stand for `what`.
+    pub fn of_option(values: &Values, option: &str, what: &str) -> Result<Self, OptionError> {
         let parse = |word: &str| {
             let number = word.trim().parse().ok();
             number.filter(|it| *it >= FIRST_DOMAIN).ok_or_else(|| {
                 let remedy = format!("write numbers from {FIRST_DOMAIN} on, such as 1,1,2,3");
-                OptionError::new(OPTION.name, format!("{word:?} is no domain; {remedy}"))
+                OptionError::new(option, format!("{word:?} is no {what}; {remedy}"))
             })
         };
-        let words = values.text(OPTION.name).into_iter();
+        let words = values.text(option).into_iter();
         let domains = words.flat_map(|list| list.split(',')).map(parse);
         Ok(Self(domains.collect::<Result<_, _>>()?))
     }
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub fn distinct(&self) -> BTreeSet<u64> {
+        self.0.iter().copied().collect()
     }
 
     pub fn of(&self, node: &Node) -> Option<u64> {

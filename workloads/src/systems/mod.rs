@@ -29,7 +29,9 @@ use harness_lab::{
 use serde_json::Value;
 use thiserror::Error;
 
-use crate::{client::Clients, replicas::ReplicatedDatabase, workload::Workload};
+use crate::{
+    client::Clients, holdings::Holdings, replicas::ReplicatedDatabase, workload::Workload,
+};
 
 pub mod alterations;
 pub mod certificate;
@@ -211,6 +213,11 @@ pub trait System: Send + Sync {
 
     /// Upgrades, recoveries and the like, if it has any.
     fn procedures(&self) -> Option<Arc<dyn procedures::Procedures>> {
+        None
+    }
+
+    /// Its instances and volumes, if its clusters are formed with any.
+    fn holdings(&self) -> Option<Arc<dyn Holdings>> {
         None
     }
 

@@ -19,6 +19,7 @@ use crate::sql::SqlWorkload;
 pub mod append;
 pub mod bank;
 pub mod counter;
+pub mod instances;
 pub mod membership;
 mod own_client;
 pub mod queue;
@@ -29,7 +30,7 @@ pub use own_client::{OwnClient, clients, prepare};
 
 /// The built-in workloads, and those that the program added.
 pub static WORKLOADS: Registered<WorkloadDescriptor> =
-    Registered::new(|| [BUILT_IN, OF_FILES].concat());
+    Registered::new(|| [WITH_HOLDINGS, OF_FILES].concat());
 
 /// Those that the systems written in Rust offer. The first is the default.
 pub static BUILT_IN: &[&WorkloadDescriptor] = &[
@@ -40,12 +41,31 @@ pub static BUILT_IN: &[&WorkloadDescriptor] = &[
     &append::DESCRIPTOR,
 ];
 
+/// Those of a system whose members can hold instances.
+pub(crate) static WITH_HOLDINGS: &[&WorkloadDescriptor] = &[
+    &membership::DESCRIPTOR,
+    &register::DESCRIPTOR,
+    &set::DESCRIPTOR,
+    &bank::DESCRIPTOR,
+    &append::DESCRIPTOR,
+    &instances::DESCRIPTOR,
+];
+
 /// Those that only the client of a system's file offers. A program's own workload may take one of these names.
 pub static OF_FILES: &[&WorkloadDescriptor] = &[&queue::DESCRIPTOR, &counter::DESCRIPTOR];
 
 impl WorkloadDescriptor {
     pub fn is_of_files(&self) -> bool {
         OF_FILES.iter().any(|own| std::ptr::eq(*own, self))
+    }
+
+    pub fn needs_holdings(&self) -> bool {
+        std::ptr::eq(&instances::DESCRIPTOR, self)
+    }
+
+    /// Whether a program's own workload may take its name. Programs that are older than it may have done so.
+    pub fn may_be_replaced(&self) -> bool {
+        self.is_of_files() || self.needs_holdings()
     }
 }
 
@@ -122,6 +142,11 @@ pub trait Workload: Any + Debug + Send + Sync {
     /// operation that is left out has the built-in description of its name, or counts as neither a read nor a write.
     fn operation_kinds(&self) -> Vec<OperationKind> {
         Vec::new()
+    }
+
+    /// The time that each of its operations gets even if `--op-timeout` is shorter.
+    fn least_deadline(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// The operations while faults are injected.
@@ -229,13 +254,17 @@ mod tests {
     use harness_core::operation::OperationKinds;
 
     use super::*;
-    use crate::procedures::PROCEDURES;
+    use crate::procedures;
 
     /// A run must get the same verdict whether it has stored its descriptions or falls back on the built-in ones.
     #[test]
     fn built_in_workloads_and_procedures_describe_their_operations_as_older_runs_are_judged() {
         let fallback = OperationKinds::default();
-        let mut described = Vec::from_iter(PROCEDURES.all().iter().map(|known| known.kind()));
+        let mut described = Vec::from_iter(
+            procedures::all()
+                .filter(|it| !it.needs_holdings())
+                .map(|it| it.kind()),
+        );
         for descriptor in [BUILT_IN, OF_FILES].concat() {
             let workload = (descriptor.configure)(&mut Values::default()).unwrap();
             let own = workload.operation_kinds();

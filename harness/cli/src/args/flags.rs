@@ -166,7 +166,7 @@ pub fn choices_help() -> String {
 /// One line for each procedure.
 pub fn procedures_help() -> String {
     let mut text = String::new();
-    for procedure in harness_workloads::procedures::PROCEDURES.all() {
+    for procedure in harness_workloads::procedures::all() {
         text += &format!("  {:<20}{}\n", procedure.name, procedure.summary);
     }
     text

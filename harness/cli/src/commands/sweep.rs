@@ -60,6 +60,7 @@ pub fn sweep(mut args: SweepArgs) -> Result<Exit, Failure> {
 fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepRequest, Failure> {
     let system = |name: &str, with_layer: bool| {
         let mut values = args.system_options.0.clone();
+        args.change.choice().add_implied_options(name, &mut values);
         if with_layer {
             values.remove(LAYER_OPTION.name);
             values.set(LAYER_OPTION.name, true);

@@ -22,6 +22,9 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
     let name = &args
         .lab
         .build_source(name.unwrap_or(default_restorable_system()), false)?;
+    args.change
+        .choice()
+        .add_implied_options(name, &mut args.choice.system_options.0);
     let system = args
         .choice
         .system_options

@@ -18,6 +18,11 @@ static FOREIGN: ProcedureDescriptor = {
     procedure
 };
 
+/// A program that is older than the built-in procedure of this name has it too.
+static OWN_RESTORE: ProcedureDescriptor = ProcedureDescriptor::new("restore", "", |work| {
+    Box::pin(async { Ok(work.seen("restored")) })
+});
+
 /// Its first attempt fails.
 async fn roll_call(work: &Work<'_>) -> ProcedureResult {
     #[derive(Default)]
@@ -38,7 +43,7 @@ fn run(option: &str, value: &str) -> Result<(Verdict, CheckResult), Failure> {
         .with("time-limit", "5s")
         .with("results", results.path().to_str())
         .with(option, value);
-    let registry = [&ROLL_CALL, &SILENT, &STUCK, &FOREIGN]
+    let registry = [&ROLL_CALL, &SILENT, &STUCK, &FOREIGN, &OWN_RESTORE]
         .into_iter()
         .fold(Registry::default(), Registry::procedure);
     let end = registry.run(&request)?;
@@ -46,6 +51,15 @@ fn run(option: &str, value: &str) -> Result<(Verdict, CheckResult), Failure> {
     let checker = harness::checkers::registry::checker("procedures", &serde_json::Value::Null);
     let result = checker.unwrap().check(&stored.input(&[]), &Unlimited);
     Ok((end.verdict(), result))
+}
+
+#[test]
+fn it_may_take_the_name_of_a_procedure_about_holdings() {
+    let (_, result) = run("only", "restore").unwrap();
+    assert_eq!(
+        (result.verdict, &*result.summary),
+        (Verdict::Valid, "1 × restore")
+    );
 }
 
 #[test]

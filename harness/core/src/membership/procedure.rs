@@ -392,6 +392,9 @@ impl Agenda {
         value: ProcedureValue,
         is_ok: bool,
     ) {
+        if changes.contains(&ClusterChange::Holdings) {
+            return;
+        }
         if changes.contains(&ClusterChange::Release) {
             self.upgraded.take_if(|(to, _)| *to != value.to);
             let (_, done) = self

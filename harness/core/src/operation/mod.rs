@@ -65,6 +65,9 @@ pub enum Effect {
     Write(DataChange),
     /// Removes data and returns it, as a dequeue does. Only its answer shows whether it changed anything.
     Take,
+    /// Changes or lists what the members hold, such as instances. It may need any member, so its failure says nothing
+    /// about the majority. [`holdings`](crate::holdings) has its value.
+    Manage,
     /// The harness writes through one node, to see whether that node serves.
     TestWrite,
     /// The harness looks at members or receipts, and changes nothing.
@@ -119,6 +122,8 @@ pub enum ClusterChange {
     Name,
     /// All members get a new certificate. The result has its fingerprint under `to`.
     Certificate,
+    /// It makes one request about the member's [`holdings`](crate::holdings), and is not repeated.
+    Holdings,
 }
 
 impl OperationKind {
@@ -166,7 +171,7 @@ impl Effect {
     pub fn is_on_data(&self) -> bool {
         matches!(
             self,
-            Self::Read | Self::LocalRead | Self::Write(_) | Self::Take
+            Self::Read | Self::LocalRead | Self::Write(_) | Self::Take | Self::Manage
         )
     }
 }
@@ -191,7 +196,7 @@ impl OperationKinds {
 
     pub fn get(&self, f: &str) -> Option<&OperationKind> {
         let mut known = self.of_run.iter().chain(Self::built_in());
-        let added = || ADDED.all().iter().copied().find(|kind| kind.f == f);
+        let added = || ADDED.all().iter().copied().rfind(|kind| kind.f == f);
         known.find(|kind| kind.f == f).or_else(added)
     }
 

@@ -7,6 +7,7 @@ use harness_core::campaign::{
     CampaignPlan, Configuration, FORMAT_VERSION, exploration::Exploration,
 };
 use harness_workloads::{
+    holdings,
     systems::from_file,
     workload::{membership, set},
 };
@@ -14,7 +15,7 @@ use harness_workloads::{
 use super::{given, open, state::SearchState, survey, vocabulary::with_options};
 use crate::{
     failure::Failure,
-    options::declared,
+    options::{change, declared},
     paths::absolute,
     pool::{Labs, MAX_JOBS},
     request::RunRequest,
@@ -47,9 +48,11 @@ pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<Campaign
             "system: an exploration injects faults, which a simulation does not take; choose another --system",
         ));
     };
+    let keeps_timeout =
+        lab.traits().has_machines || prepared.config.values.switch(holdings::OPTION.name);
     if prepared.config.workload.membership().is_none() {
         request = request.with("concurrency", "1n");
-    } else if !lab.traits().has_machines && !given.options.contains_key("change-timeout") {
+    } else if !keeps_timeout && !given.options.contains_key("change-timeout") {
         request = request.with("change-timeout", CHANGE_TIMEOUT);
     }
     for (name, value) in system.short_timers {
@@ -80,11 +83,15 @@ pub fn default_overtime(plan: &CampaignPlan) -> Duration {
 
 /// Adds the exploration's load, and the best workload that the system offers.
 fn with_load(given: &RunRequest) -> Result<RunRequest, Failure> {
-    let request = RunRequest {
+    let mut request = RunRequest {
         in_pool: true,
         ..with_options(&given::without_change(given), &LOAD)
     };
     let system = PreparedRun::new(&request)?.config.system;
+    let only = given.options.get("only").and_then(|only| only.as_str());
+    if only.is_some_and(|only| change::implies_holdings(system, only)) {
+        request = request.with(holdings::OPTION.name, true);
+    }
     let offered = system.offered_workloads();
     let offered: Vec<&str> = offered.iter().map(|workload| workload.name).collect();
     let preferred = PREFERRED_WORKLOADS

@@ -4,7 +4,7 @@ use std::fmt;
 
 use harness_core::{membership::procedure::Procedure, operation::ClusterChange};
 use harness_run::scenario::file::WrittenStep;
-use harness_workloads::procedures::{self, PROCEDURES};
+use harness_workloads::procedures;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// It is stored as its name. A file from another program may name a procedure that this one lacks: such a file can be
@@ -19,7 +19,7 @@ pub struct NamedProcedure {
 impl NamedProcedure {
     /// Every procedure of this program, the built-in ones first.
     pub fn all() -> impl Iterator<Item = Self> {
-        let registered = PROCEDURES.all().iter().enumerate();
+        let registered = procedures::all().enumerate();
         registered.map(|(position, known)| Self {
             position: Some(position),
             name: known.name,

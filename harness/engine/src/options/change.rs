@@ -6,6 +6,7 @@
 use harness_config::options::{OptionError, Values};
 use harness_core::membership::FailBy;
 use harness_workloads::{
+    holdings,
     systems::SystemDescriptor,
     workload::{
         membership::{self, ChangeName, NamedChange},
@@ -71,6 +72,28 @@ pub(crate) fn join_failure(
     system.join_failure(given)
 }
 
+/// Turns the system's holdings on, for a workload or a change that needs them.
+pub(super) fn require_holdings(values: &mut Values) -> Result<(), OptionError> {
+    values.set_default(holdings::OPTION.name, true);
+    match values.switch(holdings::OPTION.name) {
+        true => Ok(()),
+        false => Err(OptionError::new(
+            holdings::OPTION.name,
+            "is off, and this run is about instances; leave it out",
+        )),
+    }
+}
+
+/// Whether the change of `--only` is about instances, and the system can hold some.
+pub(crate) fn implies_holdings(system: &SystemDescriptor, only: &str) -> bool {
+    let procedure = NamedChange::parse_for_membership(only)
+        .ok()
+        .and_then(|it| it.name.procedure());
+    let mut options = system.options.iter();
+    procedure.is_some_and(|procedure| procedure.needs_holdings())
+        && options.any(|option| option.name == holdings::OPTION.name)
+}
+
 /// Sets the options of a run that follow from its `--only`, where the user has given none.
 pub(super) fn set_implied_options(
     system: &SystemDescriptor,
@@ -85,6 +108,9 @@ pub(super) fn set_implied_options(
     };
     let change = change.map_err(|problem| OptionError::new("only", problem))?;
     check_offered(system, change.name)?;
+    if implies_holdings(system, text) {
+        require_holdings(values)?;
+    }
     match change.name {
         ChangeName::FailedJoin => {
             let by = join_failure(system, values.text("fail-by"))?;

@@ -103,6 +103,10 @@ pub fn check_reproducible(scenario: &Scenario, config: &RunConfig) -> Result<(),
     if domains.is_some() && config.workload.membership().is_some() {
         judging.push(harness_checkers::membership::spread::NAME);
     }
+    let has_holdings = config
+        .values
+        .switch(harness_workloads::holdings::OPTION.name);
+    judging.extend(has_holdings.then_some(harness_checkers::holdings::NAME));
     judging.retain(|name| !WITHOUT_WITNESSES.contains(name));
     scenario.require_reproducible(&|name| {
         if name == harness_checkers::service::NAME && !config.values.switch("strict-service") {

@@ -5,9 +5,10 @@ use std::{collections::BTreeSet, time::Instant};
 use harness_core::{
     fault::FaultRecord,
     history::Operation,
-    length,
+    holdings, length,
+    operation::OperationKinds,
     sweep::{CrashPoint, OpEnd, PointResult, Remains, RepairAttempt, RepairKind, short_name},
-    verdict::Verdict,
+    verdict::{Severity, Verdict},
 };
 use harness_run::{load::LoadedRun, node_files::NodeFiles};
 use harness_workloads::{
@@ -62,7 +63,10 @@ pub(super) async fn attempt(
     let mut faults = run.faults.iter();
     let fault = faults.find(|fault| fault.planned == Some(PLANNED_FAULT));
     let was_injected = fault.is_some_and(|fault| fault.observed_ns.is_some());
-    let repairs = repairs(context, cell, &done, &aftermath, was_injected).await?;
+    let repairs = match plan.is_on_holdings() {
+        true => Vec::from_iter(repair_in_audit(run, &end, &aftermath)),
+        false => repairs(context, cell, &done, &aftermath, was_injected).await?,
+    };
     let invalid = end.checkers_with(Verdict::Invalid).into_iter();
     let folder = run.folder.folder();
     let folder = folder.strip_prefix(&context.folder).unwrap_or(folder);
@@ -93,7 +97,7 @@ async fn aftermath(
     run: &LoadedRun,
     end: &RunEnd,
 ) -> Result<Aftermath, SweepError> {
-    if plan.has_fixed_members() {
+    if plan.has_fixed_members() || plan.is_on_holdings() {
         let left = damage(run, end);
         return Ok(Aftermath {
             agrees: left.is_clean(),
@@ -151,6 +155,21 @@ async fn repairs(
     repair::try_repairs(context, cell, &aftermath.left, failed_start).await
 }
 
+/// The last request with which the run's audit has repaired the holdings, or tried to.
+fn repair_in_audit(run: &LoadedRun, end: &RunEnd, aftermath: &Aftermath) -> Option<RepairAttempt> {
+    let kinds = OperationKinds::of(&run.meta);
+    let is_repair = |operation: &&Operation| {
+        holdings::Request::of(operation, &kinds).is_some_and(|request| request.is_repair)
+    };
+    let last = run.history.operations.iter().rfind(is_repair)?;
+    Some(RepairAttempt {
+        kind: RepairKind::Retry,
+        outcome: Some(OpEnd::of(last)),
+        agrees: end.verdict() == Verdict::Valid,
+        left: aftermath.left.clone(),
+    })
+}
+
 /// The last repetition of the change within its run. After the heal, a run repeats a procedure or a forming itself.
 fn retry_in_run(change: ChangeName, done: &OperationRun) -> Option<&Operation> {
     let is_retry = |operation: &&Operation| match change {
@@ -162,11 +181,21 @@ fn retry_in_run(change: ChangeName, done: &OperationRun) -> Option<&Operation> {
     done.run.history.operations.iter().rfind(is_retry)
 }
 
-/// What a point leaves of a cluster with fixed members: the run's failures, and the checkers that left it unknown.
+/// What a point leaves of a cluster whose members do not change: the run's failures, the harmless traces among its
+/// holdings, and the checkers that left it unknown.
 fn damage(run: &LoadedRun, end: &RunEnd) -> Remains {
     let judged = LoadedRun::load_without_history(run.folder.clone());
     let signatures = judged.iter().flat_map(results::signatures::of_run);
     let mut odd = BTreeSet::from_iter(signatures.map(|signature| signature.words));
+    let results = judged
+        .iter()
+        .flat_map(|run| &run.verdict)
+        .flat_map(|it| &it.results);
+    let notes = results
+        .filter(|it| it.checker == holdings::CHECKER)
+        .flat_map(|it| &it.notes);
+    let warnings = notes.filter(|note| note.severity == Severity::Warning);
+    odd.extend(warnings.map(|note| format!("{}: {} (a warning)", holdings::CHECKER, note.kind)));
     if end.verdict() == Verdict::Unknown {
         let undecided = end.checkers_with(Verdict::Unknown).into_iter();
         odd.extend(undecided.map(|name| format!("{name}: unknown")));

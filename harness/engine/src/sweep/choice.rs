@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use harness_config::yaml::read_text;
+use harness_config::{options::Values, yaml::read_text};
 use harness_core::{
     length,
     membership::{FailBy, procedure::Procedure},
@@ -15,7 +15,8 @@ use harness_nemesis::{
 };
 use harness_run::conduct::PointSetup;
 use harness_workloads::{
-    systems::from_file,
+    holdings,
+    systems::{self, from_file},
     workload::membership::{ChangeName, NamedChange},
 };
 
@@ -68,6 +69,14 @@ impl SweepChoice<'_> {
     /// Whether the system must be configured with `--data-layer`.
     pub fn needs_layer(&self) -> Result<bool, Failure> {
         Ok(self.is_at_files()? || acts_through_layer(&self.lane()?))
+    }
+
+    /// Adds the options of the system that the change needs.
+    pub fn add_implied_options(&self, system: &str, values: &mut Values) {
+        if systems::given(system).is_ok_and(|system| change::implies_holdings(system, self.op)) {
+            values.remove(holdings::OPTION.name);
+            values.set(holdings::OPTION.name, true);
+        }
     }
 
     pub(super) fn head(

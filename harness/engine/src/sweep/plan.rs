@@ -109,6 +109,12 @@ impl SweepPlan {
         procedure.is_some_and(|procedure| procedure.reconfigures())
     }
 
+    /// Whether the change is a request about instances, which leaves the members as they are.
+    pub fn is_on_holdings(&self) -> bool {
+        let procedure = self.change.name.procedure();
+        procedure.is_some_and(|procedure| procedure.needs_holdings())
+    }
+
     /// Whether the subject is the only member after the change.
     pub fn leaves_subject_alone(&self) -> bool {
         let procedure = self.change.name.procedure();

@@ -112,7 +112,7 @@ pub(super) async fn on_all_nodes(
         tracer.learn_idle(&cell.nodes).await?;
     }
     tracer
-        .restore(&format!("a {}", context.plan.change.name))
+        .restore(&format!("the {}", context.plan.change.name))
         .await?;
     tracer.operation(&cell.nodes, TRACE_PREFIX).await
 }
@@ -136,7 +136,7 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
     let mut traces = Vec::new();
     for number in 1..=TRACES {
         tracer
-            .restore(&format!("a {}, {number} of {TRACES}", plan.change.name))
+            .restore(&format!("the {}, {number} of {TRACES}", plan.change.name))
             .await?;
         let (victim, name) = (cell.victim(plan).await?, format!("{TRACE_PREFIX}-{number}"));
         let traced = tracer.operation(&[victim], &name).await?;
@@ -218,11 +218,13 @@ impl<'a> Tracer<'a> {
             .read(&cell.nodes[0], &daemon.program())
             .await?;
         let all = program.symbols.functions().iter();
+        let holdings = system.holdings().filter(|_| context.plan.is_on_holdings());
+        let is_own = |function: &&Function| match &holdings {
+            Some(holdings) => holdings.is_crash_point(&function.name),
+            None => system.is_crash_point(&function.name, function.file.as_deref()),
+        };
         let functions: Vec<Function> = match &context.request.points {
-            PointSelection::Own => all
-                .filter(|one| system.is_crash_point(&one.name, one.file.as_deref()))
-                .cloned()
-                .collect(),
+            PointSelection::Own => all.filter(is_own).cloned().collect(),
             PointSelection::Matching(pattern) => all
                 .filter(|one| pattern.is_match(&one.name))
                 .cloned()

@@ -102,6 +102,18 @@ findings! {
     "stopped-serving", ["wrong-requests"], "A member accepted a write before a wrong request, and none after it.";
     "no-restart", ["wrong-requests"], "After a wrong request, a member did not come back from its next restart.";
     "unanswered", ["wrong-requests"], "A wrong request hung, or the product's command crashed on it.";
+    "object-lost", ["holdings"], "The API no longer lists an instance, a volume or another object that no request deleted.";
+    "object-unexpected", ["holdings"], "The API lists an object that was deleted, or whose creation was refused.";
+    "listed-twice", ["holdings"], "The API lists one object under two names, or on two members.";
+    "lists-differ", ["holdings"], "The database and the API of the members do not list an object alike.";
+    "wrong-state", ["holdings"], "An object has another name, member, state or snapshot than its requests allow.";
+    "no-storage", ["holdings"], "An object is listed, but lacks its folder, its row of storage, its file or its bridge.";
+    "contents-lost", ["holdings"], "An instance or a volume lacks its file or a snapshot, or the API cannot read the file.";
+    "wrong-process", ["holdings"], "A container runs twice, runs although the API says that it does not, or the reverse.";
+    "not-evacuated", ["holdings"], "An instance runs on an evacuated member, or stays there although another could take it.";
+    "misplaced", ["holdings"], "An instance is on a member outside its cluster group.";
+    "left-behind", ["holdings"], "A row or a folder belongs to no listed object. After an interrupted request that is only a warning.";
+    "blocked", ["holdings"], "In the healed cluster, an interrupted request or its way out fails three times.";
     "two-clusters", ["procedures"], "The members that a recovery dropped have returned, and serve as a cluster of their own.";
 }
 

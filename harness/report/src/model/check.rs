@@ -82,8 +82,12 @@ impl CheckView {
 /// This kind of note only counts operations; the summary has the reason why nothing was judged.
 const NOTHING_JUDGED: &str = "nothing-judged";
 
-/// This figure stays JSON: the page draws it beside the witnesses.
 pub(crate) const RAFT_LOGS: &str = "raft_logs";
+
+/// Whether the page draws this figure. It then stays JSON, and is not listed.
+pub(crate) fn is_drawn(figure: &str) -> bool {
+    [RAFT_LOGS, harness_core::holdings::LIVES].contains(&figure)
+}
 
 /// Sort key: worst first.
 pub(super) fn rank(verdict: Verdict) -> u8 {
@@ -166,7 +170,7 @@ fn figures(result: &CheckResult) -> Vec<(String, String)> {
         .filter(|_| result.checker != "stats")
         .take(FIGURE_LIMIT)
         .map(|(name, value)| {
-            if name == RAFT_LOGS {
+            if is_drawn(name) {
                 return (name.clone(), value.to_string());
             }
             let (words, shown) = figure(name, value);

@@ -10,6 +10,7 @@ mod chart;
 pub mod hatch;
 pub mod lanes;
 pub mod layer;
+mod lives;
 pub mod panel;
 mod strip;
 pub mod timeline;

@@ -44,6 +44,7 @@ const DENSE: [u32; 2] = [2, 10];
 pub fn rows(model: &Model, hatches: &[Hatch]) -> Vec<ChartRow> {
     let mut rows = vec![strip::phases(model)];
     rows.extend(lanes::rows(model, hatches));
+    rows.extend(super::lives::rows(model, hatches));
     rows.extend(strip::leader(model));
     rows.push(strip::faults(model, hatches));
     if model.witnesses().next().is_some() {

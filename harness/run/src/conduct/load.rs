@@ -95,9 +95,11 @@ impl ActiveRun<'_> {
     }
 
     pub(super) fn deadlines(&self) -> Deadlines {
+        let least = data::of(&self.setup.workload).least_deadline();
+        let usual = self.setup.op_timeout.max(least);
         match &self.membership {
-            Some(membership_run) => membership_run.deadlines(self.setup.op_timeout),
-            None => self.setup.op_timeout.into(),
+            Some(membership_run) => membership_run.deadlines(usual),
+            None => usual.into(),
         }
     }
 

@@ -74,6 +74,7 @@ mod drain;
 mod final_reads;
 mod finish;
 mod form;
+mod holdings;
 mod interrupt;
 mod leaders;
 mod load;
@@ -456,6 +457,7 @@ impl<'a> ActiveRun<'a> {
         if !self.load_forms() {
             self.prove_source().await?;
         }
+        self.record_first_holdings().await?;
         if let Some(watch) = &self.line_watch {
             watch.restart();
         }

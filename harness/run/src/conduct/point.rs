@@ -101,6 +101,7 @@ impl ActiveRun<'_> {
         self.finish_procedures(recorder).await?;
         self.recover(recorder).await?;
         self.inspect_members(recorder).await?;
+        self.audit_holdings(recorder).await?;
         self.settle_until_unchanged(setup).await
     }
 

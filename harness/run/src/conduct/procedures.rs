@@ -8,6 +8,7 @@ use harness_core::{
     operation::ClusterChange,
 };
 use harness_workloads::{
+    holdings,
     procedures::{self, ProcedureDescriptor},
     systems::{SystemError, alterations},
     workload::membership::procedures::Finisher,
@@ -22,6 +23,11 @@ impl ActiveRun<'_> {
     /// them can judge the run alike.
     pub(super) fn record_operation_kinds(&mut self) {
         let mut kinds = self.setup.workload.operation_kinds();
+        if self.setup.system.holdings().is_some() {
+            let mut of_repairs = holdings::operation_kinds();
+            of_repairs.retain(|kind| !kinds.contains(kind));
+            kinds.extend(of_repairs);
+        }
         let planned = procedure::planned_names(&self.meta).filter_map(procedures::named);
         kinds.extend(planned.map(ProcedureDescriptor::kind));
         RunSettings::update(&mut self.meta, |settings| settings.operation_kinds = kinds);

@@ -427,14 +427,15 @@ impl StepCompiler<'_> {
                 self.wrong_requests(kind, &value)?
             }
             "procedure" => {
-                let all = harness_workloads::procedures::PROCEDURES.all().iter();
-                let added = all
+                let all = harness_workloads::procedures::all();
+                let added: Vec<&str> = all
                     .map(|known| known.name)
-                    .filter(|name| Procedure::from_word(name).is_none());
+                    .filter(|name| Procedure::from_word(name).is_none())
+                    .collect();
                 let (given, node) = value
                     .split_once(':')
                     .ok_or_else(|| self.error(kind, "write NAME:NODE"))?;
-                let name = added.clone().find(|name| *name == given);
+                let name = added.iter().copied().find(|name| *name == given);
                 self.membership(kind)?;
                 StepRequest::AddedProcedure {
                     name: name.ok_or_else(|| {

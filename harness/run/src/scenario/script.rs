@@ -154,7 +154,7 @@ impl Script {
                 _ => false,
             })
         };
-        let all = harness_workloads::procedures::PROCEDURES.all().iter();
+        let all = harness_workloads::procedures::all();
         all.map(|known| known.name).filter(has).collect()
     }
 

@@ -32,11 +32,12 @@ pub static DESCRIPTOR: SystemDescriptor =
 pub type Lxd = lxd_family::Cluster<LxdFlavor>;
 pub type LxdOptions = lxd_family::Options<LxdFlavor>;
 
-/// `sqlite3` reads the daemon's databases.
-const PACKAGES: &[&str] = &["lxd", "lxd-client", "sqlite3"];
+/// `sqlite3` reads the daemon's databases, and its bridges need dnsmasq.
+const PACKAGES: &[&str] = &["dnsmasq-base", "lxd", "lxd-client", "sqlite3"];
 /// The libraries that the daemon links to, and the tools without which it refuses to start.
 const FOR_OWN_BUILD: &[&str] = &[
     "attr",
+    "dnsmasq-base",
     "libdqlite0",
     "liblxc1t64",
     "rsync",

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::{Cluster, FieldError, Flavor, Options};
 use crate::{
+    holdings,
     systems::{
         Configured, SystemDescriptor,
         failure_domains::{self, DomainList},
@@ -31,7 +32,7 @@ pub(crate) const fn descriptor<F: Flavor>(
         options,
         software: F::SOFTWARE,
         join_failures: F::JOIN_FAILURES,
-        workloads: workload::BUILT_IN,
+        workloads: workload::WITH_HOLDINGS,
         // Most sources are read through the daemon, over TLS or its socket.
         sample_interval_per_node: Duration::from_millis(500),
         configure: configure::<F>,
@@ -50,7 +51,7 @@ pub(crate) const fn descriptor<F: Flavor>(
     }
 }
 
-pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 7] {
+pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 9] {
     [
         storage::SIZE_OPTION,
         storage::LAYER_OPTION,
@@ -75,8 +76,16 @@ pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 7] {
             "cluster.max_standby, 0 to 5 [default: 2]",
         ),
         failure_domains::OPTION,
+        OptionSpec::new(
+            CLUSTER_GROUPS,
+            Type::List,
+            "The cluster group of each node as a number, such as 1,2,1; a list that is too short is repeated [default: none]",
+        ),
+        holdings::OPTION,
     ]
 }
+
+const CLUSTER_GROUPS: &str = "cluster-groups";
 
 /// Options, each with the field of the file that it overrides.
 const OVERRIDES: [(&str, &str); 3] = [
@@ -116,6 +125,14 @@ fn configure<F: Flavor>(values: &mut Values) -> Result<Configured, OptionError> 
     options.max_standby = values.count("max-standby").unwrap_or(options.max_standby);
     if values.get(failure_domains::OPTION.name).is_some() {
         options.failure_domains = DomainList::from_values(values)?;
+    }
+    if values.get(CLUSTER_GROUPS).is_some() {
+        options.cluster_groups = DomainList::of_option(values, CLUSTER_GROUPS, "group")?;
+    }
+    options.holdings |= values.switch(holdings::OPTION.name);
+    if options.holdings && values.text("only") == Some(workload::membership::FORM) {
+        let message = "a cluster holds nothing while it forms; leave it out with --only form";
+        return Err(OptionError::new(holdings::OPTION.name, message));
     }
     let configured = configured(options.clone()).map_err(|error| {
         let given = OVERRIDES

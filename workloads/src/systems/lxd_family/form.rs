@@ -68,6 +68,10 @@ impl<F: Flavor> Product for Options<F> {
         (&self.daemon, arguments)
     }
 
+    fn launcher(&self) -> Option<&str> {
+        self.holdings.then_some(super::holdings::LAUNCHER)
+    }
+
     fn environment(&self) -> Vec<(String, String)> {
         let state = (
             F::STATE_VARIABLE.to_owned(),
@@ -162,7 +166,12 @@ impl<F: Flavor> Cluster<F> {
     pub(super) async fn form_cluster(&self, nodes: &[Node]) -> Result<(), SystemError> {
         let first = self.start_all(nodes).await?;
         self.bootstrap(first).await?;
-        self.join_all(nodes, scaled(STEP_TIMEOUT)).await
+        if !self.options.holdings {
+            return self.join_all(nodes, scaled(STEP_TIMEOUT)).await;
+        }
+        self.add_pool_and_network(first).await?;
+        self.join_all(nodes, scaled(STEP_TIMEOUT)).await?;
+        self.add_residents(nodes).await
     }
 
     async fn bootstrap(&self, first: &Node) -> Result<(), SystemError> {
@@ -179,9 +188,15 @@ impl<F: Flavor> Cluster<F> {
         let output = run.await.map_err(CapabilityError::from)?;
         commands::succeeded(first, &self.describe(F::INIT.0, F::INIT.1), output)?;
         self.configure(first, &self.options().settings()).await?;
-        let placed = self.set_failure_domain(first, scaled(STEP_TIMEOUT)).await;
-        placed.map_err(|error| {
-            not_formed(format!("setting a failure domain: {}", error.describe()))
+        let placed = async {
+            self.create_groups(first, scaled(STEP_TIMEOUT)).await?;
+            self.place_member(first, scaled(STEP_TIMEOUT)).await
+        };
+        placed.await.map_err(|error| {
+            not_formed(format!(
+                "setting a failure domain or a group: {}",
+                error.describe()
+            ))
         })?;
         let created = self.write_description(first, "", scaled(STEP_TIMEOUT));
         created.await.map_err(|error| {

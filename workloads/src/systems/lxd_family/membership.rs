@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     client::op_error,
+    holdings::Access,
     systems::rest_daemon::{
         obstacle::{self, Obstacle},
         rest::RestError,
@@ -84,13 +85,17 @@ impl<F: Flavor> Cluster<F> {
             .map_err(|error| {
                 ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), error.to_string()))
             })?;
+        let _turn = self
+            .requests
+            .turn(Access::Shared, Instant::now() + deadline)
+            .await?;
         let _under_way = self.joins.begin(member.name.as_str());
         let output = self
             .init(member, &preseed, deadline)
             .await
             .map_err(|error| refusals::not_run(&error))?;
         refusals::join(&output)?;
-        let placed = self.set_failure_domain(member, deadline).await;
+        let placed = self.place_member(member, deadline).await;
         placed.map_err(|error| ChangeError::Indeterminate(error.to_op_error()))
     }
 }
@@ -178,8 +183,20 @@ impl<F: Flavor> Membership for Cluster<F> {
         if force {
             arguments.push("--force");
         }
+        let until = Instant::now() + deadline;
+        let left = || until.saturating_duration_since(Instant::now());
+        // Nothing may come to the member between its evacuation and its removal.
+        let mut _turn = None;
+        if self.options.holdings && !force {
+            _turn = Some(
+                self.requests
+                    .turn(Access::Alone, until - deadline / 2)
+                    .await?,
+            );
+            self.empty_member(via, member, left()).await?;
+        }
         let output = self
-            .client(via, &arguments, deadline)
+            .client(via, &arguments, left())
             .await
             .map_err(|error| refusals::not_run(&error))?;
         refusals::remove(&output)

@@ -10,10 +10,11 @@
 //! | [`rest`], [`commands`] | REST requests; running the programs, recovery |
 //! | `form`, `leftovers.sh` | starting a daemon, forming a cluster; ending what outlives a daemon |
 //! | `membership`, [`refusals`], [`token`] | joining and removing, and what errors prove |
+//! | `holdings` | instances, volumes, images and networks |
 //! | `procedures` | recovery, and changes of names, addresses and the certificate |
 //! | `sources`, `rows` | the sources of membership, and their format in each version |
 //! | `settings` | the roles and timers that the cluster is set to |
-//! | `promises` | the requests that must succeed, and failure domains |
+//! | `promises` | the requests that must succeed; failure domains and cluster groups |
 //! | `facts` | the crashes that are known to leave traces of a member |
 //! | `versions` | the installed version and its generation |
 
@@ -34,6 +35,7 @@ use super::{
 };
 use crate::{
     client::Clients,
+    holdings::Holdings,
     sql::{self, SqlClients},
     workload::Workload,
 };
@@ -43,6 +45,7 @@ mod facts;
 pub(super) mod flags;
 pub mod flavor;
 mod form;
+mod holdings;
 pub mod membership;
 pub mod options;
 mod procedures;
@@ -85,7 +88,11 @@ impl<F: Flavor> System for Cluster<F> {
     }
 
     fn is_crash_point(&self, name: &str, file: Option<&str>) -> bool {
-        is_crash_point::<F>(name, file)
+        is_crash_point::<F>(name, file) || (self.options.holdings && holdings::is_crash_point(name))
+    }
+
+    fn holdings(&self) -> Option<Arc<dyn Holdings>> {
+        self.options.holdings.then(|| Arc::new(self.clone()) as _)
     }
 
     fn raft_folder(&self, _node: &Node) -> Option<std::path::PathBuf> {

@@ -1,6 +1,6 @@
 //! The product's options, and the preseeds built from them. No I/O.
 //!
-//! Storage pools and networks are omitted to keep joins simple. A preseed fragment can add them:
+//! A cluster without holdings has no storage pools and no networks. A preseed fragment can add them:
 //!
 //! ```yaml
 //! offline_threshold_s: 11
@@ -77,6 +77,12 @@ pub struct Options<F: Flavor> {
     /// The failure domain of each node, as `--failure-domains` takes them.
     #[serde(skip_serializing_if = "DomainList::is_empty")]
     pub(crate) failure_domains: DomainList,
+    /// The cluster group of each node, as `--cluster-groups` takes them.
+    #[serde(skip_serializing_if = "DomainList::is_empty")]
+    pub(crate) cluster_groups: DomainList,
+    /// Whether the cluster is formed with instances.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) holdings: bool,
     #[serde(skip)]
     flavor: PhantomData<F>,
 }
@@ -98,6 +104,8 @@ impl<F: Flavor> Default for Options<F> {
             join: None,
             storage: Storage::default(),
             failure_domains: DomainList::default(),
+            cluster_groups: DomainList::default(),
+            holdings: false,
             flavor: PhantomData,
         }
     }

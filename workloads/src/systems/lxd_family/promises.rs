@@ -1,8 +1,11 @@
-//! What LXD and Incus promise for requests, and how a member gets its failure domain.
+//! What LXD and Incus promise for requests, and how a member gets its failure domain and its cluster group.
 
 use std::time::Duration;
 
-use harness_core::meta::record::requests::{DocumentedRefusal, LEADER_TRANSFER, RequestRules};
+use harness_core::{
+    holdings,
+    meta::record::requests::{DocumentedRefusal, LEADER_TRANSFER, RequestRules},
+};
 use harness_lab::Node;
 use hyper::Method;
 use serde_json::json;
@@ -17,6 +20,10 @@ use crate::{
 /// A join starts a daemon, makes its certificates and waits for a heartbeat, which takes half a minute on a busy machine.
 const BOUND: Duration = Duration::from_secs(45);
 
+pub(super) fn group_name(number: u64) -> String {
+    format!("group-{number}")
+}
+
 impl<F: Flavor> Cluster<F> {
     pub(super) fn promised_requests(&self) -> RequestRules {
         let mut rules = sql::with_data_rules(RequestRules::new(BOUND, self.options.settle()));
@@ -24,23 +31,47 @@ impl<F: Flavor> Cluster<F> {
         // that has not been marked as offline yet.
         rules.removes_down_member = true;
         rules.with_member_down = vec![LEADER_TRANSFER.to_owned()];
+        if self.options.holdings {
+            rules
+                .data_errors
+                .extend([holdings::REFUSED, holdings::FAILED].map(str::to_owned));
+        }
         // A member that has instances, images or volumes must be emptied first.
         rules.or_refused(DocumentedRefusal::of(&[]).with_kind("not-empty"))
     }
 
-    /// Gives a new member its failure domain, if the run has such domains.
-    pub(super) async fn set_failure_domain(
+    pub(super) async fn create_groups(
+        &self,
+        first: &Node,
+        limit: Duration,
+    ) -> Result<(), RestError> {
+        for number in self.options.cluster_groups.distinct() {
+            let group = json!({"name": group_name(number)});
+            self.rest(
+                first,
+                &Method::POST,
+                "/1.0/cluster/groups",
+                Some(&group),
+                limit,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Gives a new member its failure domain and its cluster group, if the run has such.
+    pub(super) async fn place_member(
         &self,
         member: &Node,
         limit: Duration,
     ) -> Result<(), RestError> {
-        let Some(domain) = self.options.failure_domains.of(member) else {
+        if self.options.failure_domains.is_empty() && self.options.cluster_groups.is_empty() {
             return Ok(());
-        };
+        }
         let until = Instant::now() + limit;
         loop {
             let left = until.saturating_duration_since(Instant::now());
-            match self.edit_failure_domain(member, domain, left).await {
+            match self.edit_member(member, left).await {
                 // The request repeats the member's roles, and is refused if they have changed since they were read.
                 Err(_) if Instant::now() + POLL_INTERVAL < until => sleep(POLL_INTERVAL).await,
                 done => return done,
@@ -49,21 +80,21 @@ impl<F: Flavor> Cluster<F> {
     }
 
     /// Does what `lxc cluster edit` does.
-    async fn edit_failure_domain(
-        &self,
-        member: &Node,
-        domain: u64,
-        limit: Duration,
-    ) -> Result<(), RestError> {
+    async fn edit_member(&self, member: &Node, limit: Duration) -> Result<(), RestError> {
         let path = format!("/1.0/cluster/members/{}", member.member_name());
         let mut fields = self.rest(member, &Method::GET, &path, None, limit).await?;
         let Some(object) = fields.as_object_mut() else {
             return Err(RestError::Malformed("a member is not an object".to_owned()));
         };
-        object.insert(
-            "failure_domain".to_owned(),
-            json!(format!("domain-{domain}")),
-        );
+        if let Some(domain) = self.options.failure_domains.of(member) {
+            object.insert(
+                "failure_domain".to_owned(),
+                json!(format!("domain-{domain}")),
+            );
+        }
+        if let Some(group) = self.options.cluster_groups.of(member) {
+            object.insert("groups".to_owned(), json!(["default", group_name(group)]));
+        }
         let edited = self.rest(member, &Method::PUT, &path, Some(&fields), limit);
         edited.await.map(drop)
     }

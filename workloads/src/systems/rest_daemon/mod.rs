@@ -26,6 +26,7 @@ use super::{
     storage::Storage,
     supervised::{Supervised, kill_other_systems},
 };
+use crate::holdings::RequestsUnderWay;
 
 pub(super) mod joins;
 pub(super) mod obstacle;
@@ -66,6 +67,11 @@ pub trait Product: Clone + Send + Sync + 'static {
 
     /// A shell command that runs the daemon, in place of its command line.
     fn start_command(&self) -> Option<&str> {
+        None
+    }
+
+    /// A shell script that gets the command line as its arguments, and replaces itself with the daemon.
+    fn launcher(&self) -> Option<&str> {
         None
     }
 
@@ -116,6 +122,7 @@ pub struct RestDaemon<P> {
     pub(super) nodes: Arc<[Node]>,
     pub(super) disk: Arc<raft_disk::FolderReader>,
     pub(super) joins: Arc<joins::JoinsUnderWay>,
+    pub(super) requests: Arc<RequestsUnderWay>,
     tls: Arc<tls::TlsClients>,
     kept: Arc<polling::KeptConnections>,
 }
@@ -154,6 +161,7 @@ impl<P: Product> RestDaemon<P> {
             nodes: nodes.into(),
             disk: Arc::default(),
             joins: Arc::default(),
+            requests: Arc::default(),
             tls: Arc::default(),
             kept: Arc::default(),
         }

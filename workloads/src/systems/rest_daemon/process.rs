@@ -23,7 +23,13 @@ impl<P: Product> RestDaemon<P> {
             return vec!["/bin/sh".to_owned(), "-c".to_owned(), script];
         }
         let (program, arguments) = self.options.command_line();
-        [vec![program.to_owned()], arguments].concat()
+        let launcher = self.options.launcher().into_iter();
+        let launcher = launcher.flat_map(|script| ["/bin/sh", "-c", script, "launcher"]);
+        launcher
+            .chain([program])
+            .map(str::to_owned)
+            .chain(arguments)
+            .collect()
     }
 
     /// A user's own start command may prepare the folder, or hand the start to a service manager.

@@ -10,7 +10,7 @@ use harness_capabilities::{CapabilityError, ChangeError, Query};
 use harness_core::event::{ANSWERED_ERROR, OpError};
 use harness_core::membership::refusal::NoAnswer;
 use harness_lab::{Address, Node, TransportError};
-use hyper::Method;
+use hyper::{Method, StatusCode, body::Bytes};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use thiserror::Error;
@@ -175,16 +175,29 @@ impl<P: Product> RestDaemon<P> {
         timeout: Duration,
     ) -> Result<Value, RestError> {
         let body = body.map(Value::to_string).unwrap_or_default();
+        let sent = self.rest_bytes(node, precondition, method, path, body.as_bytes(), timeout);
+        parse(&sent.await?.1)
+    }
+
+    /// Like [`Self::rest_if`], with any body, and with the answer as it comes.
+    pub(crate) async fn rest_bytes(
+        &self,
+        node: &Node,
+        precondition: Option<&str>,
+        method: &Method,
+        path: &str,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<(StatusCode, Bytes), RestError> {
         let request = http::HttpRequest {
             method,
             path,
             host: P::PROCESS.program,
-            body: body.as_bytes(),
+            body,
             answer_limit_bytes: ANSWER_LIMIT_BYTES,
             precondition,
         };
-        let (_, body) = http::send(node, &self.rest_address(), request, timeout).await?;
-        parse(&body)
+        Ok(http::send(node, &self.rest_address(), request, timeout).await?)
     }
 
     /// One availability client per node.

@@ -29,7 +29,7 @@ use super::{
     set::{self, Set},
 };
 use crate::{
-    procedures::{PROCEDURES, ProcedureDescriptor, named},
+    procedures::{self as known_procedures, ProcedureDescriptor, named},
     sql::SqlWorkload,
 };
 
@@ -143,7 +143,11 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
     let usual_changes = AllowedChange::USUAL.map(|change| change.to_string());
     values.set_default("changes", usual_changes.join(","));
     values.set_default("parallel-join", 1);
-    values.set_default("change-timeout", length::write(CHANGE_TIMEOUT));
+    let change_timeout = match values.switch(crate::holdings::OPTION.name) {
+        true => CHANGE_TIMEOUT_WITH_HOLDINGS,
+        false => CHANGE_TIMEOUT,
+    };
+    values.set_default("change-timeout", length::write(change_timeout));
     values.set_default("change-interval", length::write(CHANGE_INTERVAL));
     let names = values
         .text("upgrade-to")
@@ -189,8 +193,12 @@ fn without_threads(load: &Load, reserved: usize) -> Load {
 
 /// Whether a word is the name of an operation, or a value of `--changes`.
 pub fn has_meaning(word: &str) -> bool {
+    // A program may be older than the holdings, so it may use their words.
+    if named(word).is_some_and(ProcedureDescriptor::needs_holdings) {
+        return false;
+    }
     let mut workloads = super::WORKLOADS.all().iter();
-    workloads.any(|workload| workload.operations.contains(&word))
+    workloads.any(|workload| workload.operations.contains(&word) && !workload.needs_holdings())
         || operations_of_the_harness().contains(&word)
         || AllowedChange::parse_list(word).is_ok()
 }
@@ -214,6 +222,8 @@ const NEW_RELEASE: &str = "new";
 pub const INITIAL: usize = 3;
 /// The default timeout of a join or remove.
 pub const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// A plain removal then includes an evacuation, which takes some seconds for each instance.
+const CHANGE_TIMEOUT_WITH_HOLDINGS: Duration = Duration::from_secs(180);
 /// The default mean interval between changes.
 pub const CHANGE_INTERVAL: Duration = Duration::from_secs(2);
 /// The mean interval between `list` operations.
@@ -250,7 +260,7 @@ pub enum AllowedChange {
 impl AllowedChange {
     /// All, by the names in `--changes`.
     pub fn all() -> impl Iterator<Item = (Self, &'static str)> {
-        let procedures = PROCEDURES.all().iter().map(|known| {
+        let procedures = known_procedures::all().map(|known| {
             let released = Procedure::from_word(known.name).map(Self::Procedure);
             (released.unwrap_or(Self::Added(known.name)), known.name)
         });

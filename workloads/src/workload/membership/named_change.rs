@@ -17,7 +17,10 @@ use harness_core::{
 };
 
 use super::{AllowedChange, FORM};
-use crate::procedures::{self, PROCEDURES, ProcedureDescriptor};
+use crate::procedures::{self, ProcedureDescriptor};
+
+/// The end of a procedure's name that may be left out, as in `move` for `move-resident`.
+const OF_RESIDENT: &str = "-resident";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -44,10 +47,9 @@ impl ChangeName {
             Self::Form,
             Self::Restart,
         ];
-        let procedures = PROCEDURES.all().iter();
         plain
             .into_iter()
-            .chain(procedures.map(|known| Self::Procedure(known.name)))
+            .chain(procedures::all().map(|known| Self::Procedure(known.name)))
     }
 
     /// As on the command line.
@@ -112,7 +114,8 @@ impl FromStr for NamedChange {
             Some((word, node)) => (word, Some(node.to_owned())),
             None => (text, None),
         };
-        let name = ChangeName::all().find(|name| name.as_str() == word);
+        let named = |word: &str| ChangeName::all().find(|name| name.as_str() == word);
+        let name = named(word).or_else(|| named(&format!("{word}{OF_RESIDENT}")));
         let name = name.ok_or_else(|| unknown_change(word))?;
         let takes_node = name.is_join() || name == ChangeName::Restart;
         if node.is_some() && !takes_node {

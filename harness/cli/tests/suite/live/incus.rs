@@ -14,9 +14,7 @@ fn runs_dqlite() -> bool {
     output.expect("the binary starts").status.success()
 }
 
-/// dqlite is first left running on the same nodes, with a file system of its own, which trixie's base cannot make.
-#[test]
-fn joins_and_removes_without_faults_are_judged() {
+fn bring_up_trixie() {
     // With sudo, this is the image of the test of locked-down machines too.
     let lab_folder = Folder::new();
     let file = lab_folder.path().join("lab.yaml");
@@ -24,6 +22,12 @@ fn joins_and_removes_without_faults_are_judged() {
     std::fs::write(&file, text).expect("written");
     let up = harness().args(["lab", "up", "--lab"]).arg(file).output();
     expect_code(&up.expect("the binary starts"), 0);
+}
+
+/// dqlite is first left running on the same nodes, with a file system of its own, which trixie's base cannot make.
+#[test]
+fn joins_and_removes_without_faults_are_judged() {
+    bring_up_trixie();
     let earlier = "--workload set --time-limit 1 --data-size 64MiB --leave-running";
     expect_code(&run(&Folder::new(), &Vec::from_iter(earlier.split(' '))), 0);
     assert!(runs_dqlite());
@@ -65,6 +69,26 @@ fn joins_and_removes_without_faults_are_judged() {
         let report = stdout(&doctor.expect("the binary starts"));
         assert!(report.contains("generation 0.1 to 6.x"), "{report}");
     }
+}
+
+#[test]
+fn of_all_instances_only_the_one_that_lost_its_file_is_blamed() {
+    bring_up_trixie();
+    let folder = Folder::new();
+    let output = run(&folder, &[&format!("--scenario={INPUTS}/holdings.yaml")]);
+    expect_code(&output, 1);
+    let verdict = folder.json("verdict.json");
+    let holdings = checker(&verdict, "holdings");
+    let notes = holdings["notes"].as_array().expect("notes").iter();
+    let errors = notes.filter(|note| note["severity"] == "error");
+    let errors = Vec::from_iter(errors.map(|note| &note["text"]));
+    assert_eq!(
+        errors,
+        ["The instance kept-n1 lacks its contents."],
+        "{holdings}"
+    );
+    let page = std::fs::read_to_string(folder.latest().join("report.html")).expect("a report");
+    assert!(page.contains("kept-n3: n3, stopped; n1, stopped"));
 }
 
 fn bring_up_newest_release() {

@@ -11,6 +11,7 @@ use super::{
     requests::StepFacts,
 };
 use crate::{
+    holdings::FirstHoldings,
     membership::roster::host,
     meta::{
         Meta, ProcessExit,
@@ -41,6 +42,8 @@ stored_struct! {
         pub role_readings: Option<Vec<RoleReadings>> = "role_settings",
         /// The name of each exit's process, if the system names them. [`Meta::process_of`] looks one up.
         pub exited_processes: BTreeMap<String, String> = keys::EXITED_PROCESSES,
+        /// What the cluster held before the load. `None` unless it has holdings.
+        pub first_holdings: Option<FirstHoldings> = "first_holdings",
     }
 }
 part_of_record!(Measurements);

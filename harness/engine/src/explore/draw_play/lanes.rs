@@ -2,7 +2,7 @@
 //!
 //! This is the classic run of Jepsen. It covers the workloads and the rates of writes that plays and episodes lack.
 
-use harness_workloads::workload::set;
+use harness_workloads::workload::{instances, set};
 
 use super::{PlayDrawing, PlayStyle};
 use crate::explore::{
@@ -16,6 +16,8 @@ use crate::explore::{
 const RATE_OF_SET: u32 = 400;
 /// Operations per second of the other workloads, whose operations cost more to run and to check.
 const RATE_OF_OTHER_WORKLOADS: u32 = 60;
+/// Each request about an instance takes up to a second of processor time.
+const RATE_OF_INSTANCES: u32 = 2;
 /// A random target seldom is the leader, whose faults matter most. So this share of the lanes always hits the leader.
 const CHANCE_OF_LEADER_LANE: f64 = 0.4;
 /// How long each fault of a lane lasts: about an election, several elections, or longer than the bounds of service.
@@ -36,10 +38,10 @@ impl PlayDrawing<'_> {
         // Only the workload that changes the membership does procedures.
         self.specials.upgrades &= wants_changes;
         self.draw_cluster(workload, wants_changes);
-        self.play.rate = Some(if workload == Some(set::DESCRIPTOR.name) {
-            RATE_OF_SET
-        } else {
-            RATE_OF_OTHER_WORKLOADS
+        self.play.rate = Some(match workload {
+            Some(name) if name == set::DESCRIPTOR.name => RATE_OF_SET,
+            Some(name) if name == instances::DESCRIPTOR.name => RATE_OF_INSTANCES,
+            _ => RATE_OF_OTHER_WORKLOADS,
         });
         self.add_themes();
 

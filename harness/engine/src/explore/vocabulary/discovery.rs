@@ -320,7 +320,15 @@ impl<'a> Discovery<'a> {
         } else {
             "workload"
         };
-        let offered = self.plain_run.config.system.offered_workloads();
+        let mut offered = self.plain_run.config.system.offered_workloads();
+        let has_holdings = self
+            .plain_run
+            .config
+            .configured
+            .on(&[])
+            .holdings()
+            .is_some();
+        offered.retain(|workload| has_holdings || !workload.needs_holdings());
         let names = offered.into_iter().map(|workload| workload.name);
         names
             .filter(|name| *name != membership::DESCRIPTOR.name && self.accepts(option, name))

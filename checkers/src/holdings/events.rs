@@ -1,0 +1,135 @@
+//! Lists what in a run concerns the holdings: requests, readings, removals and faults.
+
+use harness_core::{
+    fault::FaultRecord,
+    history::{Operation, Outcome},
+    holdings::{AUDIT, Audit, LIST, ProcedureResult, Request},
+    membership::{self, ChangeKind, member_of, procedure::ProcedureAttempt, refusal::NoAnswer},
+    operation::{ClusterChange, OperationKinds},
+    order::OrderBy,
+    verdict::CheckInput,
+};
+use serde::Deserialize;
+
+use crate::words::end_ns;
+
+/// The fault that deletes a member's data.
+const WIPE: &str = "wipe";
+/// The faults that touch only the daemon or the network, so that a container runs on.
+const SPARING_FAULTS: [&str; 6] = [
+    "kill",
+    "pause",
+    "partition",
+    "slow",
+    "loss",
+    "leader-transfer",
+];
+
+pub(super) struct HoldingsEvent<'a> {
+    pub start_ns: u64,
+    pub end_ns: u64,
+    pub what: Happening<'a>,
+}
+
+pub(super) enum Happening<'a> {
+    Request(Request, &'a Operation),
+    /// A plain removal of this member.
+    Removal(String, &'a Operation),
+    /// This member's disk may be gone.
+    Loss(String),
+    /// The containers of this member may have ended.
+    Disturbance(String),
+    /// The instances in one member's API.
+    Listing(Audit, &'a Operation),
+    Audit(Audit, &'a Operation),
+}
+
+/// In the order of their ends.
+pub(super) fn events<'a>(input: &CheckInput<'a>) -> Vec<HoldingsEvent<'a>> {
+    let kinds = OperationKinds::of(input.meta);
+    let mut events = Vec::new();
+    for operation in &input.history.operations {
+        let happenings = of_operation(operation, &kinds, input).into_iter();
+        events.extend(happenings.map(|what| HoldingsEvent {
+            start_ns: operation.invoked_ns,
+            end_ns: end_ns(operation),
+            what,
+        }));
+    }
+    events.extend(input.faults.iter().flat_map(of_fault));
+    events.order_by_key(|event| event.end_ns);
+    events
+}
+
+fn of_operation<'a>(
+    operation: &'a Operation,
+    kinds: &OperationKinds,
+    input: &CheckInput<'_>,
+) -> Vec<Happening<'a>> {
+    let is_ok = operation.outcome == Outcome::Ok;
+    if [AUDIT, LIST].contains(&&*operation.f) {
+        let audit = Audit::deserialize(&*operation.output)
+            .ok()
+            .filter(|_| is_ok);
+        return Vec::from_iter(audit.map(|audit| match &*operation.f {
+            AUDIT => Happening::Audit(audit, operation),
+            _ => Happening::Listing(audit, operation),
+        }));
+    }
+    if let Some(request) = Request::of(operation, kinds) {
+        let result = ProcedureResult::deserialize(&*operation.output).unwrap_or_default();
+        let mut all = vec![Happening::Request(request, operation)];
+        all.extend(result.listing.map(|it| Happening::Listing(it, operation)));
+        return all;
+    }
+    if let Some((ChangeKind::Remove, _)) = membership::change(&operation.f) {
+        return Vec::from_iter(of_removal(operation));
+    }
+    let Some(attempt) = ProcedureAttempt::of(operation, kinds) else {
+        return Vec::new();
+    };
+    // Any other procedure may restart any daemon.
+    let nodes = input.meta.nodes.iter();
+    let mut all = Vec::from_iter(nodes.map(|node| Happening::Disturbance(node.name.clone())));
+    all.extend(attempt.removed().iter().cloned().map(Happening::Loss));
+    if attempt.may_change(ClusterChange::Wipe) {
+        all.extend(attempt.value.nodes().cloned().map(Happening::Loss));
+    }
+    all
+}
+
+fn of_removal(removal: &Operation) -> Option<Happening<'_>> {
+    let member = member_of(removal)?.to_owned();
+    let is_refused = removal.outcome == Outcome::Fail;
+    if removal.input["force"] == true {
+        return (!is_refused).then_some(Happening::Loss(member));
+    }
+    let kind = removal.error.as_ref().map_or("", |error| &error.kind);
+    let was_never_sent = matches!(
+        NoAnswer::from_word(kind),
+        Some(NoAnswer::NotAllowed | NoAnswer::NoMember)
+    );
+    (!(is_refused && was_never_sent)).then_some(Happening::Removal(member, removal))
+}
+
+fn of_fault<'a>(fault: &FaultRecord) -> Vec<HoldingsEvent<'a>> {
+    let kind = fault.kind.as_str();
+    if fault.asked_ns.or(fault.observed_ns).is_none() || SPARING_FAULTS.contains(&kind) {
+        return Vec::new();
+    }
+    let is_loss = kind == WIPE || fault.damaged_a_file();
+    let start_ns = fault.intended_ns;
+    let mut events = Vec::new();
+    // Objects can come to the node until the heal.
+    for end_ns in [Some(start_ns), fault.healed_ns].into_iter().flatten() {
+        events.extend(fault.nodes.iter().map(|node| HoldingsEvent {
+            start_ns,
+            end_ns,
+            what: match is_loss {
+                true => Happening::Loss(node.clone()),
+                false => Happening::Disturbance(node.clone()),
+            },
+        }));
+    }
+    events
+}
