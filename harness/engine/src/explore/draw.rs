@@ -76,6 +76,10 @@ fn share_of_family(family: ChangeFamily) -> f64 {
     }
 }
 
+/// The same for the requests about instances, which only a search with holdings has. They are what that search is for,
+/// so they get more than all families together.
+const SHARE_OF_HOLDINGS: f64 = 1.5;
+
 /// The best point is chosen among this many random points. Rare points usually win, yet every point has a chance.
 const POINTS_COMPARED: usize = 6;
 
@@ -213,18 +217,23 @@ impl<R: Rng> Drawing<'_, R> {
     /// Draws the index of the kept episode to vary. It first draws a class, which is a number of faults and a family
     /// of changes, so that the share of a class does not depend on how many kept episodes it has.
     fn draw_parent(&mut self) -> Option<usize> {
-        let mut classes: BTreeMap<(usize, ChangeFamily), Vec<(usize, &KeptEpisode)>> =
+        let mut classes: BTreeMap<(usize, ChangeFamily, bool), Vec<(usize, &KeptEpisode)>> =
             BTreeMap::new();
         for (index, kept) in self.knowledge.kept.iter().enumerate() {
             let fault_count = kept.episode.faults().count().min(MAX_FAULTS);
-            let family = kept.episode.rounds.last()?.change.family();
-            let class = classes.entry((fault_count, family)).or_default();
-            class.push((index, kept));
+            let change = kept.episode.rounds.last()?.change;
+            let class = (fault_count, change.family(), change.is_on_holdings());
+            classes.entry(class).or_default().push((index, kept));
         }
         let classes: Vec<_> = classes.into_iter().collect();
         let (_, class) = classes
-            .choose_weighted(&mut self.rng, |((fault_count, family), _)| {
-                SHARES_BY_FAULT_COUNT[*fault_count] * share_of_family(*family)
+            .choose_weighted(&mut self.rng, |(class, _)| {
+                let (fault_count, family, is_on_holdings) = *class;
+                let share = match is_on_holdings {
+                    true => SHARE_OF_HOLDINGS,
+                    false => share_of_family(family),
+                };
+                SHARES_BY_FAULT_COUNT[fault_count] * share
             })
             .ok()?;
         let chosen = class.choose_weighted(&mut self.rng, |(_, kept)| kept.weight());

@@ -125,6 +125,10 @@ impl DrawnChange {
             Self::Procedure(..) | Self::Idle => ChangeFamily::ProcedureOrIdle,
         }
     }
+
+    pub fn is_on_holdings(self) -> bool {
+        matches!(self, Self::Procedure(_, procedure) if procedure.is_on_holdings())
+    }
 }
 
 impl EpisodeFault {

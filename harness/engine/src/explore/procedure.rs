@@ -44,6 +44,11 @@ impl NamedProcedure {
         self.has(ClusterChange::RaftConfiguration)
     }
 
+    /// Whether it is a request about the instances that a member holds.
+    pub fn is_on_holdings(self) -> bool {
+        self.has(ClusterChange::Holdings)
+    }
+
     /// Whether a sound system may refuse it every time.
     pub fn may_be_refused(self) -> bool {
         procedures::named(self.name).is_some_and(|known| known.may_be_refused)

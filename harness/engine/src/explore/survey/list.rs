@@ -185,6 +185,11 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     groups.push(group(SQL, &SurveySetting::Sql));
     groups.push(plain(&tours()));
     groups.extend(procedures(vocabulary).iter().map(|rows| plain(rows)));
+    // They are what a survey with holdings is for, so they come first.
+    let of_holdings = requests_on_holdings(vocabulary);
+    if !of_holdings.is_empty() {
+        groups.insert(0, plain(&of_holdings));
+    }
     groups
 }
 
@@ -245,6 +250,12 @@ fn wrong(vocabulary: &Vocabulary) -> Vec<Row> {
     alone
 }
 
+fn requests_on_holdings(vocabulary: &Vocabulary) -> Vec<Row> {
+    let offered = vocabulary.procedures.iter().copied();
+    let own = offered.filter(|procedure| procedure.is_on_holdings());
+    Vec::from_iter(own.map(|procedure| (USUAL_MEMBERS, AllUp, Procedure(procedure))))
+}
+
 /// A procedure that changes the members, their names or their addresses is the last of its group. The end of the run
 /// completes it. An upgrade is left to the search, which has a release for it.
 fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
@@ -255,7 +266,9 @@ fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
         changes.any(|change| procedure.has(change))
     };
     let offered = vocabulary.procedures.iter().copied().filter(|procedure| {
-        procedure.as_str() != WRONG_REQUEST && !procedure.has(ClusterChange::Release)
+        procedure.as_str() != WRONG_REQUEST
+            && !procedure.has(ClusterChange::Release)
+            && !procedure.is_on_holdings()
     });
     let (last, others): (Vec<NamedProcedure>, Vec<NamedProcedure>) =
         offered.partition(changes_members);

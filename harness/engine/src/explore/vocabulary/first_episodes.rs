@@ -11,7 +11,7 @@ use crate::explore::episode::{
     ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, FIRST_LEADER, Victim,
 };
 
-/// A procedure is slow, and rare in use. So it counts as this many turns of its group.
+/// A procedure on the members is slow, and rare in use. So it counts as this many turns of its group.
 const TURNS_OF_PROCEDURE: usize = 4;
 
 /// The groups of episodes that take turns.
@@ -123,7 +123,7 @@ fn interleaved(episodes: Vec<Episode>) -> Vec<Episode> {
         };
         let turn = turns_taken.entry(group).or_default();
         *turn += match first_change {
-            DrawnChange::Procedure(..) => TURNS_OF_PROCEDURE,
+            DrawnChange::Procedure(..) if !first_change.is_on_holdings() => TURNS_OF_PROCEDURE,
             _ => 1,
         };
         numbered.push((*turn, episode));
