@@ -7,6 +7,7 @@
 
 mod extent;
 mod fault_steps;
+mod holdings_steps;
 mod last_error;
 mod leaders;
 pub mod logs;

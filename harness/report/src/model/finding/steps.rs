@@ -5,14 +5,16 @@
 
 use harness_core::{
     history::Outcome,
+    holdings,
     membership::{ChangeKind, Purpose},
     meta::record::MembershipSettings,
+    operation::OperationKinds,
     order::OrderBy,
 };
 
 use super::{
     Action, FindingCause, FindingInput, ShownWitness, Step, fault_steps::SuspectTime,
-    logs::NotableLines, sources::SourceTable,
+    holdings_steps, logs::NotableLines, sources::SourceTable,
 };
 use crate::{
     model::{
@@ -259,8 +261,10 @@ impl<'a> FindingInput<'a> {
         };
         let mut drafts = self.suspect_faults(time, &shown.nodes);
         drafts.extend(operations.into_iter().map(|operation| {
-            let client = shown.lanes[operation.lane].replace(" · ", " on ");
-            let text = full_stop(format!("{}: {}", capital(&client), operation.label));
+            let text = self.on_holdings(root, operation.index).unwrap_or_else(|| {
+                let client = shown.lanes[operation.lane].replace(" · ", " on ");
+                full_stop(format!("{}: {}", capital(&client), operation.label))
+            });
             Draft::of_operation(operation.start_ns, text, operation.index)
         }));
         if root.shown.operations.is_empty() {
@@ -276,6 +280,16 @@ impl<'a> FindingInput<'a> {
         }
         drafts.push(Draft::of_witness(to_ns, text, root));
         drafts
+    }
+
+    /// The words for an operation in a witness of the checker `holdings`.
+    fn on_holdings(&self, witness: ShownWitness<'_>, index: u64) -> Option<String> {
+        if witness.check.name != holdings::CHECKER {
+            return None;
+        }
+        let mut operations = self.input.history.operations.iter();
+        let operation = operations.find(|operation| operation.index == index)?;
+        holdings_steps::describe(operation, &OperationKinds::of(self.input.meta))
     }
 
     /// The last join or remove of one of these nodes, if it was under way shortly before that time.
