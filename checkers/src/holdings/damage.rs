@@ -16,7 +16,7 @@ pub(super) enum Damage {
     WrongState,
     NoStorage,
     ContentsLost,
-    WrongProcess,
+    WrongContainer,
     NotEvacuated,
     Misplaced,
     LeftBehind,
@@ -34,7 +34,7 @@ impl Damage {
             Self::WrongState => ("wrong-state", "is not as it was acknowledged"),
             Self::NoStorage => ("no-storage", "is listed without its storage"),
             Self::ContentsLost => ("contents-lost", "lacks its contents"),
-            Self::WrongProcess => ("wrong-process", "does not run as the API says"),
+            Self::WrongContainer => ("wrong-container", "does not run as the API says"),
             Self::NotEvacuated => ("not-evacuated", "stays on an evacuated member"),
             Self::Misplaced => ("misplaced", "is outside its cluster group"),
             Self::LeftBehind => ("left-behind", "leaves a row or a folder behind"),
@@ -272,7 +272,7 @@ impl<'a> Comparison<'a> {
             ([process], Some(entry)) => process.is_at(entry),
             _ => false,
         };
-        require(is_as_listed, Damage::WrongProcess, || {
+        require(is_as_listed, Damage::WrongContainer, || {
             "It must run once if the API says that it runs, and otherwise nowhere.".into()
         })?;
         let (Some(entry), Some(must_run)) = (entry, self.expected.is_running) else {

@@ -34,7 +34,7 @@ const BUGS: [(&str, ExpectedKinds); 15] = [
     ("interrupted-rename-strands-folder", &["no-storage"]),
     ("move-loses-file", &["contents-lost"]),
     ("interrupted-move-loses-snapshot", &["contents-lost"]),
-    ("container-runs-twice", &["wrong-process"]),
+    ("container-runs-twice", &["wrong-container"]),
     ("evacuation-skips-instance", &["not-evacuated"]),
     ("evacuation-ignores-group", &["misplaced"]),
     ("restore-brings-nothing-back", &["wrong-state"]),

@@ -152,11 +152,13 @@ fn a_leader_that_gives_up_its_vote_at_once_is_still_a_possible_winner() {
             term: 2,
             vote: Some(if number == 1 { vote_of_n1 } else { number }),
             log: vec![(1..=5, 1), (6..=6, 2)],
+            digests: vec![6],
             ..folder(number, 3, 6, 2)
         };
         let later = |number| FolderState {
             start_ns: 5 * SECOND_NS,
             end_ns: 5 * SECOND_NS + 1,
+            digests: Vec::new(),
             ..after(number)
         };
         let states =

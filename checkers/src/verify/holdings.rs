@@ -152,7 +152,7 @@ impl<'a> Claim<'a> {
                 !disks.iter().any(|it| is_listed(it) && !it.is_hollow)
                     || !rows.iter().any(is_listed)
             }
-            "wrong-process" => {
+            "wrong-container" => {
                 let processes = self.in_source(HoldingsSource::Processes);
                 let running = listed.iter().filter(|it| it.is_running == Some(true));
                 processes.len() != running.count() || !processes.iter().all(is_listed)

@@ -353,7 +353,11 @@ fn with_packages_of(
     image: &Recipe,
     choice: &LabChoice,
 ) -> Result<Recipe, Failure> {
-    let packages = packages_of_file(software, image.suite())?;
+    let mut suites = software.for_own_build.iter();
+    let packages = match suites.find(|(suite, _)| *suite == image.suite()) {
+        Some((_, packages)) if !image.own_builds().is_empty() => *packages,
+        _ => packages_of_file(software, image.suite())?,
+    };
     let extra = image.extra_packages();
     let is_kept = choice.lab.is_some() || packages.iter().all(|package| extra.contains(*package));
     let kept = extra.iter().filter(|_| is_kept).cloned();

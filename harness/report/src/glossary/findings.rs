@@ -109,7 +109,7 @@ findings! {
     "wrong-state", ["holdings"], "An object has another name, member, state or snapshot than its requests allow.";
     "no-storage", ["holdings"], "An object is listed, but lacks its folder, its row of storage, its file or its bridge.";
     "contents-lost", ["holdings"], "An instance or a volume lacks its file or a snapshot, or the API cannot read the file.";
-    "wrong-process", ["holdings"], "A container runs twice, runs although the API says that it does not, or the reverse.";
+    "wrong-container", ["holdings"], "A container runs twice, runs although the API says that it does not, or the reverse.";
     "not-evacuated", ["holdings"], "An instance runs on an evacuated member, or stays there although another could take it.";
     "misplaced", ["holdings"], "An instance is on a member outside its cluster group.";
     "left-behind", ["holdings"], "A row or a folder belongs to no listed object. After an interrupted request that is only a warning.";

@@ -32,8 +32,10 @@ pub static DESCRIPTOR: SystemDescriptor =
 pub type Lxd = lxd_family::Cluster<LxdFlavor>;
 pub type LxdOptions = lxd_family::Options<LxdFlavor>;
 
-/// `sqlite3` reads the daemon's databases, and its bridges need dnsmasq.
-const PACKAGES: &[&str] = &["dnsmasq-base", "lxd", "lxd-client", "sqlite3"];
+/// `sqlite3` reads the daemon's databases.
+const PACKAGES: &[&str] = &["lxd", "lxd-client", "sqlite3"];
+/// The daemon makes no bridge without dnsmasq.
+const WITH_HOLDINGS: &[&str] = &["dnsmasq-base", "lxd", "lxd-client", "sqlite3"];
 /// The libraries that the daemon links to, and the tools without which it refuses to start.
 const FOR_OWN_BUILD: &[&str] = &[
     "attr",
@@ -61,6 +63,15 @@ impl Flavor for LxdFlavor {
         for_own_build: &[(Suite::Forky, FOR_OWN_BUILD)],
         program: None,
     }];
+    const SOFTWARE_WITH_HOLDINGS: Option<&'static Software> = Some(&Software {
+        name: Self::NAME,
+        packages: &[
+            (Suite::Bookworm, WITH_HOLDINGS),
+            (Suite::Trixie, WITH_HOLDINGS),
+        ],
+        for_own_build: &[(Suite::Forky, FOR_OWN_BUILD)],
+        program: None,
+    });
     const INSTALL: &'static str = "apt-get install lxd lxd-client";
     const PROGRAM_PACKAGES: &'static [&'static str] = &["lxd", "lxd-client"];
     const LIBRARY_PACKAGES: &'static [&'static str] = &[

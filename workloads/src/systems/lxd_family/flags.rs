@@ -169,8 +169,9 @@ fn record_implied<F: Flavor>(values: &mut Values, options: &Options<F>, file: Op
 
 fn configured<F: Flavor>(options: Options<F>) -> Result<Configured, FieldError> {
     options.check()?;
+    let with_holdings = F::SOFTWARE_WITH_HOLDINGS.filter(|_| options.holdings);
     Ok(Configured {
-        software: F::SOFTWARE.first(),
+        software: with_holdings.or(F::SOFTWARE.first()),
         stored: json!({ F::NAME: options.stored() }),
         make: Arc::new(move |nodes, _| Arc::new(Cluster::on(nodes, options.clone()))),
     })

@@ -37,6 +37,8 @@ pub trait Flavor: Clone + Debug + PartialEq + Eq + Send + Sync + 'static {
     const PROGRAM_FIELDS: [&'static str; 2];
 
     const SOFTWARE: &'static [Software];
+    /// What a cluster with holdings needs, if that is more.
+    const SOFTWARE_WITH_HOLDINGS: Option<&'static Software> = None;
     /// The command that installs it on a machine.
     const INSTALL: &'static str;
     /// The Debian packages of the programs, whose versions a run records. The first stands for the product.

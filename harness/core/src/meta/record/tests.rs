@@ -40,6 +40,7 @@ fn full_record() -> Value {
         "failure_domains": {"by_node": {"n1": 1}, "rebalances": true},
         "standing_obstacles": ["A hook waits."],
         "final_readers": [],
+        "first_holdings": {"objects": [{"kind": "instance", "name": "kept-n1", "member": "n1"}], "cannot_run": null},
         "not_running_at_end": ["n2"],
         "raft_observed": true,
         "queue_drained": false,
