@@ -240,7 +240,7 @@ known:
     needs:
       operations:
         - { outcome: info }
-        - { error: "already exists on migration target storage|Volume exists in database but not on storage|exists on storage but not in database" }
+        - { error: "already exists on migration target storage|Volume exists in database but not on storage|exists on storage but not in database|^move .*entry already exists" }
       fault: any
   - title: A rename that is cut short separates the instance from its storage
     words: "holdings: after an interrupted rename, an instance is listed without its storage"

@@ -320,6 +320,16 @@ impl<'a> Review<'a> {
         })
     }
 
+    /// The instances at the end that the product has made by itself, or a scenario's shell step.
+    fn strays(&self) -> Vec<&'a str> {
+        let listed = self.last_audit.and_then(|(audit, _)| audit.listed());
+        let strays = listed.unwrap_or_default().iter().filter(|it| {
+            let id = (it.kind, identity(&it.name).to_owned());
+            it.kind == ObjectKind::Instance && !self.expected.objects.contains_key(&id)
+        });
+        Vec::from_iter(strays.map(|it| it.name.as_str()))
+    }
+
     fn lives(&self) -> Vec<InstanceLife> {
         let mut lives = Vec::new();
         for (id, object) in &self.expected.objects {
@@ -368,6 +378,12 @@ impl<'a> Review<'a> {
                 let text = format!("{} {}", warning.title(), warning.story(faults));
                 result.note(warning.damage.kind_and_words().0, Severity::Warning, text);
             }
+        }
+        for stray in self.strays() {
+            let name = words::excerpt(stray.as_bytes());
+            let text = format!("The instance {name} is listed, but no request has named it.");
+            let (kind, _) = Damage::Unexpected.kind_and_words();
+            result.note(kind, Severity::Warning, text);
         }
         // A damaged object explains why its member cannot be evacuated or restored.
         let (of_members, of_objects): (Vec<_>, Vec<_>) = self
