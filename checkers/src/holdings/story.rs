@@ -116,7 +116,7 @@ fn describe_error(operation: &Operation) -> String {
 
 /// `None` unless the fault was in force during the request.
 fn describe_fault(fault: &FaultRecord, request: &Operation) -> Option<String> {
-    // A fault at a crash point is journalled only after it has struck.
+    // The ledger records a fault at a crash point only after its injection, so the trigger has the true time.
     let due_ns = fault.triggered.as_ref().map(|trigger| trigger.due_ns);
     let began_ns = due_ns.or(fault.asked_ns).or(fault.observed_ns)?;
     let is_over = fault.healed_ns.is_some_and(|it| it < request.invoked_ns);

@@ -168,7 +168,7 @@ struct RequestGenerator {
     stream: Stream,
     count: u64,
     objects: Vec<KnownObject>,
-    /// By thread.
+    /// The request for which each thread waits.
     in_flight: BTreeMap<usize, Request>,
 }
 

@@ -84,7 +84,7 @@ pub struct FirstHoldings {
 #[serde(default)]
 #[non_exhaustive]
 pub struct ProcedureResult {
-    /// As it was sent.
+    /// The request as it was sent, with the member that the client chose for it.
     pub request: Option<Request>,
     /// The instances just after an evacuation or a restore.
     pub listing: Option<Audit>,

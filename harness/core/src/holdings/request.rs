@@ -14,7 +14,7 @@ words! {
     #[non_exhaustive]
     ObjectKind {
         Instance = "instance",
-        /// A custom volume.
+        /// A custom volume: storage that belongs to no instance.
         Volume = "volume",
         Image = "image",
         Profile = "profile",

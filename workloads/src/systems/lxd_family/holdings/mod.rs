@@ -27,7 +27,7 @@ use harness_lab::Node;
 use tokio::time::Instant;
 
 pub(super) use self::setup::LAUNCHER;
-use self::{api::Api, resolve::Resolved, sources::Rows};
+use self::{api::Api, sources::Rows};
 use super::{Cluster, Flavor};
 use crate::{
     client::op_error,
@@ -121,7 +121,7 @@ impl<F: Flavor> Cluster<F> {
 
 impl<F: Flavor> Api<'_, F> {
     async fn perform(&self, request: &Request, rows: &Rows) -> Result<Request, ChangeError> {
-        let resolved: Resolved = self.resolve(request, rows)?;
+        let resolved = self.resolve(request, rows)?;
         let sending = self.send(&resolved, rows);
         self.cluster
             .requests

@@ -46,13 +46,13 @@ const QUERY: &str = "SELECT 'member', name, CAST(state AS TEXT) FROM nodes \
     UNION ALL SELECT 'project', name, '' FROM projects \
     UNION ALL SELECT 'network', name, '' FROM networks";
 
-/// What the database has.
+/// The members and objects in the replicated database, from one query.
 #[derive(Default)]
 pub(super) struct Rows {
     /// The full members, in the order of the lab. The database does not say which are offline.
     pub members: Vec<(String, MemberStatus)>,
     pub objects: Vec<Sighting>,
-    /// The storage of instances.
+    /// The row of each instance in the table of storage volumes.
     storage: Vec<Sighting>,
 }
 
