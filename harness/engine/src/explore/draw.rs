@@ -80,6 +80,9 @@ fn share_of_family(family: ChangeFamily) -> f64 {
 /// so they get more than all families together.
 const SHARE_OF_HOLDINGS: f64 = 1.5;
 
+/// An episode's number of faults, the family of its last change, and whether that change is about instances.
+type EpisodeClass = (usize, ChangeFamily, bool);
+
 /// The best point is chosen among this many random points. Rare points usually win, yet every point has a chance.
 const POINTS_COMPARED: usize = 6;
 
@@ -217,8 +220,7 @@ impl<R: Rng> Drawing<'_, R> {
     /// Draws the index of the kept episode to vary. It first draws a class, which is a number of faults and a family
     /// of changes, so that the share of a class does not depend on how many kept episodes it has.
     fn draw_parent(&mut self) -> Option<usize> {
-        let mut classes: BTreeMap<(usize, ChangeFamily, bool), Vec<(usize, &KeptEpisode)>> =
-            BTreeMap::new();
+        let mut classes: BTreeMap<EpisodeClass, Vec<(usize, &KeptEpisode)>> = BTreeMap::new();
         for (index, kept) in self.knowledge.kept.iter().enumerate() {
             let fault_count = kept.episode.faults().count().min(MAX_FAULTS);
             let change = kept.episode.rounds.last()?.change;
