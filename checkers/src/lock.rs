@@ -11,23 +11,28 @@
 //! (a release that timed out may be retried), and reentrant acquisition is allowed. An operation's value
 //! identifies the lock; without values there is a single lock.
 //!
+//! A lock with a lease passes on when its holder is paused or cut off for that long. That is invalid too, since two
+//! processes then act as owners. With the option `lease_ms` it has a kind of its own, `lease-expired`, so that knowing
+//! it hides no lock that is given away earlier.
+//!
 //! This is only mutual exclusion, which has small witnesses. For linearizability, use `linearizable` with
 //! the model `mutex` or `owned-mutex`.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use harness_core::{
     event::Process,
     history::{Operation, Outcome},
+    length,
     order::OrderBy,
     verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
 };
 use rand_chacha::ChaCha8Rng;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{
-    descriptor::CheckerInfo,
-    descriptor::names,
+    descriptor::{CheckerInfo, names, parse_options},
     selftest::{
         family::{ANY_KIND, Bug, Family, Judge},
         object::{self, BugSwitch, ObjectRequest, SimulatedObject},
@@ -40,13 +45,14 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     name: "lock",
     about: "a lock has one owner at a time",
     aliases: Vec::new,
-    options: names::options::<()>,
+    options: names::options::<LeaseOptions>,
     models: Vec::new,
-    make: |_, _| Ok(Box::new(LockChecker)),
+    make: |_, options| Ok(Box::new(LeasedLockChecker(parse_options(options)?))),
     verifier: Verifier::Each(verify::classics::lock),
     planted: || vec![planted_bugs()],
 };
 
+pub(crate) const LEASE_EXPIRED: &str = "lease-expired";
 /// Estimated memory per hold.
 const HOLD_BYTES: usize = 64;
 
@@ -55,6 +61,18 @@ pub struct LockChecker;
 
 /// The released name of [`LockChecker`].
 pub use self::LockChecker as Lock;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct LeaseOptions {
+    /// After this long, the product may give the lock of a holder that it does not hear from to another.
+    lease_ms: Option<u64>,
+    /// What the product documents about that, with its source. It is added to the witnesses of `lease-expired`.
+    explanation: Option<String>,
+}
+
+/// [`LockChecker`] with options.
+struct LeasedLockChecker(LeaseOptions);
 
 /// An interval in which a process certainly held the lock.
 struct LockHold<'a> {
@@ -65,6 +83,60 @@ struct LockHold<'a> {
 }
 
 impl Checker for LockChecker {
+    fn name(&self) -> &'static str {
+        CHECKER.name
+    }
+
+    fn check(&self, input: &CheckInput<'_>, budget: &dyn Budget) -> CheckResult {
+        LeasedLockChecker(LeaseOptions::default()).check(input, budget)
+    }
+}
+
+impl LeasedLockChecker {
+    /// The lease, if it can have run out before the second process got the lock.
+    fn expired_lease(&self, first: &LockHold<'_>, second: &LockHold<'_>) -> Option<Duration> {
+        let age_ns = end_ns(second.acquire).saturating_sub(first.acquire.invoked_ns);
+        let lease = self.0.lease_ms.map(Duration::from_millis);
+        lease.filter(|lease| Duration::from_nanos(age_ns) >= *lease)
+    }
+
+    fn add_overlap(&self, result: &mut CheckResult, first: &LockHold<'_>, second: &LockHold<'_>) {
+        let (one, other) = (first.acquire, second.acquire);
+        let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
+        let until = match first.release {
+            Some(release) => format!(
+                "began to release it only at {}",
+                clock.at(release.invoked_ns)
+            ),
+            None if first.to == u64::MAX => "never released it".to_owned(),
+            None => "had not released it".to_owned(),
+        };
+        let story = format!(
+            "Process {} got the lock at {} and {until}; process {} got it at {}.",
+            words::process(one),
+            clock.at(end_ns(one)),
+            words::process(other),
+            clock.at(end_ns(other))
+        );
+        let involved: Vec<&Operation> = [Some(one), first.release, Some(other)]
+            .into_iter()
+            .flatten()
+            .collect();
+        let Some(lease) = self.expired_lease(first, second) else {
+            let title = "Two processes held the lock at once.";
+            return words::add_anomaly(result, "two-owners", title, story, &involved);
+        };
+        let title = "A process held the lock past its lease, and another got it.";
+        let story = format!("{story} The lease is {}.", length::write(lease));
+        let shown = result.witnesses.len();
+        words::add_anomaly(result, LEASE_EXPIRED, title, story, &involved);
+        if let Some(witness) = result.witnesses.get_mut(shown) {
+            witness.explanation.clone_from(&self.0.explanation);
+        }
+    }
+}
+
+impl Checker for LeasedLockChecker {
     fn name(&self) -> &'static str {
         CHECKER.name
     }
@@ -115,7 +187,10 @@ impl Checker for LockChecker {
             return CheckResult::unknown(self.name(), format!("{limit} while collecting owners"));
         }
         let mut overlaps = overlaps(&mut holds);
-        overlaps.order_by_key(|(_, second)| second.from);
+        // Only the first few are shown, and an expired lease must not take the place of a worse one.
+        overlaps.order_by_key(|(first, second)| {
+            (self.expired_lease(first, second).is_some(), second.from)
+        });
         let violations = overlaps.len() + not_held.len();
         let shown = words::plural(acquired, "acquisition", "acquisitions");
         let (verdict, summary) = if violations > 0 {
@@ -138,29 +213,7 @@ impl Checker for LockChecker {
             words::nothing_judged(&mut result, input.history);
         }
         for (first, second) in &overlaps {
-            let (one, other) = (first.acquire, second.acquire);
-            let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
-            let until = match first.release {
-                Some(release) => format!(
-                    "began to release it only at {}",
-                    clock.at(release.invoked_ns)
-                ),
-                None if first.to == u64::MAX => "never released it".to_owned(),
-                None => "had not released it".to_owned(),
-            };
-            let story = format!(
-                "Process {} got the lock at {} and {until}; process {} got it at {}.",
-                words::process(one),
-                clock.at(end_ns(one)),
-                words::process(other),
-                clock.at(end_ns(other))
-            );
-            let involved: Vec<&Operation> = [Some(one), first.release, Some(other)]
-                .into_iter()
-                .flatten()
-                .collect();
-            let title = "Two processes held the lock at once.";
-            words::add_anomaly(&mut result, "two-owners", title, story, &involved);
+            self.add_overlap(&mut result, first, second);
         }
         for release in not_held {
             let clock = TimeFormatter::spanning([release.invoked_ns, end_ns(release)]);

@@ -47,7 +47,9 @@ pub fn info(name: &str) -> Option<&'static CheckerInfo> {
 }
 
 fn find(name: &str) -> Option<(&'static CheckerInfo, &'static str)> {
-    all().find_map(|info| Some((info, info.result_names().find(|own| *own == name)?)))
+    // A program that is older than a built-in checker may have taken its name.
+    let mut added_first = ADDED.all().iter().copied().chain(CHECKERS);
+    added_first.find_map(|info| Some((info, info.result_names().find(|own| *own == name)?)))
 }
 
 /// Turns a name that a user typed into one that [`checker`] takes, and the model if the name implies one.

@@ -234,6 +234,8 @@ pub(crate) fn package(tool: &str) -> &'static str {
         "qemu-img" => "qemu-utils",
         "mkfs.ext4" => "e2fsprogs",
         "zstd" => "zstd",
+        "skopeo" => "skopeo",
+        "umoci" => "umoci",
         _ => "util-linux",
     }
 }
@@ -241,6 +243,7 @@ pub(crate) fn package(tool: &str) -> &'static str {
 pub(crate) fn install_remedy(package: &str) -> String {
     let part = match package {
         "qemu-system-x86" | "qemu-utils" | "e2fsprogs" | "zstd" => " qemu",
+        "skopeo" | "umoci" => " images",
         _ => "",
     };
     format!("lab/install{part}, or apt-get install {package}")

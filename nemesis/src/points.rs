@@ -13,6 +13,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_core::campaign::lines::SourceLine;
+use harness_core::frame::image;
 use harness_lab::{
     Exec, Node, TransportError,
     probe::{Fire, Keep, MAX_SITES, Probe, ProbeOrder, ProbeSignal, Site},
@@ -308,7 +309,13 @@ async fn fetch(node: &Node, path: &Path) -> Result<Symbols, PointError> {
     let Some(debug_path) = symbols.debug_file_path() else {
         return Ok(symbols);
     };
-    match download(node, Path::new(&debug_path)).await {
+    // The program of a container image has its symbols in that image.
+    let root = if path.starts_with(image::ROOT) {
+        image::ROOT
+    } else {
+        ""
+    };
+    match download(node, Path::new(&format!("{root}{debug_path}"))).await {
         Ok(debug) => Ok(parse(bytes, Some(debug)).await.map_err(symbol)?.1),
         Err(PointError::Transport(TransportError::Refused { source, .. }))
             if source.kind() == io::ErrorKind::NotFound =>

@@ -102,8 +102,10 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         all.extend((workload.checkers)(meta, explain(Symptom::StaleRead)));
     }
     if has_holdings {
-        ignore_holdings(&mut all);
+        let kinds = crate::holdings::operation_kinds();
+        ignore_operations(&mut all, kinds.iter().map(|kind| &*kind.f));
     }
+    ignore_operations(&mut all, procedure::planned_names(meta));
     all.extend([
         ("stats", Value::Null),
         ("faults", Value::Null),
@@ -151,15 +153,16 @@ pub fn checker_options(meta: &Meta) -> Checkers {
 }
 
 /// The checker of linearizability refuses operations that its model lacks, such as those of the phase `audit`.
-fn ignore_holdings(checkers: &mut Checkers) {
+fn ignore_operations<'a>(checkers: &mut Checkers, names: impl Iterator<Item = &'a str>) {
+    let names = Vec::from_iter(names.map(str::to_owned));
     let own = checkers
         .iter_mut()
-        .filter(|(name, _)| *name == "linearizable");
+        .filter(|(name, _)| *name == "linearizable" && !names.is_empty());
     for (_, options) in own {
         let given = Vec::<String>::deserialize(&options["ignore"]);
         let mut ignored = given.unwrap_or_else(|_| linear::Options::default().ignore);
-        let kinds = crate::holdings::operation_kinds();
-        ignored.extend(kinds.iter().map(|kind| kind.f.to_string()));
+        let new = names.iter().filter(|name| !ignored.contains(name));
+        ignored.extend(Vec::from_iter(new.cloned()));
         options["ignore"] = json!(ignored);
     }
 }

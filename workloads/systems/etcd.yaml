@@ -68,6 +68,26 @@ readdress:
   - stop: true
   - start: true
 rename: [stop: true, start: true]
+procedures:
+  compact:
+    description: discards all but the newest revision
+    steps:
+      - run: etcdctl --endpoints {address}:2379 endpoint status --write-out fields
+        capture: {revision: '^"Revision" : (\d+)'}
+        harmless: true
+      - run: etcdctl --endpoints {address}:2379 compact --physical {revision}
+        done: required revision has been compacted
+    evidence:
+      run: '! etcdctl --endpoints {address}:2379 get --rev $(({revision} - 1)) probe'
+      shows: required revision has been compacted
+  defragment:
+    description: rewrites a member's database into a new file
+    steps:
+      - {run: "stat -c %i {data}/etcd/member/snap/db", capture: {inode: '^(\d+)'}, harmless: true}
+      - run: etcdctl --endpoints {address}:2379 --command-timeout 20s defrag
+    evidence:
+      run: find {data}/etcd/member/snap/db ! -inum {inode} -printf 'the database is a new file of %s bytes'
+      shows: .*a new file.*
 
 sources:
   # The client port answers only once the log has been replayed.
@@ -88,8 +108,14 @@ list:
 leader: curl -fsS http://{address}:2379/v3/maintenance/status -d '{}' | sed -n 's/.*"leader":"\([0-9]*\)".*/\1/p'
 settle: 6s
 
-crash-points: 'etcd/server/(v3/)?(etcdserver(/api/(membership|snap))?\.|wal\.(Create|\(\*WAL\)\.(renameWAL|SaveSnapshot)))'
+crash-points: 'etcd/server/(v3/)?(etcdserver(/api/(membership|snap))?\.|wal\.(Create|\(\*WAL\)\.(renameWAL|SaveSnapshot))|.*(backend\..*[dD]efrag|mvcc\..*[cC]ompact))'
 client:
   run: python3 -IS {files}/client.py
-  workloads: [register, set, append]
+  workloads: [register, set, append, lock, unique-ids]
   fresh-reads: true
+checker-options:
+  lock:
+    lease_ms: 2000 # as in client.py
+    explanation: >-
+      etcd documents this: its lock is a lease, and does not by itself exclude a holder that has not noticed the lease's
+      end. See https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease

@@ -9,7 +9,7 @@ use harness_core::{
     history::{History, Outcome},
     membership::{self, procedure::NAMES},
     meta::Meta,
-    operation::OperationKinds,
+    operation::{Effect, OperationKinds},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde::{Deserialize, de::DeserializeOwned};
@@ -57,7 +57,9 @@ impl UnknownNames {
         let marks = [membership::WRITE_PROBE, membership::JOIN];
         let is_ours = meta.is_some_and(is_run) || marks.iter().any(|f| self.0.contains_key(*f));
         let kinds = meta.map(OperationKinds::of).unwrap_or_default();
-        let is_own = |f: &str| kinds.effect(f).is_some_and(|effect| !effect.is_on_data());
+        // The repairs of holdings go with any data workload, and have their own checker.
+        let is_beside = |effect: &Effect| !effect.is_on_data() || *effect == Effect::Manage;
+        let is_own = |f: &str| kinds.effect(f).is_some_and(is_beside);
         self.0
             .retain(|f, count| *count > 0 && !(is_ours && is_own(f)));
         let quoted = |f: &str| words::show(&f.into());

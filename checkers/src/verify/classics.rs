@@ -94,7 +94,7 @@ pub(crate) fn lock(_options: &Value, input: &CheckInput<'_>, witness: &Witness) 
         own.map(|release| release.index).min().unwrap_or(u64::MAX)
     };
     match witness.kind.as_str() {
-        "two-owners" => {
+        "two-owners" | crate::lock::LEASE_EXPIRED => {
             let owners = named(input, &witness.operations);
             let overlap = pairs(&owners).into_iter().any(|(one, other)| {
                 let both = [one, other];

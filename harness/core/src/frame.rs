@@ -23,6 +23,7 @@
 
 pub mod folder;
 pub mod guard;
+pub mod image;
 pub mod message;
 pub mod probe;
 pub mod signal;

@@ -208,6 +208,9 @@ impl StoredEffects {
         {
             self.add(format!("runs the system with {name}: {}", unquoted(value)));
         }
+        if let Some(image) = stored[from_file::STORED][from_file::format::IMAGE].as_str() {
+            self.add(format!("fetches and runs the image {image}"));
+        }
         if loaded.is_built_in {
             return;
         }
@@ -221,7 +224,7 @@ impl StoredEffects {
         for (field, command) in definition.commands() {
             self.add(format!("runs for {field}: {command}"));
         }
-        for (name, value) in file.inserted_texts() {
+        for (name, value) in definition.inserted_texts() {
             self.add(format!(
                 "may put into those commands as {name}: {}",
                 value.trim_end()

@@ -15,8 +15,9 @@ use crate::failure::Failure;
 /// Set for the elevated process, so that it never tries again.
 const ELEVATED: &str = "HARNESS_ELEVATED";
 /// Variables passed through sudo besides `HARNESS_*` and those of builds. A lab.yaml refers to the user's `~` and
-/// ssh-agent. `GOFLAGS` and `GOWORK` say which files of a checkout Go builds.
-const PASSED: [&str; 9] = [
+/// ssh-agent. `GOFLAGS` and `GOWORK` say which files of a checkout Go builds. The last two name the credentials
+/// for a registry.
+const PASSED: [&str; 11] = [
     "NO_COLOR",
     "TERM",
     "LANG",
@@ -26,6 +27,8 @@ const PASSED: [&str; 9] = [
     "SSH_AUTH_SOCK",
     "GOFLAGS",
     "GOWORK",
+    "REGISTRY_AUTH_FILE",
+    "DOCKER_CONFIG",
 ];
 
 fn is_passed(name: &str) -> bool {

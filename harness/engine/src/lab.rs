@@ -17,6 +17,7 @@ use harness_lab::{
 };
 use harness_workloads::systems::catalog;
 
+pub(crate) use self::choice::{pin_image, pinned_lab, spec_for, with_image_of};
 use crate::{
     elevate,
     failure::{Failure, chain},
@@ -81,7 +82,9 @@ pub fn failure(error: &LabError) -> Failure {
     match error {
         LabError::Different { .. }
         | LabError::NoLab
-        | LabError::Image(ImageError::OwnBuild(_) | ImageError::Version { .. })
+        | LabError::Image(
+            ImageError::OwnBuild(_) | ImageError::Product(_) | ImageError::Version { .. },
+        )
         | LabError::Spec(_)
         | LabError::Subnet(_)
         | LabError::Collision { .. }
@@ -104,6 +107,7 @@ pub async fn bring_up(
     spec: &LabSpec,
     options: &UpOptions,
 ) -> Result<Lab, Failure> {
+    let spec = &pinned_lab(spec)?;
     let progress: ProgressFn = Arc::new(|step| observer::get().lab_step(step));
     let made = async {
         remove_replaced_lab(state, lock, spec, options, &progress).await?;

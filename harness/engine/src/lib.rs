@@ -8,6 +8,7 @@
 //!
 //! - A [`RunRequest`](request::RunRequest) describes one run, and [`run::PreparedRun`] validates and makes it.
 //! - A [`checkout`] that a request names is resolved and built once. Later runs know only its [`builds`].
+//!   Likewise, a product's [`image`] is pinned to its digest once.
 //! - A [`Pool`](pool::Pool) makes the runs of a [`Series`](pool::Series) side by side: a [`campaign`], the [`tries`] of
 //!   a scenario or of a [`recorded`] run, a search for a smaller run ([`shrink`]), or one for defects ([`explore`]).
 //! - A [`sweep`] makes a run for each crash point, on saved clusters in one lab.
@@ -23,7 +24,7 @@
 //! | subject | modules |
 //! | --- | --- |
 //! | what all others use | `failure`, `observer`, `paths`, `builds`, `changed_lines`, `paired`, `elevate`, `secrets` |
-//! | what a run is to do | `lab`, `options`, `request`, `schema`, `system_file`, `checkout` |
+//! | what a run is to do | `lab`, `options`, `request`, `image`, `schema`, `system_file`, `checkout` |
 //! | one run | `results`, `run`, `effects`, `registry` |
 //! | many runs | `pool`, `recorded`, `tries`, `matrix`, `shrink`, `sweep` |
 //! | campaigns | `stored_campaign`, `explore`, `campaign`, `export` |
@@ -38,6 +39,7 @@ pub mod elevate;
 pub mod explore;
 pub mod export;
 pub mod failure;
+pub mod image;
 pub mod lab;
 pub mod matrix;
 pub mod observer;

@@ -95,6 +95,7 @@ impl RunConfig {
                 system.name
             )));
         }
+        change::require_checker_of_holdings(&values)?;
         let has_sql = sql::has_sql(&configured, &workload);
         sql::validate(&values, has_sql)?;
         let mut initial_meta = initial_meta(system, &configured, &*workload, &values)?;
@@ -147,6 +148,11 @@ impl RunConfig {
         self.initial_meta.clone()
     }
 
+    /// The procedures of the system's file that `--changes` or `--only` adds to a data workload.
+    pub(crate) fn own_procedures(&self) -> Vec<&'static str> {
+        change::own_procedures(&*self.workload, &self.values).unwrap_or_default()
+    }
+
     /// Whether the load is one change or start: `--only`.
     pub fn has_single_change(&self) -> bool {
         let parameters = self.workload.membership();
@@ -182,6 +188,7 @@ impl RunConfig {
         if let Some(start) = self.single_start(nodes)? {
             let (change, position) = match start {
                 SingleStart::Restart(position) => (ChangeName::Restart, position),
+                SingleStart::Procedure(name, position) => (name, position),
                 _ => (ChangeName::Form, 0),
             };
             return Ok(Some(Participants {
@@ -301,8 +308,12 @@ fn configure_workload(
     let is_of_single_start = |(_, option): &OwnedOption| {
         has_only && !system.simulated && ["only", "change-timeout"].contains(&option.name)
     };
-    let foreign = declared::of_workloads()
-        .filter(|option| !is_of_data_workload(option) && !is_of_single_start(option));
+    let is_of_own_procedures = |(_, option): &OwnedOption| {
+        change::has_own_procedures(system) && change::OPTIONS_OF_PROCEDURES.contains(&option.name)
+    };
+    let foreign = declared::of_workloads().filter(|option| {
+        !is_of_data_workload(option) && !is_of_single_start(option) && !is_of_own_procedures(option)
+    });
     system::refuse_foreign(values, "workload", chosen.name, chosen.options, foreign)?;
     if let Some(given) = values.text("fail-by") {
         system.join_failure(Some(given))?;
@@ -367,6 +378,12 @@ fn initial_meta(
     });
     if workload.membership().is_some() && !made.has_clients() && data::chosen(workload).is_none() {
         MembershipSettings::update(&mut meta, |settings| settings.is_without_data = true);
+    }
+    let own_procedures = change::own_procedures(workload, values)?;
+    if !own_procedures.is_empty() {
+        MembershipSettings::update(&mut meta, |settings| {
+            settings.procedures = own_procedures.into_iter().map(str::to_owned).collect();
+        });
     }
     let of_file = from_file::of(system).map(|loaded| loaded.definition.promise());
     let mut promise = of_file.unwrap_or_default();

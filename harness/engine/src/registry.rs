@@ -129,7 +129,8 @@ impl Registry {
             faults::FAULTS.add(fault);
         }
         for &added in &self.procedures {
-            let holder = procedures::named(added.name).filter(|it| !it.needs_holdings());
+            let holder =
+                procedures::named(added.name).filter(|it| !it.needs_holdings() && !it.is_own());
             require_free("procedure", added.name, added, holder)?;
             if holder.is_none() && workload::membership::has_meaning(added.name) {
                 return Err(Failure::usage(format!(
@@ -152,7 +153,20 @@ impl Registry {
         }
         for &checker in &self.checkers {
             let holder = checkers::info(checkers::resolve(checker.name).0);
-            require_free("checker", checker.name, checker, holder)?;
+            // A program may be older than the built-in checker of holdings.
+            let is_newer = |holder: &&CheckerInfo| {
+                holder.name == harness_checkers::holdings::NAME
+                    && !checkers::ADDED
+                        .all()
+                        .iter()
+                        .any(|added| ptr::eq(*added, *holder))
+            };
+            require_free(
+                "checker",
+                checker.name,
+                checker,
+                holder.filter(|it| !is_newer(it)),
+            )?;
             checkers::ADDED.add(checker);
         }
         Ok(())

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_config::options::{OptionError, OptionOrigin, Values, unquoted};
 use harness_core::{campaign::comparison::Base, suggest::nearest};
+use harness_workloads::systems::from_file::format::IMAGE;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -89,6 +90,7 @@ impl RunRequest {
     #[must_use]
     pub fn on_base(self, base: &Base) -> Self {
         self.with_builds(&BuildPaths::of_base(base))
+            .with_given(IMAGE, base.image.clone())
             .watching_lines(base)
     }
 

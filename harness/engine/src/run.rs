@@ -25,6 +25,7 @@ use harness_run::{
     scenario::script::Script,
     store::RunFolder,
 };
+use harness_workloads::systems::from_file;
 use harness_workloads::systems::sim;
 
 mod end;
@@ -44,6 +45,7 @@ use crate::{
     changed_lines,
     checkout::{self, Checkout, CheckoutBuilder, ResolvedRequest},
     failure::{ClassifiedFailure, Failure, chain},
+    image,
     lab::{self, Afterwards, LabRequest},
     observer,
     options::{RunConfig, faults::RequestedFaults, file, scenario::NamedScenario},
@@ -97,7 +99,13 @@ fn lab_of(config: &RunConfig, lanes: &[Lane], in_pool: bool) -> Result<Option<La
         }
         return Ok(None);
     }
-    lab::spec_of_options(&config.values, config.configured.software, in_pool).map(Some)
+    if config.values.get("source").is_some() && from_file::image_of(&config.configured).is_some() {
+        return Err(Failure::usage(
+            "source: the harness builds for its nodes, not for an image; build an image of the checkout, and give it with --image",
+        ));
+    }
+    let spec = lab::spec_of_options(&config.values, config.configured.software, in_pool)?;
+    lab::with_image_of(&config.configured, spec).map(Some)
 }
 
 pub fn fresh_seed() -> Seed {
@@ -268,6 +276,11 @@ impl PreparedRun {
             let results = &self.config.results;
             let built = CheckoutBuilder::with_results(results).build(checkout)?;
             let mut run = Self::new(&built.request.with("results", results.to_string_lossy()))?;
+            run.seed = self.seed;
+            return run.execute_classified(repeat, on_end);
+        }
+        if from_file::image_of(&self.config.configured).is_some_and(|it| it.digest().is_none()) {
+            let mut run = Self::new(&image::pinned(self.request.clone())?)?;
             run.seed = self.seed;
             return run.execute_classified(repeat, on_end);
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use harness_config::options::Type;
 use harness_run::scenario::file::ScenarioFile;
-use harness_workloads::systems::from_file::format::SystemFile;
+use harness_workloads::systems::from_file::format::WholeFile;
 use schemars::{JsonSchema, generate::SchemaSettings};
 use serde_json::{Value, json};
 
@@ -59,7 +59,7 @@ fn options(without: &[&str], is_matrix: bool) -> Value {
 }
 
 pub fn system() -> Value {
-    derived::<SystemFile>("A system for harness")
+    derived::<WholeFile>("A system for harness")
 }
 
 pub fn scenario() -> Value {

@@ -15,10 +15,12 @@ use harness_run::cancel::CancelLevel;
 use harness_workloads::systems::from_file::{
     self, Loaded,
     check::{Part, SystemFileChecker, nodes_needed},
+    format::IMAGE,
 };
 
 use crate::{
     failure::Failure,
+    image,
     lab::{self, Afterwards, LabChoice, LabRequest},
     options::ChosenSystem,
     schema,
@@ -37,11 +39,26 @@ fn file_of(system: &ChosenSystem) -> Result<&'static Loaded, Failure> {
 
 /// Writes `NAME.yaml` and the folder `NAME`, and returns the paths. Replaces nothing.
 pub fn create(folder: &Path, name: &str, from: Option<&str>) -> Result<Vec<PathBuf>, Failure> {
+    create_with_image(folder, name, from, None)
+}
+
+/// As [`create`]. With an image, the file names that, and a form gets what the image says about itself.
+pub fn create_with_image(
+    folder: &Path,
+    name: &str,
+    from: Option<&str>,
+    image: Option<&str>,
+) -> Result<Vec<PathBuf>, Failure> {
     let model = from
         .map(|from| file_of(&ChosenSystem::new(from, &Values::default())?))
         .transpose()?;
     let mut files =
         from_file::draft(name, model.map(|model| model.definition)).map_err(Failure::usage)?;
+    if let (Some(image), Some((_, text))) = (image, files.first_mut()) {
+        let settings = image::parse(IMAGE, image)?.settings();
+        let settings = settings.map_err(|error| Failure::usage(format!("{IMAGE}: {error}")))?;
+        *text = from_file::draft_for_image(text, image, &settings, model.is_none());
+    }
     files.push((
         format!("{name}/system.json"),
         format!("{:#}\n", schema::system()),
@@ -91,7 +108,7 @@ impl SystemFileCheck {
     pub fn new(file: &str, options: &Values, choice: LabChoice) -> Result<Self, Failure> {
         let system = ChosenSystem::new(file, options)?;
         let loaded = file_of(&system)?;
-        let spec = lab::spec_with(&choice, system.configured.software)?;
+        let spec = lab::spec_for(&choice, &system.configured)?;
         let nodes = spec.node_names().len();
         let needed = nodes_needed(loaded.definition);
         loaded.definition.check_nodes(needed)?;

@@ -25,7 +25,7 @@ use crate::{
     builds::BuildPaths,
     checkout::{BaseCommit, Checkout, CheckoutBuilder},
     failure::{ClassifiedFailure, Failure, chain},
-    observer,
+    image, observer,
     options::scenario::NamedScenario,
     pool::{ChildEnd, Labs, Pool},
     request::RunRequest,
@@ -161,6 +161,8 @@ impl ScenarioTries {
     ) -> Result<Option<Base>, ClassifiedFailure> {
         let base = self.find_base(reference)?;
         let Some(checkout) = &self.checkout else {
+            self.request = image::pinned(self.request.clone())?;
+            self.column = PreparedRun::new(&self.request)?.column();
             return Ok(None);
         };
         let built = builder.build_with_base(checkout, base.as_ref())?;

@@ -14,8 +14,12 @@ use std::{
     time::Duration,
 };
 
+use harness_capabilities::Program;
 use harness_core::meta::{Meta, NodeMeta, ProcessExit};
-use harness_lab::{BoxFuture, Exec, Node, patience::scaled, remedy, shell::quote};
+use harness_lab::{
+    BoxFuture, Exec, Node, image::product::in_image_as_harness, patience::scaled, remedy,
+    shell::quote,
+};
 use harness_workloads::systems::System;
 use tokio::task::JoinSet;
 
@@ -69,8 +73,8 @@ impl NodeFiles {
                     // A node that never joined has no data folder.
                     let select = format!("[ -d {folder} ] || exit 0\nset -- -C {folder} .");
                     let (node, path) = (node.clone(), archive_path(run, node, "data"));
-                    packing
-                        .spawn(async move { fetch(&node, &select, &path, DATA_LIMIT_BYTES).await });
+                    let pack = pack_script(&select, DATA_LIMIT_BYTES);
+                    packing.spawn(async move { fetch(&node, pack, &path, DATA_LIMIT_BYTES).await });
                 }
             }
             self.keep_crashes(run, meta).await;
@@ -101,8 +105,8 @@ impl NodeFiles {
             let mut text = String::new();
             if index < wanted_archives {
                 let cores = &end.core_dumps[..end.core_dumps.len().min(CORES_PER_NODE_MAX)];
-                let select = select_crash(&program, cores);
-                if let Some(path) = fetch(node, &select, &archive, CRASH_LIMIT_BYTES).await {
+                let pack = pack_crash(&*program, cores);
+                if let Some(path) = fetch(node, pack, &archive, CRASH_LIMIT_BYTES).await {
                     text = backtrace::of_cores(&archive, path.trim(), cores).await;
                 }
             }
@@ -115,14 +119,13 @@ impl NodeFiles {
 
     /// The program of the node's first process that dumped core, or else of its first process that crashed. `None`
     /// if the system does not name its program.
-    fn crashed_program(&self, node: &NodeMeta, meta: &Meta) -> Option<String> {
+    fn crashed_program(&self, node: &NodeMeta, meta: &Meta) -> Option<Arc<dyn Program>> {
         let crashes = || node.exits.iter().filter(|exit| is_crash(exit));
         let crash = crashes().find(|exit| exit.core).or(crashes().next());
         let name = crash.and_then(|exit| meta.process_of(exit));
         let capabilities = self.system.capabilities();
         let process = capabilities.process(name);
-        let program = capabilities.narrowed(process.as_ref()).program?;
-        Some(program.program().to_string_lossy().into_owned())
+        capabilities.narrowed(process.as_ref()).program
     }
 
     /// The nodes that were not lost at the end of the run, each with its record.
@@ -159,16 +162,34 @@ fn archive_path(run: &RunFolder, node: &Node, name: &str) -> PathBuf {
     ))
 }
 
-/// Selects all that a debugger needs, and prints the program's path.
-fn select_crash(program: &str, cores: &[String]) -> String {
+/// A [`pack_script`] for all that a debugger needs. It also prints the program's path.
+fn pack_crash(program: &dyn Program, cores: &[String]) -> String {
+    let name = quote(&program.program().to_string_lossy());
     let cores = Vec::from_iter(cores.iter().map(|core| quote(core))).join(" ");
-    format!(
-        r#"program=$(command -v {program}); echo "$program"
+    let (path, libraries) = match program.is_in_image() {
+        // An image may have no ldd, but a core has the paths of its libraries.
+        true => (
+            format!("readlink -f {name}"),
+            format!(
+                r"cat {cores} </dev/null | grep -aoE '/[-+./_[:alnum:]]*\.so[.0-9]*' | sort -u | xargs -r ls -dL"
+            ),
+        ),
+        false => (
+            format!("command -v {name}"),
+            r#"ldd "$program" | grep -o '/[^ ]*'"#.to_owned(),
+        ),
+    };
+    let select = format!(
+        r#"program=$({path}); echo "$program"
 symbols=/usr/lib/debug
 [ "$(du -sm $symbols 2>/dev/null | cut -f1)" -le {SYMBOLS_LIMIT_MIB} ] 2>/dev/null || symbols=
-set -- --dereference {cores} "$program" $symbols $(ldd "$program" 2>/dev/null | grep -o '/[^ ]*')"#,
-        program = quote(program)
-    )
+set -- --dereference {cores} "$program" $symbols $({{ {libraries}; }} 2>/dev/null)"#
+    );
+    let script = pack_script(&select, CRASH_LIMIT_BYTES);
+    match program.is_in_image() {
+        true => in_image_as_harness(&script),
+        false => script,
+    }
 }
 
 /// A script that packs an archive and prints its path. `select` is shell code that sets the arguments of tar. If it
@@ -177,20 +198,21 @@ fn pack_script(select: &str, limit_bytes: u64) -> String {
     format!(
         r#"archive=$(mktemp /var/tmp/harness-files.XXXXXX) || exit; echo "$archive"
 {select}
-code=$({{ {{ tar --sparse --warning=none -I 'gzip -1' -cf - "$@"; echo $? >&3; }} | head -c {limit_bytes} >"$archive" || echo full >&3; }} 3>&1)
+code=$({{ {{ tar --sparse --warning=none -cf - "$@"; echo $? >&3; }} | gzip -1 | head -c {limit_bytes} >"$archive" || echo full >&3; }} 3>&1)
 [ "$(wc -c <"$archive")" -lt {limit_bytes} ] || {{ echo 'it is over the limit of {limit_mib} MiB' >&2; exit 1; }}
 [ "$code" = 0 ] || [ "$code" = 1 ]"#,
         limit_mib = limit_bytes / MIB
     )
 }
 
-/// Packs an archive on the node and downloads it. Returns what `select` printed. After an error, it leaves a note in
+/// Runs a [`pack_script`] on the node and downloads the archive. Returns what else the script printed.
+/// After an error, it leaves a note in
 /// the archive's place and returns `None`.
-async fn fetch(node: &Node, select: &str, local: &Path, limit_bytes: u64) -> Option<String> {
+async fn fetch(node: &Node, pack: String, local: &Path, limit_bytes: u64) -> Option<String> {
     let folder = local.parent()?;
     let fetching = async {
         fs::create_dir_all(folder)?;
-        let pack = Exec::shell(pack_script(select, limit_bytes)).timeout(scaled(STEP_TIMEOUT));
+        let pack = Exec::shell(pack).timeout(scaled(STEP_TIMEOUT));
         let output = node.transport.exec(pack).await.map_err(io::Error::other)?;
         let stdout = output.stdout_text();
         let (remote, printed) = stdout.split_once('\n').unwrap_or_default();

@@ -20,6 +20,7 @@ mod echo;
 mod exec;
 mod file;
 mod guard;
+mod image;
 mod init;
 mod layer;
 mod listen;
@@ -42,6 +43,8 @@ mod workers;
 
 use std::process::ExitCode;
 
+use harness_core::frame::image::{ENTER, ENTRY_POINT, TOOL_PREFIX};
+
 const EXIT_USAGE: u8 = 64;
 
 const USAGE: &str = "usage: harness-agent serve | --version
@@ -63,6 +66,11 @@ fn main() -> ExitCode {
         Some(
             command @ (clock::SHIFT | clock::LOOK | clock::RESTORE | clock::CHECK | clock::TRIAL),
         ) => clock::main(command, rest),
+        Some(ENTER) => image::main_enter(rest),
+        Some(ENTRY_POINT) => image::main_entry_point(rest),
+        Some(tool) if tool.starts_with(TOOL_PREFIX) => {
+            image::main_tool(&tool[TOOL_PREFIX.len()..], rest)
+        }
         Some(layer::MOUNT) => layer::main_mount(rest),
         Some(layer::SERVE) => layer::main_serve(rest),
         Some(layer::TELL) => layer::main_control(rest),

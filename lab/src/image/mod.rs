@@ -20,6 +20,7 @@ mod go;
 mod go_module;
 pub(crate) mod keyring;
 mod own;
+pub mod product;
 mod recipe;
 mod sanitizers;
 pub(crate) mod software;
@@ -74,6 +75,8 @@ pub enum ImageError {
     Recipe(#[from] RecipeError),
     #[error(transparent)]
     OwnBuild(#[from] OwnBuildError),
+    #[error(transparent)]
+    Product(#[from] product::ProductImageError),
     /// The cache could not be read or written.
     #[error(transparent)]
     State(#[from] StateError),
@@ -265,7 +268,8 @@ impl ImageStore {
         options: &BuildOptions,
         progress: &mut dyn FnMut(&BuildProgress),
     ) -> Result<Image, ImageError> {
-        let contents = recipe.resolve(options.catalog)?;
+        let product = recipe.product().map(|it| it.pinned()).transpose()?;
+        let contents = recipe.with_product(product).resolve(options.catalog)?;
         let name = contents.name();
         if let Some(image) = self
             .load(&name)?
@@ -306,14 +310,12 @@ impl ImageStore {
         state::remove_folder(&building)?;
         state::make_folder(&building, 0o755)?;
         let rootfs = building.join("rootfs");
-        let filled = match recipe.own_builds() {
-            [] => fill(contents, options, &rootfs, progress),
-            builds => self
-                .build(&recipe.with_own_builds(Vec::new()), options, progress)
-                .and_then(|base| {
-                    progress(&BuildProgress::at(BuildPhase::Unpack, "own builds"));
-                    own::install(builds, &base.rootfs, &rootfs)
-                }),
+        let plain = recipe.with_own_builds(Vec::new()).with_product(None);
+        let filled = if plain == *recipe {
+            fill(contents, options, &rootfs, progress)
+        } else {
+            self.build(&plain, options, progress)
+                .and_then(|base| add_to(&base, contents, &rootfs, progress))
         };
         if let Err(error) = filled {
             state::remove_folder(&building)?;
@@ -422,6 +424,22 @@ fn fill(
     }
     progress(&BuildProgress::at(BuildPhase::Finish, "cleaning up"));
     finish::run(&rootfs, contents.recipe.suite())
+}
+
+/// Makes `rootfs` a copy of `base` with the own builds, and with the product's image if there is one.
+fn add_to(
+    base: &Image,
+    contents: &Contents,
+    rootfs: &Path,
+    progress: &mut dyn FnMut(&BuildProgress),
+) -> Result<(), ImageError> {
+    let builds = contents.recipe.own_builds();
+    let Some(product) = contents.recipe.product() else {
+        progress(&BuildProgress::at(BuildPhase::Unpack, "own builds"));
+        return own::install(builds, &base.rootfs, rootfs);
+    };
+    progress(&BuildProgress::at(BuildPhase::Unpack, &product.label()));
+    product::unpack::install(product, builds, &contents.hash(), &base.rootfs, rootfs)
 }
 
 /// Available space at a path, if known.

@@ -193,6 +193,11 @@ pub(super) fn install(builds: &[OwnBuild], base: &Path, rootfs: &Path) -> Result
     // Without -X, a soname would be linked to Debian's library again if that has the higher version.
     run_inside(rootfs, "ldconfig -X")?;
     state::remove_folder(&stage)?;
+    require_unchanged(builds)
+}
+
+/// Fails if a build has changed since it was hashed, and so maybe while it was installed.
+pub(super) fn require_unchanged(builds: &[OwnBuild]) -> Result<(), ImageError> {
     for build in builds {
         if OwnBuild::read(&build.path)? != *build {
             return Err(OwnBuildError::Changed(build.path.clone()).into());
@@ -221,7 +226,7 @@ fn library_folders(builds: &[&OwnBuild]) -> Result<String, OwnBuildError> {
 }
 
 /// Runs a script in the image, without a network. No process or mount outlives it.
-fn run_inside(rootfs: &Path, script: &str) -> Result<(), HostError> {
+pub(super) fn run_inside(rootfs: &Path, script: &str) -> Result<(), HostError> {
     let root = format!("--root={}", rootfs.display());
     let arguments = [
         "--mount",

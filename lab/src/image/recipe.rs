@@ -1,4 +1,5 @@
-//! The specification of an image: a suite, systems, extra packages and own builds. Stored in the state.
+//! The specification of an image: a suite, systems, extra packages, own builds and a product's container image.
+//! Stored in the state.
 //!
 //! Names of packages are checked here, because they become arguments of a program run by root. Names of
 //! systems are checked against a catalog by [`Recipe::resolve`].
@@ -8,7 +9,7 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::OwnBuild;
+use super::{OwnBuild, product::ProductImage};
 
 pub const MAX_EXTRA_PACKAGES: usize = 200;
 
@@ -109,6 +110,7 @@ pub struct Recipe {
     systems: BTreeSet<String>,
     extra: BTreeSet<String>,
     own_builds: Vec<OwnBuild>,
+    product: Option<ProductImage>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -121,6 +123,8 @@ struct RawRecipe {
     packages: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     own_builds: Vec<OwnBuild>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    product: Option<ProductImage>,
 }
 
 impl Recipe {
@@ -136,6 +140,7 @@ impl Recipe {
             systems: systems.into_iter().collect(),
             extra: extra.into_iter().collect(),
             own_builds: Vec::new(),
+            product: None,
         };
         if recipe.extra.len() > MAX_EXTRA_PACKAGES {
             return Err(RecipeError::TooMany(recipe.extra.len()));
@@ -153,6 +158,7 @@ impl Recipe {
             systems: [system.to_owned()].into(),
             extra: BTreeSet::new(),
             own_builds: Vec::new(),
+            product: None,
         }
     }
 
@@ -184,8 +190,10 @@ impl Recipe {
     /// The same with these extra packages in place of its own.
     /// Fails if a name is not one of a package.
     pub fn with_extra(&self, extra: impl IntoIterator<Item = String>) -> Result<Self, RecipeError> {
-        Ok(Self::new(self.suite, self.systems.clone(), extra)?
-            .with_own_builds(self.own_builds.clone()))
+        Ok(Self {
+            extra: Self::new(self.suite, [], extra)?.extra,
+            ..self.clone()
+        })
     }
 
     /// The same with these builds in place of its own.
@@ -194,6 +202,18 @@ impl Recipe {
             own_builds,
             ..self.clone()
         }
+    }
+
+    /// The same with this container image of a product in place of its own. The own builds then go into that image.
+    pub fn with_product(&self, product: Option<ProductImage>) -> Self {
+        Self {
+            product,
+            ..self.clone()
+        }
+    }
+
+    pub fn product(&self) -> Option<&ProductImage> {
+        self.product.as_ref()
     }
 
     pub fn own_builds(&self) -> &[OwnBuild] {
@@ -217,7 +237,11 @@ impl TryFrom<RawRecipe> for Recipe {
     type Error = RecipeError;
 
     fn try_from(raw: RawRecipe) -> Result<Self, RecipeError> {
-        Ok(Self::new(raw.suite, raw.systems, raw.packages)?.with_own_builds(raw.own_builds))
+        Ok(Self {
+            own_builds: raw.own_builds,
+            product: raw.product,
+            ..Self::new(raw.suite, raw.systems, raw.packages)?
+        })
     }
 }
 
@@ -228,6 +252,7 @@ impl From<Recipe> for RawRecipe {
             systems: recipe.systems,
             packages: recipe.extra,
             own_builds: recipe.own_builds,
+            product: recipe.product,
         }
     }
 }
@@ -240,6 +265,9 @@ impl fmt::Display for Recipe {
         }
         for package in &self.extra {
             write!(f, "+{package}")?;
+        }
+        if let Some(product) = &self.product {
+            write!(f, "+{}", product.label())?;
         }
         for build in &self.own_builds {
             write!(f, "+{}#{:.8}", build.name(), build.sha256)?;

@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{
     go::GoProgram,
+    product::unpack::LAYOUT_VERSION,
     recipe::{Recipe, RecipeError, Suite, without_version},
 };
 
@@ -183,6 +184,10 @@ impl Contents {
             text.push_str(&format!("package {package}\n"));
         }
         text.extend(self.programs().map(GoProgram::canonical_text));
+        if let Some(product) = self.recipe.product() {
+            let identity = product.digest().map_or(product.to_string(), str::to_owned);
+            text.push_str(&format!("product {LAYOUT_VERSION} {identity}\n"));
+        }
         for build in self.recipe.own_builds() {
             text.push_str(&format!("own {} {}\n", build.sha256, build.name()));
         }

@@ -249,6 +249,11 @@ pub trait Program: Send + Sync {
     /// Its path on the nodes, or a name that is looked for in their `PATH`.
     fn program(&self) -> PathBuf;
 
+    /// Whether it runs in the root of a container image, and so with that image's libraries.
+    fn is_in_image(&self) -> bool {
+        false
+    }
+
     /// The pid most recently started on the node, even if it has exited.
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError>;
 
@@ -329,6 +334,19 @@ pub enum ChangeError {
     /// It may have taken effect, fully or in part, or may still do so.
     #[error("indeterminate: {}", .0.message)]
     Indeterminate(OpError),
+}
+
+impl ChangeError {
+    /// The error, whatever the outcome is.
+    pub fn cause(&self) -> &OpError {
+        let (Self::Refused(cause) | Self::Indeterminate(cause)) = self;
+        cause
+    }
+
+    pub fn into_cause(self) -> OpError {
+        let (Self::Refused(cause) | Self::Indeterminate(cause)) = self;
+        cause
+    }
 }
 
 /// The kind of the error for a change that the system does not have.

@@ -258,11 +258,7 @@ impl SharedClientState {
             .invite(&via.node, &node, left())
             .await
             // An invitation only creates a token, and this one is unused.
-            .map_err(
-                |(ChangeError::Refused(error) | ChangeError::Indeterminate(error))| {
-                    Completion::Fail(error)
-                },
-            )?;
+            .map_err(|error| Completion::Fail(error.into_cause()))?;
         if let Some(party) = party {
             party.wait().await;
         }

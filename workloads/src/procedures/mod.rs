@@ -24,6 +24,7 @@ use crate::{
 
 mod holdings;
 mod lose;
+pub mod own;
 mod readdress;
 mod rebuild;
 mod recover;
@@ -75,6 +76,7 @@ pub struct ProcedureDescriptor {
     /// The value to invoke it with; `None` if there is nothing left to do.
     pub(crate) plan: fn(&PlanningInput<'_>) -> Option<ProcedureValue>,
     perform: Perform,
+    is_own: bool,
 }
 
 impl ProcedureDescriptor {
@@ -90,6 +92,7 @@ impl ProcedureDescriptor {
             not_after: &[],
             plan: |turn| Some(ProcedureValue::of(turn.member)),
             perform,
+            is_own: false,
         }
     }
 
@@ -107,6 +110,19 @@ impl ProcedureDescriptor {
     /// Whether it is about what a member holds. A program's own procedure may take the name of such a one.
     pub fn needs_holdings(&self) -> bool {
         self.has(ClusterChange::Holdings)
+    }
+
+    /// Whether a system's file has declared it. A program's own procedure may take the name of such a one too.
+    pub fn is_own(&self) -> bool {
+        self.is_own
+    }
+
+    /// Why a system does not offer it; `None` if it does.
+    pub fn obstacle(&self, system: &dyn System) -> Option<String> {
+        if self.is_own && !steps_of(system).has_own(self.name) {
+            return Some("it is a procedure of another system's file".to_owned());
+        }
+        (self.lacks)(system)
     }
 
     /// Whether it does its work in the product's commands, while members are stopped.

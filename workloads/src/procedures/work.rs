@@ -47,10 +47,8 @@ pub(super) fn cut_short(error: CapabilityError) -> Completion {
 }
 
 /// An error after something was changed.
-pub(super) fn partly_done(
-    (ChangeError::Refused(error) | ChangeError::Indeterminate(error)): ChangeError,
-) -> Completion {
-    Completion::Info(error)
+pub(super) fn partly_done(error: ChangeError) -> Completion {
+    Completion::Info(error.into_cause())
 }
 
 pub(super) fn needed<'a, T: ?Sized>(
@@ -95,6 +93,7 @@ impl Operator {
             nodes: nodes.collect::<Result<_, _>>()?,
             limit: shared.parameters.change_timeout,
             value,
+            f: invocation.f,
             input: invocation.value,
         };
         match super::named(invocation.f) {
@@ -109,6 +108,7 @@ pub struct Work<'a> {
     pub(super) operator: &'a Operator,
     pub(super) shared: &'a SharedClientState,
     pub(super) procedures: Arc<dyn Procedures>,
+    pub(super) f: &'a str,
     pub(super) value: ProcedureValue,
     /// The whole value of the invocation, for a procedure that takes more than a [`ProcedureValue`].
     pub(super) input: &'a Value,

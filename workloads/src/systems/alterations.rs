@@ -202,7 +202,7 @@ async fn pack(rootfs: &Path) -> std::io::Result<tempfile::TempPath> {
     let archive = tempfile::NamedTempFile::new()?.into_temp_path();
     let mut tar = tokio::process::Command::new("tar");
     let output = tar
-        .arg("-cf")
+        .args(["--numeric-owner", "-cf"])
         .arg(&archive)
         .arg("-C")
         .arg(rootfs)

@@ -88,15 +88,18 @@ fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
 
 /// The system that a value of `--system` means: as for [`named`], or the path of its file.
 pub fn given(value: &str) -> Result<&'static SystemDescriptor, OptionError> {
-    match from_file::is_path(value) {
-        true => Ok(&from_file::load(value)?.descriptor),
-        false => named(value),
-    }
+    let system = match from_file::is_path(value) {
+        true => &from_file::load(value)?.descriptor,
+        false => named(value)?,
+    };
+    from_file::of(system).inspect(|loaded| loaded.register_procedures());
+    Ok(system)
 }
 
 /// The system of a stored run or ledger, whose `config` has the system's file if it came from one.
 pub fn stored(name: &str, config: &Value) -> Option<&'static SystemDescriptor> {
-    let of_file = from_file::of_config(config).map(|loaded| &loaded.descriptor);
+    let loaded = from_file::of_config(config).inspect(|loaded| loaded.register_procedures());
+    let of_file = loaded.map(|loaded| &loaded.descriptor);
     of_file.or_else(|| named(name).ok())
 }
 

@@ -22,7 +22,7 @@ use crate::{
 /// Limit for the data that one member hands to the others.
 const COPY_LIMIT_BYTES: usize = 256 << 20;
 
-fn not_offered<T>() -> Result<T, ChangeError> {
+pub(super) fn not_offered<T>() -> Result<T, ChangeError> {
     Err(ChangeError::Refused(op_error(
         NOT_OFFERED,
         "this system does not offer it",
@@ -38,6 +38,22 @@ pub trait Procedures: Send + Sync {
     /// The requests that the product must refuse, if the system can send any.
     fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
         None
+    }
+
+    /// Whether the product has a [procedure of its own](crate::procedures::own) with this name.
+    fn has_own(&self, _name: &str) -> bool {
+        false
+    }
+
+    /// Performs such a procedure on one of the members. Returns what the product showed of its effect, if anything.
+    async fn perform_own(
+        &self,
+        _name: &str,
+        _member: &Node,
+        _members: &[Node],
+        _limit: Duration,
+    ) -> Result<Option<String>, ChangeError> {
+        not_offered()
     }
 
     /// Whether an upgraded member may serve nothing until all are upgraded.

@@ -209,7 +209,7 @@ pub trait WrongRequests: Send + Sync {
 /// The answer that the result of a call stands for. Any error of the product is a refusal here: whether the request
 /// had an effect all the same is seen afterwards.
 pub(super) fn answer_of_call<T>(result: Result<T, ChangeError>) -> Result<Answer, NotSent> {
-    let Err(ChangeError::Refused(error) | ChangeError::Indeterminate(error)) = result else {
+    let Err(error) = result.map_err(ChangeError::into_cause) else {
         return Ok(Answer::Accepted("it reported success".to_owned()));
     };
     match NoAnswer::from_word(&error.kind) {

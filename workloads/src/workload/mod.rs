@@ -20,11 +20,13 @@ pub mod append;
 pub mod bank;
 pub mod counter;
 pub mod instances;
+pub mod lock;
 pub mod membership;
 mod own_client;
 pub mod queue;
 pub mod register;
 pub mod set;
+pub mod unique_ids;
 
 pub use own_client::{OwnClient, clients, prepare};
 
@@ -52,7 +54,12 @@ pub(crate) static WITH_HOLDINGS: &[&WorkloadDescriptor] = &[
 ];
 
 /// Those that only the client of a system's file offers. A program's own workload may take one of these names.
-pub static OF_FILES: &[&WorkloadDescriptor] = &[&queue::DESCRIPTOR, &counter::DESCRIPTOR];
+pub static OF_FILES: &[&WorkloadDescriptor] = &[
+    &queue::DESCRIPTOR,
+    &counter::DESCRIPTOR,
+    &lock::DESCRIPTOR,
+    &unique_ids::DESCRIPTOR,
+];
 
 impl WorkloadDescriptor {
     pub fn is_of_files(&self) -> bool {
@@ -61,6 +68,16 @@ impl WorkloadDescriptor {
 
     pub fn needs_holdings(&self) -> bool {
         std::ptr::eq(&instances::DESCRIPTOR, self)
+    }
+
+    /// Whether a procedure may be named like one of its operations. Programs that are older than it may have such a one.
+    pub(crate) fn shares_names_of_operations(&self) -> bool {
+        let newer = [
+            &instances::DESCRIPTOR,
+            &lock::DESCRIPTOR,
+            &unique_ids::DESCRIPTOR,
+        ];
+        newer.into_iter().any(|own| std::ptr::eq(own, self))
     }
 
     /// Whether a program's own workload may take its name. Programs that are older than it may have done so.
@@ -262,7 +279,7 @@ mod tests {
         let fallback = OperationKinds::default();
         let mut described = Vec::from_iter(
             procedures::all()
-                .filter(|it| !it.needs_holdings())
+                .filter(|it| !it.needs_holdings() && !it.is_own())
                 .map(|it| it.kind()),
         );
         for descriptor in [BUILT_IN, OF_FILES].concat() {

@@ -48,8 +48,8 @@ const HEADINGS: [Heading; 7] = [
         ],
     ),
     (
-        "Testing a checkout",
-        &["source", "base", "overtime", "bisect"],
+        "Testing a change",
+        &["source", "base", "base_image", "overtime", "bisect"],
     ),
     (
         "Labs",
@@ -113,11 +113,14 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue an exploration: its folder, its id or "latest"
-    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base"])]
+    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
     pub resume: Option<PathBuf>,
     /// Try each failure on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
     pub base: Option<String>,
+    /// Compare with this image in place of a commit; the change is the image of --image or of the system's file
+    #[arg(long, value_name = "IMAGE", conflicts_with = "base")]
+    pub base_image: Option<String>,
     /// With --base: how long tries may go on past the budget to decide a failure [default: half of the budget]
     #[arg(long, value_name = "TIME")]
     pub overtime: Option<String>,

@@ -65,6 +65,12 @@ pub struct ScenarioRunArgs {
     /// Also try this commit of --source, until the counts tell whether the change fixes it; --repeat is then a limit
     #[arg(long, value_name = "REF")]
     pub base: Option<String>,
+    /// Compare with this image in place of a commit; the change is the image of --image or of the system's file
+    #[arg(long, value_name = "IMAGE", conflicts_with = "base")]
+    pub base_image: Option<String>,
+    /// The product's container image [default: as in the scenario, or in the system's file]
+    #[arg(of_run_with_env())]
+    pub image: Option<String>,
     /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
     #[arg(long)]
     pub bisect: bool,

@@ -32,7 +32,10 @@ const HEADINGS: [Heading; 5] = [
             "seed",
         ],
     ),
-    ("Testing a checkout", &["source", "base", "bisect"]),
+    (
+        "Testing a change",
+        &["source", "base", "base_image", "bisect"],
+    ),
     (
         "Labs",
         &["jobs", "nodes", "lab", "provider", "suite", "with_file"],
@@ -98,6 +101,9 @@ pub struct SurveyArgs {
     /// Compare with this commit of --source; only a failure or an outcome that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
     pub base: Option<String>,
+    /// Compare with this image in place of a commit; the change is the image of --image or of the system's file
+    #[arg(long, value_name = "IMAGE", conflicts_with = "base")]
+    pub base_image: Option<String>,
     /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
     #[arg(long)]
     pub bisect: bool,
@@ -125,6 +131,7 @@ impl SurveyArgs {
             stop_at_first: self.stop_at_first,
             seed: self.seed,
             base: self.base,
+            base_image: self.base_image,
             bisect: self.bisect,
             jobs: self.jobs,
             dry_run: self.dry_run,

@@ -19,6 +19,9 @@ pub enum SystemCommand {
         /// Copy the files of this built-in system instead of an empty form
         #[arg(long, value_name = "SYSTEM")]
         from: Option<String>,
+        /// The product's container image; the form gets its entry point, ports and volumes
+        #[arg(long, value_name = "IMAGE")]
+        image: Option<String>,
     },
     /// Try each part of a system's file on real nodes, and stop at the first that fails
     Check(Box<SystemCheckArgs>),

@@ -12,6 +12,7 @@ use harness_engine::{
     checkout::{BaseCommit, Checkout, CheckoutBuilder},
     explore,
     failure::{ClassifiedFailure, Failure},
+    image::{self, ComparedImages},
     request::RunRequest,
     results::known::KnownSignatures,
     run::fresh_seed,
@@ -42,6 +43,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
         )?);
     }
     allotment.budget.get_or_insert(DEFAULT_BUDGET);
+    let has_base = has_base(args);
     let kinds = args.nemesis.iter().chain(&args.faults);
     let mut exploration = Exploration {
         strategy: match args.strategy {
@@ -49,7 +51,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
             StrategyChoice::Random => Strategy::Random,
         },
         seed: args.seed.unwrap_or_else(fresh_seed).0,
-        shrinks: !args.no_shrink && args.base.is_none(),
+        shrinks: !args.no_shrink && !has_base,
         stops_at_first: args.stop_at_first,
         kinds: Vec::from_iter(args.kinds.iter().map(|kind| match kind {
             KindChoice::Survey => RunKind::Survey,
@@ -64,7 +66,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
     };
     let planned = |request: &RunRequest, exploration: &Exploration| {
         let mut plan = explore::plan(request, exploration.clone())?;
-        (plan.shard, plan.fail_on_known) = (args.shard, args.base.is_none());
+        (plan.shard, plan.fail_on_known) = (args.shard, !has_base);
         campaign::complete(&mut plan, &allotment, &args.output)
             .map(|(labs, known)| (plan, labs, known))
     };
@@ -85,6 +87,11 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
             .build_with_base(checkout, base.as_ref())?;
         request = with_further_options(built.request, args)?;
         exploration.base = built.base;
+    }
+    let images = ComparedImages::of(&request, args.base_image.as_deref())?;
+    if checkout.is_none() && !args.dry_run {
+        request = image::pinned(request)?;
+        exploration.base = images.map(|images| images.base()).transpose()?;
     }
     let (plan, labs, known) = planned(&request, &exploration)?;
     if !args.dry_run {
@@ -115,15 +122,19 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
     let overtime = allotment
         .overtime
         .unwrap_or(explore::default_overtime(&plan));
-    terminal::print(&campaign::outline(&plan, base.map(|_| overtime)));
+    terminal::print(&campaign::outline(&plan, has_base.then_some(overtime)));
     Ok(Exit::Valid)
+}
+
+fn has_base(args: &ExploreArgs) -> bool {
+    args.base.is_some() || args.base_image.is_some()
 }
 
 fn overtime(args: &ExploreArgs) -> Result<Option<Duration>, Failure> {
     let Some(text) = &args.overtime else {
         return Ok(None);
     };
-    if args.base.is_none() && args.resume.is_none() {
+    if !has_base(args) && args.resume.is_none() {
         return Err(Failure::usage(
             "overtime: it is for comparing failures with a base; add --source DIR --base REF, or give a larger --budget",
         ));

@@ -8,6 +8,7 @@ use clap::{Args as _, FromArgMatches as _};
 use harness_core::exit::Exit;
 use harness_engine::{
     failure::{ClassifiedFailure, Failure},
+    image::ComparedImages,
     options::scenario::{BUILT_IN, NamedScenario},
     request::RunRequest,
     results::warnings_of,
@@ -255,7 +256,8 @@ fn compare(
 
 fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, ClassifiedFailure> {
     let named = NamedScenario::find(&args.scenario)?;
-    let (options, overrides) = (args.tries.options(), overrides(args, &named)?);
+    let options = args.tries.options();
+    let overrides = overrides(args, &named)?.with_given("image", args.image.clone());
     let mut on_suites = Vec::new();
     for suite in tries::suites(&options)? {
         on_suites.push(ScenarioTries::new(
@@ -268,20 +270,23 @@ fn try_scenario(args: &ScenarioRunArgs, as_json: bool) -> Result<Exit, Classifie
     if args.tries.dry_run {
         for scenario in &on_suites {
             scenario.find_base(args.base.as_deref())?;
+            ComparedImages::of(&scenario.request(0), args.base_image.as_deref())?;
             dry::in_pool(scenario.request(0), as_json)?;
         }
         return Ok(Exit::Valid);
     }
     let bases = tries::build_all(&mut on_suites, args.base.as_deref())?;
     let mut exit = Exit::Valid;
-    for (scenario, base) in on_suites.iter().zip(&bases) {
-        if let Some(base) = base
+    for (scenario, of_checkout) in on_suites.iter().zip(bases) {
+        let images = ComparedImages::of(&scenario.request(0), args.base_image.as_deref())?;
+        let of_images = images.map(|images| images.base()).transpose()?;
+        if let Some(base) = &of_checkout.or(of_images)
             && exit != Exit::Interrupted
         {
             exit = exit.worst(compare(scenario, base, args, as_json)?);
         }
     }
-    if args.base.is_some() {
+    if args.base.is_some() || args.base_image.is_some() {
         return Ok(exit);
     }
     let rounds = 0..u64::from(args.repeat);

@@ -65,7 +65,12 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
             values.remove(LAYER_OPTION.name);
             values.set(LAYER_OPTION.name, true);
         }
-        ChosenSystem::new(name, &values)?.restorable("a sweep")
+        let system = match resumed {
+            // Its journal has the image, with the digest.
+            Some(_) => ChosenSystem::new(name, &values),
+            None => harness_engine::image::pinned_system(name, &values),
+        };
+        system?.restorable("a sweep")
     };
     let lab = args.choice.clone().into();
     let Some(stored) = resumed else {

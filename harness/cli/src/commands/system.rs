@@ -22,8 +22,9 @@ const LINE_CHARS: usize = 400;
 
 pub fn system(args: SystemArgs) -> Result<Exit, Failure> {
     match args.command {
-        SystemCommand::New { name, from } => {
-            for path in system_file::create(Path::new(""), &name, from.as_deref())? {
+        SystemCommand::New { name, from, image } => {
+            let (from, image) = (from.as_deref(), image.as_deref());
+            for path in system_file::create_with_image(Path::new(""), &name, from, image)? {
                 terminal::print(&path.display().to_string());
             }
             terminal::eprint(&format!(

@@ -25,10 +25,7 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
     args.change
         .choice()
         .add_implied_options(name, &mut args.choice.system_options.0);
-    let system = args
-        .choice
-        .system_options
-        .configure(name)?
+    let system = harness_engine::image::pinned_system(name, &args.choice.system_options.0)?
         .restorable("--only")?;
     let choice = SweepChoice {
         pattern: Some(args.choice.pattern.as_str()).filter(|pattern| !pattern.is_empty()),

@@ -16,7 +16,7 @@ const SIGNIFICANCE: f64 = 0.01;
 /// failure did not cause it, so the usual level would blame too many.
 const SIGNIFICANCE_IF_OLD: f64 = 0.002;
 
-/// The commit that a checkout is compared with.
+/// The commit that a checkout is compared with, or the image that another image is.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Base {
@@ -33,6 +33,10 @@ pub struct Base {
     /// The value of the option `changed-lines` in the runs of both sides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lines_file: Option<PathBuf>,
+    /// If two images are compared, the value of the option `image` in a run on the base. `commit` and `change` are
+    /// then their short names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
 }
 
 impl Base {
@@ -44,6 +48,7 @@ impl Base {
             flags,
             lines: None,
             lines_file: None,
+            image: None,
         }
     }
 }

@@ -8,11 +8,12 @@ use crate::{
     builds::BuildPaths,
     checkout::{Checkout, CheckoutBuilder},
     failure::{ClassifiedFailure, Failure},
+    image,
     paired::Side,
     request::OptionMap,
 };
 
-/// Builds the checkouts that a campaign's configurations name. The process may start again as root.
+/// Builds the checkouts that a campaign's configurations name, and pins their images. The process may start again as root.
 pub fn build_all(plan: &mut CampaignPlan) -> Result<(), Failure> {
     let mut builder = CheckoutBuilder::default();
     for configuration in &mut plan.configurations {
@@ -23,6 +24,9 @@ pub fn build_all(plan: &mut CampaignPlan) -> Result<(), Failure> {
                 .build(&checkout)
                 .map_err(ClassifiedFailure::into_failure)?;
             apply_changes(configuration, &given.options, &built.request.options);
+        } else {
+            let pinned = image::pinned(given.clone())?;
+            apply_changes(configuration, &given.options, &pinned.options);
         }
     }
     Ok(())

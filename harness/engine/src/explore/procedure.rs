@@ -49,6 +49,11 @@ impl NamedProcedure {
         self.has(ClusterChange::Holdings)
     }
 
+    /// Whether a system's file has declared it.
+    pub fn is_own(self) -> bool {
+        procedures::own::is_own(self.name)
+    }
+
     /// Whether a sound system may refuse it every time.
     pub fn may_be_refused(self) -> bool {
         procedures::named(self.name).is_some_and(|known| known.may_be_refused)

@@ -22,6 +22,12 @@ const SHARES_WITH_REVERTS: [(RunKind, u64); 3] = [
     (RunKind::Plays, 20),
     (RunKind::Lanes, 15),
 ];
+/// In a search with holdings, the runs of lanes have the workload `instances`, which makes most kinds of requests.
+const SHARES_WITH_HOLDINGS: [(RunKind, u64); 3] = [
+    (RunKind::Lanes, 50),
+    (RunKind::Episodes, 45),
+    (RunKind::Plays, 5),
+];
 
 /// The time that a run is assumed to take, until a run of its kind has ended.
 pub const ASSUMED_RUN_MS: u64 = 30_000;
@@ -84,7 +90,9 @@ pub fn next_kind(
     spent: &BTreeMap<RunKind, Spending>,
     running: &[RunKind],
 ) -> RunKind {
-    let shares = if vocabulary.join_failures.is_empty() {
+    let shares = if vocabulary.has_holdings {
+        SHARES_WITH_HOLDINGS
+    } else if vocabulary.join_failures.is_empty() {
         USUAL_SHARES
     } else {
         SHARES_WITH_REVERTS

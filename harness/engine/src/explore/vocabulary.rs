@@ -92,6 +92,8 @@ pub struct Variation {
     pub allows_changes: bool,
     /// Whether each change waits for a longer heartbeat than in the plain setting.
     pub has_slow_changes: bool,
+    /// Whether it restricts the members to which an evacuation may move instances.
+    pub places_instances: bool,
 }
 
 #[derive(Clone)]
@@ -111,6 +113,8 @@ pub struct Vocabulary {
     pub capabilities: Capabilities,
     /// Whether members can join and leave. Otherwise all nodes are members.
     pub has_changes: bool,
+    /// Whether the clusters hold instances. The search is then about those.
+    pub has_holdings: bool,
     /// The ways in which a join can be made to fail.
     pub join_failures: Vec<FailBy>,
     pub procedures: Vec<NamedProcedure>,
@@ -179,9 +183,9 @@ impl Vocabulary {
             }
             changes.push(DrawnChange::ForceRemove(node));
             changes.extend(self.failed_joins_of(node));
-            let procedures = self.procedures.iter();
-            changes.extend(procedures.map(|procedure| DrawnChange::Procedure(node, *procedure)));
         }
+        let procedures = self.procedures.iter();
+        changes.extend(procedures.map(|procedure| DrawnChange::Procedure(node, *procedure)));
         if let Some(given) = self.given_change {
             changes.retain(|change| given.allows(*change));
         }

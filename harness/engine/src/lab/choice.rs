@@ -9,12 +9,17 @@ use std::{
 use harness_config::options::Values;
 use harness_core::sync::Lock;
 use harness_lab::{
-    image::{OwnBuild, OwnBuildError, Recipe, Software, Suite, source::is_build},
+    image::{
+        OwnBuild, OwnBuildError, Recipe, Software, Suite, product::ProductImage, source::is_build,
+    },
     inventory,
     provider::{DEFAULT_SYSTEM, LabPhase, LabRecord, LabSpec, ProviderKind},
     state::StateFolder,
 };
-use harness_workloads::systems::{self, catalog, from_file};
+use harness_workloads::systems::{
+    self, Configured, catalog,
+    from_file::{self, format::IMAGE},
+};
 
 use crate::{
     builds::BuildPaths,
@@ -108,13 +113,16 @@ fn select_spec(choice: &LabChoice) -> Result<LabSpec, Failure> {
     }
 }
 
-/// The recipe without its own builds, and without the systems that only those provide.
+/// The recipe without its product's image and its own builds, and without the systems that only those provide.
 fn without_own_builds(image: &Recipe) -> Recipe {
     let is_packaged = |name: &&String| {
         Software::named(name, catalog()).is_ok_and(|it| it.runs_in(image.suite(), false))
     };
     let systems = image.systems().iter().filter(is_packaged).cloned();
-    image.with_systems(systems).with_own_builds(Vec::new())
+    image
+        .with_systems(systems)
+        .with_own_builds(Vec::new())
+        .with_product(None)
 }
 
 /// A checkout that is not built yet stands in for its build.
@@ -129,6 +137,23 @@ fn chosen_spec(choice: &LabChoice, checkout: Option<&str>) -> Result<LabSpec, Fa
             sha256: "unbuilt".to_owned(),
         }));
         *image = image.with_own_builds(builds);
+    }
+    Ok(spec)
+}
+
+/// `option` names the image in a refusal.
+pub(crate) fn pin_image(option: &str, image: &ProductImage) -> Result<ProductImage, Failure> {
+    let pinned = image.pinned();
+    pinned.map_err(|error| Failure::usage(format!("{option}: {}", chain(&error))))
+}
+
+/// The lab with its product's image pinned, so that a lab which has an older image of that name is replaced.
+pub(crate) fn pinned_lab(spec: &LabSpec) -> Result<LabSpec, Failure> {
+    let mut spec = spec.clone();
+    if let Some((_, recipe)) = spec.made_mut()
+        && let Some(image) = recipe.product()
+    {
+        *recipe = recipe.with_product(Some(pin_image(IMAGE, image)?));
     }
     Ok(spec)
 }
@@ -226,6 +251,25 @@ fn satisfies(up: &LabSpec, requested: &LabSpec) -> bool {
 /// The chosen lab, with this software added to the image if the harness builds one.
 pub fn spec_with(choice: &LabChoice, software: Option<&Software>) -> Result<LabSpec, Failure> {
     spec_with_checkout(choice, software, None)
+}
+
+/// As [`spec_with`], for a system that may also have a container image.
+pub(crate) fn spec_for(choice: &LabChoice, system: &Configured) -> Result<LabSpec, Failure> {
+    with_image_of(system, spec_with(choice, system.software)?)
+}
+
+/// The lab with the system's container image, and with no other.
+pub(crate) fn with_image_of(system: &Configured, mut spec: LabSpec) -> Result<LabSpec, Failure> {
+    match (built_image(&mut spec), from_file::image_of(system)) {
+        (Some(recipe), product) => *recipe = recipe.with_product(product),
+        (None, None) => {}
+        (None, Some(_)) => {
+            return Err(Failure::usage(format!(
+                "{IMAGE}: the harness does not build the nodes of this lab, so it cannot put an image on them; use the built-in lab, or a lab of the provider lxd without an image of its own"
+            )));
+        }
+    }
+    Ok(spec)
 }
 
 /// As [`spec_with`], from the options of a run.
@@ -490,14 +534,16 @@ fn software_named(name: &str) -> Result<&'static Software, Failure> {
 }
 
 /// The image with the systems of `--with` in place of its own. Files alone give the image that their runs use:
-/// the default system, and their packages.
+/// the default system, their packages, and their container image.
 fn with_only(image: &Recipe, with: &[String]) -> Result<Recipe, Failure> {
     let (mut names, mut packages) = (Vec::new(), image.extra_packages().clone());
+    let mut product = None;
     for name in with.iter().filter(|name| !name.is_empty()) {
         if !from_file::is_path(name) {
             names.push(name.clone());
             continue;
         }
+        product = product.or(from_file::load(name)?.image(&Values::default())?);
         let software = software_named(name)?;
         if is_built_in(software) {
             names.push(software.name.to_owned());
@@ -509,7 +555,7 @@ fn with_only(image: &Recipe, with: &[String]) -> Result<Recipe, Failure> {
     if names.is_empty() && with.iter().any(|name| from_file::is_path(name)) {
         names.push(DEFAULT_SYSTEM.to_owned());
     }
-    let image = image.with_systems(names);
+    let image = image.with_systems(names).with_product(product);
     image.with_extra(packages).map_err(Failure::usage_of)
 }
 

@@ -7,12 +7,18 @@ use harness_config::options::{OptionError, Values};
 use harness_core::membership::FailBy;
 use harness_workloads::{
     holdings,
-    systems::SystemDescriptor,
+    procedures::own,
+    systems::{SystemDescriptor, from_file},
     workload::{
-        membership::{self, ChangeName, NamedChange},
+        Workload,
+        membership::{self, AllowedChange, ChangeName, NamedChange},
         set,
     },
 };
+
+/// The options of the workload `membership` that a data workload takes too, if the system's file has procedures.
+pub(super) const OPTIONS_OF_PROCEDURES: [&str; 3] =
+    ["changes", "change-timeout", "change-interval"];
 
 /// The nodes that take part in a run's only change.
 pub(crate) struct Participants {
@@ -28,6 +34,49 @@ pub(crate) fn has_fixed_members(system: &SystemDescriptor) -> bool {
     let offered = system.offered_workloads();
     let mut names = offered.iter().map(|workload| workload.name);
     !names.any(|name| name == membership::DESCRIPTOR.name)
+}
+
+pub(super) fn has_own_procedures(system: &SystemDescriptor) -> bool {
+    from_file::of(system).is_some_and(|loaded| !loaded.definition.further.procedures.is_empty())
+}
+
+/// The procedures that `--only` or else `--changes` adds to a data workload. Refuses any other change there.
+pub(super) fn own_procedures(
+    workload: &dyn Workload,
+    values: &Values,
+) -> Result<Vec<&'static str>, OptionError> {
+    // A program's own workload may have an option of that name too.
+    let mut options = workload.descriptor().options.iter();
+    if options.any(|option| ["only", "changes"].contains(&option.name)) {
+        return Ok(Vec::new());
+    }
+    if let Some(only) = values.text("only") {
+        let procedure = only
+            .parse::<NamedChange>()
+            .ok()
+            .and_then(|it| it.name.procedure());
+        return Ok(Vec::from_iter(
+            procedure.filter(|it| it.is_own()).map(|it| it.name),
+        ));
+    }
+    let Some(list) = values.text("changes") else {
+        return Ok(Vec::new());
+    };
+    values.time("change-timeout")?;
+    values.time("change-interval")?;
+    let changes =
+        AllowedChange::parse_list(list).map_err(|why| OptionError::new("changes", why))?;
+    let name_of = |change| match change {
+        AllowedChange::Added(name) if own::is_own(name) => Ok(name),
+        other => Err(OptionError::new(
+            "changes",
+            format!(
+                "{other} needs the workload membership; with {}, name only procedures of the system's file",
+                workload.name()
+            ),
+        )),
+    };
+    changes.into_iter().map(name_of).collect()
 }
 
 /// The workload whose data judges a start or a restart: `set`, or else the system's first with data.
@@ -49,7 +98,7 @@ pub(crate) fn check_offered(
         ChangeName::Restart if default_data_workload(system).is_none() => {
             "has no data workload, by which a restart is judged; choose a join or a remove"
         }
-        ChangeName::Form | ChangeName::Restart => return Ok(()),
+        name if name == ChangeName::Form || name.is_judged_by_data() => return Ok(()),
         _ if has_fixed_members(system) => "has fixed members; write form or restart",
         _ => return Ok(()),
     };
@@ -82,6 +131,18 @@ pub(super) fn require_holdings(values: &mut Values) -> Result<(), OptionError> {
             "is off, and this run is about instances; leave it out",
         )),
     }
+}
+
+/// A program may have given the checker's name to one of its own. That one would not judge the holdings.
+pub(super) fn require_checker_of_holdings(values: &Values) -> Result<(), OptionError> {
+    let mut added = harness_checkers::registry::ADDED.all().iter();
+    let name = harness_checkers::holdings::NAME;
+    if values.switch(holdings::OPTION.name) && added.any(|checker| checker.name == name) {
+        let message =
+            format!("this program has replaced the checker {name}; give yours another name");
+        return Err(OptionError::new(holdings::OPTION.name, message));
+    }
+    Ok(())
 }
 
 /// Whether the change of `--only` is about instances, and the system can hold some.
@@ -121,7 +182,7 @@ pub(super) fn set_implied_options(
             return Err(OptionError::new("only", message));
         }
         // With fixed members, the system's default workload has data already.
-        ChangeName::Restart if !has_fixed_members(system) => {
+        name if name.is_judged_by_data() && !has_fixed_members(system) => {
             values.set_default("workload", default_data_workload(system));
         }
         _ => {}

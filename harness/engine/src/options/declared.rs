@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use harness_config::options::{OptionSpec, Type};
+use harness_lab::image::product::ProductImage;
 use harness_workloads::{
     sql::variety,
     systems::{self, from_file},
@@ -243,6 +244,10 @@ pub(crate) fn with_paths(
     match all().find(|known| known.name == option)?.value {
         _ if option == "nemesis" => Some(format!("@{}", replaced(value.strip_prefix('@')?))),
         _ if option == "system" && from_file::is_path(value) => Some(replaced(value)),
+        _ if option == from_file::format::IMAGE => {
+            let image = ProductImage::parse(value, &replace).ok()?;
+            image.path().map(|_| image.to_string())
+        }
         _ if option == "scenario" && !value.contains(['.', '/']) => None,
         _ if option == "source" && value == super::file::NO_FILE => None,
         _ if option == BuildPaths::UPGRADE_FROM && value == BuildPaths::BASE => None,

@@ -244,7 +244,10 @@ fn check_awaited_operation(
     let f = phase.f.as_str();
     let operations = single.map_or_else(|| data::operations(workload), |f| vec![f]);
     // The check of procedures refuses one that the run does not plan.
-    let is_procedure = workload.membership().is_some() && membership::procedure::named(f).is_some();
+    let is_procedure = match workload.membership() {
+        Some(_) => membership::procedure::named(f).is_some(),
+        None => harness_workloads::procedures::own::is_own(f),
+    };
     let only = workload.membership().and_then(|it| it.only.as_ref());
     let is_only_change = only.is_some_and(|only| only.f() == f);
     if !(operations.contains(&f) || is_procedure || is_only_change) {

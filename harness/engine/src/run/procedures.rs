@@ -1,16 +1,19 @@
 //! Refuses the procedures that a run's system or lab lacks, and builds the images to upgrade to.
 
+use std::path::Path;
+
 use harness_core::operation::ClusterChange;
 use harness_lab::{
-    image::{ImageStore, Recipe, Suite},
-    provider::LabProgress,
+    image::{ImageStore, OwnBuild, Recipe, Suite, product::ProductImage},
+    provider::{LabError, LabProgress},
 };
 use harness_workloads::{
-    procedures::{named, wrong},
+    procedures::{named, own, wrong},
     systems::{
         System,
         alterations::{Release, ReleaseSource},
     },
+    workload::membership::MembershipParameters,
 };
 
 use super::PreparedRun;
@@ -21,21 +24,21 @@ const PREFIX_BITS_MAX: u8 = 25;
 
 impl PreparedRun {
     pub(super) fn check_procedures(&self) -> Result<(), Failure> {
-        let Some(parameters) = self.config.workload.membership() else {
-            return Ok(());
+        let parameters = self.config.workload.membership();
+        let planned = match parameters {
+            Some(parameters) => self.script.planned_with(parameters),
+            None if self.script.steps.is_empty() => self.config.own_procedures(),
+            None => self.script.planned_with(&MembershipParameters::default()),
         };
-        let (planned, system) = (
-            self.script.planned_with(parameters),
-            self.config.system.name,
-        );
-        let option = if parameters.only.is_some() {
+        let system = self.config.system.name;
+        let option = if self.config.has_single_change() {
             "only"
         } else {
             "changes"
         };
         let configured = self.config.configured.on(&[]);
         for procedure in &planned {
-            if let Some(why) = named(procedure).and_then(|known| (known.lacks)(&*configured)) {
+            if let Some(why) = named(procedure).and_then(|known| known.obstacle(&*configured)) {
                 return Err(Failure::usage(format!(
                     "{option}: {system} offers no {procedure}: {why}; leave it out, or choose another --system"
                 )));
@@ -56,7 +59,9 @@ impl PreparedRun {
                 "{option}: {procedure} needs free addresses, which only a built-in lab with a subnet of /{PREFIX_BITS_MAX} or more has; use one, or leave it out"
             )));
         }
-        if changing(ClusterChange::Release).is_some() && parameters.upgrade_to.is_empty() {
+        if changing(ClusterChange::Release).is_some()
+            && parameters.is_none_or(|it| it.upgrade_to.is_empty())
+        {
             return Err(Failure::usage(
                 "changes: upgrade needs a release; add --upgrade-to with a suite, a version or your own build, or --upgrade-command",
             ));
@@ -66,7 +71,9 @@ impl PreparedRun {
                 .trigger
                 .as_ref()
                 .and_then(|trigger| Some(named(&trigger.phase()?.f)?.name));
-            if let Some(procedure) = awaited.filter(|it| !planned.contains(it)) {
+            // A data workload may have an operation that is named like a procedure.
+            let is_meant = |name: &&str| parameters.is_some() || own::is_own(name);
+            if let Some(procedure) = awaited.filter(|it| is_meant(it) && !planned.contains(it)) {
                 return Err(Failure::usage(format!(
                     "nemesis: {lane}: the run has no {procedure}; add it to --changes"
                 )));
@@ -141,7 +148,11 @@ impl PreparedRun {
             .version(name)
             .or_else(|| system.version(&format!("{}@{name}", system.name)));
         let plain = before.with_own_builds(Vec::new());
-        let image = if let Ok(suite) = name.parse::<Suite>() {
+        let image = if plain.product().is_some() && OwnBuild::read(name.as_ref()).is_err() {
+            plain.with_product(Some(
+                ProductImage::parse(name, Path::to_owned).map_err(Failure::usage_of)?,
+            ))
+        } else if let Ok(suite) = name.parse::<Suite>() {
             lab::moved(&plain, suite, software)?
         } else if let Some(version) = version {
             let suite = if version.runs_in(plain.suite(), false) {
@@ -150,7 +161,7 @@ impl PreparedRun {
                 version.default_suite()
             };
             lab::moved(&plain.with_system(version.name), suite, version)?
-        } else if name.contains('/') || std::path::Path::new(name).exists() {
+        } else if name.contains('/') || Path::new(name).exists() {
             plain.with_own_builds(lab::own_builds(&[name.into()])?)
         } else {
             let known = Suite::ALL
@@ -191,7 +202,7 @@ impl PreparedRun {
                         progress,
                     );
                     observer::clear();
-                    let image = built.map_err(Failure::harness_of)?;
+                    let image = built.map_err(|error| lab::failure(&LabError::Image(error)))?;
                     ReleaseSource::Image {
                         name: image.name,
                         rootfs: image.rootfs,

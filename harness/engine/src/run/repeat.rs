@@ -14,6 +14,7 @@
 use harness_config::options::Values;
 use harness_core::seed::Seed;
 use harness_lab::{
+    image::Recipe,
     inventory,
     provider::{LabSpec, QemuSpec},
 };
@@ -141,12 +142,17 @@ impl PreparedRun {
         arguments(values, self.lab.as_ref(), seed, self.had_file)
     }
 
-    /// The items of `upgrade-to`, if there are any.
+    /// The items of `upgrade-to`, if there are any. An image has its digest.
     fn releases_with_absolute_paths(&self) -> Option<Vec<String>> {
         let mut releases = Vec::new();
         for (name, image) in self.upgrade_images().ok()? {
             let build = image.as_ref().and_then(|image| image.own_builds().first());
-            releases.push(build.map_or(name.clone(), |build| build.path.display().to_string()));
+            let product = image.as_ref().and_then(Recipe::product);
+            releases.push(match (build, product) {
+                (Some(build), _) => build.path.display().to_string(),
+                (None, Some(product)) => product.pinned().ok()?.to_string(),
+                (None, None) => name.clone(),
+            });
         }
         (!releases.is_empty()).then_some(releases)
     }

@@ -89,7 +89,9 @@ impl PreparedRun {
             return format!("lab {}", spec.node_names().join("+"));
         };
         let builds = recipe.own_builds().iter();
-        builds.fold(recipe.suite().to_string(), |column, build| {
+        let product = recipe.product().map(|image| format!("+{}", image.label()));
+        let plain = format!("{}{}", recipe.suite(), product.unwrap_or_default());
+        builds.fold(plain, |column, build| {
             format!("{column}+{}@{:.BUILD_DIGITS$}", build.name(), build.sha256)
         })
     }

@@ -63,7 +63,7 @@ impl Cell {
             (VictimChoice::Named(name), _) | (VictimChoice::Issuer, Some(name)) => {
                 self.node_shown_as(name).cloned()
             }
-            (VictimChoice::Subject, Some(name)) if plan.restarts() => {
+            (VictimChoice::Subject, Some(name)) if plan.follows_data() => {
                 self.node_shown_as(name).cloned()
             }
             (VictimChoice::Subject, _) => Ok(subject.clone()),

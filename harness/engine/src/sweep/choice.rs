@@ -219,7 +219,7 @@ fn data_workload(
 ) -> Result<Option<&'static str>, Failure> {
     let system = system.descriptor;
     change::check_offered(system, change)?;
-    if change == ChangeName::Restart || change::has_fixed_members(system) {
+    if change.is_judged_by_data() || change::has_fixed_members(system) {
         return Ok(change::default_data_workload(system));
     }
     Ok(None)

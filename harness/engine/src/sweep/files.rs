@@ -76,8 +76,8 @@ async fn trace_once(context: &SweepContext, cell: &Cell, name: &str) -> Result<T
     let invoked_wall_ns = done.run.meta.started_wall_ns + done.invoked_ns;
     let zero_ns = invoked_wall_ns.saturating_add_signed(offset_ns);
     let mut hits = watch.hits();
-    if context.plan.restarts() {
-        // The run writes data before the restart, and those writes are no points of it.
+    if context.plan.follows_data() {
+        // The run writes data before the change, and those writes are no points of it.
         hits.retain(|(_, hit)| hit.wall_ns.cast_unsigned() >= zero_ns);
     }
     let timed = hits.into_iter().map(|(operation, hit)| {

@@ -99,6 +99,11 @@ impl SweepPlan {
         self.change.name == ChangeName::Restart
     }
 
+    /// Whether the run writes data before the change, while a trace is watching already.
+    pub fn follows_data(&self) -> bool {
+        self.has_fixed_members() && !self.forms()
+    }
+
     pub fn has_fixed_members(&self) -> bool {
         self.data_workload.is_some()
     }

@@ -89,7 +89,7 @@ pub(super) fn schedule(
 }
 
 /// The run of the change without faults, on the system with its default options.
-/// `node` issues the token, or restarts.
+/// `node` issues the token, or the change is about it.
 fn run_request(request: &SweepRequest, plan: &SweepPlan, node: Option<&str>) -> RunRequest {
     let change = match plan.change.name {
         // The option `fail-by` below makes it fail.
@@ -181,11 +181,12 @@ pub(super) fn prepare_without_fault(
     prepare(request, lab, &plain, &Schedule::default()).map(drop)
 }
 
-/// The node of this cell that issues the token or restarts, if the sweep chooses one.
+/// The node of this cell that issues the token or that the change is about, if the sweep chooses one.
 fn chosen_node(plan: &SweepPlan, cell: &Cell, victim: &Node) -> Result<Option<Node>, SweepError> {
     Ok(match &plan.change.node {
         Some(name) => Some(cell.node_shown_as(name)?.clone()),
         None if plan.restarts() || plan.victim == VictimChoice::Issuer => Some(victim.clone()),
+        None if plan.follows_data() => Some(plan.subject(&cell.nodes).clone()),
         None => None,
     })
 }

@@ -136,7 +136,7 @@ impl SweepRequest {
             Some(ClusterCount::Parallel(count)) => ("parallel", Some(count)),
             None => ("jobs", None),
         };
-        let spec = lab::spec_with(&self.lab, self.system.configured.software)?;
+        let spec = lab::spec_for(&self.lab, &self.system.configured)?;
         let nodes = spec.node_names().len();
         let count = given.unwrap_or((nodes / needed).max(1));
         if count == 0 {
@@ -160,7 +160,7 @@ impl SweepRequest {
 
     pub(super) fn lab_for_trace(&self) -> Result<LabSpec, Failure> {
         let plan = self.plan()?;
-        let spec = lab::spec_with(&self.lab, self.system.configured.software)?;
+        let spec = lab::spec_for(&self.lab, &self.system.configured)?;
         let (needed, nodes) = (plan.nodes_per_cluster(), spec.node_names().len());
         if nodes < needed {
             return Err(Failure::usage(format!(

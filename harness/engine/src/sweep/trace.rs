@@ -369,7 +369,7 @@ impl<'a> Tracer<'a> {
             site: hit.site,
             at_ns: hit.wall_ns.saturating_sub(invoked_on_node_ns),
             // A point of a restart is armed only after the data was written, so entries before that do not count.
-            nth: if plan.restarts() { 1 } else { hit.hit },
+            nth: if plan.follows_data() { 1 } else { hit.hit },
             pid: hit.pid,
         });
         Ok(NodeEntries {

@@ -10,6 +10,8 @@ use harness_nemesis::{
 };
 use harness_workloads::{
     client::Clients,
+    membership::client::END_MARGIN,
+    procedures::own,
     sql::variety::SqlVariety,
     workload::{self, Load, membership::data},
 };
@@ -99,7 +101,10 @@ impl ActiveRun<'_> {
         let usual = self.setup.op_timeout.max(least);
         match &self.membership {
             Some(membership_run) => membership_run.deadlines(usual),
-            None => usual.into(),
+            None => {
+                let of_procedure = self.change_timeout() + END_MARGIN;
+                Deadlines::new(usual, move |f| own::is_own(f).then_some(of_procedure))
+            }
         }
     }
 
@@ -124,7 +129,10 @@ impl ActiveRun<'_> {
     pub(super) async fn load(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let is_timed = self.setup.script.steps.is_empty();
         self.begin_phase("load", is_timed.then_some(self.setup.time_limit))?;
-        if let Some(SingleStart::Restart(_)) = self.single_start() {
+        if self
+            .single_start()
+            .is_some_and(|start| start != SingleStart::Form)
+        {
             self.write_data(recorder).await?;
         }
         let (load_ended, faults_end) = watch::channel(false);
@@ -146,7 +154,13 @@ impl ActiveRun<'_> {
         }
         let watching = self.watch_leader(recorder);
         let call = match self.single_start() {
+            Some(SingleStart::Procedure(name, at)) => {
+                self.procedure_call(name.as_str(), at, recorder)
+            }
             Some(start) => self.start_call(start.f(), recorder),
+            None if is_timed => {
+                self.with_own_procedures(self.load_call(&self.load_parameters(), recorder))
+            }
             None => self.load_call(&self.load_parameters(), recorder),
         };
         let may_fail = self.setup.script.changes_that_may_fail();

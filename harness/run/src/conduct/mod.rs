@@ -80,6 +80,7 @@ mod leaders;
 mod load;
 mod membership;
 mod own_copies;
+mod own_procedures;
 mod point;
 mod procedures;
 mod processor;
@@ -430,6 +431,8 @@ impl<'a> ActiveRun<'a> {
         self.membership = MembershipRun::new(&self.setup)?;
         if let Some(membership_run) = &self.membership {
             membership_run.record_settings(&self.setup, &mut self.meta);
+        } else {
+            self.record_procedures_of_steps();
         }
         self.record_operation_kinds();
         if self.setup.system.has_fresh_reads() {

@@ -15,8 +15,8 @@ use harness_workloads::{
 };
 use serde_json::json;
 
-use super::{ActiveRun, ConductError, InterpreterCall};
-use crate::{cancel::Cancel, collect, recorder::Recorder};
+use super::{ActiveRun, ConductError};
+use crate::{collect, recorder::Recorder};
 
 impl ActiveRun<'_> {
     /// Stores what the workload and the planned procedures say about their operations, so that a program which lacks
@@ -45,15 +45,8 @@ impl ActiveRun<'_> {
         generator: BoxGenerator,
         recorder: &Recorder,
     ) -> Result<(), ConductError> {
-        self.interpret(InterpreterCall {
-            generator,
-            clients: self.clients(),
-            concurrency: 1,
-            deadlines: self.deadlines(),
-            recorder: recorder.clone(),
-            cancel: Cancel::new(),
-        })
-        .await
+        self.interpret(self.operator_call(generator, recorder))
+            .await
     }
 
     /// Does what an operator would still do, such as upgrading the other members.

@@ -5,6 +5,8 @@
 //! restart:  data ──► arm ──► restart ──► heal ─────────────────► recover ───────────► final reads
 //! ```
 //!
+//! A procedure of a system's file takes the place of the restart, and is repeated after the heal if it has not succeeded.
+//!
 //! The checkers are those of an ordinary run, so lost data, a second cluster and a process that no longer starts are invalid.
 
 use std::{
@@ -15,6 +17,7 @@ use std::{
 use async_trait::async_trait;
 use harness_core::{
     generator::{Combine as _, OpSpec},
+    membership::procedure,
     meta::{
         Meta,
         record::{RecordedStart, RunSettings, keys},
@@ -26,7 +29,7 @@ use harness_workloads::{
     systems::{System, SystemError},
     workload::{
         self, Load,
-        membership::{CHANGE_TIMEOUT, ChangeName, FORM, NamedChange, RETRY_FORM},
+        membership::{ChangeName, FORM, NamedChange, RETRY_FORM},
     },
 };
 use serde::{Deserialize, Serialize};
@@ -52,6 +55,9 @@ pub enum SingleStart {
     Form,
     /// A restart of the node at this position in the lab.
     Restart(usize),
+    /// A procedure of the system's file, on the node at this position.
+    #[serde(skip)]
+    Procedure(ChangeName, usize),
 }
 
 impl SingleStart {
@@ -62,15 +68,16 @@ impl SingleStart {
 
     pub fn parse(text: &str, nodes: &[String]) -> Result<Self, String> {
         let change: NamedChange = text.parse()?;
-        match (change.name, &change.node) {
-            (ChangeName::Form, _) => Ok(Self::Form),
-            (ChangeName::Restart, None) => Ok(Self::Restart(nodes.len().saturating_sub(1))),
-            (ChangeName::Restart, Some(name)) => {
-                let position = nodes.iter().position(|node| node == name);
-                position.map(Self::Restart).ok_or_else(|| {
-                    format!("there is no node {name:?}; there are {}", nodes.join(", "))
-                })
-            }
+        let position = match &change.node {
+            None => Ok(nodes.len().saturating_sub(1)),
+            Some(name) => nodes.iter().position(|node| node == name).ok_or_else(|| {
+                format!("there is no node {name:?}; there are {}", nodes.join(", "))
+            }),
+        };
+        match change.name {
+            ChangeName::Form => Ok(Self::Form),
+            ChangeName::Restart => position.map(Self::Restart),
+            name if name.is_judged_by_data() => Ok(Self::Procedure(name, position?)),
             _ => Err(format!(
                 "{text:?} does not go with a data workload; write form, restart or restart:NODE, or use --workload membership"
             )),
@@ -81,7 +88,19 @@ impl SingleStart {
         Some(match RunSettings::of(meta).single_start? {
             RecordedStart::Form => Self::Form,
             RecordedStart::Restart(position) => Self::Restart(position),
+            RecordedStart::Procedure(position) => {
+                let name = procedure::planned_names(meta).find_map(procedure::named)?;
+                Self::Procedure(ChangeName::Procedure(name), position)
+            }
         })
+    }
+
+    /// The position of the node that it is about. A form is about all.
+    pub fn position(self) -> Option<usize> {
+        match self {
+            Self::Form => None,
+            Self::Restart(position) | Self::Procedure(_, position) => Some(position),
+        }
     }
 
     /// Stores the start in the record of a run. The start then takes the place of that run's load.
@@ -89,6 +108,7 @@ impl SingleStart {
         let recorded = match self {
             Self::Form => RecordedStart::Form,
             Self::Restart(position) => RecordedStart::Restart(position),
+            Self::Procedure(_, position) => RecordedStart::Procedure(position),
         };
         RunSettings::update(meta, |settings| {
             settings.single_start = Some(recorded);
@@ -103,6 +123,7 @@ impl SingleStart {
         match self {
             Self::Form => FORM,
             Self::Restart(_) => Self::RESTART,
+            Self::Procedure(name, _) => name.as_str(),
         }
     }
 }
@@ -212,10 +233,10 @@ impl ActiveRun<'_> {
         if !self.setup.plan.faults.is_empty() {
             self.record_may_fail(&may_fail);
         }
-        let at = match self.single_start() {
-            Some(SingleStart::Restart(at)) => at,
-            _ => 0,
-        };
+        let at = self
+            .single_start()
+            .and_then(SingleStart::position)
+            .unwrap_or(0);
         let nodes = &self.setup.nodes;
         let client = StartClient {
             system: Arc::clone(&self.setup.system),
@@ -224,21 +245,13 @@ impl ActiveRun<'_> {
             clock: recorder.clock(),
             stop: Arc::clone(&self.own_stop),
         };
-        let given = self
-            .meta
-            .settings
-            .get("change-timeout")
-            .and_then(|setting| setting.value.as_str());
         InterpreterCall {
             generator: OpSpec::new(f, ()).once().boxed(),
             clients: Arc::new(PerNode::new(&nodes[at..=at], move |_, _| {
                 Box::new(client.clone())
             })),
             concurrency: 1,
-            deadlines: given
-                .and_then(harness_core::length::parse)
-                .unwrap_or(CHANGE_TIMEOUT)
-                .into(),
+            deadlines: self.change_timeout().into(),
             recorder: recorder.clone(),
             cancel: self.cancel.clone(),
         }
@@ -262,13 +275,14 @@ impl ActiveRun<'_> {
         if start == SingleStart::Form {
             let call = self.start_call(RETRY_FORM, recorder);
             self.interpret(call).await?;
-        } else if let (SingleStart::Restart(at), Some(system)) =
-            (start, self.setup.system.capabilities().start)
+        } else if let (Some(at), Some(system)) =
+            (start.position(), self.setup.system.capabilities().start)
         {
             // The heal has started only the process that the fault hit. An error is ignored here, because the checker
             // `crashes` judges a process that does not start.
             let _ = system.start(&self.setup.nodes[at]).await;
         }
+        self.finish_procedures(recorder).await?;
         self.recover(recorder).await?;
         if start == SingleStart::Form {
             match self.write_data(recorder).await {

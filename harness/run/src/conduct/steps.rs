@@ -42,7 +42,7 @@ impl ActiveRun<'_> {
         let cluster = StepCluster {
             nodes: self.setup.nodes.clone(),
             system: Arc::clone(&self.setup.system),
-            clients: self.clients(),
+            clients: self.operator_clients(),
             members: self.membership.as_ref().map(MembershipRun::members),
             deadlines: self.deadlines(),
             recorder: recorder.clone(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use harness_capabilities::{SourceStore, Sources};
 use harness_core::{
     history::Outcome,
     membership::WRITE_PROBE,
@@ -18,6 +19,27 @@ use super::actions::{StepAttempt, StepCluster, invoke};
 
 /// Timeout of one request of a check.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Each copy of the members that these stores of the node have.
+pub(super) async fn read_stores(
+    sources: &dyn Sources,
+    node: &Node,
+    stores: &[SourceStore],
+) -> Vec<Vec<Member>> {
+    let mut copies = Vec::new();
+    for store in stores {
+        let readings = timeout(POLL_TIMEOUT, sources.read(node, store, POLL_TIMEOUT)).await;
+        for one in readings.unwrap_or_default() {
+            match one.reading {
+                Reading::Members(members) if one.label != Some(LOG) && !members.is_empty() => {
+                    copies.push(members)
+                }
+                _ => {}
+            }
+        }
+    }
+    copies
+}
 
 impl StepCluster {
     /// The name of the leader that these nodes follow, if that node agrees.
@@ -74,19 +96,7 @@ impl StepCluster {
         if stores.is_empty() {
             return Err(lacking());
         }
-        let mut copies = Vec::new();
-        for store in stores {
-            let readings = timeout(POLL_TIMEOUT, sources.read(node, &store, POLL_TIMEOUT)).await;
-            for one in readings.unwrap_or_default() {
-                match one.reading {
-                    Reading::Members(members) if one.label != Some(LOG) && !members.is_empty() => {
-                        copies.push(members)
-                    }
-                    _ => {}
-                }
-            }
-        }
-        Ok(copies)
+        Ok(read_stores(&*sources, node, &stores).await)
     }
 
     /// `ok` if one node shows the state, and `info` if none could be read.

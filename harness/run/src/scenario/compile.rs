@@ -436,7 +436,9 @@ impl StepCompiler<'_> {
                     .split_once(':')
                     .ok_or_else(|| self.error(kind, "write NAME:NODE"))?;
                 let name = added.iter().copied().find(|name| *name == given);
-                self.membership(kind)?;
+                if !harness_workloads::procedures::own::is_own(given) {
+                    self.membership(kind)?;
+                }
                 StepRequest::AddedProcedure {
                     name: name.ok_or_else(|| {
                         self.error(kind, unknown("added procedure", given, added))

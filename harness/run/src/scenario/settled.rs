@@ -1,13 +1,15 @@
 //! The step `wait: settled`: waits until the members have caught up with all that happened before it.
 //!
 //! A member has caught up if it accepts a write, and each of its sources lists exactly the members, none as pending.
-//! If the step waits for all members, their sources must also show as many voters as the system aims at. A cluster of
-//! three does not tolerate a fault before that. A node whose join was made to fail counts as no member.
+//! If the step waits for all members, their sources must also show as many voters as the system aims at, and none as
+//! offline. Before that, a cluster of three does not tolerate a fault, and LXD refuses some requests. A node whose join
+//! was made to fail counts as no member.
 //!
 //! This is less than the rest that the checkers need, which must also last. It is enough for the next request.
 
 use std::{collections::BTreeSet, time::Duration};
 
+use harness_capabilities::ReadCost;
 use harness_core::{
     history::{self, Outcome},
     membership::{JoinValue, member_of, roles},
@@ -18,7 +20,10 @@ use harness_nemesis::exec::is_same_node;
 use serde::Deserialize as _;
 use tokio::time::Instant;
 
-use super::actions::{StepAttempt, StepCluster, WITHIN};
+use super::{
+    actions::{StepAttempt, StepCluster, WITHIN},
+    checks::read_stores,
+};
 
 impl StepCluster {
     /// Waits for each of these members in turn. Without `within`, the step may take the system's settle time, and at
@@ -31,10 +36,9 @@ impl StepCluster {
         let is_member = |node: &Node| !failed_joiners.contains(node.name.as_str());
         let members = Vec::from_iter(self.current_members().into_iter().filter(is_member));
         let asked = Vec::from_iter(asked.iter().filter(|node| is_member(node)));
+        let all_run = asked.len() == members.len();
         let expected = ExpectedList {
-            voters: self
-                .wanted_voters(&members)
-                .filter(|_| asked.len() == members.len()),
+            voters: self.wanted_voters(&members).filter(|_| all_run),
             members: &members,
         };
         for node in asked {
@@ -49,7 +53,34 @@ impl StepCluster {
                 return Ok(result);
             }
         }
-        Ok((Outcome::Ok, String::new()))
+        match members.first().filter(|_| all_run) {
+            Some(node) => {
+                self.poll(left(), || self.lists_all_online(node, &members))
+                    .await
+            }
+            None => Ok((Outcome::Ok, String::new())),
+        }
+    }
+
+    /// `ok` unless the product's own list on the node has a member as offline. That list is a costly cache.
+    async fn lists_all_online(&self, node: &Node, members: &[Node]) -> StepAttempt {
+        let Some(sources) = self.system.capabilities().sources else {
+            return Ok((Outcome::Ok, String::new()));
+        };
+        let mut lists = sources.stores().to_vec();
+        lists.retain(|store| store.source == Source::Cache && store.cost == ReadCost::High);
+        let copies = read_stores(&*sources, node, &lists).await;
+        let is_offline = |member: &&Node| {
+            let mut entries = copies.iter().flatten();
+            entries.any(|listed| listed.online == Some(false) && is_same_node(listed, member))
+        };
+        Ok(match members.iter().find(is_offline) {
+            Some(member) => (
+                Outcome::Fail,
+                format!("{} lists {} as offline", node.name, member.name),
+            ),
+            None => (Outcome::Ok, String::new()),
+        })
     }
 
     /// The nodes whose last change is a join that was made to fail, and has an unknown outcome. The product must revert

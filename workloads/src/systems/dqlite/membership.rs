@@ -181,7 +181,7 @@ impl Dqlite {
             let members = session::members(&mut leader, deadline).await.ok()?;
             Some(find_member(&members, member).is_ok_and(|found| Some(found.id) != own))
         };
-        let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = why;
+        let cause = why.into_cause();
         if is_other.await != Some(true) {
             return ChangeError::Indeterminate(cause);
         }

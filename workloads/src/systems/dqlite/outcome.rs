@@ -201,8 +201,7 @@ mod tests {
                 "{error:?}"
             );
             assert_eq!(is_retryable(&change), passes, "{error:?}");
-            let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = change;
-            assert_eq!(cause.kind, kind, "{error:?}");
+            assert_eq!(change.cause().kind, kind, "{error:?}");
         }
         // A read-only request is never indeterminate.
         let asked = from_wire_error(&ClientError::Lost(LostCause::Timeout), Sent::ReadOnly);

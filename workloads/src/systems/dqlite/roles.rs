@@ -89,10 +89,9 @@ impl Dqlite {
             .transfer(target.id, within)
             .await
             .map_err(|error| outcome::from_wire_error(&error, Sent::Transfer))?;
-        let now = session::leader_via(via, deadline).await.map_err(|error| {
-            let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = error;
-            ChangeError::Indeterminate(cause)
-        })?;
+        let now = session::leader_via(via, deadline)
+            .await
+            .map_err(|error| ChangeError::Indeterminate(error.into_cause()))?;
         Ok(now.node.address)
     }
 

@@ -17,19 +17,20 @@ use harness_core::{
     suggest::nearest,
     sync::Lock,
 };
-use harness_lab::image::Software;
+use harness_lab::image::{Software, product::ProductImage};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
     Definition, FileSystem, assignments,
     definition::{files::Binary, limits},
-    format::ClientAt,
+    format::{ClientAt, IMAGE},
     template::Variables,
     validation::is_below,
 };
 use crate::{
     membership::digest,
+    procedures::own,
     systems::{
         Configured, SystemDescriptor,
         scripts::OTHER_PROCESS,
@@ -50,6 +51,11 @@ const SAMPLE_INTERVAL_PER_NODE: Duration = Duration::from_millis(200);
 const STOP_WAIT_S: u32 = 30;
 
 const OPTIONS: &[OptionSpec] = &[
+    OptionSpec::new(
+        IMAGE,
+        Type::Text("IMAGE"),
+        "The product's container image: a name in a registry, an archive, or an OCI folder [default: as in the system's file]",
+    ),
     OptionSpec::new(
         "set",
         Type::List,
@@ -170,6 +176,11 @@ pub fn of(system: &SystemDescriptor) -> Option<&'static Loaded> {
     find(|loaded| ptr::eq(&loaded.descriptor, system))
 }
 
+/// The product's container image, if the system has one.
+pub fn image_of(system: &Configured) -> Option<ProductImage> {
+    Settings::of_config(&system.stored)?.image
+}
+
 /// The file that a run, a ledger or a sweep has in its `config`. It has a binary file only if a file with the same one was loaded before.
 pub fn of_config(config: &Value) -> Option<&'static Loaded> {
     let stored = &config[STORED];
@@ -253,6 +264,8 @@ pub(super) struct Settings {
     pub settle: Duration,
     pub client_at: ClientAt,
     pub storage: Storage,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<ProductImage>,
 }
 
 impl Settings {
@@ -288,7 +301,7 @@ impl Loaded {
                 ));
             }
         }
-        limits::check_text(&definition.document, file, &options)
+        limits::check_text(&definition.document, file, &definition.further, &options)
             .map_err(|error| OptionError::new("set", error))?;
         let client_at = match values.text("client-at") {
             None => file
@@ -311,7 +324,29 @@ impl Loaded {
             settle: values.time("settle")?.unwrap_or(definition.settle),
             client_at,
             storage: Storage::from_values(values)?,
+            image: self.image(values)?,
         })
+    }
+
+    /// That of the option, or else the file's. A relative path in the file begins at the file's folder.
+    pub fn image(&self, values: &Values) -> Result<Option<ProductImage>, OptionError> {
+        let definition = self.definition;
+        let beside_file = |path: &Path| definition.document.file().with_file_name("").join(path);
+        let parsed = match (values.text(IMAGE), &definition.further.image) {
+            (Some(given), _) => ProductImage::parse(given, Path::to_owned),
+            (None, Some(written)) => ProductImage::parse(written, beside_file),
+            (None, None) => return Ok(None),
+        };
+        parsed
+            .map(Some)
+            .map_err(|error| OptionError::new(IMAGE, error))
+    }
+
+    /// Makes the file's own procedures known to this process.
+    pub(crate) fn register_procedures(&self) {
+        for (name, procedure) in &self.definition.further.procedures {
+            own::register(name, &procedure.description);
+        }
     }
 
     /// A source may lag, so without `list` no list goes into the history.

@@ -16,13 +16,13 @@ use tokio::time::{Instant, sleep};
 use super::{
     Definition, FileSystem, Loaded, SCRIPT_TIMEOUT,
     catalog::Settings,
-    format::ReaderDefinition,
-    membership::{FORM_TIMEOUT, cause},
+    format::{IMAGE, PROCEDURES, ReaderDefinition},
+    membership::FORM_TIMEOUT,
 };
 use crate::{
     client::{Completion, Invocation},
     systems::{Configured, System, SystemError, save_restore::SaveRestore},
-    workload::{Workload, WorkloadDescriptor},
+    workload::{Workload, WorkloadDescriptor, lock, unique_ids::GENERATE},
 };
 
 mod processes;
@@ -188,6 +188,11 @@ impl<'a> SystemFileChecker<'a> {
         if file.transfer.is_some() {
             self.part("transfer", system.try_transfer(members)).await?;
         }
+        for name in system.definition.further.procedures.keys() {
+            let field = format!("{PROCEDURES}.{name}");
+            self.part(&field, system.try_procedure(name, members))
+                .await?;
+        }
         if file.join.is_some() {
             let forced = if file.force_remove.is_some() {
                 "force-remove"
@@ -239,6 +244,9 @@ fn describe(member: &Member) -> String {
 /// `ok` with a value, or `fail` with the kind of error that a checker depends on.
 type ClientOutcome = Result<Value, Option<&'static str>>;
 
+/// As the value of an example's outcome: any but `null` is right.
+const ANY_VALUE: &str = "with any value";
+
 /// Operations of a workload, and how a correct client answers them on a new cluster.
 fn examples(workload: &str) -> Vec<(&'static str, Value, ClientOutcome)> {
     let echoed = |f, value: Value| (f, value.clone(), Ok(value));
@@ -285,6 +293,13 @@ fn examples(workload: &str) -> Vec<(&'static str, Value, ClientOutcome)> {
             echoed("add", json!(3)),
             returns("read", json!(5)),
         ],
+        "lock" => vec![
+            echoed(lock::ACQUIRE, json!(0)),
+            echoed(lock::RELEASE, json!(0)),
+            echoed(lock::ACQUIRE, json!(0)),
+            echoed(lock::RELEASE, json!(0)),
+        ],
+        "unique-ids" => vec![returns(GENERATE, json!(ANY_VALUE))],
         _ => Vec::new(),
     }
 }
@@ -298,6 +313,9 @@ impl FileSystem {
             .versions(&self.host_for(None, &self.nodes[0]))
             .await
             .map_err(text)?;
+        if let Some(digest) = versions.get(IMAGE).filter(|_| self.has_image()) {
+            return Ok(format!("{} is in the image {digest}", self.process.program));
+        }
         // The versions may repeat the package's under the system's name.
         let package = versions
             .iter()
@@ -392,6 +410,9 @@ impl FileSystem {
                 deadline: scaled(SCRIPT_TIMEOUT),
             };
             let (is_expected, answer) = match client.invoke(invocation).await {
+                Completion::Ok(got) if expected == Ok(json!(ANY_VALUE)) => {
+                    (!got.is_null(), format!("ok {got}"))
+                }
                 Completion::Ok(got) => (Ok(&got) == expected.as_ref(), format!("ok {got}")),
                 Completion::Fail(error) => (
                     expected == Err(None) || expected == Err(Some(&*error.kind)),
@@ -427,7 +448,7 @@ impl FileSystem {
             .ok_or("no member runs the server")?;
         self.rejoin(&node, scaled(FORM_TIMEOUT))
             .await
-            .map_err(|error| cause(error).message)?;
+            .map_err(|error| error.into_cause().message)?;
         self.wait_until_formed(members).await.map_err(text)?;
         Ok(format!(
             "{} was wiped, and accepts a write again",
@@ -439,6 +460,19 @@ impl FileSystem {
         let leader = self.leader(members).await.ok_or("no leader is known")?;
         let next = &members[usize::from(members[0].name == leader.name)];
         Ok(self.transfer(members, next).await.map_err(text)?.detail)
+    }
+
+    async fn try_procedure(&self, name: &str, members: &[Node]) -> Tried {
+        let member = members.last().ok_or("there is no member")?;
+        let performed = self.perform_declared(name, member, members, scaled(FORM_TIMEOUT));
+        let evidence = performed
+            .await
+            .map_err(|error| error.into_cause().message)?;
+        let evidence = evidence.ok_or(
+            "the steps succeeded, and the output of evidence.run never matched evidence.shows",
+        )?;
+        self.wait_until_formed(members).await.map_err(text)?;
+        Ok(format!("{} shows: {evidence}", member.name))
     }
 
     async fn try_readers(
@@ -464,7 +498,7 @@ impl FileSystem {
         let joined = self
             .join(via, node, &Invitation { token: None }, scaled(FORM_TIMEOUT))
             .await;
-        joined.map_err(|error| cause(error).message)?;
+        joined.map_err(|error| error.into_cause().message)?;
         self.try_readers(readers, &self.nodes).await?;
         Ok(format!("{} has joined, and is in every source", node.name))
     }
@@ -476,7 +510,7 @@ impl FileSystem {
         }
         self.remove(via, node, force, scaled(FORM_TIMEOUT))
             .await
-            .map_err(|error| cause(error).message)?;
+            .map_err(|error| error.into_cause().message)?;
         self.try_readers(readers, &self.nodes[..self.nodes.len() - 1])
             .await?;
         let when = if force { " while it was down" } else { "" };

@@ -140,7 +140,8 @@ impl ProgramClients {
         let [socket, pid_file, exit_file] =
             ["socket", "pid", "exit"].map(|end| self.system.path(&format!("run/{name}.{end}")));
         let (script, log) = (
-            template::shell(command, &self.system.values(node)),
+            self.system
+                .in_root(template::shell(command, &self.system.values(node))),
             self.system.path("client.log"),
         );
         let argv = [

@@ -150,7 +150,8 @@ impl FileSystem {
         script: String,
         timeout: Duration,
     ) -> Result<CommandAnswer, OpError> {
-        let answer = answer(field, node, Exec::shell(&script).timeout(timeout)).await;
+        let exec = Exec::shell(self.in_root(script.clone())).timeout(timeout);
+        let answer = answer(field, node, exec).await;
         self.record(field, node, &script, || match &answer {
             Ok(CommandAnswer { code: 0, all, .. }) => all.clone(),
             Ok(CommandAnswer { code, all, .. }) => {

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use harness_capabilities::{
-    CapabilityError, DataFolder, FixedMembers, Kill, ProcessEvidence, Start, Transfer, Wipe,
+    CapabilityError, DataFolder, FixedMembers, Kill, ProcessEvidence, Program, Start, Transfer,
+    Wipe,
 };
-use harness_lab::{Node, shell::quote};
+use harness_lab::{Exec, Node, shell::quote};
 
 use super::{FileSystem, process::START, template};
 use crate::systems::{
@@ -19,15 +20,29 @@ use crate::systems::{
 impl FileSystem {
     /// Shell commands that leave empty data folders. The mount point of `data` stays.
     fn empty_data(&self, node: &Node) -> String {
-        let (data, run) = (self.path("data"), self.path("run"));
+        let (data, run, base) = (self.path("data"), self.path("run"), self.process.base);
         let mut lines = vec![
-            format!(
-                "rm -rf {data}/* {data}/.[!.]* {}/stopping",
-                self.process.base
-            ),
             format!("mkdir -p {data} {run}"),
+            self.keep_cores(),
+            format!("rm -rf {data}/* {data}/.[!.]* {base}/stopping"),
         ];
-        let mut folders = format!("{data} {run}");
+        if self.has_image() {
+            // An entry point may begin as root, and go on as any user.
+            lines.extend([format!("chmod 777 {data} {run}"), self.new_root(node)]);
+        } else {
+            lines.extend(self.link_data_folders(node));
+        }
+        if let Some(command) = &self.file.wipe {
+            let script = self.in_root(template::shell(command, &self.values(node)));
+            lines.push(format!("sh -c {} >&2 || exit 1", quote(&script)));
+        }
+        lines.join("\n")
+    }
+
+    /// Shell commands that put the file's `data` into `{data}`, and give the folders to the processes' users.
+    fn link_data_folders(&self, node: &Node) -> Vec<String> {
+        let data = self.path("data");
+        let (mut lines, mut folders) = (Vec::new(), format!("{data} {}", self.path("run")));
         for (index, folder) in self.file.data.iter().enumerate() {
             let (link, real) = (
                 quote(folder.trim_end_matches('/')),
@@ -46,11 +61,7 @@ impl FileSystem {
                     .then(|| format!("chmod 777 {folders}")),
             );
         }
-        if let Some(command) = &self.file.wipe {
-            let script = template::shell(command, &self.values(node));
-            lines.push(format!("sh -c {} >&2 || exit 1", quote(&script)));
-        }
-        lines.join("\n")
+        lines
     }
 
     /// The same, and nothing starts afterwards.
@@ -73,10 +84,8 @@ impl FileSystem {
                 detail,
             ));
         }
-        let mut programs = String::new();
-        for index in 1..self.supervised.len() {
-            self.supervised[index].wipe(node, ":").await?;
-            programs += &self.process_at(index).provide_program();
+        for other in &self.supervised[1..] {
+            other.wipe(node, ":").await?;
         }
         let logs = String::from_iter(
             self.own_logs(node)
@@ -91,9 +100,31 @@ impl FileSystem {
             let path = Path::new(&self.path("files")).join(name);
             node.transport.write_file(&path, 0o755, bytes).await?;
         }
-        self.process
-            .release(node, &(programs + &self.empty_data(node)))
-            .await
+        let programs = self
+            .all_processes()
+            .map(|process| process.provide_program());
+        let script = format!("{}\n{}", self.empty_data(node), String::from_iter(programs));
+        self.process.release(node, &script).await
+    }
+
+    /// Fails if the image lacks a program. A system from packages is checked when its versions are read.
+    pub(super) async fn require_programs_in_image(&self, node: &Node) -> Result<(), SystemError> {
+        for process in self.all_processes().filter(|_| self.has_image()) {
+            let link = Exec::new(["test", "-f", &process.program().to_string_lossy()]);
+            let found = node
+                .transport
+                .exec(link)
+                .await
+                .map_err(CapabilityError::from)?;
+            if !found.status.success() {
+                return Err(SystemError::NotInstalled {
+                    node: node.name.to_string(),
+                    program: process.written.program.clone(),
+                    remedy: "under program, name one that the image has, by its path or through its PATH".to_owned(),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// A fixed member keeps its start scripts, which have the values that it was started with.

@@ -7,13 +7,13 @@ use harness_config::{
     options::OptionError,
     yaml::{Document, YamlError},
 };
-use harness_core::meta::Meta;
+use harness_core::{frame::image::ENTRY_POINT, meta::Meta};
 use harness_lab::image::Suite;
 use regex_lite::{Regex, RegexBuilder};
 
 use self::files::{Binary, Files};
 use super::{
-    format::{ProcessDefinition, StepDefinition, SystemFile},
+    format::{FurtherFields, PROCEDURES, ProcessDefinition, StepDefinition, SystemFile, WholeFile},
     template,
     validation::Validation,
 };
@@ -34,6 +34,7 @@ pub const ID: &str = "id";
 pub struct Definition {
     pub document: Document,
     pub file: SystemFile,
+    pub further: FurtherFields,
     /// The text files that `file.files` names.
     pub files: BTreeMap<String, String>,
     pub(super) binaries: BTreeMap<String, Binary>,
@@ -89,17 +90,27 @@ impl Definition {
         document: Document,
         add: &dyn Fn(&mut Files, &str) -> Result<usize, String>,
     ) -> Result<Self, YamlError> {
-        let file: SystemFile = document.parse()?;
-        limits::check_counts(&document, &file)?;
-        limits::check_text(&document, &file, &file.options)?;
+        let WholeFile { mut file, further } = document.parse()?;
+        if further.image.is_some() && file.processes.is_empty() {
+            for command in [&mut file.program, &mut file.start] {
+                if command.is_empty() {
+                    ENTRY_POINT.clone_into(command);
+                }
+            }
+        }
+        limits::check_counts(&document, &file, &further)?;
+        limits::check_text(&document, &file, &further, &file.options)?;
         let check = Validation {
             document: &document,
             file: &file,
+            further: &further,
         };
         check.names()?;
+        check.image()?;
         check.processes()?;
         check.commands()?;
         check.operations()?;
+        check.own_procedures()?;
         check.readers()?;
         service_bounds(&document, &file)?;
         let files = check.files(add)?;
@@ -116,6 +127,7 @@ impl Definition {
             settle: settle.transpose()?.unwrap_or(SETTLE),
             document,
             file,
+            further,
         };
         definition.check_promise().map_err(|error| {
             let field = [error.option.as_str().into()];
@@ -184,7 +196,7 @@ impl Definition {
                 .map(|process| ("start", &process.start)),
         );
         all.extend(file.single_commands());
-        for (field, steps) in file.operations() {
+        for (field, steps) in file.operations().chain(self.further.operations()) {
             all.extend(
                 steps
                     .iter()
@@ -192,11 +204,20 @@ impl Definition {
                     .map(|command| (field, command)),
             );
         }
+        let procedures = self.further.procedures.values();
+        all.extend(procedures.map(|procedure| (PROCEDURES, &procedure.evidence.run)));
         all.extend(file.sources.iter().map(|reader| ("sources", &reader.run)));
         all.extend(file.list.iter().map(|reader| ("list", &reader.run)));
         all.into_iter()
             .map(|(field, command)| (field, command.trim()))
             .collect()
+    }
+
+    /// [`SystemFile::inserted_texts`], with those of the file's own procedures.
+    pub fn inserted_texts(&self) -> impl Iterator<Item = (&String, &String)> {
+        let steps = self.further.operations().flat_map(|(_, steps)| steps);
+        let set = steps.flat_map(|step| &step.set);
+        self.file.inserted_texts().chain(set)
     }
 }
 

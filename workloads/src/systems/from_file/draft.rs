@@ -1,5 +1,8 @@
 //! The files that `harness system new` writes.
 
+use harness_core::frame::image::{ENTRY_POINT, ImageSettings};
+use serde_json::json;
+
 use super::{Definition, definition::check_name};
 
 const FORM: &str = include_str!("new/system.yaml");
@@ -30,4 +33,59 @@ pub fn draft(name: &str, model: Option<&Definition>) -> Result<Vec<(String, Stri
         .into_iter()
         .chain(files)
         .collect())
+}
+
+/// The text of a [`draft`] for a product that ships as an image. A form also gets what the image says about itself.
+///
+/// All text from the image is written as JSON, so that it stays one value or one comment.
+pub fn draft_for_image(text: &str, image: &str, settings: &ImageSettings, is_form: bool) -> String {
+    let mut lines = Vec::new();
+    for line in text.lines() {
+        match line.split(':').next().unwrap_or_default() {
+            "name" => lines.extend([line.to_owned(), format!("image: {}", json!(image))]),
+            "image" => {}
+            _ if !is_form => lines.push(line.to_owned()),
+            "packages" => lines.extend(described(settings)),
+            "suites" => {}
+            "program" => lines.push(format!(
+                "program: {} # the server's executable, not a script that starts it",
+                json!(settings.command(&[]).first().unwrap_or(&ENTRY_POINT))
+            )),
+            "ports" if !settings.tcp_ports().is_empty() => lines.push(format!(
+                "ports: {:?} # the first must be the one between members",
+                settings.tcp_ports()
+            )),
+            "start" => lines.extend([
+                format!("# {ENTRY_POINT} runs the image's entry point. Put arguments after it, and variables before it."),
+                format!("start: {ENTRY_POINT}"),
+            ]),
+            _ => lines.push(line.to_owned()),
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
+/// The image's description as a field, and as comments what applies without one.
+fn described(settings: &ImageSettings) -> Vec<String> {
+    let description = settings.labels.get("org.opencontainers.image.description");
+    let mut lines = Vec::from_iter(description.map(|text| format!("description: {}", json!(text))));
+    // A value may be a secret.
+    let variables = settings.env.iter().filter_map(|it| it.split('=').next());
+    for (what, value) in [
+        ("entry point", json!(settings.entrypoint)),
+        ("default arguments", json!(settings.cmd)),
+        ("variables", json!(Vec::from_iter(variables))),
+        ("user", json!(settings.user)),
+        (
+            "volumes, which hold data as {data} does",
+            json!(Vec::from_iter(settings.volumes.keys())),
+        ),
+    ] {
+        if value != json!([]) && value != json!("") {
+            lines.push(format!("# The image's {what}: {value}"));
+        }
+    }
+    // YAML also ends a line at these three, which JSON does not escape.
+    let one_line = |line: String| line.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
+    lines.into_iter().map(one_line).collect()
 }

@@ -5,6 +5,12 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+mod whole;
+
+pub use whole::{
+    EvidenceDefinition, FurtherFields, IMAGE, PROCEDURES, ProcedureDefinition, WholeFile,
+};
+
 /// A clustered product, as commands.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -20,7 +26,7 @@ pub struct SystemFile {
     /// The Debian suites that have those packages. The first is the default.
     #[serde(default)]
     pub suites: Vec<String>,
-    /// The server's executable, by path or through PATH.
+    /// The server's executable, by path or through PATH. With image, the default is the program of its entry point.
     #[serde(default)]
     pub program: String,
     /// Its TCP ports. The first is the one at which members reach each other.
@@ -51,10 +57,10 @@ pub struct SystemFile {
     #[serde(default)]
     pub logs: Vec<String>,
 
-    /// The command that runs the server in the foreground.
+    /// The command that runs the server in the foreground. With image, the default is entry-point.
     #[serde(default)]
     pub start: String,
-    /// The user that runs it. The default is root.
+    /// The user that runs it. The default is root, or the image's user.
     pub user: Option<String>,
     /// In place of program and start: several processes, in the order in which they start. The first is the server.
     #[serde(default)]

@@ -29,11 +29,6 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(super) fn cause(error: ChangeError) -> OpError {
-    let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = error;
-    cause
-}
-
 fn only_start() -> [StepDefinition; 1] {
     [StepDefinition {
         start: true,
@@ -142,7 +137,7 @@ impl FileSystem {
                 operation
                     .step(index, step)
                     .await
-                    .map_err(|error| not_formed(began, cause(error)))?;
+                    .map_err(|error| not_formed(began, error.into_cause()))?;
             }
         }
         self.wait_until_formed(founders).await?;
@@ -155,7 +150,7 @@ impl FileSystem {
                     scaled(FORM_TIMEOUT),
                 )
                 .await;
-            joined.map_err(|error| not_formed(began, cause(error)))?;
+            joined.map_err(|error| not_formed(began, error.into_cause()))?;
         }
         Ok(())
     }
@@ -345,7 +340,7 @@ impl Membership for FileSystem {
             operation
                 .pause(error, until)
                 .await
-                .map_err(|error| ChangeError::Indeterminate(cause(error)))?;
+                .map_err(|error| ChangeError::Indeterminate(error.into_cause()))?;
         }
         let why = match timeout(scaled(SCRIPT_TIMEOUT), self.retire(member)).await {
             // Force is for a node that may not answer.
@@ -412,10 +407,11 @@ impl Transfer for FileSystem {
                     .pause(op_error(ANSWERED_ERROR, "it does not lead"), until)
                     .await?;
             }
-            Ok(())
+            Ok::<_, ChangeError>(())
         };
         if from.name != to.name {
-            done.await.map_err(|error| failed(cause(error).message))?;
+            done.await
+                .map_err(|error| failed(error.into_cause().message))?;
         }
         Ok(ProcessEvidence {
             pid: None,

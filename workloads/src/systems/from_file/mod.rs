@@ -25,8 +25,10 @@ use self::{
     template::Variables,
 };
 use super::{
-    CoreDump, System, SystemError, SystemTiming, packages, procedures::Procedures,
-    save_restore::SaveRestore, supervised::Supervised,
+    CoreDump, System, SystemError, SystemTiming, packages,
+    procedures::Procedures,
+    save_restore::SaveRestore,
+    supervised::{self, Supervised},
 };
 use crate::{client::Clients, workload::Workload};
 
@@ -41,8 +43,10 @@ mod data;
 mod definition;
 mod draft;
 pub mod format;
+mod image;
 mod membership;
 mod node;
+mod own_procedures;
 mod procedures;
 mod process;
 pub mod protocol;
@@ -56,13 +60,15 @@ mod wrong;
 
 pub use assignments::assignments;
 pub use by_hand::by_hand;
-pub use catalog::{Loaded, STORED, built_in, is_path, load, of, of_config};
+pub use catalog::{Loaded, STORED, built_in, image_of, is_path, load, of, of_config};
 pub(super) use command::answer;
 pub use definition::Definition;
-pub use draft::draft;
+pub use draft::{draft, draft_for_image};
 
 /// Limit for a script of the harness that waits for nothing.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Limit for one that copies large files.
+const COPY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A system from a file on the nodes of a lab. Cheap to clone.
 #[derive(Clone)]
@@ -249,6 +255,16 @@ impl System for FileSystem {
     }
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
+        if self.has_image() {
+            let what = "read the version of its image";
+            let text =
+                supervised::script(node, what, image::print_version(), SCRIPT_TIMEOUT).await?;
+            let names = [self.name(), format::IMAGE].map(str::to_owned);
+            return Ok(names
+                .into_iter()
+                .zip(text.split(' ').map(str::to_owned))
+                .collect());
+        }
         let mut versions = BTreeMap::new();
         for process in self.processes_on(node) {
             let program = &process.written.program;
@@ -279,7 +295,8 @@ impl System for FileSystem {
     }
 
     async fn wipe(&self, node: &Node) -> Result<(), SystemError> {
-        Ok(self.install(node).await?)
+        self.install(node).await?;
+        self.require_programs_in_image(node).await
     }
 
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {
@@ -326,6 +343,9 @@ impl System for FileSystem {
     }
 
     async fn core_dumps(&self, node: &Node) -> Result<Vec<CoreDump>, SystemError> {
+        if self.has_image() {
+            supervised::script(node, "keep its cores", self.keep_cores(), COPY_TIMEOUT).await?;
+        }
         Ok(self.process.core_dumps(node).await?)
     }
 }

@@ -196,10 +196,12 @@ impl FileSystem {
 
     pub(super) fn own_logs(&self, node: &Node) -> Vec<String> {
         let values = self.values(node);
-        self.file
+        let paths = self
+            .file
             .all_logs()
-            .map(|path| template::fill(path, &values))
-            .collect()
+            .map(|path| template::fill(path, &values));
+        let on_node = |(index, path): (usize, String)| self.kept_log(index, &path).unwrap_or(path);
+        paths.enumerate().map(on_node).collect()
     }
 }
 
@@ -260,7 +262,11 @@ impl Pause for FileSystem {
 #[async_trait]
 impl Program for FileSystem {
     fn program(&self) -> PathBuf {
-        self.process.program.into()
+        self.process_at(0).program()
+    }
+
+    fn is_in_image(&self) -> bool {
+        self.has_image()
     }
 
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {

@@ -92,6 +92,20 @@ impl Procedures for FileSystem {
         Some(self)
     }
 
+    fn has_own(&self, name: &str) -> bool {
+        self.definition.further.procedures.contains_key(name)
+    }
+
+    async fn perform_own(
+        &self,
+        name: &str,
+        member: &Node,
+        members: &[Node],
+        limit: Duration,
+    ) -> Result<Option<String>, ChangeError> {
+        self.perform_declared(name, member, members, limit).await
+    }
+
     fn upgrade_waits_for_all(&self) -> bool {
         self.file.upgrade_waits
     }

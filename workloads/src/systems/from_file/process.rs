@@ -13,7 +13,7 @@ use harness_capabilities::{
     CapabilityError, Kill, NamedProcess, Pause, ProcessEvidence, Program, Start, Stop,
 };
 use harness_core::meta::ProcessExit;
-use harness_lab::{Node, shell::quote};
+use harness_lab::{Node, image::product::in_image, shell::quote};
 
 use super::{
     FileSystem, SCRIPT_TIMEOUT,
@@ -95,23 +95,32 @@ impl FileProcess {
         }
     }
 
-    /// Makes [`Program::program`] of a process other than the first, and sets `$own` to it and `$program` to the installed one.
+    /// Whether [`Program::program`] is a file that the harness makes, and not the name that the system's file gives.
+    fn has_own_program_file(&self) -> bool {
+        self.index > 0 || self.system.has_image()
+    }
+
+    /// Makes that file, and sets `$own` to it and `$program` to the installed one.
     /// A probe sees all processes of one file, so a program that an earlier process has too is copied.
     pub fn provide_program(&self) -> String {
+        if !self.has_own_program_file() {
+            return String::new();
+        }
+        let located = |program: &str| format!(r#""$({})""#, self.system.locate(program));
         let earlier = self.system.definition.processes[..self.index].iter();
         format!(
-            r#"own={own} program=$(readlink -f "$(command -v {program})") is_shared=
-for other in {others}; do [ ! "$(command -v "$other")" -ef "$program" ] || is_shared=yes; done
+            r#"own={own} program={program} is_shared=
+for other in {others}; do [ ! "$other" -ef "$program" ] || is_shared=yes; done
 if [ -n "$is_shared" ] && unshare -m true 2>/dev/null; then cmp -s "$program" $own || cp "$program" $own
 elif [ -n "$program" ]; then ln -sfn "$program" $own; fi
 "#,
             own = self.program().display(),
-            program = quote(&self.written.program),
-            others = Vec::from_iter(earlier.map(|other| quote(&other.program))).join(" "),
+            program = located(&self.written.program),
+            others = Vec::from_iter(earlier.map(|other| located(&other.program))).join(" "),
         )
     }
 
-    fn start_text(&self, command: &str, values: &Variables) -> String {
+    fn start_text(&self, node: &Node, command: &str, values: &Variables) -> String {
         let (run, mut text) = (
             self.system.path("run"),
             format!("# {}\necho \"{STARTED} $$\"\n", serde_json::json!(values)),
@@ -128,14 +137,16 @@ elif [ -n "$program" ]; then ln -sfn "$program" $own; fi
             };
         }
         let mut script = template::replacing_shell(command, values);
-        if let Some(user) = &self.written.user {
+        if self.system.has_image() {
+            script = format!("exec {}", in_image(self.written.user.as_deref(), &script));
+        } else if let Some(user) = &self.written.user {
             script = format!(
                 "cd {run}; export USER={user} LOGNAME={user} HOME=\"$(getent passwd {user} | cut -d: -f6)\"\n\
                  exec setpriv --reuid {user} --regid \"$(id -g {user})\" --init-groups /bin/sh -c {}",
                 quote(&script)
             );
         }
-        if self.index > 0 {
+        if self.has_own_program_file() {
             // The copy keeps the program's path, by which it may find its other files.
             script = format!(
                 "{}set -- /bin/sh -c {}\n[ -f $own ] && [ ! -L $own ] || exec \"$@\"\n\
@@ -144,12 +155,21 @@ elif [ -n "$program" ]; then ln -sfn "$program" $own; fi
                 quote(&script)
             );
         }
+        text += &self.system.renew_root_if_outdated(node);
         text + &scripts::marked(self.supervised.base, &script)
     }
 
     /// Makes it a process that runs on this node: writes its `config-once`, so that no power cut undoes that, and its script.
     pub async fn enable(&self, node: &Node, values: &Variables) -> Result<(), CapabilityError> {
-        let (system, user) = (&self.system, self.written.user.as_deref().unwrap_or("root"));
+        let system = &self.system;
+        let access = match system.has_image() {
+            // The node does not know the image's accounts.
+            true => "-m 666".to_owned(),
+            false => format!(
+                "-m 644 -o {}",
+                self.written.user.as_deref().unwrap_or("root")
+            ),
+        };
         for (name, content) in &self.written.config_once {
             let (new, path) = (
                 system.path("config.new"),
@@ -164,12 +184,12 @@ elif [ -n "$program" ]; then ln -sfn "$program" $own; fi
                 .await?;
             let data = system.path("data");
             let script = format!(
-                "{}[ -e {path} ] || {{ install -m 644 -o {user} {new} {path} && sync {path} {data}; }}",
+                "{}[ -e {path} ] || {{ install {access} {new} {path} && sync {path} {data}; }}",
                 scripts::mount(system.process.base)
             );
             supervised::script(node, "write config-once", script, SCRIPT_TIMEOUT).await?;
         }
-        let script = self.start_text(&self.written.start, values);
+        let script = self.start_text(node, &self.written.start, values);
         Ok(node
             .transport
             .write_file(Path::new(&self.start_file()), 0o600, script.as_bytes())
@@ -184,7 +204,7 @@ elif [ -n "$program" ]; then ln -sfn "$program" $own; fi
         values: &Variables,
     ) -> Result<(), CapabilityError> {
         let command = first.unwrap_or(&self.written.start);
-        let argv = ["/bin/sh", "-c", &self.start_text(command, values)].map(str::to_owned);
+        let argv = ["/bin/sh", "-c", &self.start_text(node, command, values)].map(str::to_owned);
         let started = self.supervised.start(node, argv.into(), Vec::new()).await;
         let shown = template::replacing_shell(command, values);
         self.system
@@ -333,7 +353,7 @@ impl FileProcess {
         completed.map_err(|error| CapabilityError::failed("stop", node, error.message))?;
         let script = template::shell(command, &values);
         system.record(&self.field("stop"), node, &script, String::new);
-        let script = format!("sh -c {} >&2", quote(&script));
+        let script = format!("sh -c {} >&2", quote(&system.in_root(script)));
         process.stop(node, "its stop command", &script, at_ns).await
     }
 }
@@ -367,10 +387,14 @@ impl Pause for FileProcess {
 #[async_trait]
 impl Program for FileProcess {
     fn program(&self) -> PathBuf {
-        match self.index {
-            0 => self.supervised.program.into(),
-            _ => Path::new(self.supervised.base).join("program"),
+        match self.has_own_program_file() {
+            true => Path::new(self.supervised.base).join("program"),
+            false => self.supervised.program.into(),
         }
+    }
+
+    fn is_in_image(&self) -> bool {
+        self.system.has_image()
     }
 
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {

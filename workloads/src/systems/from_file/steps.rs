@@ -36,7 +36,7 @@ pub(super) fn left(until: Instant) -> Duration {
 pub(super) struct NodeOperation<'a> {
     system: &'a FileSystem,
     /// Its field in the file.
-    field: &'static str,
+    field: &'a str,
     pub node: &'a Node,
     via: &'a Node,
     pub values: Variables,
@@ -48,7 +48,7 @@ pub(super) struct NodeOperation<'a> {
 impl<'a> NodeOperation<'a> {
     pub fn new(
         system: &'a FileSystem,
-        field: &'static str,
+        field: &'a str,
         (node, via): (&'a Node, &'a Node),
         members: &[Node],
         until: Instant,

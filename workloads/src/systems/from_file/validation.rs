@@ -17,15 +17,13 @@ use regex_lite::Regex;
 
 use super::{
     definition::{ID, check_name, files::Files, regex},
-    format::{At, ListOf, ReaderDefinition, StepDefinition, SystemFile},
+    format::{At, FurtherFields, ListOf, PROCEDURES, ReaderDefinition, StepDefinition, SystemFile},
     reader::FIELDS,
     template::{self, Variables},
 };
-use crate::{
-    systems::rest_daemon::check_state_folder,
-    workload::{self, WorkloadDescriptor},
-};
+use crate::workload::{self, WorkloadDescriptor};
 
+mod further;
 mod processes;
 
 /// Values that describe a node, and those that every command has besides.
@@ -35,6 +33,11 @@ const OF_VIA: [&str; 2] = ["via", "via-address"];
 
 fn makes_a_member(operation: &str) -> bool {
     matches!(operation, "form" | "bootstrap" | "join")
+}
+
+/// Whether the steps of this field may stop the server and start it again.
+fn is_procedure(operation: &str) -> bool {
+    operation == PROCEDURES || Procedure::from_word(operation).is_some()
 }
 
 /// The values that an operation on a member begins with.
@@ -65,6 +68,7 @@ pub(super) fn is_below(path: &str) -> bool {
 pub struct Validation<'a> {
     pub document: &'a Document,
     pub file: &'a SystemFile,
+    pub further: &'a FurtherFields,
 }
 
 impl<'a> Validation<'a> {
@@ -235,8 +239,7 @@ impl<'a> Validation<'a> {
         }
         self.logs(&["logs".into()], &file.logs)?;
         for (index, path) in file.data.iter().enumerate() {
-            check_state_folder(Path::new(path))
-                .map_err(|why| self.document.error(&["data".into(), index.into()], why))?;
+            self.data_folder(index, path)?;
         }
         self.config(&["config".into()], &file.config)?;
         for (kind, pattern) in &file.crashes {
@@ -297,30 +300,44 @@ impl<'a> Validation<'a> {
             self.start("form", &StepDefinition::default(), &before_steps("form"))?;
         }
         for (operation, steps) in file.operations() {
-            let mut known = before_steps(operation);
-            for (index, step) in steps.iter().enumerate() {
-                self.step(operation, index, step, &mut known)?;
-            }
-            let starts = steps.iter().any(|step| step.start);
-            let stops = steps.iter().any(|step| step.stop);
-            let (is_right, message) = match Procedure::from_word(operation) {
-                Some(_) => (
-                    starts == stops,
-                    "has only one of `stop: true` and `start: true`; add the other",
-                ),
-                None if makes_a_member(operation) || operation == "rejoin" => (
-                    starts,
-                    "never starts the server; add the step `start: true`",
-                ),
-                None => (
-                    !starts,
-                    "starts the server; only form, bootstrap, join, rejoin and procedures do that",
-                ),
-            };
-            self.require(is_right, &[operation.into()], message)?;
-            self.starts_all(operation, steps)?;
+            self.steps(
+                operation,
+                &[operation.into()],
+                steps,
+                &mut before_steps(operation),
+            )?;
         }
         Ok(())
+    }
+
+    /// Checks the steps that are written at `field`, and adds the values that they define to `known`.
+    fn steps(
+        &self,
+        operation: &str,
+        field: &Field<'a>,
+        steps: &'a [StepDefinition],
+        known: &mut Names<'a>,
+    ) -> Result<(), YamlError> {
+        for (index, step) in steps.iter().enumerate() {
+            self.step(operation, below(field, index), step, known)?;
+        }
+        let starts = steps.iter().any(|step| step.start);
+        let stops = steps.iter().any(|step| step.stop);
+        let (is_right, message) = if is_procedure(operation) {
+            let message = "has only one of `stop: true` and `start: true`; add the other";
+            (starts == stops, message)
+        } else if makes_a_member(operation) || operation == "rejoin" {
+            (
+                starts,
+                "never starts the server; add the step `start: true`",
+            )
+        } else {
+            let message =
+                "starts the server; only form, bootstrap, join, rejoin and procedures do that";
+            (!starts, message)
+        };
+        self.require(is_right, field, message)?;
+        self.starts_all(operation, field, steps)
     }
 
     /// Checks that an operation has the values which `start` and `config` use.
@@ -348,12 +365,11 @@ impl<'a> Validation<'a> {
 
     fn step(
         &self,
-        operation: &'a str,
-        index: usize,
+        operation: &str,
+        field: Vec<YamlStep<'a>>,
         step: &'a StepDefinition,
         known: &mut Names<'a>,
     ) -> Result<(), YamlError> {
-        let field = [operation.into(), index.into()];
         let is_command = step.run.is_some() && !step.start;
         let actions = [is_command, step.start, step.stop, !step.set.is_empty()];
         self.require(
@@ -362,9 +378,7 @@ impl<'a> Validation<'a> {
             "a step has one of run, set, `start: true` and `stop: true`",
         )?;
         self.require(
-            !step.stop
-                || operation.ends_with("remove")
-                || Procedure::from_word(operation).is_some(),
+            !step.stop || operation.ends_with("remove") || is_procedure(operation),
             &field,
             "stops the server; only removals and procedures do that",
         )?;
@@ -507,7 +521,10 @@ impl<'a> Validation<'a> {
 
     fn secrets(&self, files: &Files) -> Result<(), YamlError> {
         for (index, name) in self.file.secrets.iter().enumerate() {
-            let mut values = self.file.options.keys().chain(self.file.captures());
+            let own_steps = self.further.operations().flat_map(|(_, steps)| steps);
+            let captures = own_steps.flat_map(|step| step.capture.keys());
+            let captures = captures.chain(self.file.captures());
+            let mut values = self.file.options.keys().chain(captures);
             let mut paths = files.texts.keys().chain(files.binaries.keys());
             self.require(
                 values.any(|value| value == name)

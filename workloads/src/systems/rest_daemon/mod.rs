@@ -230,8 +230,11 @@ impl<P: Product> RestDaemon<P> {
     {
         for node in nodes.iter().skip(1) {
             let failed = |step: &str, error: ChangeError| {
-                let (ChangeError::Refused(cause) | ChangeError::Indeterminate(cause)) = &error;
-                not_formed(format!("{step} {}: {}: {error}", node.name, cause.kind))
+                not_formed(format!(
+                    "{step} {}: {}: {error}",
+                    node.name,
+                    error.cause().kind
+                ))
             };
             let invitation = self.invite(&nodes[0], node, timeout).await;
             let invitation = invitation.map_err(|error| failed("inviting", error))?;

@@ -99,7 +99,7 @@ const OPTIONS: &[OptionSpec] = &[
         Type::List,
         "Changes allowed besides plain joins and removes: a comma list of remove-leader, remove-dead (by force, \
          once refused), retry-failed, rejoin, join-while-down, force (also running members), concurrent (several at once), or none; \
-         and the procedures that run --help lists, or upgrade-all (at once) \
+         and the procedures that run --help lists, also those of the system's file, or upgrade-all (at once) \
          [default: all but force and the procedures]",
     ),
     OptionSpec::new(
@@ -193,13 +193,14 @@ fn without_threads(load: &Load, reserved: usize) -> Load {
 
 /// Whether a word is the name of an operation, or a value of `--changes`.
 pub fn has_meaning(word: &str) -> bool {
-    // A program may be older than the holdings, so it may use their words.
-    if named(word).is_some_and(ProcedureDescriptor::needs_holdings) {
+    // A program may be older than the holdings or than a file's procedures, so it may use their words.
+    if named(word).is_some_and(|known| known.needs_holdings() || known.is_own()) {
         return false;
     }
     let mut workloads = super::WORKLOADS.all().iter();
-    workloads.any(|workload| workload.operations.contains(&word) && !workload.needs_holdings())
-        || operations_of_the_harness().contains(&word)
+    workloads.any(|workload| {
+        workload.operations.contains(&word) && !workload.shares_names_of_operations()
+    }) || operations_of_the_harness().contains(&word)
         || AllowedChange::parse_list(word).is_ok()
 }
 

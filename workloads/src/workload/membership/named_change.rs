@@ -5,8 +5,8 @@
 //! name   = "join" | "failed-join" | "remove" | "form" | "restart" | the name of a procedure
 //! ```
 //!
-//! The node of a join is the member that issues the token, and that of a restart is the member that restarts. The
-//! other changes take no node.
+//! The node of a join is the member that issues the token. That of a restart, or of a procedure from a system's file, is
+//! the member that it is about. The other changes take no node.
 
 use std::{fmt, str::FromStr};
 
@@ -69,6 +69,11 @@ impl ChangeName {
         matches!(self, Self::Join | Self::FailedJoin)
     }
 
+    /// Whether it is about one member and changes no membership. A run then writes data before it, and reads that afterwards.
+    pub fn is_judged_by_data(self) -> bool {
+        self == Self::Restart || self.procedure().is_some_and(ProcedureDescriptor::is_own)
+    }
+
     pub fn procedure(self) -> Option<&'static ProcedureDescriptor> {
         match self {
             Self::Procedure(name) => procedures::named(name),
@@ -88,7 +93,7 @@ impl fmt::Display for ChangeName {
 #[non_exhaustive]
 pub struct NamedChange {
     pub name: ChangeName,
-    /// The member that issues a join's token, or that restarts.
+    /// The member that issues a join's token, or that a change which is judged by data is about.
     pub node: Option<String>,
 }
 
@@ -117,10 +122,10 @@ impl FromStr for NamedChange {
         let named = |word: &str| ChangeName::all().find(|name| name.as_str() == word);
         let name = named(word).or_else(|| named(&format!("{word}{OF_RESIDENT}")));
         let name = name.ok_or_else(|| unknown_change(word))?;
-        let takes_node = name.is_join() || name == ChangeName::Restart;
+        let takes_node = name.is_join() || name.is_judged_by_data();
         if node.is_some() && !takes_node {
             return Err(format!(
-                "only a join and a restart take a node; write {name}, or choose the member in a step of a scenario"
+                "only a join, a restart and a procedure of a system's file take a node; write {name}, or choose the member in a step of a scenario"
             ));
         }
         Ok(Self { name, node })

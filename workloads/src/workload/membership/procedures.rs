@@ -23,7 +23,7 @@ use harness_core::{
 use rand::seq::IndexedRandom;
 
 use super::{
-    MembershipParameters,
+    AllowedChange, MembershipParameters, NodeAssignment,
     changes::{ChangeGenerator, PAUSE},
 };
 use crate::{
@@ -142,6 +142,23 @@ impl WithProcedures {
             count: 0,
             next_ns: length::ns(FIRST_AFTER),
         }
+    }
+
+    /// Only these procedures, on a cluster in which every node is a member and stays one.
+    pub fn on_fixed_members(names: &[&'static str], interval: Duration, load: &Load) -> Self {
+        let parameters = MembershipParameters {
+            changes: names.iter().copied().map(AllowedChange::Added).collect(),
+            change_interval: interval,
+            ..MembershipParameters::default()
+        };
+        let all_stay = NodeAssignment {
+            initial: load.names.to_vec(),
+            standing_by: Vec::new(),
+            canary: "".into(),
+            floor: load.names.len(),
+        };
+        let changes = ChangeGenerator::new(&parameters, &all_stay, load.seed);
+        Self::new(changes, &parameters, load)
     }
 
     fn plan(

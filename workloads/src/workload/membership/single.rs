@@ -118,6 +118,11 @@ impl FromStr for SingleChange {
             ChangeName::Join | ChangeName::FailedJoin => SingleKind::Join,
             ChangeName::Remove => SingleKind::Remove,
             ChangeName::Form => SingleKind::Form,
+            ChangeName::Procedure(name) if change.node.is_some() => {
+                return Err(format!(
+                    "with the workload membership, it is about the last member; write {name}, or leave --workload out"
+                ));
+            }
             ChangeName::Procedure(name) => {
                 Procedure::from_word(name).map_or(SingleKind::Added(name), SingleKind::Procedure)
             }

@@ -146,6 +146,8 @@ pub enum RecordedStart {
     Form,
     /// A restart of the node at this position.
     Restart(usize),
+    /// In place of a start, the run's one planned procedure on the node at this position.
+    Procedure(usize),
 }
 
 /// An account of a bank.

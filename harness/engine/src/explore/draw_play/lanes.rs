@@ -27,9 +27,12 @@ const WRITE_ERROR_DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 1), (7, 1)];
 
 impl PlayDrawing<'_> {
     /// `turn` counts the earlier runs of lanes. The data workloads take turns, and each workload has joins and
-    /// removals in every second of its turns.
+    /// removals in every second of its turns. A search with holdings has only their workload.
     pub fn lanes(mut self, turn: usize) -> Play {
-        let workloads = &self.vocabulary.workloads;
+        let workloads = match self.vocabulary.has_holdings {
+            true => &[instances::DESCRIPTOR.name][..],
+            false => &self.vocabulary.workloads,
+        };
         let turns_per_round = workloads.len().max(1);
         let (round, position) = (turn / turns_per_round, turn % turns_per_round);
         let workload = workloads.get(position).copied();

@@ -147,13 +147,33 @@ const SQL: &[Row] = &[
     (3, Large, JOIN_VIA_LEADER),
 ];
 
-/// All situations, also those that do not apply to the system.
+/// A joiner gets the pools and networks, a removal evacuates first, and all of it survives a restart.
+const CHANGES_WITH_HOLDINGS: &[Row] = &[
+    (3, AllUp, JOIN_VIA_LEADER),
+    (4, AllUp, REMOVE_VIA_LEADER),
+    (3, Killed, Serve),
+];
+
+/// All situations, also those that do not apply to the system. With holdings, only those that bear on them.
 pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     let group = |rows: &[Row], setting: &SurveySetting| -> Vec<SurveySituation> {
         let situations = rows.iter().map(|row| situation(row, setting, vocabulary));
         situations.collect()
     };
     let plain = |rows: &[Row]| group(rows, &SurveySetting::Plain);
+    if vocabulary.has_holdings {
+        let requests = requests_on_holdings(vocabulary);
+        let mut groups = vec![plain(&requests)];
+        let variations = vocabulary.variations.iter();
+        for variation in variations.filter(|it| it.places_instances) {
+            groups.push(group(
+                &evacuation(&requests),
+                &SurveySetting::Own(variation.label.clone()),
+            ));
+        }
+        groups.push(plain(CHANGES_WITH_HOLDINGS));
+        return groups;
+    }
     let tables = [
         WITHOUT_QUORUM,
         THREE,
@@ -185,11 +205,6 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     groups.push(group(SQL, &SurveySetting::Sql));
     groups.push(plain(&tours()));
     groups.extend(procedures(vocabulary).iter().map(|rows| plain(rows)));
-    // They are what a survey with holdings is for, so they come first.
-    let of_holdings = requests_on_holdings(vocabulary);
-    if !of_holdings.is_empty() {
-        groups.insert(0, plain(&of_holdings));
-    }
     groups
 }
 
@@ -256,6 +271,12 @@ fn requests_on_holdings(vocabulary: &Vocabulary) -> Vec<Row> {
     Vec::from_iter(own.map(|procedure| (USUAL_MEMBERS, AllUp, Procedure(procedure))))
 }
 
+/// The evacuation and the restore among these.
+fn evacuation(requests: &[Row]) -> Vec<Row> {
+    let is_on_member = |(_, _, request): &&Row| matches!(request, Procedure(procedure) if !procedure.as_str().ends_with("-resident"));
+    requests.iter().filter(is_on_member).cloned().collect()
+}
+
 /// A procedure that changes the members, their names or their addresses is the last of its group. The end of the run
 /// completes it. An upgrade is left to the search, which has a release for it.
 fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
@@ -266,9 +287,7 @@ fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
         changes.any(|change| procedure.has(change))
     };
     let offered = vocabulary.procedures.iter().copied().filter(|procedure| {
-        procedure.as_str() != WRONG_REQUEST
-            && !procedure.has(ClusterChange::Release)
-            && !procedure.is_on_holdings()
+        procedure.as_str() != WRONG_REQUEST && !procedure.has(ClusterChange::Release)
     });
     let (last, others): (Vec<NamedProcedure>, Vec<NamedProcedure>) =
         offered.partition(changes_members);

@@ -136,7 +136,10 @@ impl SurveySituation {
 impl OperatorRequest {
     /// Whether a cluster of fixed members can take it.
     pub fn keeps_members(&self) -> bool {
-        matches!(self, Self::Serve | Self::Transfer | Self::HandOver)
+        match self {
+            Self::Procedure(procedure) => procedure.is_own(),
+            other => matches!(other, Self::Serve | Self::Transfer | Self::HandOver),
+        }
     }
 
     fn name(&self) -> String {

@@ -39,6 +39,8 @@ const INITIAL: &str = "initial";
 const DATA_LAYER: OptionValues = &[("data-layer", "true")];
 /// A file system for the data folder that the fault `disk-full` fills quickly. It holds dqlite's spare segments.
 const SMALL_DISK: OptionValues = &[("data-size", "96MiB")];
+/// Groups say where instances may go, so they are a setting only with holdings. The second member is alone in its group.
+const CLUSTER_GROUPS: OptionValues = &[("cluster-groups", "1,2,1")];
 /// By how much a long fault outlasts the product's timeout, whose clock starts only with a request.
 const LONG_FAULT_MARGIN: Duration = Duration::from_secs(5);
 /// The settings that are tried on every system.
@@ -86,6 +88,7 @@ impl Vocabulary {
             voters: max_voters(&discovery.plain_run),
             capabilities: config.configured.on(&[]).capabilities(),
             has_changes: discovery.has_changes,
+            has_holdings: discovery.has_holdings(),
             join_failures: discovery.join_failures(),
             procedures: discovery.procedures(),
             wrong_requests: discovery.wrong_requests(),
@@ -153,6 +156,11 @@ impl<'a> Discovery<'a> {
         })
     }
 
+    fn has_holdings(&self) -> bool {
+        let system = self.plain_run.config.configured.on(&[]);
+        system.holdings().is_some()
+    }
+
     /// Whether a run of the plain setting accepts this value of the option.
     fn accepts(&self, option: &str, value: &str) -> bool {
         PreparedRun::new(&self.request.clone().with(option, value)).is_ok()
@@ -169,7 +177,8 @@ impl<'a> Discovery<'a> {
 
     fn own_settings(&self) -> Result<Vec<OwnSetting>, Failure> {
         let mut accepted = Vec::new();
-        for &options in self.plain_run.config.system.settings {
+        let of_system = self.plain_run.config.system.settings.iter().copied();
+        for options in of_system.chain(self.has_holdings().then_some(CLUSTER_GROUPS)) {
             let Some(run) = self.prepare_with(options) else {
                 continue;
             };
@@ -181,6 +190,7 @@ impl<'a> Discovery<'a> {
                 allows_changes: spreads_changes_in_time(&run),
                 has_slow_changes: spreads_changes_in_time(&run)
                     && heartbeat(&run) > heartbeat(&self.plain_run),
+                places_instances: options == CLUSTER_GROUPS,
             };
             accepted.push(OwnSetting { options, variation });
         }
@@ -251,6 +261,7 @@ impl<'a> Discovery<'a> {
                 stand_bys: max_stand_bys(&self.plain_run),
                 allows_changes: true,
                 has_slow_changes: false,
+                places_instances: false,
             };
             accepted.push(ThemedOptions {
                 theme,
@@ -321,13 +332,7 @@ impl<'a> Discovery<'a> {
             "workload"
         };
         let mut offered = self.plain_run.config.system.offered_workloads();
-        let has_holdings = self
-            .plain_run
-            .config
-            .configured
-            .on(&[])
-            .holdings()
-            .is_some();
+        let has_holdings = self.has_holdings();
         offered.retain(|workload| has_holdings || !workload.needs_holdings());
         let names = offered.into_iter().map(|workload| workload.name);
         names

@@ -46,7 +46,7 @@ impl Theme {
         Self::Upgrade,
     ];
 
-    /// `None` for an upgrade without a base. `short_log` has the system's options that cut its log.
+    /// `None` for an upgrade without the base of a checkout. `short_log` has the system's options that cut its log.
     pub(super) fn options(
         self,
         short_log: OptionValues,
@@ -57,7 +57,10 @@ impl Theme {
             Self::AllSql => vec![("sql", "all")],
             Self::OpenTransactions => vec![("sql", "prepared,slow-commits")],
             Self::LargeDatabase => [&[("ballast", "6MiB")], short_log].concat(),
-            Self::Upgrade => vec![(BuildPaths::UPGRADE_FROM, base?.with_file.as_str())],
+            Self::Upgrade => {
+                let of_checkout = base.filter(|base| base.image.is_none())?;
+                vec![(BuildPaths::UPGRADE_FROM, of_checkout.with_file.as_str())]
+            }
         })
     }
 

@@ -54,8 +54,8 @@ impl FileProcess {
             },
         );
         let script = format!(
-            "readlink /proc/{pid}/exe; path=$(readlink -f \"$(command -v {})\"); echo \"$path\"; head -c 2 \"$path\"; echo; ps -o comm= --ppid {pid} || true",
-            quote(program)
+            "readlink /proc/{pid}/exe; path=$({}); echo \"$path\"; head -c 2 \"$path\"; echo; ps -o comm= --ppid {pid} || true",
+            self.system.locate(program)
         );
         let found = supervised::script(node, "look at its process", script, SCRIPT_TIMEOUT).await;
         match Vec::from_iter(found.map_err(text)?.lines())[..] {

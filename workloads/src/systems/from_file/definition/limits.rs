@@ -8,7 +8,7 @@ use harness_config::yaml::{Document, YamlError, YamlStep};
 use harness_lab::provider::MAX_NODES;
 
 use crate::systems::from_file::{
-    format::{StepDefinition, SystemFile},
+    format::{FurtherFields, PROCEDURES, StepDefinition, SystemFile},
     template::{self, Variables},
 };
 
@@ -16,6 +16,7 @@ const MAX_STEPS: usize = 10_000;
 /// Limit on values, patterns, sources, files and the like, each.
 pub(super) const MAX_ITEMS: usize = 1_000;
 const MAX_PROCESSES: usize = 16;
+const MAX_PROCEDURES: usize = 64;
 /// The most text in all commands, patterns and values, after values are inserted.
 const MAX_TEXT_BYTES: usize = 16 << 20;
 
@@ -45,7 +46,11 @@ fn patterns(step: &StepDefinition) -> impl Iterator<Item = &String> {
     of_outcome.chain(step.capture.values())
 }
 
-pub fn check_counts(document: &Document, file: &SystemFile) -> Result<(), YamlError> {
+pub fn check_counts(
+    document: &Document,
+    file: &SystemFile,
+    further: &FurtherFields,
+) -> Result<(), YamlError> {
     let mut totals = BTreeMap::<&str, usize>::new();
     let mut add = |field: &str, what: &'static str, count: usize, limit: usize| {
         let total = totals.entry(what).or_default();
@@ -61,6 +66,12 @@ pub fn check_counts(document: &Document, file: &SystemFile) -> Result<(), YamlEr
         "processes",
         file.processes.len(),
         MAX_PROCESSES,
+    )?;
+    add(
+        PROCEDURES,
+        PROCEDURES,
+        further.procedures.len(),
+        MAX_PROCEDURES,
     )?;
     for process in &file.processes {
         add(
@@ -84,7 +95,7 @@ pub fn check_counts(document: &Document, file: &SystemFile) -> Result<(), YamlEr
     ] {
         add(field, what, count, MAX_ITEMS)?;
     }
-    for (field, steps) in file.operations() {
+    for (field, steps) in file.operations().chain(further.operations()) {
         add(field, "steps", steps.len(), MAX_STEPS)?;
         for step in steps {
             let values = step.set.len() + step.capture.len();
@@ -124,6 +135,7 @@ impl TextSizes<'_> {
 pub fn check_text(
     document: &Document,
     file: &SystemFile,
+    further: &FurtherFields,
     options: &Variables,
 ) -> Result<(), YamlError> {
     let options = options.iter().map(|(name, text)| (&**name, text.len()));
@@ -139,7 +151,7 @@ pub fn check_text(
         let bytes = bytes.sum::<Result<usize, _>>()?;
         sizes.value_bytes.insert(name, bytes);
     }
-    for (operation, steps) in file.operations() {
+    for (operation, steps) in file.operations().chain(further.operations()) {
         for (index, step) in steps.iter().enumerate() {
             let field = [operation.into(), index.into()];
             for text in step.run.iter().chain(patterns(step)) {
@@ -157,9 +169,12 @@ pub fn check_text(
     }
     sizes.add_start(file)?;
     let readers = file.sources.iter().map(|reader| ("sources", &reader.run));
+    let evidence = further.procedures.values().map(|it| &it.evidence);
+    let evidence = evidence.flat_map(|it| [(PROCEDURES, &it.run), (PROCEDURES, &it.shows)]);
     let others = file
         .single_commands()
         .chain(readers)
+        .chain(evidence)
         .chain(file.list.iter().map(|reader| ("list", &reader.run)))
         .chain(file.client.iter().map(|client| ("client", &client.run)))
         .chain(file.all_logs().map(|path| ("logs", path)));

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use harness_config::yaml::YamlError;
-use harness_core::membership::procedure::Procedure;
 
-use super::{Field, Names, StepDefinition, Validation, below, is_below, template};
+use super::{Field, Names, StepDefinition, Validation, below, is_below, is_procedure, template};
 
 const NAME_CHARS: usize = 32;
 
@@ -140,23 +139,20 @@ impl Validation<'_> {
     pub(super) fn starts_all(
         &self,
         operation: &str,
+        field: &Field<'_>,
         steps: &[StepDefinition],
     ) -> Result<(), YamlError> {
         for process in &self.file.processes {
             let own = || steps.iter().filter(|step| step.is_about(process));
-            let must_start = match Procedure::from_word(operation) {
-                Some(_) => own().any(|step| step.stop),
-                None => steps.iter().any(|step| step.start),
+            let must_start = match is_procedure(operation) {
+                true => own().any(|step| step.stop),
+                false => steps.iter().any(|step| step.start),
             };
             let message = format!(
                 "never starts {0}; add the step {{start: true, process: {0}}}",
                 process.name
             );
-            self.require(
-                !must_start || own().any(|step| step.start),
-                &[operation.into()],
-                message,
-            )?;
+            self.require(!must_start || own().any(|step| step.start), field, message)?;
         }
         Ok(())
     }

@@ -38,10 +38,8 @@ pub(super) struct Api<'a, F: Flavor> {
 }
 
 /// Turns the error of a later step into one of unknown outcome, since an earlier step has had an effect.
-pub(super) fn partly_done(
-    (ChangeError::Refused(error) | ChangeError::Indeterminate(error)): ChangeError,
-) -> ChangeError {
-    ChangeError::Indeterminate(error)
+pub(super) fn partly_done(error: ChangeError) -> ChangeError {
+    ChangeError::Indeterminate(error.into_cause())
 }
 
 pub(super) fn unanswered(error: &RestError) -> ChangeError {

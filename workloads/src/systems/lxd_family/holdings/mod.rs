@@ -69,8 +69,10 @@ pub(super) fn is_crash_point(function: &str) -> bool {
 
 /// An error before anything was sent.
 fn not_begun(error: &ChangeError) -> ChangeError {
-    let (ChangeError::Refused(error) | ChangeError::Indeterminate(error)) = error;
-    ChangeError::Refused(op_error(NoAnswer::NotBegun.as_str(), &*error.message))
+    ChangeError::Refused(op_error(
+        NoAnswer::NotBegun.as_str(),
+        &*error.cause().message,
+    ))
 }
 
 impl<F: Flavor> Cluster<F> {

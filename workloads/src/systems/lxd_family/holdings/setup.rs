@@ -39,8 +39,7 @@ const DEFAULT_PROFILE: &str = "/1.0/profiles/default";
 const CANNOT_RUN_KEY: &str = "user.harness.cannot-run";
 
 fn setup_failed(error: ChangeError) -> SystemError {
-    let (ChangeError::Refused(error) | ChangeError::Indeterminate(error)) = error;
-    not_formed(format!("giving it its holdings: {}", error.message))
+    not_formed(format!("giving it its holdings: {}", error.cause().message))
 }
 
 impl<F: Flavor> Cluster<F> {
@@ -96,9 +95,9 @@ impl<F: Flavor> Cluster<F> {
                 Ok(()) => try_join_all(others.iter().map(Api::start_own_resident))
                     .await
                     .map(drop),
-                Err(ChangeError::Refused(error) | ChangeError::Indeterminate(error)) => {
+                Err(error) => {
                     first
-                        .set_key(DEFAULT_PROFILE, CANNOT_RUN_KEY, &error.message)
+                        .set_key(DEFAULT_PROFILE, CANNOT_RUN_KEY, &error.cause().message)
                         .await
                 }
             }
@@ -197,11 +196,7 @@ impl<F: Flavor> Api<'_, F> {
         let path = format!("{}/{running}", collection(ObjectKind::Instance));
         match self.set_key(&path, GROUP_KEY, &group_name(group)).await {
             // A release that does not know the key promises nothing about groups in an evacuation.
-            Err(ChangeError::Refused(error) | ChangeError::Indeterminate(error))
-                if error.message.contains(GROUP_KEY) =>
-            {
-                Ok(())
-            }
+            Err(error) if error.cause().message.contains(GROUP_KEY) => Ok(()),
             pinned => pinned,
         }
     }

@@ -86,8 +86,7 @@ fn add<'a>(
 }
 
 fn message(error: ChangeError) -> String {
-    let (ChangeError::Refused(error) | ChangeError::Indeterminate(error)) = error;
-    error.message
+    error.into_cause().message
 }
 
 fn entries(list: &Value) -> &[Value] {

@@ -1,0 +1,156 @@
+//! A product's own procedures, such as a compaction. Its system's file declares them.
+//!
+//! They change neither the members nor the data, so they also work beside a data workload, whose members are fixed.
+//! A process knows their names once it has chosen such a system.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use harness_core::{
+    membership::{
+        procedure::{EVIDENCE, NAMES, ProcedureValue},
+        refusal::NoAnswer,
+    },
+    operation,
+    sync::Lock,
+};
+use harness_lab::Node;
+use serde_json::json;
+
+use super::{PROCEDURES, ProcedureDescriptor, ProcedureResult, Work, named, steps_of};
+use crate::{
+    client::{Client, Clients, Completion, Invocation, OpenError},
+    membership::client::{failed, parsed, refused},
+    systems::System,
+    workload::membership,
+};
+
+/// Whether a file may give a procedure this name. Several files may use the same one.
+pub(crate) fn is_free(name: &str) -> bool {
+    match named(name) {
+        Some(known) => known.is_own,
+        None => !membership::has_meaning(name) && name.parse::<membership::NamedChange>().is_err(),
+    }
+}
+
+/// Makes the name known to this process, unless the program has a procedure or an operation of that name.
+pub(crate) fn register(name: &'static str, summary: &'static str) {
+    // Another thread must not add the name after the check.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.locked();
+    if named(name).is_some() || !is_free(name) {
+        return;
+    }
+    let descriptor: &ProcedureDescriptor = Box::leak(Box::new(ProcedureDescriptor {
+        is_own: true,
+        ..ProcedureDescriptor::new(name, summary, |work| Box::pin(among_changes(work)))
+    }));
+    operation::ADDED.add(Box::leak(Box::new(descriptor.kind())));
+    NAMES.add(&descriptor.name);
+    PROCEDURES.add(descriptor);
+}
+
+async fn among_changes(work: &Work<'_>) -> ProcedureResult {
+    let member = work.require_member()?;
+    perform(work.system, work.f, member, &work.members(), work.limit).await
+}
+
+async fn perform(
+    system: &dyn System,
+    name: &str,
+    member: &Node,
+    members: &[Node],
+    limit: Duration,
+) -> ProcedureResult {
+    let steps = steps_of(system);
+    let evidence = steps.perform_own(name, member, members, limit).await;
+    let mut done = json!(ProcedureValue::of(member.name.as_str()));
+    done[EVIDENCE] = json!(evidence.map_err(failed)?);
+    Ok(done)
+}
+
+/// The clients of a data workload, which also perform the product's own procedures.
+#[derive(Clone)]
+pub struct WithOwnProcedures {
+    data: Arc<dyn Clients>,
+    system: Arc<dyn System>,
+    members: Arc<[Node]>,
+    /// Of one attempt at a procedure.
+    limit: Duration,
+    /// The threads of the data workload. Any later one is bound to no node.
+    data_threads: usize,
+}
+
+impl WithOwnProcedures {
+    pub fn new(
+        data: Arc<dyn Clients>,
+        data_threads: usize,
+        system: &Arc<dyn System>,
+        members: &[Node],
+        limit: Duration,
+    ) -> Self {
+        Self {
+            data,
+            system: Arc::clone(system),
+            members: members.into(),
+            limit,
+            data_threads,
+        }
+    }
+}
+
+pub fn is_own(f: &str) -> bool {
+    named(f).is_some_and(ProcedureDescriptor::is_own)
+}
+
+#[async_trait]
+impl Clients for WithOwnProcedures {
+    fn node_of_thread(&self, thread: usize) -> Option<Arc<str>> {
+        let node = self.data.node_of_thread(thread);
+        node.filter(|_| thread < self.data_threads)
+    }
+
+    async fn open(&self, thread: usize, process: u64) -> Result<Box<dyn Client>, OpenError> {
+        match thread < self.data_threads {
+            true => self.data.open(thread, process).await,
+            false => Ok(Box::new(self.clone())),
+        }
+    }
+
+    fn start_limit(&self, f: &str) -> Duration {
+        match is_own(f) {
+            true => Duration::ZERO,
+            false => self.data.start_limit(f),
+        }
+    }
+}
+
+#[async_trait]
+impl Client for WithOwnProcedures {
+    async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
+        let performed = async {
+            let value: ProcedureValue = parsed(invocation.value)?;
+            let mut members = self.members.iter();
+            let member = members.find(|node| node.name.as_str() == value.member);
+            let unknown = || {
+                refused(
+                    NoAnswer::Nonsense,
+                    format!("{:?} is no member", value.member),
+                )
+            };
+            let member = member.ok_or_else(unknown)?;
+            perform(
+                &*self.system,
+                invocation.f,
+                member,
+                &self.members,
+                self.limit,
+            )
+            .await
+        };
+        performed.await.map_or_else(|ended| ended, Completion::Ok)
+    }
+}
