@@ -538,6 +538,10 @@ known:
   - title: An OVSDB joiner that dies after its snapshot never starts again
     ids: { 39b66341: "ovsdb crashes: process exited with code 1" }
     needs: { log: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }
+  - title: A lock of etcd passes on when its holder's lease ends, as etcd documents
+    link: https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease
+    ids: { f5ecb0ca: "etcd lock: lease-expired" }
+    needs: { fault: any }
   - title: An etcd member panics if it is asked for its status just after its removal
     link: https://github.com/etcd-io/etcd/issues/21966
     ids: { ea0c91ec: "etcd logs: fatal panic: failed to find local ID in cluster members" }

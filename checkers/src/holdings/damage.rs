@@ -75,6 +75,10 @@ impl<'a> Comparison<'a> {
         self.own(self.audit.listed().unwrap_or_default())
     }
 
+    fn group_of(&self, entry: &'a Sighting) -> Option<&'a String> {
+        entry.group.as_ref().or(self.expected.group.as_ref())
+    }
+
     /// What one member's API alone can show.
     pub fn inspect_listing(&self) -> Inspection {
         let (expected, listed) = (self.expected, self.listed());
@@ -107,7 +111,7 @@ impl<'a> Comparison<'a> {
             )
         })?;
         let member = entry.member.as_ref().and_then(|it| self.audit.member(it));
-        match (&entry.group, member) {
+        match (self.group_of(entry), member) {
             (Some(group), Some(member)) => {
                 require(member.groups.contains(group), Damage::Misplaced, || {
                     format!(
@@ -134,7 +138,9 @@ impl<'a> Comparison<'a> {
             format!("Nothing may run on {evacuated}.")
         })?;
         let mut online = self.audit.members.iter().filter(|member| {
-            let is_in_group = entry.group.iter().all(|it| member.groups.contains(it));
+            let is_in_group = self
+                .group_of(entry)
+                .is_none_or(|it| member.groups.contains(it));
             member.status == MemberStatus::Online && member.name != evacuated && is_in_group
         });
         match online.next() {

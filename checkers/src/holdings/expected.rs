@@ -37,6 +37,9 @@ pub(super) struct ExpectedObject<'a> {
     /// The snapshots that it may have, and whether it must have each.
     pub snapshots: BTreeMap<String, bool>,
     pub contents: Option<String>,
+    /// The cluster group in which it began, until a user moves it. Its entry cannot be trusted for this: Incus forgets
+    /// the group of an instance that it puts outside.
+    pub group: Option<String>,
     pub may_be_lost: bool,
     /// The last request that was acknowledged.
     pub acknowledged: Option<&'a Operation>,
@@ -98,7 +101,10 @@ impl<'a> ExpectedObject<'a> {
             Action::Rename => self.names = BTreeSet::from([name]),
             Action::Snapshot => drop(self.snapshots.insert(name, true)),
             Action::DeleteSnapshot => drop(self.snapshots.remove(&name)),
-            Action::Move => self.put_on(request.member.as_ref()),
+            Action::Move => {
+                self.put_on(request.member.as_ref());
+                self.group = None;
+            }
             _ => {}
         }
     }
@@ -109,7 +115,10 @@ impl<'a> ExpectedObject<'a> {
             Action::Start | Action::Stop => self.is_running = None,
             Action::Rename => drop(self.names.insert(name)),
             Action::Snapshot | Action::DeleteSnapshot => drop(self.snapshots.insert(name, false)),
-            Action::Move => self.may_also_be_on(request.member.as_ref()),
+            Action::Move => {
+                self.may_also_be_on(request.member.as_ref());
+                self.group = None;
+            }
             // The user wanted it gone, so it may be listed without its contents.
             Action::Delete => {
                 (self.exists, self.contents) = (None, None);
@@ -140,6 +149,7 @@ impl<'a> Expectations<'a> {
                     object.snapshots.iter().map(|it| (it.clone(), true)),
                 ),
                 contents: object.contents.clone(),
+                group: object.group.clone(),
                 ..ExpectedObject::default()
             };
             expected.put_on(object.member.as_ref());

@@ -236,7 +236,10 @@ impl SimulatedCluster {
                 self.evacuate_first_member("n2");
                 self.instances.first_mut()?.member = Some("n1".to_owned());
             }
-            "evacuation-ignores-group" => self.evacuate_first_member("n3"),
+            "evacuation-ignores-group" => {
+                self.evacuate_first_member("n3");
+                self.instances.first_mut()?.group = None;
+            }
             "restore-brings-nothing-back" => {
                 self.evacuate_first_member("n2");
                 self.ask(

@@ -123,6 +123,15 @@ impl<'a> Claim<'a> {
         Some(self.last_acknowledged(&actions)?.action != Action::Delete)
     }
 
+    /// The cluster group in which it began, if no user has moved it since.
+    fn first_group(&self) -> Option<&String> {
+        let is_moved = self
+            .requests
+            .iter()
+            .any(|(it, _)| it.action == Action::Move);
+        self.first.as_ref()?.group.as_ref().filter(|_| !is_moved)
+    }
+
     /// `None` if the verifier cannot decide it.
     fn holds(&self, kind: &str) -> Option<bool> {
         let listed = self.own(self.audit.listed().unwrap_or_default());
@@ -159,7 +168,9 @@ impl<'a> Claim<'a> {
             }
             "misplaced" => {
                 let member = self.audit.member(entry?.member.as_ref()?)?;
-                !member.groups.contains(entry?.group.as_ref()?)
+                !member
+                    .groups
+                    .contains(entry?.group.as_ref().or(self.first_group())?)
             }
             "not-evacuated" => {
                 let member = self.audit.member(entry?.member.as_ref()?)?;

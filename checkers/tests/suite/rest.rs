@@ -381,6 +381,16 @@ fn lock() {
     );
 }
 
+#[test]
+fn a_lease_explains_only_the_overlaps_that_come_after_it() {
+    // The second process has the lock 3 ms after the first has asked for it.
+    let overlap = "1 invoke acquire 0\n1 ok acquire 0\n2 invoke acquire 0\n2 ok acquire 0";
+    for (lease_ms, kind) in [(3, "lease-expired"), (4, "two-owners")] {
+        let (verdict, kinds, _) = run_checker("lock", &json!({ "lease_ms": lease_ms }), overlap);
+        assert_eq!((verdict, kinds), (Verdict::Invalid, vec![kind.to_owned()]));
+    }
+}
+
 /// Reads of subsets of four keys, each written once. A read may contradict the write order on one key.
 fn overlapping_reads(rng: &mut impl Rng) -> Vec<Vec<(u64, bool)>> {
     let mut order = [0_u64, 1, 2, 3];

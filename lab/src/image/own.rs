@@ -8,9 +8,12 @@ use std::{
     collections::BTreeSet,
     fs::{self, File},
     io::{self, Read as _},
-    os::unix::{ffi::OsStrExt as _, fs::PermissionsExt as _},
+    os::unix::{
+        ffi::OsStrExt as _,
+        fs::{MetadataExt as _, PermissionsExt as _},
+    },
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use serde::{Deserialize, Serialize};
@@ -78,6 +81,21 @@ impl OwnBuild {
         }
         let sha256 = format!("{:x}", hash.finalize());
         Ok(Self { path, sha256 })
+    }
+
+    /// Whether none of its files and folders has been changed, added or removed since that time.
+    pub fn is_unchanged_since(&self, time: SystemTime) -> bool {
+        let since_epoch = time
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        // A file system may round a change down to the second before.
+        let before_s = since_epoch.as_secs().cast_signed() - 1;
+        let is_older = |entry: &PathBuf| {
+            entry
+                .symlink_metadata()
+                .is_ok_and(|it| it.ctime() < before_s)
+        };
+        entries(&self.path).is_ok_and(|all| all.iter().all(is_older))
     }
 
     pub fn name(&self) -> String {
@@ -258,6 +276,14 @@ mod tests {
         assert_eq!(hash("usr/a", "1"), hash("usr/a", "1"));
         assert_ne!(hash("usr/a", "1"), hash("usr/a", "2"));
         assert_ne!(hash("usr/a", "1"), hash("usr/b", "1"));
+    }
+
+    #[test]
+    fn a_build_counts_as_unchanged_only_if_all_its_files_are_older() {
+        let (before, folder) = (SystemTime::now(), folder("usr/a", "1"));
+        let build = OwnBuild::read(folder.path()).unwrap();
+        assert!(!build.is_unchanged_since(before));
+        assert!(build.is_unchanged_since(SystemTime::now() + Duration::from_secs(3)));
     }
 
     #[test]

@@ -136,3 +136,47 @@ impl Generator for LockTurns {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use harness_core::{
+        generator::simulate::{SimulatedResponse, simulate},
+        seed::Seed,
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_client_releases_what_it_holds_until_that_no_longer_fails() {
+        let long_hold = Duration::from_secs(5);
+        let load = Load {
+            seed: Seed(1),
+            concurrency: 1,
+            names: Arc::from([]),
+            rate: Some(20.0),
+            time_limit: Duration::from_secs(300),
+        };
+        let mut answers = Seed(1).stream("answers").draw(0);
+        let (mut hold, mut longest_ns) = (None, 0);
+        let mut respond = |op: &Op, _| {
+            let ends = [EventType::Ok, EventType::Fail, EventType::Info];
+            let event_type = ends[answers.random_range(0..ends.len())];
+            if let Some((lock, since_ns)) = &hold {
+                assert_eq!((&*op.f, &op.value), (RELEASE, lock));
+                longest_ns = longest_ns.max(op.time_ns - since_ns);
+                hold.take_if(|_| event_type != EventType::Fail);
+            } else {
+                assert_eq!(&*op.f, ACQUIRE);
+                hold = (event_type == EventType::Ok).then(|| (op.value.clone(), op.time_ns));
+            }
+            SimulatedResponse {
+                latency_ns: 1_000_000,
+                event_type,
+                value: op.value.clone(),
+            }
+        };
+        let mut turns = LockWorkload { long_hold }.load(&load);
+        simulate(&mut turns, 1, 2000, &mut respond, &mut |_, _, _| {});
+        assert!(longest_ns >= length::ns(long_hold));
+    }
+}

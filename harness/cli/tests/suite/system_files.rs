@@ -328,3 +328,84 @@ fn the_published_schemas_are_those_of_the_binary() {
         );
     }
 }
+
+const COMPACT: &str = "\
+procedures:
+  compact:
+    steps: [{run: mine compact, capture: {size: '(\\d+)'}}]
+    evidence: {run: 'mine size {size}', shows: smaller}
+";
+
+#[test]
+fn a_wrong_image_or_procedure_is_refused_with_its_place() {
+    let procedure = |old, new| COMPACT.replace(old, new);
+    for (added, expected) in [
+        (
+            "image: https://example.org/db\n".to_owned(),
+            "mine.yaml:13:1: image: is not the name of an image",
+        ),
+        (
+            "image: me:hunter2@example.org/db\n".to_owned(),
+            "image: is not the name of an image",
+        ),
+        (
+            "image: db\ndata: [/srv]\n".to_owned(),
+            "data[0]: is no folder of the product",
+        ),
+        (
+            procedure("compact:", "join:"),
+            "mine.yaml:14:3: procedures.join: is the name of an operation",
+        ),
+        (
+            procedure("compact:", "Compact:"),
+            "procedures.Compact: is not a plain name",
+        ),
+        (
+            procedure("{size}", "{sise}"),
+            "procedures.compact.evidence.run: {sise} has no value",
+        ),
+        (
+            procedure("smaller", "'.*'"),
+            "procedures.compact.evidence.shows: matches even no output",
+        ),
+        (
+            procedure("[{run", "[stop: true, {run"),
+            "procedures.compact.steps",
+        ),
+    ] {
+        let output = dry_run(&with_file(&format!("{FILE}{added}")), &[]);
+        expect_code(&output, 254);
+        let error = stderr(&output);
+        assert!(
+            error.contains(expected) && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_dry_run_asks_no_registry() {
+    let registry = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    registry.set_nonblocking(true).unwrap();
+    let image = format!("{}/mine:1", registry.local_addr().unwrap());
+    let folder = with_file(&format!("{FILE}image: {image}\n"));
+    expect_code(&dry_run(&folder, &[&format!("--upgrade-to={image}.1")]), 0);
+    assert!(registry.accept().is_err());
+}
+
+#[test]
+fn a_data_workload_takes_only_the_procedures_of_the_file() {
+    let folder = with_file(&format!(
+        "{FILE}{COMPACT}client: {{run: x, workloads: [lock]}}\n"
+    ));
+    for workload in ["--workload=lock", "--workload=membership"] {
+        expect_code(&dry_run(&folder, &[workload, "--changes=compact"]), 0);
+    }
+    let output = dry_run(&folder, &["--workload=lock", "--changes=lose"]);
+    expect_code(&output, 254);
+    assert!(
+        stderr(&output).contains("membership"),
+        "{}",
+        stderr(&output)
+    );
+}

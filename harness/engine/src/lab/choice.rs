@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Mutex,
+    time::SystemTime,
 };
 
 use harness_config::options::Values;
@@ -182,17 +183,22 @@ pub fn own_builds(paths: &[PathBuf]) -> Result<Vec<OwnBuild>, Failure> {
     paths.iter().map(read).collect()
 }
 
-/// A finished build of a checkout never changes, so it is hashed only once. An exploration validates hundreds of
-/// requests before its first run, and each of them names the build.
+/// Hashes a build again only once it has changed. An exploration validates hundreds of requests before its first run,
+/// and each of them names the build.
 fn read_own_build(path: &Path) -> Result<OwnBuild, OwnBuildError> {
-    static OF_CHECKOUTS: Mutex<BTreeMap<PathBuf, OwnBuild>> = Mutex::new(BTreeMap::new());
-    if let Some(build) = OF_CHECKOUTS.locked().get(path) {
-        return Ok(build.clone());
+    static HASHED: Mutex<BTreeMap<PathBuf, (SystemTime, OwnBuild)>> = Mutex::new(BTreeMap::new());
+    let known = HASHED.locked().get(path).cloned();
+    if let Some((hashed_at, build)) = known
+        && path.canonicalize().is_ok_and(|real| real == build.path)
+        && (is_build(path) || build.is_unchanged_since(hashed_at))
+    {
+        return Ok(build);
     }
+    let now = SystemTime::now();
     let build = OwnBuild::read(path)?;
-    if is_build(path) {
-        OF_CHECKOUTS.locked().insert(path.to_owned(), build.clone());
-    }
+    HASHED
+        .locked()
+        .insert(path.to_owned(), (now, build.clone()));
     Ok(build)
 }
 

@@ -563,6 +563,7 @@ impl<'a> ActiveRun<'a> {
         }
         self.collect(ended_wall_ns).await;
         if !self.setup.leave_running {
+            self.keep_crashes_of_mounted_programs().await;
             self.undo_alterations().await;
             self.remove_leftovers().await;
         }

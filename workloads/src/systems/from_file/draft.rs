@@ -89,3 +89,25 @@ fn described(settings: &ImageSettings) -> Vec<String> {
     let one_line = |line: String| line.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
     lines.into_iter().map(one_line).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn text_from_an_image_adds_no_field_to_a_draft_and_no_value_of_a_variable() {
+        let text = "x\nwipe: evil\u{2028}wipe: evil";
+        let settings = json!({
+            "Entrypoint": [text], "User": text, "Volumes": {text: {}}, "Env": ["KEY=hunter2"],
+            "Labels": {"org.opencontainers.image.description": text},
+        });
+        let settings = serde_json::from_value(settings).unwrap();
+        let draft = draft_for_image(FORM, "mydb:1", &settings, true);
+        let fields: Value = serde_yaml::from_str(&draft).unwrap();
+        assert_eq!(fields["image"], "mydb:1");
+        assert_eq!(fields.get("wipe"), None);
+        assert!(draft.contains("KEY") && !draft.contains("hunter2"));
+    }
+}

@@ -88,6 +88,8 @@ struct FileSystemInner {
     patterns: Mutex<BTreeMap<String, Regex>>,
     /// Name and value.
     captured: Mutex<BTreeSet<(String, String)>>,
+    /// The processes that a step has asked to stop, as node and pid.
+    stopped: Mutex<BTreeSet<(String, u32)>>,
     /// The commands that ran, while `system check` wants them.
     transcript: Mutex<Option<Vec<check::Exchange>>>,
 }
@@ -118,6 +120,7 @@ impl FileSystem {
             ids: Mutex::default(),
             patterns: Mutex::default(),
             captured: Mutex::default(),
+            stopped: Mutex::default(),
             transcript: Mutex::default(),
         }))
     }

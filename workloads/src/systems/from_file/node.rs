@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use harness_capabilities::{
     CapabilityError, Kill, LogFiles, NamedProcess, Pause, ProcessEvidence, Program, Start, Stop,
 };
+use harness_core::sync::Lock;
 use harness_lab::{BoxFuture, Node};
 
 use super::{
@@ -128,7 +129,9 @@ impl FileSystem {
         is_for_good: bool,
     ) -> Result<(), CapabilityError> {
         for process in self.processes_of(step, node).iter().rev() {
-            let _ = process.stop(node, None).await;
+            if let Ok(ProcessEvidence { pid: Some(pid), .. }) = process.stop(node, None).await {
+                self.stopped.locked().insert((node.name.to_string(), pid));
+            }
             if is_for_good {
                 process.retire(node).await?;
             } else {

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use harness_capabilities::{
     CapabilityError, Kill, NamedProcess, Pause, ProcessEvidence, Program, Start, Stop,
 };
-use harness_core::meta::ProcessExit;
+use harness_core::{meta::ProcessExit, sync::Lock};
 use harness_lab::{Node, image::product::in_image, shell::quote};
 
 use super::{
@@ -29,6 +29,8 @@ use crate::systems::{
 pub(super) const START: &str = "start";
 /// With a pid, the line of the log after which that process writes.
 const STARTED: &str = "harness: started process";
+/// The code with which Java and shell scripts exit when they are asked to stop.
+const EXIT_AFTER_SIGTERM: i32 = 143;
 
 fn stands_by(why: &str) -> ProcessEvidence {
     ProcessEvidence {
@@ -419,8 +421,11 @@ impl NamedProcess for FileProcess {
     async fn exits(&self, node: &Node) -> Result<Vec<ProcessExit>, CapabilityError> {
         let mut exits = self.supervised.read_exits(node).await?;
         let by_design = self.ended_by_design(node).await?;
+        let stopped = self.system.stopped.locked();
         for exit in &mut exits {
-            exit.expected = exit.code.is_some() && by_design.contains(&exit.pid);
+            let was_stopped = stopped.contains(&(node.name.to_string(), exit.pid));
+            exit.expected = (exit.code.is_some() && by_design.contains(&exit.pid))
+                || (exit.code == Some(EXIT_AFTER_SIGTERM) && was_stopped);
         }
         Ok(exits)
     }

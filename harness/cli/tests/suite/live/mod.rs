@@ -8,6 +8,7 @@ mod explore;
 mod faults;
 mod file_sweep;
 mod function;
+mod images;
 mod incus;
 mod joiner;
 mod lab;

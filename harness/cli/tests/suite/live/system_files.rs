@@ -10,7 +10,7 @@ use super::{
 };
 use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
 
-const LAB: &str = "provider: lxc\nnodes: 4\nsuite: trixie\nwith: [etcd, nats, ovsdb]\n";
+pub const LAB: &str = "provider: lxc\nnodes: 4\nsuite: trixie\nwith: [etcd, nats, ovsdb]\n";
 const CALM_NATS: &str = "calm";
 
 /// A folder with a lab that has all three products, and with `mine.yaml`, a copy of ovsdb's file after an edit.
@@ -262,4 +262,32 @@ fn etcd_of_trixie_keeps_a_promoted_learner_as_a_learner() {
     .unwrap();
     let output = project.harness(&["scenario", "run", "etcd-19557-learner", "--lab=lab.yaml"]);
     expect_code(&output, 1);
+}
+
+#[test]
+fn a_lock_of_etcd_passes_on_while_its_holder_is_paused() {
+    let project = Project::new(|text| text);
+    // Whichever member a holder talks to, it is paused for longer than the lease.
+    let pauses = ["n1", "n2", "n3"].map(|node| {
+        format!("  - fault: pause:{node}\n  - wait: 7s\n  - heal: all\n  - wait: 2s\n")
+    });
+    let scenario = format!(
+        "title: A paused holder\noptions: {{system: etcd, workload: lock, nodes: 3, hold-time: 60s}}\n\
+         reproduced: [{{checker: lock, witness: lease-expired}}]\nsteps:\n  - wait: 5s\n{}",
+        pauses.concat()
+    );
+    fs::write(project.path("lock.yaml"), scenario).unwrap();
+    let arguments = [
+        "scenario",
+        "run",
+        "lock.yaml",
+        "--lab=lab.yaml",
+        "--results=.",
+    ];
+    expect_code(&project.harness(&arguments), 1);
+    let lock = checker(&project.0.json("verdict.json"), "lock").to_string();
+    assert!(
+        lock.contains("etcd documents this") && !lock.contains("two-owners"),
+        "{lock}"
+    );
 }

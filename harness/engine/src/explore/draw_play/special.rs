@@ -62,12 +62,14 @@ impl PlayDrawing<'_> {
         let is_mixed = style == PlayStyle::Mixed;
         let vocabulary = self.vocabulary;
         let mut has = |is_offered: bool, chance| is_mixed && is_offered && self.chance(chance);
+        // The workload `instances` sends no SQL, and a search with holdings is not about that.
+        let has_sql = vocabulary.has_sql && !vocabulary.has_holdings;
         let can_upgrade = vocabulary.themed(Theme::Upgrade).is_some();
         let specials = Specials {
             upgrades: has(can_upgrade, CHANCE_OF_UPGRADE),
             wants_long_fault: has(vocabulary.long_fault_ms.is_some(), CHANCE_OF_LONG_FAULT),
-            has_sql: has(vocabulary.has_sql, CHANCE_OF_SQL),
-            has_large_database: has(vocabulary.has_sql, CHANCE_OF_LARGE_DATABASE),
+            has_sql: has(has_sql, CHANCE_OF_SQL),
+            has_large_database: has(has_sql, CHANCE_OF_LARGE_DATABASE),
             ..Specials::default()
         };
         let wants_write_errors = has(true, CHANCE_OF_WRITE_ERRORS);

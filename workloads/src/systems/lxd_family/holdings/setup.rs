@@ -124,7 +124,7 @@ impl<F: Flavor> Cluster<F> {
         let can_run = holdings.cannot_run.is_none();
         holdings.objects = Vec::from_iter(members.iter().flat_map(|it| residents(it, can_run)));
         // A restored daemon starts its instances by itself.
-        loop {
+        let listed = loop {
             let listed = api.instances().await.map_err(setup_failed)?;
             let is_ready = |own: &&Sighting| {
                 listed
@@ -132,7 +132,7 @@ impl<F: Flavor> Cluster<F> {
                     .any(|it| it.is_at(own) && it.is_running == own.is_running)
             };
             match holdings.objects.iter().find(|own| !is_ready(own)) {
-                None => break,
+                None => break listed,
                 Some(late) if Instant::now() + POLL_INTERVAL * 2 >= api.until => {
                     return Err(not_formed(format!(
                         "the instance {} is not ready",
@@ -141,6 +141,10 @@ impl<F: Flavor> Cluster<F> {
                 }
                 Some(_) => sleep(POLL_INTERVAL).await,
             }
+        };
+        for resident in &mut holdings.objects {
+            let entry = listed.iter().find(|entry| entry.is_at(resident));
+            resident.group = entry.and_then(|entry| entry.group.clone());
         }
         holdings
             .objects
