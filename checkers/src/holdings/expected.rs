@@ -242,7 +242,7 @@ impl<'a> Expectations<'a> {
             (Outcome::Ok, _) => {
                 // The client evacuates a member that is to be restored, if nothing has done so before.
                 self.evacuate(member, operation);
-                self.restore(member);
+                self.restore(member, operation);
             }
         }
     }
@@ -275,13 +275,14 @@ impl<'a> Expectations<'a> {
         }
     }
 
-    fn restore(&mut self, member: &String) {
+    fn restore(&mut self, member: &String, operation: &'a Operation) {
         self.evacuated.remove(member);
         for instance in self.of_kind(ObjectKind::Instance) {
             match &instance.origin {
                 Origin::Member(origin) if origin == member => {
                     instance.put_on(Some(member));
                     instance.origin = Origin::NeverEvacuated;
+                    instance.acknowledged = Some(operation);
                 }
                 Origin::Unknown => instance.may_also_be_on(Some(member)),
                 _ => {}

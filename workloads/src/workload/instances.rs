@@ -100,6 +100,8 @@ const WEIGHTS: [(ObjectKind, &[(Action, u32)]); 6] = [
     (Project, &[(Create, 1), (Rename, 1), (Delete, 1)]),
     (Network, &[(Create, 1), (Delete, 2)]),
 ];
+/// The least weight of a request until it is first acknowledged, so that even a short run makes the rare ones.
+const UNTRIED_WEIGHT: u32 = 12;
 /// The share of the operations that list the instances.
 const LIST_SHARE: f64 = 0.15;
 /// Limits that keep an evacuation short.
@@ -129,6 +131,7 @@ impl Workload for Instances {
             stream: load.seed.stream("workload/instances"),
             count: 0,
             objects: Vec::new(),
+            tried: Vec::new(),
             in_flight: BTreeMap::new(),
         };
         super::paced(requests.boxed(), load)
@@ -168,6 +171,8 @@ struct RequestGenerator {
     stream: Stream,
     count: u64,
     objects: Vec<KnownObject>,
+    /// The kinds of requests that have been acknowledged.
+    tried: Vec<(ObjectKind, Action)>,
     /// The request for which each thread waits.
     in_flight: BTreeMap<usize, Request>,
 }
@@ -207,7 +212,12 @@ impl RequestGenerator {
                 .filter(|(action, _)| self.is_possible(kind, *action));
             possible.extend(own.map(|(action, weight)| (kind, *action, *weight)));
         }
-        let (kind, action, _) = *possible.choose_weighted(rng, |(.., weight)| *weight).ok()?;
+        let weight =
+            |&(kind, action, usual): &(_, _, u32)| match self.tried.contains(&(kind, action)) {
+                true => usual,
+                false => usual.max(UNTRIED_WEIGHT),
+            };
+        let (kind, action, _) = *possible.choose_weighted(rng, weight).ok()?;
         let new_name = format!("{kind}{}", self.count);
         let mut request = match action {
             Create => Request::new(action, kind, new_name),
@@ -230,6 +240,9 @@ impl RequestGenerator {
     }
 
     fn acknowledge(&mut self, request: &Request) {
+        if !self.tried.contains(&(request.kind, request.action)) {
+            self.tried.push((request.kind, request.action));
+        }
         let name = request.given_name().to_owned();
         if matches!(request.action, Create | Copy) {
             return self.objects.push(KnownObject {

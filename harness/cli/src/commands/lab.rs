@@ -262,6 +262,13 @@ fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure
             }
             terminal::print_bytes(&output.stdout);
             terminal::eprint_bytes(&output.stderr);
+            let dropped_bytes = output.stdout_dropped_bytes + output.stderr_dropped_bytes;
+            if dropped_bytes > 0 {
+                terminal::eprint(&format!(
+                    "{}: the last {dropped_bytes} bytes of the output were dropped; print less at a time",
+                    node.name
+                ));
+            }
             worst = worst.max(match output.status {
                 ExitStatus::Code(code) => code,
                 ExitStatus::Signal(signal) => {

@@ -25,6 +25,7 @@ findings! {
     "null-balance", ["bank"], "An account has no balance.";
     "out-of-bounds", ["counter"], "A read is lower or higher than the adds allow.";
     "two-owners", ["lock"], "Two processes held a lock at once.";
+    "lease-expired", ["lock"], "A process held a lock past its lease, and another got the lock meanwhile.";
     "not-owner", ["lock"], "A process released a lock that it did not hold.";
     "aborted-read", ["weak-isolation"], "A transaction read a write of a transaction that failed (G1a).";
     "intermediate-read", ["weak-isolation"], "A transaction read a value that its writer overwrote before committing (G1b).";

@@ -165,7 +165,7 @@ impl<'a> Origin<'a> {
         serde_json::from_str(text).map_err(|error| self.unreadable(error.to_string()))
     }
 
-    pub fn unreadable(&self, cause: String) -> ProductImageError {
+    fn unreadable(&self, cause: String) -> ProductImageError {
         let remedy = match self.image.path() {
             Some(_) => {
                 "name an archive from `docker save` or an OCI folder, with one image; of several in a folder, choose one with FOLDER:TAG"

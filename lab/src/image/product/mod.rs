@@ -50,6 +50,8 @@ pub enum ProductImageError {
         cause: String,
         remedy: &'static str,
     },
+    #[error("{name} has a layer that cannot be unpacked: {cause}; build or save the image again")]
+    Damaged { name: String, cause: String },
     #[error("{0} has more than {limit} GiB; use a smaller image", limit = LIMIT_BYTES >> 30)]
     TooLarge(String),
     #[error("{name} is for {platform}, and the nodes are {own}; use an image for those")]

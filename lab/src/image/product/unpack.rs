@@ -16,8 +16,11 @@ use std::{
     time::Duration,
 };
 
-use harness_core::frame::image::{
-    ENTER, ENTRY_POINT, ImageSettings, OWN_FOLDER, SETTINGS_FILE, TOOL_PREFIX, UNPACKED,
+use harness_core::{
+    frame::image::{
+        ENTER, ENTRY_POINT, ImageSettings, OWN_FOLDER, SETTINGS_FILE, TOOL_PREFIX, UNPACKED,
+    },
+    text,
 };
 
 use super::{LIMIT_BYTES, ProductImage, ProductImageError, fetch::Origin, is_digest};
@@ -34,6 +37,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 const ENTRY_BYTES: u64 = 4096;
 const VERSION_LABEL: &str = "org.opencontainers.image.version";
 const VERSION_CHARS: usize = 40;
+const CAUSE_CHARS: usize = 300;
 
 /// Makes `rootfs` the image `base` with the product's image in it. The builds go into the latter. `stamp` differs for
 /// any two results.
@@ -51,6 +55,10 @@ pub fn install(
         return Err(ProductImageError::Changed { name, found }.into());
     }
     let settings = origin.settings()?;
+    let damaged = |cause: &str| ProductImageError::Damaged {
+        name: image.name.clone(),
+        cause: text::clip(cause, CAUSE_CHARS),
+    };
 
     let stage = rootfs.with_file_name("stage");
     state::make_folder(&stage, 0o700)?;
@@ -59,9 +67,7 @@ pub fn install(
     let mut size_bytes = 0;
     for layer in origin.copy_to(&copy)?.layers {
         if !is_digest(&layer.digest) {
-            return Err(origin
-                .unreadable(format!("{:?} is no digest of SHA-256", layer.digest))
-                .into());
+            return Err(damaged(&format!("{:?} is no digest of SHA-256", layer.digest)).into());
         }
         let blob = layout.join("blobs").join(layer.digest.replace(':', "/"));
         size_bytes += unpacked_bytes(&blob, LIMIT_BYTES - size_bytes)?;
@@ -80,7 +86,8 @@ pub fn install(
     let unpack = ["raw", "unpack", "--image", &copy, &root.to_string_lossy()];
     let unpacked = host::run_any("umoci", &unpack, STEP_TIMEOUT)?;
     if unpacked.code != Some(0) {
-        return Err(origin.unreadable(host::last_lines(&unpacked.stderr)).into());
+        let cause = unpacked.stderr.lines().last().unwrap_or_default();
+        return Err(damaged(cause.trim_start_matches(['⨯', ' '])).into());
     }
     state::remove_folder(&stage)?;
     // A crafted layer can show tar less than it has.

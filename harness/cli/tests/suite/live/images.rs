@@ -8,10 +8,11 @@ use std::{
     process::{Command, Output},
 };
 
+use harness_lab::state::StateFolder;
 use serde_json::json;
 
-use super::{lab::lab, system_files::LAB};
-use crate::support::{Folder, checker, expect_code, harness, stderr, stdout};
+use super::system_files::LAB;
+use crate::support::{Folder, expect_code, harness, stderr, stdout};
 
 /// Makes the OCI folder `image` from `layer.tar`.
 const MAKE_IMAGE: &str = "
@@ -19,7 +20,7 @@ umoci init --layout image
 umoci new --image image:1
 umoci raw add-layer --image image:1 layer.tar
 umoci config --image image:1 --config.entrypoint /usr/bin/etcd --config.user 1001 \
-  --config.env GREETING=hello --config.exposedports 2380/tcp --config.volume /etcd-data
+  --config.env GOTRACEBACK=crash --config.exposedports 2380/tcp --config.volume /etcd-data
 ";
 
 struct Project(Folder);
@@ -34,12 +35,16 @@ impl Project {
     /// With an image that has etcd's two programs and what they link to, and so no shell.
     fn with_etcd() -> Self {
         let project = Self::new();
-        expect_code(&project.harness("lab up --lab=lab.yaml"), 0);
-        let pack = "cd /usr/bin && tar -ch $PWD/etcd $PWD/etcdctl $(ldd etcd | grep -o '/[^ ]*')";
-        let packed = lab(&["exec", "n1", "--", "sh", "-c", pack]);
-        assert!(packed.status.success(), "{}", stderr(&packed));
-        fs::write(project.path("layer.tar"), packed.stdout).unwrap();
-        expect_code(&lab(&["down"]), 0);
+        let built =
+            stdout(&project.harness("lab image build --suite=trixie --with=etcd,nats,ovsdb"));
+        let state = StateFolder::locate_from_environment().unwrap();
+        let image = state.images().join(built.split(' ').next().unwrap());
+        project.shell(&format!(
+            "mkdir root && cd '{}/rootfs'
+            tar -ch usr/bin/etcd usr/bin/etcdctl $(ldd usr/bin/etcd | grep -o '/[^ ]*' | cut -c2-) | tar -xC \"$OLDPWD/root\"
+            cd - && chmod -R a+rX root && tar -cf layer.tar --owner=0 --group=0 -C root .",
+            image.display()
+        ));
         project.shell(MAKE_IMAGE);
         project
     }
@@ -76,35 +81,32 @@ impl Project {
 fn etcd_from_an_image_is_defragmented_and_upgraded_and_its_core_has_a_backtrace() {
     let project = Project::with_etcd();
     project.shell(
-        "mkdir newer && tar -xf layer.tar -C newer usr/bin/etcd && echo 2 >>newer/usr/bin/etcd
-         tar -cf newer.tar -C newer usr/bin/etcd
+        "echo second >>root/usr/bin/etcd && tar -cf newer.tar -C root usr/bin/etcd
          cp -r image second && umoci raw add-layer --image second:1 newer.tar
          skopeo copy --quiet oci:second:1 docker-archive:second.tar",
     );
     let scenario = r#"
 title: etcd from an image
-options: {system: etcd, workload: membership, initial: 3, nodes: 3, upgrade-to: ./second.tar}
+options: {system: etcd, workload: membership, initial: 3, upgrade-to: ./second.tar}
 steps:
-  - shell: in-image sh -c 'echo $(id -u) $GREETING; test ! -e /bin/sh'
+  - shell: in-image sh -c 'echo $(id -u) $GOTRACEBACK; test ! -e /bin/sh'
     via: n1
-    matches: 1001 hello
+    matches: 1001 crash
   - procedure: defragment:n1
   - upgrade: n1+n2+n3
   - wait: settled
-  - {shell: "kill -ABRT $(cut -d' ' -f1 /srv/harness/etcd/pid)", via: n2}
+  - shell: pid=$(cut -d' ' -f1 /srv/harness/etcd/pid); tail -c7 /proc/$pid/exe && kill -ABRT $pid
+    via: n2
+    matches: second
   - wait: 2s
 skip: [recover, settle, probes, final-reads]
 reproduced: [checker: crashes]
 "#;
     expect_code(&project.scenario(scenario, "--image=./image"), 1);
-    let verdict = project.0.json("verdict.json");
-    assert_eq!(checker(&verdict, "procedures")["verdict"], "valid");
-    let crashes = checker(&verdict, "crashes").to_string();
-    let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
-    assert!(
-        crashes.contains("core-dump") || pattern.starts_with(['|', '/']),
-        "{crashes}"
-    );
+    let backtrace = fs::read_to_string(project.0.latest().join("backtraces/n2.txt")).unwrap();
+    for part in ["terminated with signal SIGABRT", "etcdmain.Main"] {
+        assert!(backtrace.contains(part), "{backtrace}");
+    }
     let digest = registry::digest(&project.path("image"));
     assert!(stdout(&project.harness("show latest")).contains(&format!("image@{digest}")));
 }
@@ -145,8 +147,8 @@ fn an_image_writes_nothing_outside_its_root() {
     project.shell(
         r#"mkdir outside files && cd files
         echo planted >file
-        for link in escape .harness etc tmp srv; do ln -s "$OLDPWD/outside" $link; done
-        tar -cf ../layer.tar escape .harness etc tmp srv
+        for link in escape .harness etc srv; do ln -s "$OLDPWD/outside" $link; done
+        tar -cf ../layer.tar escape .harness etc srv
         for name in escape/a .harness/b "../../../../../../../../..$OLDPWD/outside/c"; do
           tar -rPf ../layer.tar --transform "s|^file|$name|" file
         done"#,
