@@ -23,10 +23,11 @@ const SHARES_WITH_REVERTS: [(RunKind, u64); 3] = [
     (RunKind::Lanes, 15),
 ];
 /// In a search with holdings, the runs of lanes have the workload `instances`, which makes most kinds of requests.
+/// Plays are about raft alone, so they run only if they are asked for.
 const SHARES_WITH_HOLDINGS: [(RunKind, u64); 3] = [
     (RunKind::Lanes, 50),
-    (RunKind::Episodes, 45),
-    (RunKind::Plays, 5),
+    (RunKind::Episodes, 50),
+    (RunKind::Plays, 0),
 ];
 
 /// The time that a run is assumed to take, until a run of its kind has ended.
@@ -99,11 +100,11 @@ pub fn next_kind(
     };
     let furthest_behind = shares
         .into_iter()
-        .filter(|(kind, _)| wanted.is_empty() || wanted.contains(kind))
+        .filter(|(kind, percent)| (wanted.is_empty() && *percent > 0) || wanted.contains(kind))
         .min_by_key(|(kind, percent)| {
             let ended = spent.get(kind).copied().unwrap_or_default();
             let running_count = running.iter().filter(|other| *other == kind).count();
-            charged_ms(ended, running_count as u64) / percent
+            charged_ms(ended, running_count as u64) / percent.max(&1)
         });
     furthest_behind.map_or(RunKind::Episodes, |(kind, _)| kind)
 }

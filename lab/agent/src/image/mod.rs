@@ -96,8 +96,9 @@ fn enter(arguments: &[String]) -> io::Result<Infallible> {
 }
 
 fn read_settings(root: &str) -> io::Result<ImageSettings> {
-    let bytes = fs::read(format!("{root}{SETTINGS_FILE}"))
-        .map_err(during("enter the image, which the next start prepares"))?;
+    let bytes = fs::read(format!("{root}{SETTINGS_FILE}")).map_err(during(
+        "enter the image, which has a root only during a run or after --leave-running",
+    ))?;
     Ok(serde_json::from_slice(&bytes)?)
 }
 

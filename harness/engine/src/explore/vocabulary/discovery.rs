@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::{
     EpisodeSetting, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation, Vocabulary,
-    kinds::{DEFAULT_FAULTS, FULL_DISK, WIPE, WRITE_ERRORS, fault_of},
+    kinds::{DEFAULT_FAULTS, FULL_DISK, LOSE_WRITES, WIPE, WRITE_ERRORS, fault_of},
 };
 use crate::{
     explore::{
@@ -300,6 +300,10 @@ impl<'a> Discovery<'a> {
 
     fn default_faults(&self) -> Vec<String> {
         let mut kinds = Vec::from(DEFAULT_FAULTS.map(str::to_owned));
+        if self.has_holdings() {
+            // It takes no effect while a container runs from the data folder.
+            kinds.retain(|kind| kind != LOSE_WRITES);
+        }
         if self.plain_run.config.has_sql() {
             kinds.extend(WRITE_ERRORS.map(str::to_owned));
         }

@@ -10,6 +10,7 @@ pub const KILL: &str = "kill";
 pub const PAUSE: &str = "pause";
 pub const PARTITION: &str = "partition";
 pub const STALL: &str = "stall-io";
+pub const LOSE_WRITES: &str = "lose-writes";
 /// A wiped member forgets what it has promised, which may cost data if another node fails too. So a wipe is always the
 /// only fault of its run. It is used only with fixed members.
 pub const WIPE: &str = "wipe";
@@ -21,7 +22,7 @@ pub const DEFAULT_FAULTS: [&str; 7] = [
     PAUSE,
     "stop",
     STALL,
-    "lose-writes",
+    LOSE_WRITES,
     "power-cut",
 ];
 
