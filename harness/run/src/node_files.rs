@@ -164,9 +164,19 @@ fn archive_path(run: &RunFolder, node: &Node, name: &str) -> PathBuf {
 
 /// A [`pack_script`] for all that a debugger needs. It also prints the program's path.
 fn pack_crash(program: &dyn Program, cores: &[String]) -> String {
-    let name = quote(&program.program().to_string_lossy());
+    let is_in_image = program.is_in_image();
+    let select = select_crash(&program.program().to_string_lossy(), is_in_image, cores);
+    let script = pack_script(&select, CRASH_LIMIT_BYTES);
+    match is_in_image {
+        true => in_image_as_harness(&script),
+        false => script,
+    }
+}
+
+fn select_crash(program: &str, is_in_image: bool, cores: &[String]) -> String {
+    let name = quote(program);
     let cores = Vec::from_iter(cores.iter().map(|core| quote(core))).join(" ");
-    let (path, libraries) = match program.is_in_image() {
+    let (path, libraries) = match is_in_image {
         // An image may have no ldd, but a core has the paths of its libraries.
         true => (
             format!("readlink -f {name}"),
@@ -179,17 +189,12 @@ fn pack_crash(program: &dyn Program, cores: &[String]) -> String {
             r#"ldd "$program" | grep -o '/[^ ]*'"#.to_owned(),
         ),
     };
-    let select = format!(
+    format!(
         r#"program=$({path}); echo "$program"
 symbols=/usr/lib/debug
 [ "$(du -sm $symbols 2>/dev/null | cut -f1)" -le {SYMBOLS_LIMIT_MIB} ] 2>/dev/null || symbols=
 set -- --dereference {cores} "$program" $symbols $({{ {libraries}; }} 2>/dev/null)"#
-    );
-    let script = pack_script(&select, CRASH_LIMIT_BYTES);
-    match program.is_in_image() {
-        true => in_image_as_harness(&script),
-        false => script,
-    }
+    )
 }
 
 /// A script that packs an archive and prints its path. `select` is shell code that sets the arguments of tar. If it
@@ -260,10 +265,10 @@ mod tests {
     #[test]
     fn an_archive_is_whole_or_refused() {
         for (select, limit_bytes, error) in [
-            (select_crash("sh", &[]), CRASH_LIMIT_BYTES, None),
-            (select_crash("sh", &[]), 1000, Some("over the limit")),
+            (select_crash("sh", false, &[]), CRASH_LIMIT_BYTES, None),
+            (select_crash("sh", false, &[]), 1000, Some("over the limit")),
             (
-                select_crash("sh", &["/no such; core".to_owned()]),
+                select_crash("sh", false, &["/no such; core".to_owned()]),
                 CRASH_LIMIT_BYTES,
                 Some("/no such; core"),
             ),
