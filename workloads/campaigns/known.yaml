@@ -34,11 +34,14 @@ known:
     version: [lxd 5.0 and later, incus 6.0.4]
     last-seen: *swept
     needs: { operations: [{ f: join, error: ^Failed to join cluster }], only-in: [database, truststore] }
-  - title: A leader that dies while it connects raft to the joiner leaves it pending
+  - title: &dialing A leader that dies while it connects raft to the joiner leaves it pending
     words: "three-source-agreement: member left pending in database+truststore+raft"
     version: &family [lxd 5.0 and later, incus 6.0 and later]
     last-seen: *swept
     needs: { operations: [{ f: join, outcome: info }], at: raftDial }
+  - title: *dialing
+    ids: { 7083cb9d: "incus no-pending: member left pending in database" }
+    needs: { operations: [{ f: join, error: "database initialization failed.*no available cowsql leader" }], fault: any }
   - title: A joiner that dies in cluster.Join no longer starts
     ids:
       9818c9e1: "incus crashes: process exited with code 1"
@@ -98,6 +101,19 @@ known:
       e8560e39: "incus availability: not-recovered"
       bbb48e06: "incus progress-after-heal: no-progress"
     needs: &afterwards { consequence: true, any-node: true }
+  - title: &mute A voter that starts as a spare sends no heartbeats when it leads
+    ids: { 862ab133: "incus role-agreement: roles-differ" }
+    needs:
+      operations: [{ f: join, of: run, error: There are no online cluster members }]
+      log: Starting database node.*local="{address}.*role=spare
+      within: 5m
+  - title: *mute
+    ids:
+      e95233cc: "incus no-lost: member missing from cache after a join"
+      455cd4d4: "incus voter-target: voter-count"
+      e4e7ce4b: "incus membership-progress: change-refused"
+      a9ceb677: "incus members-online: shown-offline"
+    needs: { consequence: true, any-node: true, within: 2m }
   - title: A running member that is forced out keeps its connection to the database
     ids:
       a710223c: "incus removed-is-out: still-inside"
