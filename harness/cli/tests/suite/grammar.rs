@@ -226,7 +226,10 @@ fn all_commands_refuse_a_mistake_in_the_same_words() {
     for (flags, message) in [
         ("--only joni", "did you mean join?"),
         ("--only remove-leader", "a word of --changes"),
-        ("--only remove:n2", "only a join and a restart take a node"),
+        (
+            "--only remove:n2",
+            "only a join, a restart and a procedure of a system's file take a node",
+        ),
         ("--only join --nemesis kil", "did you mean \"kill\"?"),
         ("--only join --nemesis slow/dely=1s", "\"delay\"?"),
         ("--only join --nemesis kill:halves", "only other faults"),

@@ -131,8 +131,9 @@ impl Play {
         self.workload.as_deref() == Some(set::DESCRIPTOR.name)
     }
 
+    /// Whether it is a run of lanes. One without moves is such a run too, with only its load.
     pub fn has_lanes(&self) -> bool {
-        matches!(self.moves.first(), Some(Move::Lane { .. }))
+        matches!(self.moves.first(), None | Some(Move::Lane { .. }))
     }
 
     /// The play as a scenario, still without the conditions that say when it has failed.

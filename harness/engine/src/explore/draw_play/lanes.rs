@@ -47,6 +47,10 @@ impl PlayDrawing<'_> {
             _ => RATE_OF_OTHER_WORKLOADS,
         });
         self.add_themes();
+        if self.vocabulary.has_holdings && turn == 0 {
+            // The survey makes no requests about volumes and networks. After a fault, a known defect could hide their errors.
+            return self.finish();
+        }
 
         let write_error = self.specials.write_error.clone();
         if let Some(first) = write_error.or_else(|| self.draw_fault_kind(&[])) {
