@@ -300,6 +300,14 @@ impl<'a> Comparison<'a> {
 
     pub fn inspect_leftovers(&self) -> Inspection {
         let (kind, object) = self.id;
+        if *kind == ObjectKind::Network {
+            let has_bridge = !self.in_source(HoldingsSource::Disk).is_empty();
+            return require(
+                !has_bridge || !self.listed().is_empty(),
+                Damage::LeftBehind,
+                || "No member may keep its bridge.".into(),
+            );
+        }
         let mut leftovers = self.audit.leftovers().into_iter();
         let is_tidy = self.listed().len() <= 1 && !leftovers.any(|(_, it)| it.is_of(*kind, object));
         require(is_tidy, Damage::LeftBehind, || {

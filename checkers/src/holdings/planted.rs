@@ -25,7 +25,7 @@ const REQUESTS: u64 = 12;
 /// It is on the first member, and only the bugs touch it.
 const VICTIM: &str = "kept-n1";
 
-const BUGS: [(&str, ExpectedKinds); 15] = [
+const BUGS: [(&str, ExpectedKinds); 16] = [
     ("instance-vanishes", &["object-lost"]),
     ("refused-create-takes-effect", &["object-unexpected"]),
     ("rename-keeps-both-names", &["listed-twice"]),
@@ -39,6 +39,7 @@ const BUGS: [(&str, ExpectedKinds); 15] = [
     ("evacuation-ignores-group", &["misplaced"]),
     ("restore-brings-nothing-back", &["wrong-state"]),
     ("delete-keeps-folder", &["left-behind"]),
+    ("delete-keeps-bridge", &["left-behind"]),
     ("leftover-blocks-move", &["blocked"]),
     ("forced-removal-takes-too-much", &["object-lost"]),
 ];
@@ -85,7 +86,7 @@ struct SimulatedCluster {
     rng: ChaCha8Rng,
     /// The victim is the first.
     instances: Vec<Sighting>,
-    /// Folders and rows that belong to no instance.
+    /// Folders, rows and bridges that belong to no object.
     leftovers: Vec<Sighting>,
     /// The instances that get no further request, because one was of unknown outcome.
     in_doubt: Vec<String>,
@@ -251,6 +252,16 @@ impl SimulatedCluster {
             "delete-keeps-folder" => {
                 self.ask(&victim(Action::Delete), Outcome::Ok);
                 self.leftovers.push(self.instances.remove(0));
+            }
+            "delete-keeps-bridge" => {
+                for action in [Action::Create, Action::Delete] {
+                    self.ask(
+                        &Request::new(action, ObjectKind::Network, "lan"),
+                        Outcome::Ok,
+                    );
+                }
+                self.leftovers
+                    .push(Sighting::new(ObjectKind::Network, "lan", Some("n2")));
             }
             "leftover-blocks-move" => {
                 self.ask(&to_n2, Outcome::Info);
