@@ -289,7 +289,10 @@ mod tests {
             on_data.retain(|f| fallback.effect(f).is_none_or(|effect| effect.is_on_data()));
             let names = Vec::from_iter(own.iter().map(|kind| kind.f.as_str()));
             assert_eq!(names, on_data, "{}", descriptor.name);
-            described.extend(own);
+            // All runs of these two have stored their descriptions.
+            if ![lock::DESCRIPTOR.name, unique_ids::DESCRIPTOR.name].contains(&descriptor.name) {
+                described.extend(own);
+            }
         }
         for kind in &described {
             assert_eq!(Some(kind), fallback.get(&kind.f));
