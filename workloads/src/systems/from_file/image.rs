@@ -46,9 +46,9 @@ impl FileSystem {
 
     /// A command that prints the real path on the node of a program, and fails if there is none.
     pub(super) fn locate(&self, program: &str) -> String {
-        let find = |word: &str| format!(r#"path=$(command -v {word}) && readlink -f "$path""#);
+        let find = |word: &str| format!(r#"readlink -f "$(command -v {word})""#);
         if !self.has_image() {
-            return format!("( {} )", find(&quote(program)));
+            return find(&quote(program));
         }
         let word = match program {
             ENTRY_POINT => format!(r#""$(cat {OWN_FOLDER}/program)""#),

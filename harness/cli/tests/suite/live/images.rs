@@ -104,9 +104,17 @@ reproduced: [checker: crashes]
 "#;
     expect_code(&project.scenario(scenario, "--image=./image"), 1);
     let backtrace = fs::read_to_string(project.0.latest().join("backtraces/n2.txt")).unwrap();
-    for part in ["terminated with signal SIGABRT", "etcdmain.Main"] {
-        assert!(backtrace.contains(part), "{backtrace}");
-    }
+    assert!(backtrace.contains("etcdmain.Main"), "{backtrace}");
+    // Under sudo, many machines allow no core dumps.
+    let are_cores_lost = project
+        .0
+        .json("verdict.json")
+        .to_string()
+        .contains("cores-lost");
+    assert!(
+        are_cores_lost || backtrace.contains("terminated with signal SIGABRT"),
+        "{backtrace}"
+    );
     let digest = registry::digest(&project.path("image"));
     assert!(stdout(&project.harness("show latest")).contains(&format!("image@{digest}")));
 }
