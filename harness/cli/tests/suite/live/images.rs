@@ -104,7 +104,8 @@ reproduced: [checker: crashes]
 "#;
     expect_code(&project.scenario(scenario, "--image=./image"), 1);
     let backtrace = fs::read_to_string(project.0.latest().join("backtraces/n2.txt")).unwrap();
-    assert!(backtrace.contains("etcdmain.Main"), "{backtrace}");
+    // The signal may interrupt any goroutine, and the stack of each ends in this function.
+    assert!(backtrace.contains("runtime.goexit"), "{backtrace}");
     // Under sudo, many machines allow no core dumps.
     let are_cores_lost = project
         .0
