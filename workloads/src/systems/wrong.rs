@@ -14,6 +14,8 @@ use harness_lab::{Exec, ExitStatus, Node, Output, patience::scaled, remedy::chai
 pub(super) const STRANGER: &str = "stranger";
 /// A name that is no host name.
 pub(super) const INVALID_NAME: &str = "no name/";
+/// No node has this address, which is reserved for documentation.
+pub(super) const OTHER_ADDRESS: &str = "192.0.2.1";
 /// A second daemon that still runs after this time counts as accepted. One that refuses ends within a second.
 const SECOND_DAEMON_LIMIT: Duration = Duration::from_secs(8);
 /// How much of the end of a command's output is kept.
@@ -80,6 +82,7 @@ requests! {
     InvalidName = "invalid-name", Outsider, "a node joins under a name with a space and a slash";
     InvalidToken = "invalid-token", Nothing, "a token is requested for a name with a space and a slash";
     InvalidBootstrap = "invalid-bootstrap", Outsider, "a node bootstraps a cluster under a name with a space and a slash";
+    ForeignBootstrap = "foreign-bootstrap", Outsider, "a node bootstraps a cluster on an address that its machine does not have";
     RemoveStranger = "remove-stranger", Nothing, "a node that never was a member is removed";
     ForceRemoveStranger = "force-remove-stranger", Nothing, "a node that never was a member is removed by force";
     RemoveMisaddressed = "remove-misaddressed", Nothing, "a stranger is removed by force, with the address of a member";

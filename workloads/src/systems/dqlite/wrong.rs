@@ -9,17 +9,14 @@ use harness_lab::{Exec, Node};
 
 use super::{Dqlite, outcome, paths, procedures::member_entry, roles::find_member, session};
 use crate::systems::wrong::{
-    NotSent, OwnFiles, Parties, Support, WrongRequest, WrongRequests, answer_of_call, run_command,
-    run_second_daemon,
+    NotSent, OTHER_ADDRESS, OwnFiles, Parties, Support, WrongRequest, WrongRequests,
+    answer_of_call, run_command, run_second_daemon,
 };
 
 /// No member has this id: go-dqlite draws ids from all 64 bits, and that of the first member is fixed.
 const STRANGER_ID: u64 = 0x5717_a26e;
 /// Nothing listens at this port.
 const UNUSED_PORT: u16 = paths::DB_PORT + 1;
-/// No node has this address, which is reserved for documentation.
-const OTHER_ADDRESS: &str = "192.0.2.1";
-
 /// Runs its arguments after the first in a new network namespace, in which the first is an address. A second container
 /// on the same volume is in that position: it can bind the member's ports, so only a lock keeps it from the data.
 /// The code 126 says that the daemon was not run.

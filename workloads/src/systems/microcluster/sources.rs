@@ -179,7 +179,7 @@ impl Microcluster {
         }
     }
 
-    async fn truststore(&self, node: &Node) -> Result<Vec<Member>, SourceReadError> {
+    pub(super) async fn truststore(&self, node: &Node) -> Result<Vec<Member>, SourceReadError> {
         let folder = self.options.state_folder().join("truststore");
         let mut read = documents_in(node, &folder).await;
         for _ in 1..TRUSTSTORE_TRIES {

@@ -7,14 +7,14 @@ use harness_capabilities::ChangeError;
 use harness_core::membership::wrong::Answer;
 use harness_lab::Node;
 use hyper::Method;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{Microcluster, options::PROGRAM};
 use crate::systems::{
-    rest_daemon::{Product, rest::RestError},
+    rest_daemon::{POLL_INTERVAL, Product, rest::RestError},
     wrong::{
-        INVALID_NAME, NotSent, OwnFiles, Parties, STRANGER, Support, WrongRequest, WrongRequests,
-        answer_of_call, run_command,
+        INVALID_NAME, NotSent, OTHER_ADDRESS, OwnFiles, Parties, STRANGER, Support, WrongRequest,
+        WrongRequests, answer_of_call, run_command,
     },
 };
 
@@ -81,6 +81,31 @@ impl Microcluster {
         answer_of(sent.await)
     }
 
+    /// The outsider's bootstrap fails halfway, when it binds its address. It counts as accepted unless the node then
+    /// forgets it: a node that is left in its own truststore can never bootstrap again.
+    async fn bootstrap_on_other_address(&self, parties: &Parties) -> Result<Answer, NotSent> {
+        let (outsider, limit) = (parties.outsider()?, parties.limit);
+        let address = format!("{OTHER_ADDRESS}:{}", self.socket(outsider).port());
+        let sent = self.initialize(outsider, outsider.name.as_str(), &address, None, limit);
+        let answer = answer_of(sent.await)?;
+        if !matches!(answer, Answer::Refused(_)) {
+            return Ok(answer);
+        }
+        // The daemon resets itself after it has answered, and has no truststore until it runs again.
+        let until = Instant::now() + limit;
+        loop {
+            match self.truststore(outsider).await {
+                Ok(entries) if entries.is_empty() => return Ok(answer),
+                _ if Instant::now() < until => sleep(POLL_INTERVAL).await,
+                Ok(_) => {
+                    let why = "the bootstrap failed, but the node has stayed in its own truststore";
+                    return Ok(Answer::Accepted(why.to_owned()));
+                }
+                Err(error) => return Err(NotSent(error.message)),
+            }
+        }
+    }
+
     /// The outsider joins under a name that is taken. The product may refuse the token already.
     async fn join_under(&self, name: &str, parties: &Parties) -> Result<Answer, NotSent> {
         let (outsider, limit) = (parties.outsider()?, parties.limit);
@@ -131,6 +156,7 @@ impl WrongRequests for Microcluster {
             | R::InvalidName
             | R::InvalidToken
             | R::InvalidBootstrap
+            | R::ForeignBootstrap
             | R::RemoveStranger
             | R::ForceRemoveStranger
             | R::RemoveMisaddressed
@@ -189,6 +215,7 @@ impl WrongRequests for Microcluster {
                 answer_of(self.token(member, INVALID_NAME, until).await)
             }
             R::InvalidBootstrap => self.initialize_misnamed(None, parties).await,
+            R::ForeignBootstrap => self.bootstrap_on_other_address(parties).await,
             R::RemoveStranger => self.delete_member(STRANGER, None, parties).await,
             R::ForceRemoveStranger => {
                 let mut unused = self.socket(member);
