@@ -306,6 +306,11 @@ known:
   - title: A follower that cannot store a snapshot aborts at its next election
     ids: { 0b5ae23a: "dqlite logs: assertion `index > 0' failed in logTermOf" }
     needs: { log: 'save snapshot \d+: ' }
+  # Of the clients, only those that interrupt their queries hang up in the middle of a result.
+  - title: &hung-up A query whose client hangs up never ends, and its node aborts in its next stop
+    ids: &leaked { 7d0d9a98: "dqlite logs: assertion `db->leaders == 0' failed in db__close" }
+    needs: { options: { sql: all } }
+  - { title: *hung-up, ids: *leaked, needs: { options: { sql: interrupts } } }
   - title: &unstored A node that cannot store its term leaves raft silently
     words: "availability: not-recovered"
     version: *dqlite
@@ -373,6 +378,10 @@ known:
       59f31112: "dqlite crashes: process exited with code 1"
       3aaa3270: "microcluster crashes: process exited with code 1"
     needs: { log: inconsistent info.yaml and cluster.yaml, fault: *deaths, within: 10m }
+  # That is by design: go-dqlite returns the error to its application.
+  - title: A node exits if it cannot write its identity in its first start
+    ids: { 59f31112: "dqlite crashes: process exited with code 1" }
+    needs: { log: '^Error: write info\.yaml: .*(no space left on device|input/output error)', fault: [io-error, disk-full] }
   - title: Of members of dqlite-demo that start at once, some exit
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
     needs: { log: "^Error: database is locked", fault: *deaths }
@@ -476,6 +485,9 @@ known:
   - title: A removal that meets a heartbeat answers 500
     ids: { 62674c10: "microcluster requests: remove fails" }
     needs: { operations: [{ error: No truststore entry found for node }], options: { hooks: null } }
+  - title: A cluster of two refuses a joiner while its follower is down
+    ids: { f5b725a4: "microcluster requests: join fails with a member down" }
+    needs: { operations: [{ error: Failed adding truststore entry to any cluster node }] }
   - title: A joiner whose join failed before raft added it needs a wipe
     ids: { "87942187": "microcluster membership-progress: way-out-refused" }
     needs: { operations: [*unsure], log: "No dqlite record exists for.*{member}", any-node: true, within: 10m }
