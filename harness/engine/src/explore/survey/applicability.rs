@@ -110,12 +110,17 @@ fn lack_of_sql(vocabulary: &Vocabulary) -> Option<&'static str> {
     if !vocabulary.has_sql {
         return Some("the system takes no SQL");
     }
+    (!is_database(vocabulary)).then_some("SQL would test only the database that the product embeds")
+}
+
+/// Whether the system is dqlite itself, and not a product that embeds it.
+fn is_database(vocabulary: &Vocabulary) -> bool {
     let membership = vocabulary.capabilities.membership.as_ref();
-    let is_database = membership.is_some_and(|membership| membership.exposes_raft());
-    (!is_database).then_some("SQL would test only the database that the product embeds")
+    membership.is_some_and(|membership| membership.exposes_raft())
 }
 
 fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
+    let is_small = situation.members < FEWEST_TOLERANT_MEMBERS;
     let fault = match situation.state {
         ClusterState::AllUp => return None,
         ClusterState::Large => return lack_of_sql(vocabulary),
@@ -125,6 +130,9 @@ fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Optio
         ClusterState::QuorumLost if !bounds_stop_without_quorum(vocabulary) => {
             return Some("the system promises nothing without a quorum");
         }
+        ClusterState::LeaderStopped if is_small && !is_database(vocabulary) => {
+            return Some("the system need not hand over its only vote");
+        }
         ClusterState::FollowerStopped
         | ClusterState::StandByStopped
         | ClusterState::LeaderStopped
@@ -133,7 +141,6 @@ fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Optio
         _ => KILL,
     };
     let all_vote = max_voters(situation, vocabulary) == usize::MAX;
-    let is_small = situation.members < FEWEST_TOLERANT_MEMBERS;
     if situation.state.has_dead_member() && all_vote && is_small {
         return Some("the other member alone has no quorum");
     }
@@ -190,7 +197,9 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         },
         OperatorRequest::Vacuum => vocabulary.has_sql,
         OperatorRequest::Tour(_) => return lack_of_sql(vocabulary),
-        OperatorRequest::TransferInTransaction => vocabulary.has_sql && can_transfer,
+        OperatorRequest::TransferInTransaction | OperatorRequest::TransferAndBackInTransaction => {
+            vocabulary.has_sql && can_transfer
+        }
         OperatorRequest::KillInTransaction => {
             return lack_of_sql(vocabulary).or_else(|| lack_of_fault(KILL, vocabulary));
         }

@@ -19,7 +19,7 @@ use super::situation::{
     },
     OperatorRequest::{
         self, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure, Remove, Serve,
-        Stop, Tour, Transfer, TransferInTransaction, Vacuum, Wrong,
+        Stop, Tour, Transfer, TransferAndBackInTransaction, TransferInTransaction, Vacuum, Wrong,
     },
     Removed, SurveySetting, SurveySituation,
 };
@@ -83,11 +83,18 @@ const THREE_ONE_DOWN: &[Row] = &[
     (3, FollowerDown, Remove(Removed::Dead, Asked::Leader)),
 ];
 
+/// A joiner may ask the members in any order, so it takes several joins for it to begin with the one that is down.
+const JOINS_WITH_ONE_DOWN: &[Row] = &[
+    (3, LeaderDown, JOIN_VIA_FOLLOWER),
+    (4, FollowerStopped, JOIN_VIA_FOLLOWER),
+];
+
 const ONE_AND_TWO: &[Row] = &[
     (1, AllUp, Serve),
     (1, AllUp, JOIN_VIA_LEADER),
     (2, AllUp, Serve),
     (2, FollowerDown, Serve),
+    (2, LeaderStopped, Serve),
     (2, KilledInTurn, Serve),
     (2, StoppedInTurn, Serve),
     (2, FollowerDown, EVICT_VIA_LEADER),
@@ -141,6 +148,7 @@ const SQL: &[Row] = &[
     (3, AllUp, Serve),
     (3, AllUp, Vacuum),
     (3, AllUp, TransferInTransaction),
+    (3, AllUp, TransferAndBackInTransaction),
     (3, AllUp, KillInTransaction),
     (3, Large, Vacuum),
     (3, Killed, Serve),
@@ -181,6 +189,7 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
         THREE_ONE_DOWN,
         ONE_AND_TWO,
         FIVE_DISTURBED,
+        JOINS_WITH_ONE_DOWN,
     ];
     let mut groups = Vec::from(tables.map(plain));
     for variation in &vocabulary.variations {

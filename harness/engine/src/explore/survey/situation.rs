@@ -43,6 +43,8 @@ pub enum OperatorRequest {
     Tour(String),
     /// The leader hands over its role while a client's transaction is open.
     TransferInTransaction,
+    /// The same, and the role comes back after another client has written.
+    TransferAndBackInTransaction,
     /// The leader is killed while a client's transaction is open.
     KillInTransaction,
 }
@@ -161,6 +163,7 @@ impl OperatorRequest {
             Self::Vacuum => "vacuum".to_owned(),
             Self::Tour(name) => name.clone(),
             Self::TransferInTransaction => "transfer-in-transaction".to_owned(),
+            Self::TransferAndBackInTransaction => "transfer-and-back-in-transaction".to_owned(),
             Self::KillInTransaction => "kill-leader-in-transaction".to_owned(),
         }
     }

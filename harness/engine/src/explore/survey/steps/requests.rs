@@ -42,8 +42,9 @@ impl WalkWriter<'_> {
             OperatorRequest::Remove(removed, asked) => self.remove(*removed, *asked, false),
             OperatorRequest::ForceRemove(removed, asked) => self.remove(*removed, *asked, true),
             OperatorRequest::Transfer => {
-                let follower = self.pick_asked(Asked::Follower);
-                self.transfer(follower);
+                let leader = self.pick_leader();
+                let follower = self.pick_follower();
+                self.transfer(&leader, &follower);
             }
             OperatorRequest::HandOver => {
                 let leader = self.pick_leader();
@@ -83,8 +84,18 @@ impl WalkWriter<'_> {
                 let leader = self.pick_leader();
                 self.push(sending(name, &leader));
             }
-            OperatorRequest::TransferInTransaction | OperatorRequest::KillInTransaction => {
-                self.lose_leader_in_transaction(*request == OperatorRequest::KillInTransaction);
+            OperatorRequest::TransferInTransaction => {
+                self.in_transaction(|writer, leader, follower| writer.transfer(leader, follower));
+            }
+            OperatorRequest::TransferAndBackInTransaction => {
+                self.in_transaction(|writer, leader, follower| {
+                    writer.transfer(leader, follower);
+                    writer.send("add", follower);
+                    writer.transfer(follower, leader);
+                });
+            }
+            OperatorRequest::KillInTransaction => {
+                self.in_transaction(|writer, leader, _| writer.end(KILL, leader.to_owned()));
             }
         }
     }
@@ -147,10 +158,10 @@ impl WalkWriter<'_> {
         self.outside.push(member);
     }
 
-    fn transfer(&mut self, follower: String) {
+    fn transfer(&mut self, from: &str, to: &str) {
         self.push(WrittenStep {
-            transfer: Some(follower),
-            via: self.cast.leader.clone(),
+            transfer: Some(to.to_owned()),
+            via: Some(from.to_owned()),
             ..WrittenStep::default()
         });
     }
@@ -170,7 +181,8 @@ impl WalkWriter<'_> {
         self.push(procedure.step(subject));
     }
 
-    fn lose_leader_in_transaction(&mut self, is_killed: bool) {
+    /// Writes these steps, which get the leader and a follower, for a time in which a client has a transaction open.
+    fn in_transaction(&mut self, steps: fn(&mut Self, &str, &str)) {
         let leader = self.pick_leader();
         let follower = self.pick_follower();
         self.push(WrittenStep {
@@ -180,11 +192,7 @@ impl WalkWriter<'_> {
             ..sending("held-add", &follower)
         });
         self.wait(TIME_TO_OPEN_TRANSACTION);
-        if is_killed {
-            self.end(KILL, leader);
-        } else {
-            self.transfer(follower);
-        }
+        steps(self, &leader, &follower);
         self.push(WrittenStep {
             r#await: Some(OPEN_WRITE.to_owned()),
             ..WrittenStep::default()
