@@ -25,6 +25,14 @@ const SHORTEST_FAULT: Duration = Duration::from_secs(1);
 /// The time between two faults of an added lane, in which the cluster can recover.
 const LANE_INTERVAL: &str = "4s";
 
+/// The final phases that only gather evidence for the checkers.
+pub const JUDGING_PHASES: [FinalPhase; 4] = [
+    FinalPhase::Recover,
+    FinalPhase::Settle,
+    FinalPhase::Probes,
+    FinalPhase::FinalReads,
+];
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EditedTrial {
     pub original: Trial,

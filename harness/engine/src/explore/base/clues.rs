@@ -3,9 +3,13 @@
 
 use std::{collections::BTreeSet, fs, ops::RangeInclusive};
 
+use harness_checkers::sql_errors;
 use harness_core::{
     campaign::lines::ChangedLines,
-    membership::invariants::{Invariant, InvariantId},
+    membership::{
+        invariants::{Invariant, InvariantId},
+        wrong,
+    },
     meta::Meta,
     order::OrderBy,
     signature::{self, Group, Signature},
@@ -19,7 +23,10 @@ use harness_run::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::explore::site::{Phases, Site, signed};
+use crate::explore::{
+    edit::JUDGING_PHASES,
+    site::{Phases, Site, signed},
+};
 
 /// A changed line is near a failure if it ran at most this long before or after the witness began.
 const NEAR_WITNESS_NS: i64 = 10_000_000_000;
@@ -27,6 +34,8 @@ const NEAR_WITNESS_NS: i64 = 10_000_000_000;
 const NEAR_FAULT_NS: u64 = 1_000_000_000;
 /// Each of these sites can become a variant, and a finding has few variants.
 const MAX_SITES: usize = 3;
+/// These checkers judge each event by itself, so they reach a verdict without any final phase.
+const CHECKERS_OF_EVENTS: [&str; 3] = ["crashes", sql_errors::NAME, wrong::CHECKER];
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -153,6 +162,9 @@ pub(super) fn needless_phases(meta: &Meta, checker: &str, witness: &Witness) -> 
         let phase = meta.phases.iter().find(|phase| phase.name == name);
         witness.has_times() && phase.is_some_and(|phase| signed(at_ns) < phase.start_ns)
     };
+    if CHECKERS_OF_EVENTS.contains(&checker) && is_before(witness.end_ns, "heal") {
+        return JUDGING_PHASES.to_vec();
+    }
     let invariant = Invariant::named(checker).map(|invariant| invariant.id);
     let is_judged_by_probes = matches!(
         invariant,

@@ -202,8 +202,14 @@ fn witness(start_s: u64, end_s: u64) -> Witness {
 
 #[test]
 fn tries_leave_out_only_the_phases_that_came_after_the_witness() {
-    use FinalPhase::{Probes, Settle};
-    let phases = [("load", 0), ("settle", 10), ("probes", 20), ("settle", 30)];
+    use FinalPhase::{FinalReads, Probes, Recover, Settle};
+    let phases = [
+        ("load", 0),
+        ("heal", 8),
+        ("settle", 10),
+        ("probes", 20),
+        ("settle", 30),
+    ];
     let meta = Meta {
         phases: Vec::from_iter(phases.map(|(name, start_s)| Phase {
             name: name.to_owned(),
@@ -213,7 +219,13 @@ fn tries_leave_out_only_the_phases_that_came_after_the_witness() {
         ..Meta::default()
     };
     for (checker, witness, expected) in [
-        ("crashes", witness(3, 4), &[Probes, Settle][..]),
+        (
+            "crashes",
+            witness(3, 4),
+            &[Recover, Settle, Probes, FinalReads][..],
+        ),
+        ("crashes", witness(3, 9), &[Probes, Settle]),
+        ("set-full", witness(3, 4), &[Probes, Settle]),
         ("crashes", witness(3, 14), &[Probes]),
         ("no-ghost", witness(3, 4), &[Probes]),
         ("crashes", witness(21, 22), &[]),

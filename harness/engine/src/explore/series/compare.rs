@@ -1,7 +1,7 @@
 //! With `--base`: starts the tries of findings, and records how they end.
 
 use harness_core::{length, signature::Signature};
-use harness_run::{load::LoadedRun, store::RunFolder};
+use harness_run::{load::LoadedRun, scenario::file::FinalPhase, store::RunFolder};
 
 use super::{Explorer, ExplorerTask, ONLY_SHARD, period::Period};
 use crate::{
@@ -98,12 +98,18 @@ impl Explorer<'_> {
         end: &Finished,
     ) -> Case {
         let mut case = self.case_of(trial, signature, end);
-        let run = load(end).filter(|_| trial.is_drawn());
-        let needless = run.map(|run| FailingRun::new(&run, signature).needless_phases());
-        if let Some(phases) = needless.filter(|phases| !phases.is_empty()) {
+        let phases = self.needless_phases(signature, end);
+        if trial.is_drawn() && !phases.is_empty() {
             case.trial = trial.edited(Edit::Skip(phases));
         }
         case
+    }
+
+    /// The final phases that a comparison of this signature can do without. Without a base there are none.
+    pub(super) fn needless_phases(&self, signature: &Signature, end: &Finished) -> Vec<FinalPhase> {
+        let run = load(end).filter(|_| self.exploration.base.is_some());
+        let phases = run.map(|run| FailingRun::new(&run, signature).needless_phases());
+        phases.unwrap_or_default()
     }
 
     /// The signature of a run of the search that is unknown, unless its trial explains that.

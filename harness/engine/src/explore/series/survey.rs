@@ -9,6 +9,7 @@ use super::{Explorer, ExplorerTask};
 use crate::{
     explore::{
         base::{Case, EndedTurn, clues::Clues},
+        edit::JUDGING_PHASES,
         episode::Episode,
         finding::SearchFinding,
         survey::{self, SituationOutcome, Walk, WalkEnd, WalkRun},
@@ -126,7 +127,10 @@ impl Explorer<'_> {
         };
         self.state.survey.record(walk, end, &walk_run);
         for (signature, culprits) in &end.signatures {
-            let walks = walk.repetitions(culprits.first().copied(), end.situations.len());
+            let mut walks = walk.repetitions(culprits.first().copied(), end.situations.len());
+            if self.needless_phases(signature, finished) == JUDGING_PHASES {
+                walks.iter_mut().for_each(Walk::leave_out_final_phases);
+            }
             let is_known = !new_signatures.contains(&signature.id);
             let clues = self.clues_of(signature, finished);
             self.add_finding_of_walks(signature.clone(), is_known, walks, &clues, &run);

@@ -14,7 +14,7 @@ use super::{
     *,
 };
 use crate::{
-    explore::{episode::DrawnChange, open, plan, trial::Trial},
+    explore::{edit::JUDGING_PHASES, episode::DrawnChange, open, plan, trial::Trial},
     request::RunRequest,
     run::PreparedRun,
 };
@@ -322,6 +322,18 @@ fn an_outcome_that_differs_from_the_base_is_a_finding_with_a_short_scenario() {
             Some(short)
         );
     }
+}
+
+#[test]
+fn only_the_short_walk_of_a_finding_can_leave_out_the_final_phases() {
+    let (survey, vocabulary) = survey_of("microcluster");
+    let names = ["serve/3/all-up", "wrong-join-member-via-leader/3/all-up"];
+    let mut walks = walk_of(&survey, &names).repetitions(Some(1), 2);
+    walks.iter_mut().for_each(Walk::leave_out_final_phases);
+    let skipped = walks
+        .iter()
+        .map(|walk| walk.scenario(&vocabulary).unwrap().skip);
+    assert_eq!(Vec::from_iter(skipped), [&JUDGING_PHASES[..], &[]]);
 }
 
 #[test]

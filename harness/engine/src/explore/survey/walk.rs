@@ -17,7 +17,7 @@ use super::{
     steps::{self, WalkScript},
 };
 use crate::{
-    explore::{play::is_option_of_membership, vocabulary::Vocabulary},
+    explore::{edit::JUDGING_PHASES, play::is_option_of_membership, vocabulary::Vocabulary},
     recorded::node_names,
 };
 
@@ -41,6 +41,8 @@ pub enum WalkPurpose {
     Survey,
     /// It repeats a finding with only the finding's situation. It leaves out the final probes, to end sooner.
     Short,
+    /// As [`Self::Short`], for a finding that needs no final phase. Those wait minutes for a member that is damaged.
+    Shortest,
     /// It repeats a finding with all that its cluster went through, in case the short walk does not show it.
     Fallback,
 }
@@ -64,6 +66,13 @@ impl Walk {
         self.situations.truncate(1);
         self.purpose = WalkPurpose::Short;
         self
+    }
+
+    /// Lets a short walk end with its steps.
+    pub fn leave_out_final_phases(&mut self) {
+        if self.purpose == WalkPurpose::Short {
+            self.purpose = WalkPurpose::Shortest;
+        }
     }
 
     /// The walks that repeat a finding, in the order in which to try them. `culprit` is the index of the situation
@@ -128,12 +137,16 @@ impl Walk {
         if script.nodes.len() > vocabulary.all_nodes.len() {
             options.insert("nodes".to_owned(), script.nodes.len().into());
         }
-        let skips_probes = self.purpose == WalkPurpose::Short && has_changes;
+        let skip = match self.purpose {
+            WalkPurpose::Shortest => JUDGING_PHASES.to_vec(),
+            WalkPurpose::Short if has_changes => vec![FinalPhase::Probes],
+            _ => Vec::new(),
+        };
         Some(ScenarioFile {
             title: self.title(),
             options,
             steps: script.steps.into_iter().map(|step| step.written).collect(),
-            skip: Vec::from_iter(skips_probes.then_some(FinalPhase::Probes)),
+            skip,
             reproduced: Vec::from_iter(self.difference.map(condition)),
             ..ScenarioFile::default()
         })
