@@ -379,9 +379,9 @@ known:
       3aaa3270: "microcluster crashes: process exited with code 1"
     needs: { log: inconsistent info.yaml and cluster.yaml, fault: *deaths, within: 10m }
   # That is by design: go-dqlite returns the error to its application.
-  - title: A node exits if it cannot write its identity in its first start
+  - title: A node exits if it cannot write while it starts
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
-    needs: { log: '^Error: write info\.yaml: .*(no space left on device|input/output error)', fault: [io-error, disk-full] }
+    needs: { log: '^Error: (write info\.yaml|create node): .*(no space left|not enough space|input/output error)', fault: [io-error, disk-full] }
   - title: Of members of dqlite-demo that start at once, some exit
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
     needs: { log: "^Error: database is locked", fault: *deaths }

@@ -17,6 +17,7 @@ use crate::systems::wrong::{
 const STRANGER_ID: u64 = 0x5717_a26e;
 /// Nothing listens at this port.
 const UNUSED_PORT: u16 = paths::DB_PORT + 1;
+
 /// Runs its arguments after the first in a new network namespace, in which the first is an address. A second container
 /// on the same volume is in that position: it can bind the member's ports, so only a lock keeps it from the data.
 /// The code 126 says that the daemon was not run.
