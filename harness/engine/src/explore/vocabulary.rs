@@ -167,6 +167,12 @@ impl Vocabulary {
         self.capabilities.leader.is_some()
     }
 
+    /// Whether the harness can assign roles and remove members by requests to raft itself, as on dqlite.
+    pub fn exposes_raft(&self) -> bool {
+        let membership = self.capabilities.membership.as_ref();
+        membership.is_some_and(|membership| membership.exposes_raft())
+    }
+
     /// Whether a member can be asked to remove itself.
     pub fn can_leave(&self) -> bool {
         let membership = self.capabilities.membership.as_ref();

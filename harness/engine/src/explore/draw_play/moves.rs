@@ -147,7 +147,7 @@ impl PlayDrawing<'_> {
         }
         let request = match draw_weighted(LAST_REQUEST_WEIGHTS, self.rng) {
             LastRequest::Write if has_leader && self.play.can_send() => Some(PlayRequest::Write(1)),
-            LastRequest::Reconfiguration if has_leader && self.exposes_raft() => {
+            LastRequest::Reconfiguration if has_leader && self.vocabulary.exposes_raft() => {
                 self.draw_reconfiguration()
             }
             _ => None,
@@ -268,7 +268,7 @@ impl PlayDrawing<'_> {
     /// Makes all members voters, or goes back to three voters. A play with changes has no such move, because the
     /// invariants of membership would blame the system for the roles that the play has assigned.
     fn draw_assignment(&mut self) -> Option<PlayRequest> {
-        if !self.exposes_raft() || self.play.has_changes || !self.cluster.has_quorum() {
+        if !self.vocabulary.exposes_raft() || self.play.has_changes || !self.cluster.has_quorum() {
             return None;
         }
         let role = if self.cluster.max_voters > CORE_VOTERS {
@@ -289,7 +289,7 @@ impl PlayDrawing<'_> {
         }
         let change = match draw_weighted(CHANGE_WEIGHTS, self.rng) {
             ChangeRequest::Removal => DrawnChange::Remove(self.draw_leaver()?),
-            ChangeRequest::UnusualRemoval if self.exposes_raft() => {
+            ChangeRequest::UnusualRemoval if self.vocabulary.exposes_raft() => {
                 return self.draw_leaver().map(PlayRequest::RemoveDirectly);
             }
             ChangeRequest::UnusualRemoval if self.vocabulary.can_leave() => {
@@ -361,11 +361,5 @@ impl PlayDrawing<'_> {
             Some(_) => WRITES_PER_SLOW_BURST,
             None => WRITES_PER_BURST,
         }
-    }
-
-    /// Whether the harness can assign roles and remove members by requests to raft itself.
-    pub(super) fn exposes_raft(&self) -> bool {
-        let membership = self.vocabulary.capabilities.membership.as_ref();
-        membership.is_some_and(|membership| membership.exposes_raft())
     }
 }

@@ -198,7 +198,7 @@ impl PlayDrawing<'_> {
         })?;
         self.specials.wants_long_fault = false;
         let mut requests = vec![PlayRequest::Write(self.burst_of_writes())];
-        if self.exposes_raft() && !self.play.has_changes {
+        if self.vocabulary.exposes_raft() && !self.play.has_changes {
             // The member has to catch up for its promotion, and cannot.
             let roles = [Role::Spare, Role::Voter];
             requests.extend(roles.map(|role| PlayRequest::Assign(vec![member], role)));

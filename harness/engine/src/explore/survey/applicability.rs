@@ -110,13 +110,8 @@ fn lack_of_sql(vocabulary: &Vocabulary) -> Option<&'static str> {
     if !vocabulary.has_sql {
         return Some("the system takes no SQL");
     }
-    (!is_database(vocabulary)).then_some("SQL would test only the database that the product embeds")
-}
-
-/// Whether the system is dqlite itself, and not a product that embeds it.
-fn is_database(vocabulary: &Vocabulary) -> bool {
-    let membership = vocabulary.capabilities.membership.as_ref();
-    membership.is_some_and(|membership| membership.exposes_raft())
+    (!vocabulary.exposes_raft())
+        .then_some("SQL would test only the database that the product embeds")
 }
 
 fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
@@ -130,7 +125,7 @@ fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Optio
         ClusterState::QuorumLost if !bounds_stop_without_quorum(vocabulary) => {
             return Some("the system promises nothing without a quorum");
         }
-        ClusterState::LeaderStopped if is_small && !is_database(vocabulary) => {
+        ClusterState::LeaderStopped if is_small && !vocabulary.exposes_raft() => {
             return Some("the system need not hand over its only vote");
         }
         ClusterState::FollowerStopped
