@@ -190,8 +190,15 @@ pub fn open_faults(state: &StateFolder) -> Vec<fault::FaultRecord> {
     records
 }
 
+/// A run of a pool gets one thread. The other runs use the other processors, and waking a second thread for each answer
+/// of a node would cost more than handling it.
 pub fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    tokio::runtime::Builder::new_multi_thread()
+    let mut builder = if harness_lab::provider::lxc::is_pooled() {
+        tokio::runtime::Builder::new_current_thread()
+    } else {
+        tokio::runtime::Builder::new_multi_thread()
+    };
+    builder
         .enable_all()
         .build()
         .map_err(|error| Failure::because("the runtime cannot be started", &error))

@@ -12,7 +12,7 @@ use std::{
 };
 
 use harness_core::frame::{
-    CHUNK_BYTES, FrameKind,
+    CHUNK_BYTES,
     folder::{FolderListing, HEAD_BYTES, ListedFile},
     message::{End, Stat},
 };
@@ -93,7 +93,7 @@ fn send(stream: &AgentStream, file: &mut dyn Read, limit_bytes: u64) -> io::Resu
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
-        stream.send(FrameKind::Data, &buffer[..count]);
+        stream.send_with_next(&buffer[..count]);
         sent += count as u64;
     }
     Ok(sent)

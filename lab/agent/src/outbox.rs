@@ -4,17 +4,22 @@
 //! - control frames overtake data, data frames keep their order, so that an `End` never
 //!   overtakes what its stream sent, and a pong never waits behind a download;
 //! - pushing never waits: data is bounded by the streams' credit, control by the number of streams.
+//!
+//! If the output is a socket that has room, the thread that pushes a frame sends it too. Waking the writer for each
+//! small answer would cost more than the answer.
 
 use std::{
     collections::VecDeque,
     io::{self, Write},
-    sync::{Condvar, Mutex, PoisonError},
+    os::fd::OwnedFd,
+    sync::{Condvar, Mutex, MutexGuard, PoisonError},
 };
 
 use harness_core::{
     frame::{self, FrameKind},
     sync::Lock,
 };
+use rustix::net::{SendFlags, send};
 use serde::Serialize;
 
 /// Approximate size of one write, which bounds the wait of a control frame.
@@ -29,29 +34,86 @@ pub struct Outbox {
 
 #[derive(Default)]
 struct OutboxQueue {
+    /// The bytes that go out next: control frames, after the rest of a batch that was partly sent.
     control: Vec<u8>,
     data: VecDeque<Vec<u8>>,
     closed: bool,
+    /// The output, if it is a socket.
+    socket: Option<OwnedFd>,
+    /// Whether the writer has written all that it has taken.
+    is_writer_idle: bool,
+}
+
+impl OutboxQueue {
+    fn is_empty(&self) -> bool {
+        self.control.is_empty() && self.data.is_empty()
+    }
+
+    /// Moves data behind the control frames, until they make a batch.
+    fn fill_batch(&mut self) {
+        while self.control.len() < WRITE_BATCH_BYTES
+            && let Some(frame) = self.data.pop_front()
+        {
+            self.control.extend_from_slice(&frame);
+        }
+    }
+
+    /// Sends as much of one batch as the socket takes at once. The writer gets the rest, and any error.
+    fn send_at_once(&mut self) {
+        if !self.is_writer_idle || self.socket.is_none() || self.is_empty() {
+            return;
+        }
+        self.fill_batch();
+        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+        if let Some(socket) = &self.socket
+            && let Ok(count) = send(socket, &self.control, flags)
+        {
+            self.control.drain(..count);
+        }
+    }
 }
 
 impl Outbox {
+    /// `socket` is a copy of the output that [`Outbox::run`] will get, if that is a socket.
+    pub fn new(socket: Option<OwnedFd>) -> Self {
+        let outbox = Self::default();
+        outbox.queue.locked().socket = socket;
+        outbox
+    }
+
     /// Queues a frame that overtakes data.
     pub fn control(&self, stream: u32, kind: FrameKind, payload: &[u8]) {
         let mut queue = self.queue.locked();
         if frame::encode(stream, kind, payload, &mut queue.control).is_err() {
             eprintln!("harness-agent: a {kind:?} frame is too long and was dropped");
         }
-        self.ready.notify_one();
+        self.pass_on(queue);
     }
 
     /// Queues a frame behind the data before it.
     pub fn data(&self, stream: u32, kind: FrameKind, payload: &[u8]) {
+        self.data_with_next(stream, kind, payload);
+        self.flush();
+    }
+
+    /// As [`Outbox::data`], but the frame may stay until the next frame or [`Outbox::flush`].
+    pub fn data_with_next(&self, stream: u32, kind: FrameKind, payload: &[u8]) {
         let mut bytes = Vec::with_capacity(frame::HEAD_BYTES + payload.len());
         if frame::encode(stream, kind, payload, &mut bytes).is_err() {
             eprintln!("harness-agent: a {kind:?} frame is too long and was dropped");
         }
         self.queue.locked().data.push_back(bytes);
-        self.ready.notify_one();
+    }
+
+    pub fn flush(&self) {
+        self.pass_on(self.queue.locked());
+    }
+
+    fn pass_on(&self, mut queue: MutexGuard<'_, OutboxQueue>) {
+        queue.send_at_once();
+        if !queue.is_empty() {
+            self.ready.notify_one();
+        }
     }
 
     /// Queues a frame with a JSON payload behind the data before it.
@@ -81,7 +143,8 @@ impl Outbox {
     fn next_batch(&self, batch: &mut Vec<u8>) -> bool {
         batch.clear();
         let mut queue = self.queue.locked();
-        while queue.control.is_empty() && queue.data.is_empty() {
+        queue.is_writer_idle = true;
+        while queue.is_empty() {
             if queue.closed {
                 return false;
             }
@@ -90,13 +153,9 @@ impl Outbox {
                 .wait(queue)
                 .unwrap_or_else(PoisonError::into_inner);
         }
+        queue.is_writer_idle = false;
+        queue.fill_batch();
         std::mem::swap(batch, &mut queue.control);
-        while batch.len() < WRITE_BATCH_BYTES {
-            let Some(frame) = queue.data.pop_front() else {
-                break;
-            };
-            batch.extend_from_slice(&frame);
-        }
         true
     }
 }
@@ -146,5 +205,36 @@ mod tests {
             (6, FrameKind::Eof),
         ];
         assert_eq!(next(&outbox), expected);
+    }
+
+    #[test]
+    fn frames_stay_whole_and_in_order_when_the_socket_takes_only_a_part() {
+        const FRAMES: u32 = 200;
+        let (mut own, mut peer) = std::os::unix::net::UnixStream::pair().unwrap();
+        let outbox = Outbox::new(Some(own.try_clone().unwrap().into()));
+        let mut bytes = Vec::new();
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                outbox.run(&mut own).unwrap();
+                own.shutdown(std::net::Shutdown::Write).unwrap();
+            });
+            while !outbox.queue.locked().is_writer_idle {
+                std::thread::yield_now();
+            }
+            // Nothing reads yet, so the socket fills up.
+            for stream in 1..=FRAMES {
+                outbox.data(stream, FrameKind::Data, &[7; CHUNK_BYTES]);
+                outbox.control(0, FrameKind::Pong, &[]);
+            }
+            outbox.close();
+            io::Read::read_to_end(&mut peer, &mut bytes).unwrap();
+        });
+        let mut decoder = Decoder::new();
+        decoder.push(&bytes);
+        let frames = std::iter::from_fn(|| decoder.next_frame().unwrap());
+        let (data, pongs): (Vec<_>, Vec<_>) = frames.partition(|it| it.kind == FrameKind::Data);
+        assert!(data.iter().map(|frame| frame.stream).eq(1..=FRAMES));
+        assert!(data.iter().all(|frame| frame.payload == [7; CHUNK_BYTES]));
+        assert_eq!(pongs.len(), data.len());
     }
 }

@@ -9,7 +9,7 @@ use std::{
     collections::HashMap,
     fs::File,
     io,
-    os::fd::AsFd as _,
+    os::fd::{AsFd as _, OwnedFd},
     process::ExitCode,
     sync::{
         Arc, Mutex,
@@ -26,7 +26,10 @@ use harness_core::{
     },
     sync::Lock,
 };
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::{
+    event::{PollFd, PollFlags, poll},
+    net::sockopt::socket_type,
+};
 
 use crate::{
     connect, exec, file, guard, node,
@@ -51,7 +54,7 @@ const EXIT_PROTOCOL: u8 = 76;
 
 /// Serves the controller on stdin and stdout until it disconnects.
 pub fn main() -> ExitCode {
-    let outbox = Arc::new(Outbox::default());
+    let outbox = Arc::new(Outbox::new(output_socket()));
     let server = Arc::new(AgentServer {
         outbox: Arc::clone(&outbox),
         streams: Mutex::default(),
@@ -84,6 +87,12 @@ pub fn main() -> ExitCode {
             ExitCode::from(EXIT_PROTOCOL)
         }
     }
+}
+
+/// A copy of the standard output, if that is a socket.
+fn output_socket() -> Option<OwnedFd> {
+    let output = io::stdout().as_fd().try_clone_to_owned().ok()?;
+    socket_type(&output).is_ok().then_some(output)
 }
 
 struct AgentServer {

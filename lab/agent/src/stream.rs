@@ -158,6 +158,12 @@ impl AgentStream {
         self.outbox.data(self.id, kind, bytes);
     }
 
+    /// As [`AgentStream::send`], for bytes that may wait until the stream ends or waits for credit.
+    pub fn send_with_next(&self, bytes: &[u8]) {
+        self.state.locked().send.take(bytes.len());
+        self.outbox.data_with_next(self.id, FrameKind::Data, bytes);
+    }
+
     /// Reports that the connection or watch is established.
     pub fn opened(&self) {
         self.outbox.control(self.id, FrameKind::Opened, &[]);
@@ -179,6 +185,7 @@ impl AgentStream {
 
     /// Waits for something to be delivered.
     pub fn wait(&self, until: Option<Instant>) -> io::Result<()> {
+        self.outbox.flush();
         let mut fds = [PollFd::new(&self.wake, PollFlags::IN)];
         let timeout = until.map(node::until);
         match poll(&mut fds, timeout.as_ref()) {

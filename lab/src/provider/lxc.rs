@@ -45,13 +45,18 @@ pub fn use_local_sockets() {
     IS_POOLED.store(true, Ordering::Relaxed);
 }
 
+/// Whether this process has called [`use_local_sockets`].
+pub fn is_pooled() -> bool {
+    IS_POOLED.load(Ordering::Relaxed)
+}
+
 /// The transport to a container of a pool. `None` for any other node.
 pub(crate) fn pooled_transport(
     state: &StateFolder,
     spec: &LabSpec,
     node: &NodeRecord,
 ) -> Option<SshTransport> {
-    let (LabSpec::Lxc(spec), true) = (spec, IS_POOLED.load(Ordering::Relaxed)) else {
+    let (LabSpec::Lxc(spec), true) = (spec, is_pooled()) else {
         return None;
     };
     let container = Container::new(state, spec, &node.name);
@@ -114,7 +119,7 @@ fn start(setup: &NodeSetup, node: &NodeRecord, step: StepReporter<'_>) -> Result
     if container.init_pid()?.is_some() {
         bridge::attach(&setup.spec.bridge, &container.name)?;
         // The last run of the pool used this node, and sshd would start two processes only to show its banner.
-        if IS_POOLED.load(Ordering::Relaxed) {
+        if is_pooled() {
             return Ok(());
         }
     } else {

@@ -149,8 +149,6 @@ impl SshTransport {
     }
 
     async fn clock_round(&self, call: &TransportCall) -> Result<ClockOffset, TransportError> {
-        // The first round trip may have to connect, so it is not timed.
-        call.round_trip(&self.control, AgentRequest::Clock).await?;
         let before = own_clock();
         let event = call.round_trip(&self.control, AgentRequest::Clock).await?;
         let after = own_clock();
@@ -397,6 +395,8 @@ impl Transport for SshTransport {
 
     async fn clock_offset(&self) -> Result<ClockOffset, TransportError> {
         let call = self.call("read the clocks".into(), scaled(CALL_TIMEOUT));
+        // The first round trip may have to connect, so it is not timed.
+        call.round_trip(&self.control, AgentRequest::Clock).await?;
         let mut best = self.clock_round(&call).await?;
         for _ in 1..CLOCK_ROUNDS {
             let round = self.clock_round(&call).await?;

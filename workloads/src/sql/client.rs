@@ -32,6 +32,7 @@ use super::{
     SqlWorkload,
     extras::{Extra, ExtraError, ExtraSession},
     impossible::impossible_answer,
+    paced::PacedConnector,
     sender::Sender,
     session::{SqlError, SqlSession, SqlStream},
     tour::{Tour, TourError},
@@ -140,7 +141,7 @@ impl SqlClients {
         workload: Arc<dyn Workload>,
     ) -> Self {
         Self {
-            connector,
+            connector: Arc::new(PacedConnector::new(connector)),
             nodes: nodes.into(),
             workload,
             turns: Arc::new(Turns::new(SqlVariety::default(), Instant::now())),
@@ -175,10 +176,12 @@ impl Clients for SqlClients {
         if !self.takes_variety || self.workload.sql().is_none() {
             return None;
         }
-        let (connector, workload) = (Arc::clone(&self.connector), Arc::clone(&self.workload));
         Some(Arc::new(Self {
             turns: Arc::new(Turns::new(variety.clone(), Instant::now())),
-            ..Self::new(connector, &self.nodes, workload)
+            connector: Arc::clone(&self.connector),
+            nodes: Arc::clone(&self.nodes),
+            workload: Arc::clone(&self.workload),
+            takes_variety: true,
         }))
     }
 

@@ -6,6 +6,7 @@
 mod client;
 mod extras;
 pub(crate) mod impossible;
+mod paced;
 mod sender;
 pub mod session;
 #[cfg(test)]

@@ -5,11 +5,10 @@
 //!   replacing a dead one, so a restarted node never runs on the underlying folder;
 //! - that program is a separate copy of the agent, so it survives a reboot and the agent's removal.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use harness_capabilities::CapabilityError;
-use harness_lab::shell::quote;
-use harness_lab::{Node, agent_image};
+use harness_lab::{Node, shell::quote};
 
 use super::{scripts::MOUNT_LAYER, supervised::script};
 
@@ -24,15 +23,12 @@ pub(super) fn unmount(base: &str) -> String {
     )
 }
 
-/// Installs and mounts the layer. The system must be stopped.
+/// Installs and mounts the layer. The system must be stopped. The script's parent is the agent, which it copies.
 pub(super) async fn install(node: &Node, base: &str) -> Result<(), CapabilityError> {
-    let program = PathBuf::from(format!("{base}/data.layer/agent"));
-    node.transport
-        .write_file(&program, 0o700, agent_image())
-        .await?;
     let what = "make a layer over the data folder (FUSE)";
     let make = format!(
-        "base={base}\n{MOUNT_LAYER}mkdir -p \"$base/data\" && chmod 700 \"$base/data.layer\" && mount_layer",
+        "base={base}\n{MOUNT_LAYER}mkdir -p \"$base/data\" \"$base/data.layer\" && chmod 700 \"$base/data.layer\" \
+         && install -m 700 \"/proc/$PPID/exe\" \"$base/data.layer/agent\" && mount_layer",
         base = quote(base)
     );
     script(node, what, make, MAKE_TIMEOUT).await.map(drop)

@@ -42,6 +42,7 @@ mod descriptor;
 mod failure_domains;
 pub mod from_file;
 pub mod http;
+mod kept_connections;
 pub mod leftovers;
 pub mod lxd_family;
 mod node_queries;

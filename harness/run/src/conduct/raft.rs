@@ -35,7 +35,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const SHORT_INTERVAL: Duration = Duration::from_millis(500);
 const SHORT_INTERVALS_AFTER_FAULT: u32 = 6;
 /// How often to look whether the faults have changed.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The last read is repeated while the folder cannot be read, or has a flaw that a write in progress may explain.
 const MAX_FINAL_READS: usize = 5;
 const FINAL_PAUSE: Duration = Duration::from_millis(300);

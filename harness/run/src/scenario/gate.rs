@@ -11,7 +11,7 @@ use harness_core::{
 };
 
 /// How soon the interpreter notices a change of the switch.
-const POLL_NS: u64 = 20_000_000;
+const POLL_NS: u64 = 100_000_000;
 
 #[derive(Default)]
 pub struct LoadSwitch {

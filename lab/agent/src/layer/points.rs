@@ -114,8 +114,10 @@ impl Watcher {
                 .filter(|_| fired)
                 .map(|signal| send(pid, signal)),
         };
+        // `writeln!` would send each piece of the line on its own.
+        let line = format!("hit {name} {}\n", serde_json::json!(hit));
         // A client that is gone is removed by its own thread.
-        let _ = writeln!(self.client, "hit {name} {}", serde_json::json!(hit));
+        let _ = self.client.write_all(line.as_bytes());
     }
 }
 

@@ -39,6 +39,7 @@ mod membership;
 pub mod origin;
 mod outcome;
 pub mod paths;
+mod polls;
 mod procedures;
 mod process;
 mod promises;
@@ -144,6 +145,7 @@ pub struct Dqlite {
     options: DqliteOptions,
     nodes: Arc<[Node]>,
     disk: Arc<raft_disk::FolderReader>,
+    polls: Arc<polls::PollConnections>,
     failure_domains: DomainList,
     /// Whether the run has bookworm's dqlite, which does not lock its data folder.
     is_on_bookworm: bool,
@@ -156,6 +158,7 @@ impl Dqlite {
             options,
             nodes: nodes.into(),
             disk: Arc::default(),
+            polls: Arc::default(),
             failure_domains: DomainList::default(),
             is_on_bookworm: false,
         }
@@ -435,7 +438,7 @@ impl System for Dqlite {
 #[async_trait]
 impl Leader for Dqlite {
     async fn leader(&self, nodes: &[Node]) -> Option<Node> {
-        let address = session::leader_address(nodes).await?;
+        let address = session::polled_leader_address(&self.polls, nodes).await?;
         self.node_at(&address).cloned()
     }
 

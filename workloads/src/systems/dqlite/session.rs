@@ -4,14 +4,14 @@
 //! clients too. Leader discovery starts at that node and continues with the others, because stand-bys and
 //! spares do not know the leader.
 
-use std::{collections::BTreeSet, io, time::Duration};
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use dqlite_wire::{
     Role,
     client::{
-        ClientError, Connection, ConnectionLimits, Connector, Deadline, DiscoverError,
-        DiscoverOptions, LeaderConnection, connect, connect_leader,
+        ClientError, ConnectionLimits, Connector, Deadline, DiscoverError, DiscoverOptions,
+        LeaderConnection, connect, connect_leader,
     },
     outcome::Sent,
     wire::response::Server,
@@ -20,7 +20,11 @@ use harness_capabilities::ChangeError;
 use harness_core::order::OrderBy;
 use harness_lab::{Address, Node, TransportError};
 
-use super::{outcome, paths, sources};
+use super::{
+    outcome, paths,
+    polls::{self, PollConnections},
+    sources,
+};
 use crate::{
     sql::{LeaderConnector, SqlStream},
     systems::node_queries::{most_common_answer, socket_address},
@@ -211,27 +215,20 @@ async fn discover_via(via: &Node, deadline: Deadline) -> Result<LeaderSession, C
     .map_err(|error| outcome::from_discovery_error(&error))
 }
 
-/// The leader's address according to one node.
-async fn leader_according_to(node: &Node) -> Option<String> {
-    let connector = NodeConnector::new(node, QUERY_TIMEOUT);
-    let deadline = Deadline::after(QUERY_TIMEOUT);
-    let mut connection: Connection<SqlStream> = connect(
-        &connector,
-        &paths::db_address(node),
-        ConnectionLimits::default(),
-        deadline,
-    )
-    .await
-    .ok()?;
-    let leader = connection.leader(deadline).await.ok()??;
-    Some(leader.address)
-}
-
 /// The leader's address according to most of the responding nodes; `None` on a tie.
 pub async fn leader_address(nodes: &[Node]) -> Option<String> {
+    polled_leader_address(&Arc::default(), nodes).await
+}
+
+/// As [`leader_address`], over connections that stay open.
+pub(super) async fn polled_leader_address(
+    polls: &Arc<PollConnections>,
+    nodes: &[Node],
+) -> Option<String> {
+    let deadline = Deadline::after(QUERY_TIMEOUT);
     let queries = nodes.iter().map(|node| {
-        let node = node.clone();
-        async move { leader_according_to(&node).await }
+        let (polls, node) = (Arc::clone(polls), node.clone());
+        async move { polls::leader_according_to(&polls, &node, deadline).await }
     });
     most_common_answer(queries, QUERY_TIMEOUT).await
 }

@@ -17,14 +17,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use dqlite_wire::{
-    client::{ClientError, ConnectionLimits, Deadline, LostCause, NotSentCause, connect},
+    client::{ClientError, Deadline, LostCause, NotSentCause},
     raft::{Metadata, metadata::METADATA_BYTES},
 };
 use harness_capabilities::{ReadCost, SourceStore, Sources, Start, StoreReading};
 use harness_core::view::{Member, RaftPosition, Reading, Source, UnreadKind};
 use harness_lab::{Node, remedy};
 
-use super::{Dqlite, outcome, paths, session::NodeConnector};
+use super::{
+    Dqlite, outcome, paths,
+    polls::{self, PollConnection},
+};
 use crate::systems::{cluster_yaml, raft_disk};
 
 /// The label of the node's own answer.
@@ -88,35 +91,50 @@ fn kind(error: &ClientError) -> UnreadKind {
     }
 }
 
+/// The position has a term only if that is still the one which the connection has noted.
+async fn query(
+    poll: &mut PollConnection,
+    node: &Node,
+    deadline: Deadline,
+) -> Result<(Vec<Member>, RaftPosition), ClientError> {
+    let leader = poll.connection.leader(deadline).await?;
+    let servers = poll.connection.cluster(deadline).await?;
+    let before = std::mem::replace(&mut poll.note, term(node).await);
+    let members = servers
+        .iter()
+        .map(|server| raft_disk::member(server.id, &server.address, server.role))
+        .collect();
+    let (itself, other) = match leader {
+        Some(leader) if leader.address == paths::db_address(node) => (Some(leader.id), None),
+        other => (None, other.map(|leader| leader.id)),
+    };
+    let position = RaftPosition {
+        term: before.filter(|_| before == poll.note),
+        leader: itself,
+        follows: other,
+        ..RaftPosition::default()
+    };
+    Ok((members, position))
+}
+
 impl Dqlite {
     async fn query_socket(
         &self,
         node: &Node,
         deadline: Deadline,
     ) -> Result<(Vec<Member>, RaftPosition), ClientError> {
-        let connector = NodeConnector::new(node, deadline.instant() - tokio::time::Instant::now());
-        let address = paths::db_address(node);
-        let mut connection =
-            connect(&connector, &address, ConnectionLimits::default(), deadline).await?;
-        let before = term(node).await;
-        let leader = connection.leader(deadline).await?;
-        let servers = connection.cluster(deadline).await?;
-        let after = term(node).await;
-        let members = servers
-            .iter()
-            .map(|server| raft_disk::member(server.id, &server.address, server.role))
-            .collect();
-        let (itself, other) = match leader {
-            Some(leader) if leader.address == address => (Some(leader.id), None),
-            other => (None, other.map(|leader| leader.id)),
-        };
-        let position = RaftPosition {
-            term: before.filter(|_| before == after),
-            leader: itself,
-            follows: other,
-            ..RaftPosition::default()
-        };
-        Ok((members, position))
+        if let Some(mut poll) = self.polls.take(&paths::db_address(node))
+            && let Ok((members, position)) = query(&mut poll, node, deadline).await
+            && position.term.is_some()
+        {
+            self.polls.keep(poll);
+            return Ok((members, position));
+        }
+        let mut poll = polls::open(node, deadline).await?;
+        poll.note = term(node).await;
+        let answer = query(&mut poll, node, deadline).await?;
+        self.polls.keep(poll);
+        Ok(answer)
     }
 
     async fn read_socket(&self, node: &Node, deadline: Deadline) -> StoreReading {

@@ -181,6 +181,9 @@ async fn folder(node: &Node, path: &Path, cache: &mut SegmentCache) -> Result<Fo
             })
     });
     let mut fetched = Fetched::default();
+    if listing.is_empty() {
+        return Ok(fetched.decode(Vec::new()));
+    }
     // The newest open segment first: once it has an entry, the one before it is complete.
     let mut names: Vec<&String> = listing.keys().collect();
     names.sort_unstable_by_key(|name| match FileName::parse(name) {

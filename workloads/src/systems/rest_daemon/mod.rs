@@ -124,7 +124,7 @@ pub struct RestDaemon<P> {
     pub(super) joins: Arc<joins::JoinsUnderWay>,
     pub(super) requests: Arc<RequestsUnderWay>,
     tls: Arc<tls::TlsClients>,
-    kept: Arc<polling::KeptConnections>,
+    kept: Arc<super::kept_connections::KeptConnections>,
 }
 
 /// The error for a step of the forming that has failed.

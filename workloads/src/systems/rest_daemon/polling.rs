@@ -3,29 +3,20 @@
 //! A run asks every node twice a second. The TLS handshake of a new connection, with the products' P-384 certificates,
 //! costs the controller and the daemon many times as much as the question does.
 //!
-//! Contract:
-//! - every answer is asked for anew; only the connection is kept;
-//! - a kept connection that fails is replaced at once, so an error is that of a new connection, unless it is a timeout;
-//! - a connection is used for [`KEPT_FOR`] at most, so a daemon that refuses new connections is noticed that much later.
+//! A kept connection that fails is replaced at once, so an error is that of a new connection, unless it is a timeout.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Mutex,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use dqlite_wire::{
     Server,
-    client::{ClientError, Connection, LostCause, NodeAddress},
+    client::{ClientError, LostCause, NodeAddress},
 };
-use harness_core::sync::Lock;
 use harness_lab::Node;
 use tokio::{task::JoinSet, time::timeout};
 
 use super::{Product, RestDaemon};
-use crate::sql::SqlStream;
+use crate::systems::kept_connections::{KeptConnection, KeptConnections};
 
-const KEPT_FOR: Duration = Duration::from_secs(10);
 /// How long a client's search for the leader waits for answers on kept connections, which only shorten that search.
 const SHORTCUT_WAIT: Duration = Duration::from_millis(50);
 
@@ -41,39 +32,19 @@ pub(super) struct OwnAnswer {
     pub servers: Vec<Server>,
 }
 
-struct KeptConnection {
-    connection: Connection<SqlStream>,
-    opened: Instant,
-}
-
-/// The idle connections, by the member's address. Each member has as many as there were questions at the same time.
-#[derive(Default)]
-pub(super) struct KeptConnections(Mutex<HashMap<String, Vec<KeptConnection>>>);
-
-impl KeptConnections {
-    fn take(&self, address: &str) -> Option<KeptConnection> {
-        let mut all = self.0.locked();
-        let idle = all.get_mut(address)?;
-        idle.retain(|kept| kept.opened.elapsed() < KEPT_FOR);
-        idle.pop()
-    }
-
-    /// The connection is kept again only if it gave an answer.
-    async fn ask_on(
-        &self,
-        mut kept: KeptConnection,
-        address: String,
-        question: Question,
-        limit: Duration,
-    ) -> Result<OwnAnswer, ClientError> {
-        let servers = match question {
-            Question::Leader => Vec::new(),
-            Question::LeaderAndServers => kept.connection.cluster(limit).await?,
-        };
-        let leader = kept.connection.leader(limit).await?;
-        self.0.locked().entry(address).or_default().push(kept);
-        Ok(OwnAnswer { leader, servers })
-    }
+async fn ask_on(
+    all: &KeptConnections,
+    mut kept: KeptConnection,
+    question: Question,
+    limit: Duration,
+) -> Result<OwnAnswer, ClientError> {
+    let servers = match question {
+        Question::Leader => Vec::new(),
+        Question::LeaderAndServers => kept.connection.cluster(limit).await?,
+    };
+    let leader = kept.connection.leader(limit).await?;
+    all.keep(kept);
+    Ok(OwnAnswer { leader, servers })
 }
 
 impl<P: Product> RestDaemon<P> {
@@ -86,19 +57,13 @@ impl<P: Product> RestDaemon<P> {
     ) -> Result<OwnAnswer, ClientError> {
         let address = self.address(node);
         if let Some(kept) = self.kept.take(&address) {
-            let answer = self
-                .kept
-                .ask_on(kept, address.clone(), question, limit)
-                .await;
+            let answer = ask_on(&self.kept, kept, question, limit).await;
             if matches!(answer, Ok(_) | Err(ClientError::Lost(LostCause::Timeout))) {
                 return answer;
             }
         }
-        let fresh = KeptConnection {
-            connection: self.own_dqlite(node, limit).await?,
-            opened: Instant::now(),
-        };
-        self.kept.ask_on(fresh, address, question, limit).await
+        let fresh = KeptConnection::new(address, self.own_dqlite(node, limit).await?);
+        ask_on(&self.kept, fresh, question, limit).await
     }
 
     /// The servers of the leader that `first` names, if that node agrees that it leads.
@@ -128,7 +93,7 @@ impl<P: Product> RestDaemon<P> {
             };
             let all = std::sync::Arc::clone(&self.kept);
             questions.spawn(async move {
-                let answer = all.ask_on(kept, address.clone(), Question::Leader, limit);
+                let answer = ask_on(&all, kept, Question::Leader, limit);
                 answer
                     .await
                     .is_ok_and(|it| it.leader.is_none())
