@@ -129,6 +129,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(response)
     }
 
+    /// Sends a request whose bytes `alter` has changed, as a faulty client would, and returns the first response.
+    pub async fn request_altered(
+        &mut self,
+        request: &Request,
+        alter: impl FnOnce(&mut [u8]),
+        deadline: impl Into<Deadline>,
+    ) -> Result<Response, ClientError> {
+        let deadline = deadline.into();
+        self.check_usable()?;
+        let mut bytes = encode(request)?;
+        alter(&mut bytes);
+        self.write_message(&bytes, deadline).await?;
+        let (response, _) = self.receive(dialect(request), deadline).await?;
+        self.mark_usable();
+        Ok(response)
+    }
+
     /// Sends a request and extracts the result. An unexpected response poisons the connection.
     pub(super) async fn call<T>(
         &mut self,
@@ -182,6 +199,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         request: &Request,
         deadline: Deadline,
     ) -> Result<(), ClientError> {
+        self.check_usable()?;
+        self.write_request(request, deadline).await
+    }
+
+    fn check_usable(&mut self) -> Result<(), ClientError> {
         let not_sent = |cause| Err(ClientError::NotSent(cause));
         if let Some(why) = self.poison {
             return not_sent(NotSentCause::Poisoned { why });
@@ -191,7 +213,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.poison = Some(why);
             return not_sent(NotSentCause::Poisoned { why });
         }
-        self.write_request(request, deadline).await
+        Ok(())
     }
 
     /// As [`Self::send`], but also while the answer to an earlier request is still arriving.
@@ -200,11 +222,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         request: &Request,
         deadline: Deadline,
     ) -> Result<(), ClientError> {
+        self.write_message(&encode(request)?, deadline).await
+    }
+
+    async fn write_message(&mut self, bytes: &[u8], deadline: Deadline) -> Result<(), ClientError> {
         let not_sent = |cause| Err(ClientError::NotSent(cause));
-        let bytes = match request.encode() {
-            Ok(bytes) => bytes,
-            Err(error) => return not_sent(NotSentCause::Encode(error)),
-        };
         if deadline.is_over() {
             return not_sent(NotSentCause::DeadlineOver);
         }
@@ -269,6 +291,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
         }
     }
+}
+
+fn encode(request: &Request) -> Result<Vec<u8>, ClientError> {
+    let bytes = request.encode();
+    bytes.map_err(|error| ClientError::NotSent(NotSentCause::Encode(error)))
 }
 
 /// The dialect in which to decode the response to a request.

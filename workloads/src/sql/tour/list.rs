@@ -1,8 +1,16 @@
-//! The tours. Their answers are those of SQLite in WAL mode with foreign keys on, except in `forbidden`.
+//! The tours. Their answers are those of SQLite in WAL mode with foreign keys on, except in the last three, which
+//! are about dqlite itself.
 
-use super::{Expected, Tour, TourStep};
+use super::{
+    Expected,
+    Form::{
+        self, Abandon, Dump, ExecPrepared, ExecText, Finalize, Interrupt, Open, Prepare,
+        QueryPrepared, QueryText, UnknownLayout, UnknownType,
+    },
+    Tour, TourStep,
+};
 
-pub static TOURS: [Tour; 9] = [
+pub static TOURS: [Tour; 11] = [
     tour("constraints", CONSTRAINTS),
     tour("transactions", TRANSACTIONS),
     tour("schema", SCHEMA),
@@ -12,6 +20,8 @@ pub static TOURS: [Tour; 9] = [
     optional_tour("returning", RETURNING),
     optional_tour("shrinking", SHRINKING),
     optional_tour("forbidden", FORBIDDEN),
+    optional_tour("prepared", PREPARED),
+    optional_tour("protocol", PROTOCOL),
 ];
 
 const IS_INTACT: TourStep = returns("PRAGMA integrity_check", "ok");
@@ -196,6 +206,74 @@ const FORBIDDEN: &[TourStep] = &[
     on_second(returns("SELECT * FROM t", "1")),
 ];
 
+/// Releases that accept this end a tour here, before the requests that would crash them.
+const IS_RECENT: TourStep = sent(Prepare, refuses("SELECT 1; SELECT 2", "tail"));
+
+/// More than one byte can count.
+const MANY_PARAMETERS: u16 = 300;
+
+/// A statement must stay usable after an error and after a change of the schema, and not after its end.
+const PREPARED: &[TourStep] = &[
+    IS_RECENT,
+    runs("CREATE TABLE t (id INTEGER PRIMARY KEY, value)"),
+    sent(
+        Prepare,
+        runs("INSERT INTO t (value) VALUES (?) -- statement 0"),
+    ),
+    sent(Prepare, runs("SELECT * FROM t WHERE id > ? -- statement 1")),
+    sent(
+        Prepare,
+        runs("INSERT INTO t (id) VALUES (?) -- statement 2"),
+    ),
+    sent(Prepare, runs("SELECT ?300 -- statement 3")),
+    bound(1, sent(ExecPrepared(0), inserts("", 1))),
+    bound(1, sent(ExecPrepared(0), inserts("", 2))),
+    bound(1, sent(QueryPrepared(1), returns("", "2,1"))),
+    bound(1, sent(ExecPrepared(2), refuses("", "UNIQUE"))),
+    on_second(runs("DELETE FROM t WHERE id = 1")),
+    bound(1, sent(ExecPrepared(2), inserts("", 1))),
+    bound(1, sent(ExecPrepared(1), refuses("", "rows yielded"))),
+    bound(2, sent(QueryPrepared(1), refuses("", ""))),
+    on_second(runs("ALTER TABLE t ADD COLUMN size DEFAULT 7")),
+    bound(1, sent(ExecPrepared(0), inserts("", 3))),
+    on_second(returns("SELECT * FROM t WHERE id = 3", "3,1,7")),
+    bound(MANY_PARAMETERS, sent(QueryPrepared(3), returns("", "300"))),
+    on_second(runs("DROP TABLE t")),
+    bound(1, sent(ExecPrepared(0), refuses("", "no such table"))),
+    // dqlite 1.18.7 crashes on the id of a finalized statement, unless that was the last one.
+    sent(Finalize(3), runs("")),
+    sent(Finalize(3), refuses("", "no statement")),
+    sent(QueryPrepared(3), refuses("", "no statement")),
+    sent(ExecPrepared(9), refuses("", "no statement")),
+    sent(Prepare, refuses("SELEKT 1", "syntax error")),
+    sent(Prepare, refuses("-- nothing", "empty statement")),
+    on_second(IS_INTACT),
+];
+
+/// Requests that are out of place, or that no client should send. The last two meet a commit and a held lock.
+const PROTOCOL: &[TourStep] = &[
+    IS_RECENT,
+    runs("CREATE TABLE t (data)"),
+    sent(Interrupt, runs("")),
+    sent(Open, refuses("harness-second", "already open")),
+    sent(Dump, refuses("harness-absent", "")),
+    runs(""),
+    runs("; -- nothing"),
+    sent(QueryText, refuses("-- nothing", "empty statement")),
+    sent(QueryText, refuses("SELECT 1; SELECT 2", "tail")),
+    sent(QueryText, refuses("SELECT * FROM absent", "no such table")),
+    refuses("SELECT 1", "rows yielded"),
+    bound(2, sent(QueryText, refuses("SELECT ?", ""))),
+    bound(MANY_PARAMETERS, runs("INSERT INTO t VALUES (?300)")),
+    bound(MANY_PARAMETERS, returns("SELECT data - ?300 FROM t", "0")),
+    sent(UnknownLayout, refuses("DELETE FROM t", "schema version")),
+    sent(UnknownType, refuses("DELETE FROM t", "request type")),
+    returns("SELECT * FROM t", "300"),
+    sent(Abandon, ADD_MANY_ROWS_UNSEEN),
+    on_second(sent(Abandon, ADD_MANY_ROWS_UNSEEN)),
+];
+const ADD_MANY_ROWS_UNSEEN: TourStep = runs(ADD_MANY_ROWS.sql);
+
 const fn tour(name: &'static str, steps: &'static [TourStep]) -> Tour {
     Tour {
         name,
@@ -214,7 +292,9 @@ const fn optional_tour(name: &'static str, steps: &'static [TourStep]) -> Tour {
 const fn step(sql: &'static str, expected: Expected) -> TourStep {
     TourStep {
         connection: 0,
+        form: ExecText,
         sql,
+        parameters: 0,
         expected,
     }
 }
@@ -232,11 +312,19 @@ const fn inserts(sql: &'static str, id: u64) -> TourStep {
 }
 
 const fn returns(sql: &'static str, values: &'static str) -> TourStep {
-    step(sql, Expected::Values(values))
+    sent(QueryText, step(sql, Expected::Values(values)))
 }
 
 const fn refuses(sql: &'static str, part_of_message: &'static str) -> TourStep {
     step(sql, Expected::Refusal(part_of_message))
+}
+
+const fn sent(form: Form, step: TourStep) -> TourStep {
+    TourStep { form, ..step }
+}
+
+const fn bound(parameters: u16, step: TourStep) -> TourStep {
+    TourStep { parameters, ..step }
 }
 
 const fn on_second(step: TourStep) -> TourStep {

@@ -3,6 +3,7 @@
 //! The workloads need little of SQL, but a server that replaces SQLite's files and locks can break any part of it. A tour
 //! has a new database to itself, so no other client changes its answers.
 
+mod form;
 mod list;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ use std::fmt;
 
 use dqlite_wire::client::{ClientError, Connection, Deadline, ExecResult};
 
+use self::form::Form;
 pub use self::list::TOURS;
 use super::{
     extras::ExtraError,
@@ -37,7 +39,10 @@ pub struct Tour {
 struct TourStep {
     /// The index of the connection. A tour has two.
     connection: usize,
+    form: Form,
     sql: &'static str,
+    /// The number of parameters. Their values are 1, 2, and so on.
+    parameters: u16,
     expected: Expected,
 }
 
@@ -46,7 +51,7 @@ enum Expected {
     Success,
     ChangedRows(u64),
     InsertedId(u64),
-    /// The statement is sent as a query, and these are its values, separated by commas.
+    /// The values of a query, separated by commas.
     Values(&'static str),
     /// An error whose message has this part.
     Refusal(&'static str),
@@ -86,7 +91,7 @@ impl Tour {
             let answer = step.send(connection, deadline).await;
             let compared = answer.and_then(|answer| step.compare(&answer));
             compared.map_err(|cause| TourError {
-                statement: format!("{:.SHOWN_CHARS$}", step.sql),
+                statement: step.describe(),
                 cause,
             })?;
         }
@@ -105,18 +110,24 @@ impl TourStep {
         self.sql.replace(PADDING, &"x".repeat(PADDING_BYTES))
     }
 
+    fn describe(&self) -> String {
+        match self.form {
+            Form::ExecText | Form::QueryText => format!("{:.SHOWN_CHARS$}", self.sql),
+            form => format!("{form:?} {:.SHOWN_CHARS$}", self.sql),
+        }
+    }
+
     async fn send(
         &self,
         connection: &mut Connection<SqlStream>,
         deadline: Deadline,
     ) -> Result<TourAnswer, ExtraError> {
-        let answer = if let Expected::Values(_) = self.expected {
-            let result = connection.query_sql(&self.text(), &[], deadline).await;
-            result.map(|result| TourAnswer::Rows(result.rows))
-        } else {
-            let result = connection.exec_sql(&self.text(), &[], deadline).await;
-            result.map(TourAnswer::Executed)
-        };
+        let parameters = Vec::from_iter((1..=self.parameters.into()).map(Sql::Integer));
+        let text = self.text();
+        let answer = self
+            .form
+            .send(connection, &text, &parameters, deadline)
+            .await;
         match (answer, self.expected) {
             (Err(ClientError::Rejected { message, .. }), Expected::Refusal(part))
                 if message.contains(part) || !is_of_fault(&message) =>

@@ -49,8 +49,12 @@ fn first_difference(tour: &Tour, setting: &str) -> Option<String> {
 }
 
 #[test]
-fn sqlite_gives_the_answers_of_every_tour_but_that_of_dqlites_own_refusals() {
-    for tour in TOURS.iter().filter(|tour| tour.name != "forbidden") {
+fn sqlite_gives_the_answers_of_every_tour_but_those_about_dqlite() {
+    let about_dqlite = ["forbidden", "prepared", "protocol"];
+    for tour in TOURS
+        .iter()
+        .filter(|tour| !about_dqlite.contains(&tour.name))
+    {
         assert_eq!(first_difference(tour, ""), None, "{}", tour.name);
     }
 }
