@@ -120,7 +120,7 @@ impl ProcedureDescriptor {
     /// Why a system does not offer it; `None` if it does.
     pub fn obstacle(&self, system: &dyn System) -> Option<String> {
         if self.is_own && !steps_of(system).has_own(self.name) {
-            return Some("it is a procedure of another system's file".to_owned());
+            return Some("it is another system's own procedure".to_owned());
         }
         (self.lacks)(system)
     }

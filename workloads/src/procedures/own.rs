@@ -1,4 +1,4 @@
-//! A product's own procedures, such as a compaction. Its system's file declares them.
+//! A product's own procedures, such as a compaction. Its system's file or descriptor declares them.
 //!
 //! They change neither the members nor the data, so they also work beside a data workload, whose members are fixed.
 //! A process knows their names once it has chosen such a system.

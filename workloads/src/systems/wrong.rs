@@ -83,6 +83,8 @@ requests! {
     InvalidToken = "invalid-token", Nothing, "a token is requested for a name with a space and a slash";
     InvalidBootstrap = "invalid-bootstrap", Outsider, "a node bootstraps a cluster under a name with a space and a slash";
     ForeignBootstrap = "foreign-bootstrap", Outsider, "a node bootstraps a cluster on an address that its machine does not have";
+    NewerJoiner = "newer-joiner", Outsider, "a node joins with an API extension that the members lack";
+    RemoveVetoed = "remove-vetoed", OtherMember, "a member is removed although its hook forbids that";
     RemoveStranger = "remove-stranger", Nothing, "a node that never was a member is removed";
     ForceRemoveStranger = "force-remove-stranger", Nothing, "a node that never was a member is removed by force";
     RemoveMisaddressed = "remove-misaddressed", Nothing, "a stranger is removed by force, with the address of a member";

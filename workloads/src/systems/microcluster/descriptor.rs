@@ -11,6 +11,7 @@ use serde_json::json;
 use super::{
     Microcluster, facts,
     options::{DaemonOptions, HookAction, MicroclusterOptions, PROGRAM},
+    upgrades,
 };
 use crate::{
     systems::{
@@ -38,6 +39,7 @@ macro_rules! release {
                 files: &[
                     ("main.go", include_str!("daemon/main.go")),
                     ("hooks.go", include_str!("daemon/hooks.go")),
+                    ("upgrades.go", include_str!("daemon/upgrades.go")),
                     ($adapter, include_str!(concat!("daemon/", $adapter))),
                     (
                         "go.mod",
@@ -200,6 +202,7 @@ fn daemon_options(values: &mut Values) -> Result<DaemonOptions, OptionError> {
 }
 
 fn configured(options: MicroclusterOptions) -> Configured {
+    upgrades::register_procedures();
     Configured {
         software: options
             .release

@@ -45,6 +45,7 @@ mod options;
 mod procedures;
 mod promises;
 mod sources;
+mod upgrades;
 mod wrong;
 
 pub use descriptor::DESCRIPTOR;

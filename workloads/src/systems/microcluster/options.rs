@@ -181,6 +181,11 @@ impl MicroclusterOptions {
         })
     }
 
+    /// Whether the daemon is the harness's own, and not that of a product.
+    pub fn runs_microd(&self) -> bool {
+        self.daemon.program == PROGRAM
+    }
+
     pub fn hook_files(&self) -> impl Iterator<Item = (PathBuf, String)> {
         self.hooks
             .iter()

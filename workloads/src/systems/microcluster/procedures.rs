@@ -17,11 +17,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Microcluster, MicroclusterOptions, options::PROGRAM};
+use super::{Microcluster, MicroclusterOptions, options::PROGRAM, upgrades::Upgrade};
 use crate::systems::{
     SystemError,
     certificate::{IssuedKeyPair, KeyPair},
-    procedures::{Procedures, distribute, interrupted, run, source_last, unreadable},
+    procedures::{Procedures, distribute, interrupted, not_offered, run, source_last, unreadable},
     rest_daemon::{Product, STEP_TIMEOUT, not_formed},
     wrong::WrongRequests,
 };
@@ -112,7 +112,7 @@ impl Procedures for Microcluster {
     fn lacks(&self, procedure: Procedure) -> Option<String> {
         let why = match procedure {
             Procedure::Rename => "the library cannot rename a member",
-            Procedure::Recover | Procedure::Readdress if self.options.daemon.program != PROGRAM => {
+            Procedure::Recover | Procedure::Readdress if !self.options.runs_microd() => {
                 "a product has a command of its own for it, which a scenario's shell step can run"
             }
             _ => return None,
@@ -122,6 +122,24 @@ impl Procedures for Microcluster {
 
     fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
         Some(self)
+    }
+
+    fn has_own(&self, name: &str) -> bool {
+        Upgrade::named(name).is_some() && self.options.runs_microd()
+    }
+
+    async fn perform_own(
+        &self,
+        name: &str,
+        member: &Node,
+        members: &[Node],
+        limit: Duration,
+    ) -> Result<Option<String>, ChangeError> {
+        let Some(upgrade) = Upgrade::named(name) else {
+            return not_offered();
+        };
+        let evidence = self.upgrade(upgrade, member, members, limit).await?;
+        Ok(Some(evidence))
     }
 
     fn upgrade_waits_for_all(&self) -> bool {

@@ -9,9 +9,13 @@ use harness_lab::Node;
 use hyper::Method;
 use tokio::time::{Instant, sleep};
 
-use super::{Microcluster, options::PROGRAM};
+use super::{Microcluster, PROCESS, options::hook_file};
 use crate::systems::{
-    rest_daemon::{POLL_INTERVAL, Product, rest::RestError},
+    rest_daemon::{
+        POLL_INTERVAL, Product,
+        obstacle::{self, Obstacle},
+        rest::RestError,
+    },
     wrong::{
         INVALID_NAME, NotSent, OTHER_ADDRESS, OwnFiles, Parties, STRANGER, Support, WrongRequest,
         WrongRequests, answer_of_call, run_command,
@@ -27,13 +31,17 @@ fn answer_of<T>(result: Result<T, RestError>) -> Result<Answer, NotSent> {
 
 impl Microcluster {
     /// A token that the member must issue, so that the wrong request can be made with it.
-    async fn valid_token(&self, parties: &Parties, name: &str) -> Result<String, NotSent> {
+    pub(super) async fn valid_token(
+        &self,
+        parties: &Parties,
+        name: &str,
+    ) -> Result<String, NotSent> {
         let token = self.token(&parties.member, name, Instant::now() + parties.limit);
         token.await.map_err(NotSent::preparing)
     }
 
     /// Sends a join, or a bootstrap if there is no token, with the node's own name and address.
-    async fn initialize_as_itself(
+    pub(super) async fn initialize_as_itself(
         &self,
         node: &Node,
         token: Option<&str>,
@@ -131,6 +139,20 @@ impl Microcluster {
         answer_of(deleted.await)
     }
 
+    /// The other member is removed while its hook `pre-remove` fails.
+    async fn remove_against_hook(&self, parties: &Parties) -> Result<Answer, NotSent> {
+        let other = parties.other_member()?;
+        let mut answer = None;
+        let removal = async {
+            answer = Some(self.delete_member(other.name.as_str(), None, parties).await);
+            Ok(())
+        };
+        let veto = Obstacle::File(hook_file("pre-remove", "fail"), "");
+        let prepared = obstacle::during(other, &PROCESS, Some(veto), removal).await;
+        prepared.map_err(NotSent::preparing)?;
+        answer.unwrap_or_else(|| Err(NotSent::lacking(WrongRequest::RemoveVetoed)))
+    }
+
     /// Tries to make the member the only voter.
     async fn recover_wrongly(&self, parties: &Parties) -> Result<Answer, NotSent> {
         let (member, limit) = (&parties.member, parties.limit);
@@ -163,7 +185,10 @@ impl WrongRequests for Microcluster {
             | R::RemoveTwice
             | R::RemoveLast => true,
             // A product has a command of its own for a recovery.
-            R::RecoverRunning | R::RecoverWhileOthersRun => self.options.daemon.program == PROGRAM,
+            R::RecoverRunning | R::RecoverWhileOthersRun => self.options.runs_microd(),
+            R::NewerJoiner => self.options.runs_microd(),
+            // Its end would take away the file of a hook that is set to fail.
+            R::RemoveVetoed => self.options.runs_microd() && self.options.hooks.is_empty(),
             R::SecondDaemon => self.can_run_second_daemon(),
             _ => false,
         };
@@ -216,6 +241,8 @@ impl WrongRequests for Microcluster {
             }
             R::InvalidBootstrap => self.initialize_misnamed(None, parties).await,
             R::ForeignBootstrap => self.bootstrap_on_other_address(parties).await,
+            R::NewerJoiner => self.join_as_later_release(parties).await,
+            R::RemoveVetoed => self.remove_against_hook(parties).await,
             R::RemoveStranger => self.delete_member(STRANGER, None, parties).await,
             R::ForceRemoveStranger => {
                 let mut unused = self.socket(member);

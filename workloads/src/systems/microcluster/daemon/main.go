@@ -48,6 +48,7 @@ const (
 var (
 	stateDir  = flag.String("state-dir", "/srv/harness/microcluster/data/state", "state folder")
 	hooksDir  = flag.String("hooks-dir", "/srv/harness/microcluster/hooks", "daemon: folder of the files HOOK.fail and HOOK.wait")
+	upgrades  = flag.String("upgrades-dir", "/srv/harness/microcluster/upgrades", "daemon: folder of the files NAME.schema and NAME.api")
 	heartbeat = flag.Duration("heartbeat", 10*time.Second, "daemon: heartbeat interval")
 	timeout   = flag.Duration("timeout", time.Minute, "time limit of every command but daemon")
 	force     = flag.Bool("force", false, "remove: go on when the member does not answer")
@@ -115,7 +116,15 @@ func serve(app application) error {
 	args.HeartbeatInterval = *heartbeat
 	args.DrainConnectionsTimeout = drainTimeout
 	args.Hooks = hooksIn(*hooksDir)
-	return app.Start(context.Background(), args)
+	updates, extensions, err := upgradesIn(*upgrades)
+	if err != nil {
+		return err
+	}
+	for _, update := range updates {
+		args.ExtensionsSchema = append(args.ExtensionsSchema, update)
+	}
+	args.APIExtensions = extensions
+	return runUntilUpgrade(func(ctx context.Context) error { return app.Start(ctx, args) })
 }
 
 func libraryVersion() string {
