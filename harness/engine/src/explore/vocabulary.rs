@@ -27,8 +27,8 @@ mod themes;
 pub use self::{
     discovery::with_options,
     kinds::{
-        BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, STALL, WIPE, fault_of, is_power_cut,
-        is_write_error, split_process, storage_option, with_process,
+        BROKEN_DISK, FULL_DISK, KILL, NO_SPACE, PARTITION, PAUSE, STALL, WIPE, fault_of,
+        is_power_cut, is_write_error, split_process, storage_option, with_process,
     },
     offers::is_writable,
     themes::{Theme, ThemedOptions},

@@ -16,6 +16,9 @@ const PACES_PERCENT: [u32; 2] = [25, 250];
 const DELAYS_MS: [u64; 3] = [20, 200, 1000];
 /// How often the steps run in a variant that repeats them.
 const REPEATS: usize = 3;
+/// How often a situation of the survey runs. Two such walks show nine in ten of the failures that come once in four.
+const REPEATS_OF_SITUATION: usize = 4;
+const VARIANTS_OF_DIFFERENCE: usize = 2;
 
 /// The next variant of the case. The variants begin again when all have been tried, with other seeds.
 pub fn next(case: &Case, vocabulary: &Vocabulary) -> Option<Trial> {
@@ -27,15 +30,17 @@ pub fn next(case: &Case, vocabulary: &Vocabulary) -> Option<Trial> {
 /// The ways of varying take turns, so that even a few variants use each of them.
 pub(super) fn of(case: &Case, vocabulary: &Vocabulary) -> Vec<Trial> {
     let whole = case.trial.with_all_phases();
-    // A difference from the base has no checker, so only a try of the walk itself can show it.
-    if whole
-        .as_walk()
-        .is_some_and(|walk| walk.difference.is_some())
-    {
-        return Vec::new();
+    let walk = whole.as_walk();
+    let repeated_walk = walk.and_then(|walk| walk.repeated(REPEATS_OF_SITUATION));
+    let repeated_walk = repeated_walk.map(Trial::Walk);
+    // A difference from the base has no checker, so only a walk can show it, and no edit of one.
+    if walk.is_some_and(|walk| walk.difference.is_some()) {
+        let is_worth_it = case.variants_tried < VARIANTS_OF_DIFFERENCE;
+        return Vec::from_iter(repeated_walk.filter(|_| is_worth_it));
     }
     let first_seed = (case.variants_tried as u64).wrapping_add(1);
-    let mut repeated = vec![whole.edited(Edit::Repeat { times: REPEATS })];
+    let mut repeated =
+        vec![repeated_walk.unwrap_or_else(|| whole.edited(Edit::Repeat { times: REPEATS }))];
     let mut retimed =
         Vec::from_iter(PACES_PERCENT.map(|percent| whole.edited(Edit::Pace { percent })));
     let mut triggered = Vec::new();

@@ -128,7 +128,7 @@ impl Explorer<'_> {
                 observer::note(&format!("try      {id} on {side}: {outcome}"));
             }
         }
-        if side == Side::Change {
+        if side == Side::Change && trial.is_drawn() {
             self.add_failures_of_try(trial, &ended, &child.finished);
         }
     }
@@ -181,7 +181,7 @@ impl Explorer<'_> {
     /// A try with the change is a run like any other. So it gives a further case to each new finding that it shows,
     /// and a failure that no finding covers becomes a finding.
     fn add_failures_of_try(&mut self, trial: &Trial, ended: &EndedTurn, end: &Finished) {
-        let Some(judged) = ended.judged.as_ref().filter(|_| trial.is_drawn()) else {
+        let Some(judged) = &ended.judged else {
             return;
         };
         for signature in &judged.signatures {

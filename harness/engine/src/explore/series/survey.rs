@@ -212,7 +212,9 @@ impl Explorer<'_> {
         let Some(walk) = trial.as_walk().filter(|walk| walk.difference.is_some()) else {
             return;
         };
-        let outcome = self.read_walk(walk, finished).map(|end| end.last_outcome());
+        let outcome = self
+            .read_walk(walk, finished)
+            .map(|end| end.last_outcome(walk));
         if outcome.is_none_or(|outcome| outcome == SituationOutcome::NotReached) {
             ended.judged = None;
         }

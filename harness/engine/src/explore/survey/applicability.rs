@@ -9,7 +9,7 @@ use super::situation::{
     Asked, ClusterState, FEWEST_TOLERANT_MEMBERS, OperatorRequest, Removed, SurveySetting,
     SurveySituation,
 };
-use crate::explore::vocabulary::{KILL, Variation, Vocabulary};
+use crate::explore::vocabulary::{KILL, NO_SPACE, Variation, Vocabulary};
 
 /// The kind of fault that stops a member gracefully.
 pub const STOP: &str = "stop";
@@ -98,6 +98,7 @@ fn setting_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
             Some("the setting needs fixed members, and the system has no workload for them")
         }
         (SurveySetting::Sql, _) => lack_of_sql(vocabulary),
+        (SurveySetting::DataLayer, _) => lack_of_write_errors(vocabulary),
         _ => None,
     }
 }
@@ -112,6 +113,14 @@ fn lack_of_sql(vocabulary: &Vocabulary) -> Option<&'static str> {
     }
     (!vocabulary.exposes_raft())
         .then_some("SQL would test only the database that the product embeds")
+}
+
+fn lack_of_write_errors(vocabulary: &Vocabulary) -> Option<&'static str> {
+    if lack_of_sql(vocabulary).is_some() {
+        return Some("write errors are tried only on dqlite itself");
+    }
+    let is_offered = vocabulary.faults().iter().any(|kind| kind == NO_SPACE);
+    (!is_offered).then_some("the search may not fail writes")
 }
 
 fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
@@ -163,7 +172,9 @@ fn lack_of_fault(kind: &str, vocabulary: &Vocabulary) -> Option<&'static str> {
 fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
     let can_transfer = vocabulary.capabilities.transfer.is_some();
     let is_offered = match &situation.request {
-        OperatorRequest::Serve | OperatorRequest::Join(_) => true,
+        OperatorRequest::Serve | OperatorRequest::Join(_) | OperatorRequest::WriteOnFullDisk(_) => {
+            true
+        }
         OperatorRequest::Remove(Removed::NonVoter, _) | OperatorRequest::HandOver
             if situation.members <= max_voters(situation, vocabulary) =>
         {

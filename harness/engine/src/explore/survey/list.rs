@@ -19,7 +19,8 @@ use super::situation::{
     },
     OperatorRequest::{
         self, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure, Remove, Serve,
-        Stop, Tour, Transfer, TransferAndBackInTransaction, TransferInTransaction, Vacuum, Wrong,
+        Stop, Tour, Transfer, TransferAndBackInTransaction, TransferInTransaction, Vacuum,
+        WriteOnFullDisk, Wrong,
     },
     Removed, SurveySetting, SurveySituation,
 };
@@ -86,7 +87,7 @@ const THREE_ONE_DOWN: &[Row] = &[
 /// A joiner may ask the members in any order, so it takes several joins for it to begin with the one that is down.
 const JOINS_WITH_ONE_DOWN: &[Row] = &[
     (3, LeaderDown, JOIN_VIA_FOLLOWER),
-    (4, FollowerStopped, JOIN_VIA_FOLLOWER),
+    (3, FollowerStopped, JOIN_VIA_FOLLOWER),
 ];
 
 const ONE_AND_TWO: &[Row] = &[
@@ -155,6 +156,13 @@ const SQL: &[Row] = &[
     (3, Large, JOIN_VIA_LEADER),
 ];
 
+/// The restart shows whether the members can still read what they have written.
+const WRITE_ERRORS: &[Row] = &[
+    (3, AllUp, WriteOnFullDisk(Asked::Follower)),
+    (3, AllUp, WriteOnFullDisk(Asked::Leader)),
+    (3, Killed, Serve),
+];
+
 /// A joiner gets the pools and networks, a removal evacuates first, and all of it survives a restart.
 const CHANGES_WITH_HOLDINGS: &[Row] = &[
     (3, AllUp, JOIN_VIA_LEADER),
@@ -212,6 +220,7 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     groups.push(plain(&wrong(vocabulary)));
     groups.push(plain(FIVE_ALL_UP));
     groups.push(group(SQL, &SurveySetting::Sql));
+    groups.push(group(WRITE_ERRORS, &SurveySetting::DataLayer));
     groups.push(plain(&tours()));
     groups.extend(procedures(vocabulary).iter().map(|rows| plain(rows)));
     groups

@@ -159,9 +159,10 @@ impl WalkEnd {
     }
 
     /// The outcome of the walk's last situation, if the walk got that far.
-    pub fn last_outcome(&self) -> SituationOutcome {
-        let last = self.script.casts.len().checked_sub(1);
-        let ended = last.and_then(|index| self.situations.get(index));
+    pub fn last_outcome(&self, walk: &Walk) -> SituationOutcome {
+        let begun = self.situations.len();
+        let ended = self.situations.last();
+        let ended = ended.filter(|_| walk.is_like_last(begun - 1));
         ended.map_or(SituationOutcome::NotReached, |ended| ended.outcome)
     }
 

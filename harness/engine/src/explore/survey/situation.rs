@@ -47,6 +47,8 @@ pub enum OperatorRequest {
     TransferAndBackInTransaction,
     /// The leader is killed while a client's transaction is open.
     KillInTransaction,
+    /// A client writes while this member's disk is full. The disk then has space again.
+    WriteOnFullDisk(Asked),
 }
 
 /// The member that gets the request.
@@ -107,6 +109,8 @@ pub enum SurveySetting {
     Own(String),
     /// The clients use every form of SQL that the harness has.
     Sql,
+    /// The data folders have the layer that can fail their writes.
+    DataLayer,
 }
 
 impl SurveySituation {
@@ -116,6 +120,7 @@ impl SurveySituation {
             SurveySetting::Plain => String::new(),
             SurveySetting::Own(label) => format!("/{}", label.replace(", ", "+").replace(' ', "=")),
             SurveySetting::Sql => "/sql=all".to_owned(),
+            SurveySetting::DataLayer => "/data-layer".to_owned(),
         };
         let (request, state) = (self.request.name(), self.state.as_str());
         format!("{request}/{}/{state}{setting}", self.members)
@@ -165,6 +170,7 @@ impl OperatorRequest {
             Self::TransferInTransaction => "transfer-in-transaction".to_owned(),
             Self::TransferAndBackInTransaction => "transfer-and-back-in-transaction".to_owned(),
             Self::KillInTransaction => "kill-leader-in-transaction".to_owned(),
+            Self::WriteOnFullDisk(asked) => format!("write-on-full-disk-of-{}", asked.as_str()),
         }
     }
 }

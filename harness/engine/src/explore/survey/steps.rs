@@ -82,7 +82,9 @@ pub fn write(walk: &Walk, vocabulary: &Vocabulary) -> WalkScript {
     let casts = casts.collect();
     let mut steps = writer.steps;
     if let Some(difference) = walk.difference {
-        name_stages(&mut steps, walk.situations.len() - 1, difference);
+        for situation in (0..walk.situations.len()).filter(|index| walk.is_like_last(*index)) {
+            name_stages(&mut steps, situation, difference);
+        }
     }
     WalkScript {
         nodes,
@@ -190,13 +192,16 @@ impl WalkWriter<'_> {
 
     /// Pauses the clients for a step that needs the database to itself.
     fn push_without_load(&mut self, written: WrittenStep) {
-        let load = |state: &str| WrittenStep {
+        self.switch_load("off");
+        self.push(written);
+        self.switch_load("on");
+    }
+
+    fn switch_load(&mut self, state: &str) {
+        self.push(WrittenStep {
             load: Some(state.to_owned()),
             ..WrittenStep::default()
-        };
-        self.push(load("off"));
-        self.push(written);
-        self.push(load("on"));
+        });
     }
 
     fn wait(&mut self, time: &str) {

@@ -308,11 +308,11 @@ fn an_outcome_that_differs_from_the_base_is_a_finding_with_a_short_scenario() {
             short.signature_of_difference("x")
         );
         assert_eq!(
-            walked(short, vocabulary, refused_with_change).last_outcome(),
+            walked(short, vocabulary, refused_with_change).last_outcome(short),
             outcome
         );
         assert_ne!(
-            walked(short, vocabulary, refused_on_base).last_outcome(),
+            walked(short, vocabulary, refused_on_base).last_outcome(short),
             outcome
         );
         assert_accepted(short, vocabulary);

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     applicability, list,
     outcome::{SituationOutcome, Stage},
-    situation::{SurveySetting, SurveySituation},
+    situation::{OperatorRequest, SurveySetting, SurveySituation},
     steps::{self, WalkScript},
 };
 use crate::{
@@ -91,6 +91,29 @@ impl Walk {
             .collect()
     }
 
+    /// A short walk with its situation several times, for a failure that comes by chance. `None` if the situation
+    /// cannot follow itself, or if the finding is that the base refuses it.
+    pub fn repeated(&self, times: usize) -> Option<Self> {
+        use OperatorRequest::{ForceRemove, Join, Remove, Serve, Transfer};
+        let [only] = &self.situations[..] else {
+            return None;
+        };
+        let can_follow_itself = matches!(
+            only.request,
+            Serve | Transfer | Join(_) | Remove(..) | ForceRemove(..)
+        );
+        let is_accepted = self.difference == Some(SituationOutcome::Completed);
+        (can_follow_itself && !is_accepted).then(|| Self {
+            situations: vec![only.clone(); times],
+            ..self.clone()
+        })
+    }
+
+    /// Whether the situation at this index is the last one, or a repetition of it.
+    pub(super) fn is_like_last(&self, index: usize) -> bool {
+        self.situations.get(index) == self.situations.last()
+    }
+
     /// The names of the walk's nodes. The last is the canary, unless the members are fixed.
     pub(super) fn nodes(&self, vocabulary: &Vocabulary) -> Vec<String> {
         let situations = self.situations.iter();
@@ -127,6 +150,9 @@ impl Walk {
         if first.setting == SurveySetting::Sql {
             options.insert("sql".to_owned(), "all".into());
         }
+        if first.setting == SurveySetting::DataLayer {
+            options.insert("data-layer".to_owned(), true.into());
+        }
         let has_changes = applicability::has_changes(first, vocabulary);
         if has_changes {
             options.insert("initial".to_owned(), first.members.into());
@@ -154,6 +180,9 @@ impl Walk {
 
     fn title(&self) -> String {
         match &self.situations[..] {
+            [first, .., last] if first == last => {
+                format!("survey: {}, {} times", first.name(), self.situations.len())
+            }
             [first, .., last] => format!(
                 "survey: {} situations, from {} to {}",
                 self.situations.len(),

@@ -10,7 +10,7 @@ use crate::explore::{
         applicability::STOP,
         situation::{Asked, OperatorRequest, Removed},
     },
-    vocabulary::KILL,
+    vocabulary::{KILL, NO_SPACE},
 };
 
 /// A joiner may answer its failed join before it has reset itself, and no condition shows when it is done.
@@ -19,6 +19,8 @@ const TIME_FOR_REVERT: &str = "1s";
 const TIME_TO_OPEN_TRANSACTION: &str = "500ms";
 /// A member hands over its role before it ends. This allows for a product that demotes it a little later.
 const TIME_TO_HAND_OVER: &str = "5s";
+/// A write is acknowledged before the slower follower has tried to store it.
+const TIME_TO_REACH_FOLLOWER: &str = "100ms";
 /// The name of the write that runs in the background.
 const OPEN_WRITE: &str = "open-write";
 
@@ -97,6 +99,7 @@ impl WalkWriter<'_> {
             OperatorRequest::KillInTransaction => {
                 self.in_transaction(|writer, leader, _| writer.end(KILL, leader.to_owned()));
             }
+            OperatorRequest::WriteOnFullDisk(asked) => self.write_on_full_disk(*asked),
         }
     }
 
@@ -113,6 +116,21 @@ impl WalkWriter<'_> {
                 self.send(operation, member);
             }
         }
+    }
+
+    /// The write is small, and the fault ends with it. An unchanged dqlite is damaged if it cannot close a segment, and
+    /// leaves raft if it cannot store its term.
+    fn write_on_full_disk(&mut self, asked: Asked) {
+        let member = self.pick_asked(asked);
+        self.switch_load("off");
+        self.fault(NO_SPACE, &member, None);
+        self.push(WrittenStep {
+            expect: Some(Expected::Any),
+            ..sending("add", &member)
+        });
+        self.wait(TIME_TO_REACH_FOLLOWER);
+        self.heal("all");
+        self.switch_load("on");
     }
 
     /// Returns the node that joins.
