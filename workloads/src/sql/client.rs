@@ -379,8 +379,14 @@ impl SqlClient {
     }
 
     /// Only a scenario's step makes a tour, and each step is a process of its own. So the database is new.
+    ///
+    /// A neighbour with a similar name has a table of the name that most tours create, so that confusing the two shows.
     async fn make_tour(&mut self, tour: &Tour, deadline: Deadline) -> Result<(), OpError> {
         let database = format!("{DATABASE}-tour-{}", self.process);
+        let neighbour = format!("{database}-neighbour");
+        let mut neighbour = self.open_on_leader(&neighbour, deadline).await?.connection;
+        let created = neighbour.exec_sql("CREATE TABLE t (id)", &[], deadline);
+        created.await.map_err(|error| op_error(&error))?;
         let mut connections = [
             self.open_on_leader(&database, deadline).await?.connection,
             self.open_on_leader(&database, deadline).await?.connection,

@@ -17,6 +17,7 @@ use crate::{
         open, plan,
         play::Play,
     },
+    registry::Registry,
     request::RunRequest,
     run::PreparedRun,
 };
@@ -25,6 +26,8 @@ const EPISODES: u64 = 60;
 const PLAYS: u8 = 8;
 
 fn search_of(options: &[(&str, &str)], faults: &[&str]) -> (Exploration, Vocabulary) {
+    // Without it, a trigger knows only the oldest procedures.
+    Registry::default().install().unwrap();
     let request = RunRequest::default().with("system", "microcluster");
     let request = crate::explore::vocabulary::with_options(&request, options);
     let exploration = Exploration {

@@ -191,7 +191,7 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
             return Some("it is tried in a setting with fixed roles");
         }
         OperatorRequest::HandOver => vocabulary.capabilities.sources.is_some(),
-        OperatorRequest::Transfer => can_transfer,
+        OperatorRequest::Transfer | OperatorRequest::TransferToFullDisk => can_transfer,
         OperatorRequest::Stop => return lack_of_fault(STOP, vocabulary),
         OperatorRequest::Procedure(procedure) => {
             vocabulary.procedures.contains(procedure)

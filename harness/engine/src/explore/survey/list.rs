@@ -19,8 +19,8 @@ use super::situation::{
     },
     OperatorRequest::{
         self, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure, Remove, Serve,
-        Stop, Tour, Transfer, TransferAndBackInTransaction, TransferInTransaction, Vacuum,
-        WriteOnFullDisk, Wrong,
+        Stop, Tour, Transfer, TransferAndBackInTransaction, TransferInTransaction,
+        TransferToFullDisk, Vacuum, WriteOnFullDisk, Wrong,
     },
     Removed, SurveySetting, SurveySituation,
 };
@@ -160,6 +160,7 @@ const SQL: &[Row] = &[
 const WRITE_ERRORS: &[Row] = &[
     (3, AllUp, WriteOnFullDisk(Asked::Follower)),
     (3, AllUp, WriteOnFullDisk(Asked::Leader)),
+    (3, AllUp, TransferToFullDisk),
     (3, Killed, Serve),
 ];
 

@@ -49,6 +49,8 @@ pub enum OperatorRequest {
     KillInTransaction,
     /// A client writes while this member's disk is full. The disk then has space again.
     WriteOnFullDisk(Asked),
+    /// The leadership is offered to a follower whose disk is full. That follower is then restarted with space.
+    TransferToFullDisk,
 }
 
 /// The member that gets the request.
@@ -170,6 +172,7 @@ impl OperatorRequest {
             Self::TransferInTransaction => "transfer-in-transaction".to_owned(),
             Self::TransferAndBackInTransaction => "transfer-and-back-in-transaction".to_owned(),
             Self::KillInTransaction => "kill-leader-in-transaction".to_owned(),
+            Self::TransferToFullDisk => "transfer-to-full-disk".to_owned(),
             Self::WriteOnFullDisk(asked) => format!("write-on-full-disk-of-{}", asked.as_str()),
         }
     }

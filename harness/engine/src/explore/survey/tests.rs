@@ -325,6 +325,34 @@ fn an_outcome_that_differs_from_the_base_is_a_finding_with_a_short_scenario() {
 }
 
 #[test]
+fn a_repeated_situation_has_the_outcome_of_the_repetition_that_stops_it() {
+    let (survey, vocabulary) = survey_of("microcluster");
+    let name = "join-via-follower/3/leader-down";
+    let mut short = walk_of(&survey, &[name]).only_first();
+    short.difference = Some(REFUSED);
+    let repeated = short.repeated(4).unwrap();
+    assert_accepted(&repeated, &vocabulary);
+    let steps = repeated.scenario(&vocabulary).unwrap().steps;
+    let is_named_join =
+        |step: &&WrittenStep| step.join.is_some() && step.r#as.as_deref() == Some("request");
+    assert_eq!(steps.iter().filter(is_named_join).count(), 4);
+    let outcome = |refused| walked(&repeated, &vocabulary, refused).last_outcome(&repeated);
+    assert_eq!(outcome(Some(name)), REFUSED);
+    assert_eq!(outcome(None), SituationOutcome::Completed);
+    assert_eq!(repeated.repeated(4), None);
+}
+
+#[test]
+fn every_situation_that_can_be_repeated_makes_a_valid_scenario() {
+    let (survey, vocabulary) = survey_of("dqlite@app");
+    for situation in survey.situations().step_by(5) {
+        if let Some(repeated) = Walk::of_survey(vec![situation.clone()]).repeated(4) {
+            assert_accepted(&repeated, &vocabulary);
+        }
+    }
+}
+
+#[test]
 fn only_the_short_walk_of_a_finding_can_leave_out_the_final_phases() {
     let (survey, vocabulary) = survey_of("microcluster");
     let names = ["serve/3/all-up", "wrong-join-member-via-leader/3/all-up"];

@@ -100,6 +100,7 @@ impl WalkWriter<'_> {
                 self.in_transaction(|writer, leader, _| writer.end(KILL, leader.to_owned()));
             }
             OperatorRequest::WriteOnFullDisk(asked) => self.write_on_full_disk(*asked),
+            OperatorRequest::TransferToFullDisk => self.transfer_to_full_disk(),
         }
     }
 
@@ -130,6 +131,23 @@ impl WalkWriter<'_> {
         });
         self.wait(TIME_TO_REACH_FOLLOWER);
         self.heal("all");
+        self.switch_load("on");
+    }
+
+    /// The follower cannot store its new term. An unchanged dqlite then needs the restart.
+    fn transfer_to_full_disk(&mut self) {
+        let leader = self.pick_leader();
+        let follower = self.pick_follower();
+        self.switch_load("off");
+        self.fault(NO_SPACE, &follower, None);
+        self.push(WrittenStep {
+            transfer: Some(follower.clone()),
+            via: Some(leader),
+            expect: Some(Expected::Any),
+            ..WrittenStep::default()
+        });
+        self.heal("all");
+        self.end(KILL, follower);
         self.switch_load("on");
     }
 
