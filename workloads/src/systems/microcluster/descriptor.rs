@@ -39,7 +39,7 @@ macro_rules! release {
                 files: &[
                     ("main.go", include_str!("daemon/main.go")),
                     ("hooks.go", include_str!("daemon/hooks.go")),
-                    ("upgrades.go", include_str!("daemon/upgrades.go")),
+                    ("upgrades.go", include_str!("daemon/upgrades/upgrades.go")),
                     ($adapter, include_str!(concat!("daemon/", $adapter))),
                     (
                         "go.mod",

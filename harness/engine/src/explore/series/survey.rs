@@ -26,10 +26,10 @@ const TIME_TO_END_WALK_MS: u64 = 60_000;
 const MAX_WALK_S: u64 = 1800;
 
 impl Explorer<'_> {
-    /// How long walks may still take steps. Beside a search, the survey gets at most half of the budget.
+    /// How long walks may still take steps. Beside a search, the survey gets at most two thirds of the budget.
     pub(super) fn survey_time_left_ms(&self) -> u64 {
         let budget_ms = self.recorder.campaign.plan.budget_ms.unwrap_or(u64::MAX);
-        let mut allowed_ms = budget_ms / 2;
+        let mut allowed_ms = budget_ms / 3 * 2;
         if survey::is_alone(&self.exploration) {
             allowed_ms = allowed_ms.max(budget_ms.saturating_sub(TIME_TO_END_WALK_MS));
         }
