@@ -176,20 +176,40 @@ fn two_at_once(analysis: &MembershipAnalysis<'_>) -> Option<harness_core::verdic
     ))
 }
 
+/// The last of the entries of one index that was read no later than `reading`, or else the first.
+fn held_during<'b, 'a>(
+    entries: &[&'b MatchedView<'a>],
+    reading: &MatchedView<'_>,
+) -> Option<&'b MatchedView<'a>> {
+    let mut earlier = entries.iter();
+    let held = earlier.rfind(|entry| entry.view.start_ns <= reading.view.start_ns);
+    held.or(entries.first()).copied()
+}
+
 pub(super) fn single_change(analysis: &MembershipAnalysis<'_>) -> InvariantJudgement {
     // Compare within one node: logs of different nodes may differ at uncommitted indices.
-    let mut by_node: BTreeMap<(&str, u64), &MatchedView<'_>> = BTreeMap::new();
+    // A new leader may overwrite such an index, so each has the first reading of every entry that it has held.
+    let mut by_node: BTreeMap<(&str, u64), Vec<&MatchedView<'_>>> = BTreeMap::new();
+    let entry_term = |reading: &MatchedView<'_>| reading.view.raft.and_then(|at| at.entry_term);
     for (reading, at) in positioned(analysis) {
         if let Some(index) = at.index {
-            by_node
-                .entry((&reading.view.node, index))
-                .or_insert(reading);
+            let entries = by_node.entry((&reading.view.node, index)).or_default();
+            if entries
+                .last()
+                .is_none_or(|last| entry_term(last) != at.entry_term)
+            {
+                entries.push(reading);
+            }
         }
     }
+    let all = by_node
+        .iter()
+        .flat_map(|(place, entries)| entries.iter().map(move |reading| (place, reading)));
     let mut judgement = InvariantJudgement::default();
-    for ((node, index), reading) in &by_node {
+    for ((node, index), reading) in all {
         let previous = reading.view.raft.and_then(|at| at.previous_index);
-        let Some(before) = previous.and_then(|previous| by_node.get(&(*node, previous))) else {
+        let earlier = previous.and_then(|previous| by_node.get(&(*node, previous)));
+        let Some(before) = earlier.and_then(|entries| held_during(entries, reading)) else {
             continue;
         };
         if analysis.is_rewritten_by(reading.view.end_ns) {

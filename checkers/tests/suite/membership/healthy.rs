@@ -256,6 +256,33 @@ fn committed(index: u64, members: &[&str]) -> View {
 }
 
 #[test]
+fn a_configuration_is_compared_with_the_entry_that_has_overwritten_its_predecessor() {
+    let entry = |start_ns, index, term, names: &[&str]| {
+        let mut view = committed(index, names);
+        (view.start_ns, view.end_ns) = (start_ns, start_ns + 1);
+        if let (Reading::Members(members), Some(at)) = (&mut view.reading, &mut view.raft) {
+            (at.entry_term, at.committed) = (Some(term), None);
+            for member in members {
+                member.address.clone_from(&member.name);
+            }
+        }
+        view
+    };
+    for (next, expected) in [
+        (&["n1", "n3", "n4"][..], Verdict::Valid),
+        (&["n1", "n2"][..], Verdict::Invalid),
+    ] {
+        let mut run = sequence(&[("list", json!(["n1", "n2", "n3"]), EventType::Ok)]);
+        run.views = vec![
+            entry(20, 7, 2, &["n1", "n2", "n5"]),
+            entry(30, 8, 3, next),
+            entry(30, 7, 3, &["n1", "n3"]),
+        ];
+        assert_eq!(result(&run, "single-change").verdict, expected, "{next:?}");
+    }
+}
+
+#[test]
 fn a_list_may_show_an_uncommitted_change_that_is_undone() {
     use EventType::{Info, Ok};
     let (three, four) = (["n1", "n2", "n3"], ["n1", "n2", "n3", "n4"]);
