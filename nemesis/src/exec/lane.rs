@@ -175,8 +175,11 @@ impl Runner {
                 (observation, ProbeOutcome::NotArmed)
             }
         };
-        drop(progress); // Releases the operation, if the trigger holds one back.
+        // An operation that the trigger holds back goes on at once. A scenario goes on only once the fault is recorded,
+        // or its next step would seem to have begun before the fault took effect.
+        let of_scenario = planned.trigger.is_none().then_some(progress);
         context.record_observation(&fault, observation).await;
+        drop(of_scenario);
         self.fired |= planned.entry().is_none() || probe == ProbeOutcome::Hit;
 
         // Wait.

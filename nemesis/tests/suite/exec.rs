@@ -825,3 +825,15 @@ async fn all_tables_can_be_removed_without_a_ledger() {
     sim.set_behaviour(0, NodeBehaviour::Unreachable);
     assert!(heal_everything(&sim.nodes(), &[]).await.lab_is_dirty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_step_goes_on_only_once_its_fault_is_recorded() {
+    let sim = Sim::new(5);
+    let kill = || planned(1, 0, "kill:n2", 0, 60);
+    let no_faults = plan(Vec::new());
+    let executor = Executor::prepare_with(sim.setup(), &no_faults, vec![kill()]).await;
+    let mut started = executor.unwrap().start(kill());
+    started.ready().await;
+    let recorded = sim.steps();
+    assert_eq!(recorded, ["1 intend", "1 asked", "1 observed"]);
+}
