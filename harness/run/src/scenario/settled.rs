@@ -35,13 +35,13 @@ impl StepCluster {
         let failed_joiners = self.failed_joiners()?;
         let is_member = |node: &Node| !failed_joiners.contains(node.name.as_str());
         let members = Vec::from_iter(self.current_members().into_iter().filter(is_member));
-        let asked = Vec::from_iter(asked.iter().filter(|node| is_member(node)));
+        let asked = Vec::from_iter(asked.iter().filter(|node| is_member(node)).cloned());
         let all_run = asked.len() == members.len();
         let expected = ExpectedList {
             voters: self.wanted_voters(&members).filter(|_| all_run),
             members: &members,
         };
-        for node in asked {
+        for node in &asked {
             let mut result = self
                 .poll(left(), || self.write(std::slice::from_ref(node)))
                 .await?;
@@ -53,6 +53,10 @@ impl StepCluster {
                 return Ok(result);
             }
         }
+        let result = self.poll(left(), || self.voters_follow(&asked)).await?;
+        if result.0 != Outcome::Ok {
+            return Ok(result);
+        }
         match members.first().filter(|_| all_run) {
             Some(node) => {
                 self.poll(left(), || self.lists_all_online(node, &members))
@@ -60,6 +64,24 @@ impl StepCluster {
             }
             None => Ok((Outcome::Ok, String::new())),
         }
+    }
+
+    /// `ok` unless one of these nodes is a voter of dqlite and knows no leader. After its start, a node passes writes
+    /// on to the leader up to a second before the leader reaches it. Until then, its vote is missing from the quorum.
+    async fn voters_follow(&self, nodes: &[Node]) -> StepAttempt {
+        let has_dqlite = nodes.iter().any(|it| self.system.raft_folder(it).is_some());
+        let Some(leader) = self.system.capabilities().leader.filter(|_| has_dqlite) else {
+            return Ok((Outcome::Ok, String::new()));
+        };
+        let voters = leader.voters(nodes).await.unwrap_or_default();
+        for voter in voters {
+            let is_asked = nodes.iter().any(|node| node.name == voter.name);
+            if is_asked && leader.leader(std::slice::from_ref(&voter)).await.is_none() {
+                let text = format!("the voter {} knows no leader", voter.name);
+                return Ok((Outcome::Fail, text));
+            }
+        }
+        Ok((Outcome::Ok, String::new()))
     }
 
     /// `ok` unless the product's own list on the node has a member as offline. That list is a costly cache.
