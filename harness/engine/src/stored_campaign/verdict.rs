@@ -4,7 +4,7 @@ use harness_core::{
     campaign::CampaignRun,
     membership::{self, Purpose},
     operation::OperationKinds,
-    verdict::{CheckResult, Verdict},
+    verdict::{CheckResult, Severity, Verdict},
 };
 use harness_report::model::warning;
 use harness_run::load::LoadedRun;
@@ -53,8 +53,8 @@ fn reason_of(undecided: &[&CheckResult]) -> String {
     format!("{reason}; also unknown: {}", names.join(", "))
 }
 
-/// Whether the result is unknown only because a trigger did not fire, a kind of change never succeeded, or a fault was
-/// too short to judge a restart during it.
+/// Whether the result is unknown only because a trigger did not fire, a kind of change never began or never
+/// succeeded, or a fault was too short to judge a restart during it.
 pub(crate) fn is_expected_of_a_search(result: &CheckResult, kinds: &OperationKinds) -> bool {
     let by_f = result.figures.get("by_f").and_then(|it| it.as_object());
     let is_change = |f: &str| {
@@ -64,6 +64,13 @@ pub(crate) fn is_expected_of_a_search(result: &CheckResult, kinds: &OperationKin
         ("stats", Some(by_f)) => {
             let mut never = by_f.iter().filter(|(_, counts)| counts["ok"] == 0);
             !by_f.is_empty() && never.all(|(f, _)| is_change(f) || kinds.may_be_refused(f))
+        }
+        ("procedures", _) => {
+            let mut gaps = result
+                .notes
+                .iter()
+                .filter(|note| note.severity == Severity::Error);
+            !result.notes.is_empty() && gaps.all(|note| note.kind == "not-tried")
         }
         (checker, _) => ["faults", "restart-one-restores"].contains(&checker),
     }

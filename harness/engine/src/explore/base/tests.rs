@@ -173,6 +173,13 @@ fn an_unknown_run_is_a_finding_unless_its_own_faults_explain_it() {
     let signature = unknown::unexplained(&meta, &never_ok, &calm).unwrap();
     assert_eq!(signature.words, "stats: the verdict is unknown (never-ok)");
     assert_eq!(unknown::unexplained(&meta, &never_ok, &with_fault), None);
+    let of_procedures = |kind: &str| {
+        let mut result = CheckResult::unknown("procedures", "");
+        result.note(kind, harness_core::verdict::Severity::Error, "");
+        unknown::unexplained(&meta, &verdict_of(result), &with_fault)
+    };
+    assert_eq!(of_procedures("not-tried"), None);
+    assert!(of_procedures("no-evidence").is_some());
     let unread = unknown("no-ghost", UnknownCause::SourceUnread);
     assert!(unknown::unexplained(&meta, &unread, &with_fault).is_some());
 
