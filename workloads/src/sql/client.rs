@@ -387,10 +387,10 @@ impl SqlClient {
         let mut neighbour = self.open_on_leader(&neighbour, deadline).await?.connection;
         let created = neighbour.exec_sql("CREATE TABLE t (id)", &[], deadline);
         created.await.map_err(|error| op_error(&error))?;
-        let mut connections = [
-            self.open_on_leader(&database, deadline).await?.connection,
-            self.open_on_leader(&database, deadline).await?.connection,
-        ];
+        let mut connections = Vec::new();
+        for _ in 0..tour.connection_count() {
+            connections.push(self.open_on_leader(&database, deadline).await?.connection);
+        }
         let made = tour.make(&mut connections, deadline).await;
         made.map_err(|error| tour_error(tour, error))
     }

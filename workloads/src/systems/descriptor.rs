@@ -48,7 +48,7 @@ pub struct SystemDescriptor {
     pub checkers: fn(&Meta) -> Checkers,
     /// For bug reports: what a user of the product types for what the harness does.
     pub by_hand: &'static [ByHand],
-    /// For `harness explore`: options that make its timers short.
+    /// For `harness explore`: options that make defects show sooner, above all by short timers.
     pub short_timers: OptionValues,
     /// For `harness explore`: other configurations, each of which changes what the system does.
     pub settings: &'static [OptionValues],

@@ -15,6 +15,7 @@ const UNKNOWN: u8 = 200;
 /// The positions of the type and of the layout's version in a message.
 const TYPE_BYTE: usize = 4;
 const LAYOUT_BYTE: usize = 5;
+const HEADER_BYTES: usize = 8;
 /// Long enough to send a request, and too short for its answer.
 const PATIENCE_OF_ABANDONED: Duration = Duration::from_millis(5);
 
@@ -33,8 +34,15 @@ pub(super) enum Form {
     Dump,
     UnknownType,
     UnknownLayout,
+    /// A message of this type, in whose body every bit is set. The text gives only its length.
+    Noise(u8),
+    /// The same for a type that the server may answer by closing the connection.
+    AbandonNoise(u8),
+    /// Sends the text in a message whose header claims this many words, and waits for no answer.
+    AbandonLength(u32),
     /// Sends the text, and waits for no answer. The connection is then closed with the tour.
     Abandon,
+    AbandonPrepared(u32),
 }
 
 impl Form {
@@ -45,6 +53,7 @@ impl Form {
         parameters: &[Sql],
         deadline: Deadline,
     ) -> Result<TourAnswer, ClientError> {
+        let soon = deadline.within(PATIENCE_OF_ABANDONED);
         match self {
             Self::ExecText => {
                 let result = connection.exec_sql(text, parameters, deadline).await?;
@@ -67,17 +76,51 @@ impl Form {
             Self::Interrupt => connection.interrupt(deadline).await?,
             Self::Open => connection.open(text, deadline).await?,
             Self::Dump => drop(connection.dump(text, deadline).await?),
-            Self::UnknownType => send_altered(connection, text, TYPE_BYTE, deadline).await?,
-            Self::UnknownLayout => send_altered(connection, text, LAYOUT_BYTE, deadline).await?,
-            Self::Abandon => {
-                let soon = deadline.within(PATIENCE_OF_ABANDONED);
-                let _ = connection.exec_sql(text, parameters, soon).await;
+            Self::UnknownType | Self::UnknownLayout | Self::Noise(_) => {
+                self.send_altered(connection, text, deadline).await?;
+            }
+            Self::AbandonNoise(_) | Self::AbandonLength(_) => {
+                drop(self.send_altered(connection, text, soon).await);
+            }
+            Self::Abandon => drop(connection.exec_sql(text, parameters, soon).await),
+            Self::AbandonPrepared(id) => {
+                drop(connection.exec(prepared(id), parameters, soon).await)
             }
         }
         Ok(TourAnswer::Executed(ExecResult {
             last_insert_id: 0,
             rows_affected: 0,
         }))
+    }
+
+    async fn send_altered(
+        self,
+        connection: &mut Connection<SqlStream>,
+        text: &str,
+        deadline: Deadline,
+    ) -> Result<(), ClientError> {
+        let request = Request::ExecSql {
+            db: 0,
+            sql: text.to_owned(),
+            params: Vec::new(),
+        };
+        let answer = connection.request_altered(&request, |message| self.alter(message), deadline);
+        answer.await.map(drop)
+    }
+
+    fn alter(self, message: &mut [u8]) {
+        match self {
+            Self::UnknownType => message[TYPE_BYTE] = UNKNOWN,
+            Self::UnknownLayout => message[LAYOUT_BYTE] = UNKNOWN,
+            Self::Noise(code) | Self::AbandonNoise(code) => {
+                message[TYPE_BYTE] = code;
+                message[HEADER_BYTES..].fill(u8::MAX);
+            }
+            Self::AbandonLength(words) => {
+                message[..TYPE_BYTE].copy_from_slice(&words.to_le_bytes())
+            }
+            _ => {}
+        }
     }
 }
 
@@ -88,21 +131,4 @@ fn prepared(id: u32) -> Statement {
         id,
         params: 0,
     }
-}
-
-/// Sends the text with an unknown value at this position of the message.
-async fn send_altered(
-    connection: &mut Connection<SqlStream>,
-    text: &str,
-    position: usize,
-    deadline: Deadline,
-) -> Result<(), ClientError> {
-    let request = Request::ExecSql {
-        db: 0,
-        sql: text.to_owned(),
-        params: Vec::new(),
-    };
-    let alter = |message: &mut [u8]| message[position] = UNKNOWN;
-    let answer = connection.request_altered(&request, alter, deadline);
-    answer.await.map(drop)
 }

@@ -1,16 +1,17 @@
-//! The tours. Their answers are those of SQLite in WAL mode with foreign keys on, except in the last three, which
+//! The tours. Their answers are those of SQLite in WAL mode with foreign keys on, except in the last four, which
 //! are about dqlite itself.
 
 use super::{
     Expected,
     Form::{
-        self, Abandon, Dump, ExecPrepared, ExecText, Finalize, Interrupt, Open, Prepare,
-        QueryPrepared, QueryText, UnknownLayout, UnknownType,
+        self, Abandon, AbandonLength, AbandonNoise, AbandonPrepared, Dump, ExecPrepared, ExecText,
+        Finalize, Interrupt, Noise, Open, Prepare, QueryPrepared, QueryText, UnknownLayout,
+        UnknownType,
     },
     Tour, TourStep,
 };
 
-pub static TOURS: [Tour; 11] = [
+pub static TOURS: [Tour; 12] = [
     tour("constraints", CONSTRAINTS),
     tour("transactions", TRANSACTIONS),
     tour("schema", SCHEMA),
@@ -22,6 +23,7 @@ pub static TOURS: [Tour; 11] = [
     optional_tour("forbidden", FORBIDDEN),
     optional_tour("prepared", PREPARED),
     optional_tour("protocol", PROTOCOL),
+    optional_tour("garbled", GARBLED),
 ];
 
 const IS_INTACT: TourStep = returns("PRAGMA integrity_check", "ok");
@@ -212,7 +214,8 @@ const IS_RECENT: TourStep = sent(Prepare, refuses("SELECT 1; SELECT 2", "tail"))
 /// More than one byte can count.
 const MANY_PARAMETERS: u16 = 300;
 
-/// A statement must stay usable after an error and after a change of the schema, and not after its end.
+/// A statement must stay usable after an error and after a change of the schema, and not after its end. The last one
+/// outlives its connection.
 const PREPARED: &[TourStep] = &[
     IS_RECENT,
     runs("CREATE TABLE t (id INTEGER PRIMARY KEY, value)"),
@@ -248,6 +251,9 @@ const PREPARED: &[TourStep] = &[
     sent(Prepare, refuses("SELEKT 1", "syntax error")),
     sent(Prepare, refuses("-- nothing", "empty statement")),
     on_second(IS_INTACT),
+    on_second(runs("CREATE TABLE t (data)")),
+    on_second(sent(Prepare, ADD_MANY_ROWS_UNSEEN)),
+    on_second(sent(AbandonPrepared(0), runs(""))),
 ];
 
 /// Requests that are out of place, or that no client should send. The last two meet a commit and a held lock.
@@ -273,6 +279,44 @@ const PROTOCOL: &[TourStep] = &[
     on_second(sent(Abandon, ADD_MANY_ROWS_UNSEEN)),
 ];
 const ADD_MANY_ROWS_UNSEEN: TourStep = runs(ADD_MANY_ROWS.sql);
+
+/// Codes of the types of requests. Those that change the members are left out, and so is `DESCRIBE`: dqlite 1.18.7
+/// aborts if that has an unknown format.
+mod code {
+    pub const OPEN: u8 = 3;
+    pub const PREPARE: u8 = 4;
+    pub const EXEC: u8 = 5;
+    pub const QUERY: u8 = 6;
+    pub const FINALIZE: u8 = 7;
+    pub const EXEC_SQL: u8 = 8;
+    pub const QUERY_SQL: u8 = 9;
+    pub const DUMP: u8 = 15;
+    pub const CLUSTER: u8 = 16;
+}
+
+/// With this text, the body of a message has two words.
+const SHORT: &str = "BEGIN";
+
+/// Messages that make no sense. Each may cost its own connection, but no other.
+const GARBLED: &[TourStep] = &[
+    IS_RECENT,
+    runs("CREATE TABLE t (id)"),
+    sent(Noise(code::FINALIZE), refuses(SHORT, "")),
+    sent(Noise(code::CLUSTER), refuses(SHORT, "")),
+    on(1, sent(AbandonNoise(code::OPEN), runs(SHORT))),
+    on(2, sent(AbandonNoise(code::PREPARE), runs(SHORT))),
+    on(3, sent(AbandonNoise(code::EXEC), runs(SHORT))),
+    on(4, sent(AbandonNoise(code::QUERY), runs(SHORT))),
+    on(5, sent(AbandonNoise(code::EXEC_SQL), runs(SHORT))),
+    on(6, sent(AbandonNoise(code::QUERY_SQL), runs(SHORT))),
+    on(7, sent(AbandonNoise(code::DUMP), runs(SHORT))),
+    on(8, sent(AbandonLength(0), runs(SHORT))),
+    on(9, sent(AbandonLength(1), runs(SHORT))),
+    // In bytes, this is one more than 32 bits can count.
+    on(10, sent(AbandonLength(1 << 29), runs(SHORT))),
+    changes("INSERT INTO t VALUES (1)", 1),
+    IS_INTACT,
+];
 
 const fn tour(name: &'static str, steps: &'static [TourStep]) -> Tour {
     Tour {
@@ -327,9 +371,10 @@ const fn bound(parameters: u16, step: TourStep) -> TourStep {
     TourStep { parameters, ..step }
 }
 
+const fn on(connection: usize, step: TourStep) -> TourStep {
+    TourStep { connection, ..step }
+}
+
 const fn on_second(step: TourStep) -> TourStep {
-    TourStep {
-        connection: 1,
-        ..step
-    }
+    on(1, step)
 }

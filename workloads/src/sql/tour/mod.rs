@@ -37,7 +37,7 @@ pub struct Tour {
 
 #[derive(Debug, PartialEq, Eq)]
 struct TourStep {
-    /// The index of the connection. A tour has two.
+    /// The index of the connection.
     connection: usize,
     form: Form,
     sql: &'static str,
@@ -80,10 +80,15 @@ impl Tour {
         self.is_optional
     }
 
-    /// Sends the statements, up to the first that has another answer. Both connections have opened the same new database.
+    pub(super) fn connection_count(&self) -> usize {
+        let last = self.steps.iter().map(|step| step.connection).max();
+        last.map_or(0, |index| index + 1)
+    }
+
+    /// Sends the statements, up to the first that has another answer. All connections have opened the same new database.
     pub(super) async fn make(
         &self,
-        connections: &mut [Connection<SqlStream>; 2],
+        connections: &mut [Connection<SqlStream>],
         deadline: Deadline,
     ) -> Result<(), TourError> {
         for step in self.steps {

@@ -50,7 +50,7 @@ fn first_difference(tour: &Tour, setting: &str) -> Option<String> {
 
 #[test]
 fn sqlite_gives_the_answers_of_every_tour_but_those_about_dqlite() {
-    let about_dqlite = ["forbidden", "prepared", "protocol"];
+    let about_dqlite = ["forbidden", "prepared", "protocol", "garbled"];
     for tour in TOURS
         .iter()
         .filter(|tour| !about_dqlite.contains(&tour.name))

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::meta::Meta;
 use harness_lab::image::{Software, Suite};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
@@ -39,6 +39,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
         app::AUTO_RECOVERY,
         app::DRIVER,
         failure_domains::OPTION,
+        POISON_OPTION,
     ],
     software: &[
         Software {
@@ -59,12 +60,8 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     configure,
     // A heal sends no wrong request, so the suite does not matter to it.
     restore: |config| {
-        let domains = DomainList::deserialize(&config[DOMAINS_KEY]).unwrap_or_default();
-        Some(configured(
-            DqliteOptions::deserialize(config).ok()?,
-            domains,
-            false,
-        ))
+        let stored = StoredOptions::deserialize(config).ok()?;
+        Some(configured(stored, false))
     },
     known_behaviour: facts::known_behaviour,
     explain,
@@ -73,6 +70,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     short_timers: &[
         (app::ROLES_INTERVAL.name, "1s"),
         (app::LATENCY.name, "70ms"),
+        (POISON_OPTION.name, "true"),
     ],
     settings: &[
         &[(app::THRESHOLD.name, "4"), (app::TRAILING.name, "4")],
@@ -119,8 +117,22 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
 /// Holds `dqlite-demo` and the `dqlite` shell.
 const PACKAGES: &[&str] = &["go-dqlite"];
 
-/// Where the stored configuration has the failure domains, beside the fields of [`DqliteOptions`].
-const DOMAINS_KEY: &str = "failure_domains";
+/// The `config` of a run.
+#[derive(Serialize, Deserialize)]
+struct StoredOptions {
+    #[serde(flatten)]
+    released: DqliteOptions,
+    #[serde(default, skip_serializing_if = "DomainList::is_empty")]
+    failure_domains: DomainList,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    poisons_memory: bool,
+}
+
+const POISON_OPTION: OptionSpec = OptionSpec::new(
+    "poison-memory",
+    Type::Switch,
+    "dqlite: malloc and free overwrite their memory, so that a use of freed or unset memory does visible harm",
+);
 
 const SETTLE_OPTION: OptionSpec = OptionSpec::new(
     "settle",
@@ -137,8 +149,12 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
         settle: values.time(SETTLE_OPTION.name)?,
         app: AppOptions::from_values(values)?,
     };
-    let domains = DomainList::from_values(values)?;
-    Ok(configured(options, domains, is_on_bookworm(values)))
+    let stored = StoredOptions {
+        released: options,
+        failure_domains: DomainList::from_values(values)?,
+        poisons_memory: values.switch(POISON_OPTION.name),
+    };
+    Ok(configured(stored, is_on_bookworm(values)))
 }
 
 /// Bookworm is the default suite of a built-in lab.
@@ -150,22 +166,19 @@ pub(super) fn is_on_bookworm(values: &Values) -> bool {
         })
 }
 
-fn configured(options: DqliteOptions, domains: DomainList, is_on_bookworm: bool) -> Configured {
-    // Released runs have these keys at the top of `config`.
-    let mut stored = json!(options);
-    if !domains.is_empty() {
-        stored[DOMAINS_KEY] = json!(domains);
-    }
+fn configured(stored: StoredOptions, is_on_bookworm: bool) -> Configured {
+    let options = stored.released;
     Configured {
         software: DESCRIPTOR
             .software
             .iter()
             .find(|software| software.program.is_some() == options.app.is_some()),
-        stored,
+        stored: json!(stored),
         make: Arc::new(move |nodes, _| {
             Arc::new(Dqlite {
                 is_on_bookworm,
-                failure_domains: domains.clone(),
+                failure_domains: stored.failure_domains.clone(),
+                poisons_memory: stored.poisons_memory,
                 ..Dqlite::new(nodes, options)
             })
         }),

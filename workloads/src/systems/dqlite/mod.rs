@@ -73,6 +73,11 @@ const SNAPSHOT_RETRY: Duration = Duration::from_secs(30);
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(50);
 /// After this long without a disturbance, every node has refreshed its view of the cluster.
 pub const SETTLE: Duration = ROLES_PERIOD.saturating_add(ATTEMPT_TIMEOUT);
+/// The variable that makes glibc overwrite memory in `malloc` and `free`. Its cache of small blocks would bypass that.
+const POISON: (&str, &str) = (
+    "GLIBC_TUNABLES",
+    "glibc.malloc.perturb=165:glibc.malloc.tcache_count=0",
+);
 
 /// Prints the version of go-dqlite from the build information in the program `$1`, and the versions of the packages
 /// that hold that program and its libraries.
@@ -147,6 +152,7 @@ pub struct Dqlite {
     disk: Arc<raft_disk::FolderReader>,
     polls: Arc<polls::PollConnections>,
     failure_domains: DomainList,
+    poisons_memory: bool,
     /// Whether the run has bookworm's dqlite, which does not lock its data folder.
     is_on_bookworm: bool,
 }
@@ -160,6 +166,7 @@ impl Dqlite {
             disk: Arc::default(),
             polls: Arc::default(),
             failure_domains: DomainList::default(),
+            poisons_memory: false,
             is_on_bookworm: false,
         }
     }
@@ -197,7 +204,9 @@ impl Dqlite {
         };
         traced
             .iter()
-            .map(|name| ((*name).to_owned(), "1".to_owned()))
+            .map(|name| (*name, "1"))
+            .chain(self.poisons_memory.then_some(POISON))
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .chain([paths::PROCESS.temporary_files_variable()])
             .collect()
     }
