@@ -184,7 +184,7 @@ fn report(
     tally.changes += 1;
     tally.breaches.push(Breach {
         request: name.clone(),
-        verb,
+        verb: verb.to_owned(),
         down: down.map(str::to_owned),
         member: Some(member.clone()),
         witness: Witness {

@@ -148,7 +148,7 @@ fn judge_failure(run: &RunFacts<'_>, request: &Operation, down: Option<&str>, ta
     tally.data_requests += 1;
     tally.breaches.push(Breach {
         request: request.f.to_string(),
-        verb: "fails",
+        verb: "fails".to_owned(),
         down: down.map(str::to_owned),
         member: None,
         witness: words::blame_last(FAILED, &title, story, &[request]),
@@ -204,7 +204,7 @@ fn stall(run: &RunFacts<'_>, failures: &Failures<'_>, last: &Operation) -> Breac
     let title = format!("A healthy cluster served no {}.", last.f);
     Breach {
         request: last.f.to_string(),
-        verb: "is not served",
+        verb: "is not served".to_owned(),
         down: None,
         member: None,
         witness: words::blame_last(STALLED, &title, story, &[failures.first, last]),

@@ -11,6 +11,7 @@
 //! | `request` | lists the changes of the cluster, from the history and the scenario's steps |
 //! | `conditions` | says when the cluster could serve, and which members it had |
 //! | `changes` | judges joins, removals, roles, transfers and procedures |
+//! | `hooks` | judges the hooks of joins and removals |
 //! | `starts` | judges the starts of daemons |
 //! | `stops` | judges their graceful stops |
 //! | `data` | judges reads and writes |
@@ -21,6 +22,7 @@
 mod changes;
 mod conditions;
 mod data;
+mod hooks;
 mod planted;
 mod request;
 mod starts;
@@ -107,7 +109,7 @@ struct Breach {
     /// The name of the request.
     request: String,
     /// What it did, for the signature: `fails`.
-    verb: &'static str,
+    verb: String,
     /// The member that was down.
     down: Option<String>,
     member: Option<String>,
@@ -228,6 +230,7 @@ impl Checker for RequestChecker {
         };
         let mut tally = Tally::default();
         changes::judge(&run, &changes, &mut tally);
+        hooks::judge(&run, &changes, &mut tally);
         starts::judge(&run, &mut tally);
         stops::judge(&run, &mut tally);
         match data::judge(&run, budget, &mut tally) {

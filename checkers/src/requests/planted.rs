@@ -13,8 +13,9 @@ use harness_core::{
         record::{
             Measurements, MembershipSettings,
             requests::{
-                DocumentedRefusal, FAILED, RequestRules, RoleRequest, RoleRequestEnd, STALLED,
-                START_EXITED, START_UNREADY, STOP, STOP_HUNG, TOO_SLOW,
+                DocumentedRefusal, FAILED, HOOK_SKIPPED, HookNodes, LoggedHooks, PromisedHook,
+                RequestRules, RoleRequest, RoleRequestEnd, STALLED, START_EXITED, START_UNREADY,
+                STOP, STOP_HUNG, TOO_SLOW,
             },
         },
     },
@@ -37,12 +38,13 @@ pub(super) const REQUEST_S: u64 = 100;
 const TOO_LONG_S: u64 = 2 * BOUND_S + 5;
 pub(super) const REJECTED: &str = "rejected";
 pub(super) const BUSY: &str = "busy";
+const ANNOUNCEMENT: &str = "hooks are logged";
 const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
 
 /// A bug's name, the kinds of its witnesses, and what it adds to a healthy run.
 type PlantedBug = (&'static str, ExpectedKinds, fn(&mut SimulatedRun));
 
-const BUGS: [PlantedBug; 9] = [
+const BUGS: [PlantedBug; 10] = [
     ("removal-answers-500", &[FAILED], fail_removal),
     ("join-takes-too-long", &[TOO_SLOW], |run| {
         request(
@@ -77,6 +79,9 @@ const BUGS: [PlantedBug; 9] = [
     ("first-to-start-exits", &[START_EXITED], exit_alone),
     ("start-never-ends", &[START_UNREADY], stay_unready),
     ("stop-never-ends", &[STOP_HUNG], hang_in_stop),
+    ("hook-is-skipped", &[HOOK_SKIPPED], |run| {
+        remove_with_hooks(run, "hook other force false");
+    }),
 ];
 
 pub(super) fn rules() -> RequestRules {
@@ -86,6 +91,8 @@ pub(super) fn rules() -> RequestRules {
     );
     rules.removes_down_member = true;
     rules.data_errors = vec![REJECTED.to_owned()];
+    let hook = PromisedHook::new(REMOVE, HookNodes::OtherMembers, "gone", "name {member}");
+    rules.hooks = Some(LoggedHooks::new(ANNOUNCEMENT, vec![hook]));
     rules.or_refused(DocumentedRefusal::of(&[REMOVE]).with_kind(BUSY))
 }
 
@@ -140,6 +147,18 @@ pub(super) fn fault(kind: &str, node: &str, from_s: u64, until_s: u64) -> FaultR
 pub(super) fn fail_removal(run: &mut SimulatedRun) {
     let value = json!({"member": "n3"});
     request(run, REQUEST_S, 3, REMOVE, value, Some(ANSWERED_ERROR));
+}
+
+/// n3 is removed. n1 logs the promised hook, and n2 logs this line. n2 has logged the hook a minute before, too.
+pub(super) fn remove_with_hooks(run: &mut SimulatedRun, line_of_n2: &str) {
+    const PROMISED: &str = "hook gone name n3";
+    request(run, REQUEST_S, 3, REMOVE, json!({"member": "n3"}), None);
+    let stamp = |second: u64| format!("1970-01-01T00:{:02}:{:02}Z", second / 60, second % 60);
+    let (before, during) = (stamp(REQUEST_S - 60), stamp(REQUEST_S + 1));
+    for (node, line) in [("n1", PROMISED), ("n2", line_of_n2)] {
+        let log = format!("{before} {ANNOUNCEMENT}\n{before} {PROMISED}\n{during} {line}\n");
+        run.logs.push((node.to_owned(), log));
+    }
 }
 
 /// All members are killed. The first that is started exits before the others follow.

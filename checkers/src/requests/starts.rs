@@ -184,7 +184,7 @@ fn breach(start: &DaemonStart<'_>, verb: &'static str, witness: Witness, end_ns:
     let name = &start.node.name;
     Breach {
         request: START.to_owned(),
-        verb,
+        verb: verb.to_owned(),
         down: None,
         member: Some(name.clone()),
         witness: Witness {

@@ -114,7 +114,7 @@ fn breach(run: &RunFacts<'_>, stop: &HungStop<'_>, bound_ns: u64) -> Option<Brea
     let title = format!("{name} did not end when it was stopped.");
     Some(Breach {
         request: STOP.to_owned(),
-        verb: "does not end",
+        verb: "does not end".to_owned(),
         down: down.first().map(|member| (*member).to_owned()),
         member: Some(name.to_owned()),
         witness: Witness {

@@ -11,8 +11,8 @@ use serde_json::json;
 use super::{
     RequestChecker, RequestRules,
     planted::{
-        BUSY, REJECTED, REQUEST_S, SECOND, fail_removal, fault, hang_in_stop, healthy_run, request,
-        rules,
+        BUSY, REJECTED, REQUEST_S, SECOND, fail_removal, fault, hang_in_stop, healthy_run,
+        remove_with_hooks, request, rules,
     },
 };
 use crate::{processor, selftest::family::SimulatedRun};
@@ -335,4 +335,34 @@ fn a_stop_is_not_blamed_for_a_pause_or_for_a_starved_machine() {
     };
     assert_eq!((&*paused, &*starved(80)), ("", ""));
     assert_eq!(starved(10), "stop does not end");
+}
+
+#[test]
+fn a_hook_must_be_logged_with_its_arguments_by_each_member_that_runs() {
+    let skipped = "remove skips the hook gone";
+    let with_line = |line| breaches(|run| remove_with_hooks(run, line));
+    assert_eq!(with_line("hook gone name n3"), "");
+    assert_eq!(with_line("hook gone name n30"), skipped);
+    assert_eq!(with_line("nothing"), skipped);
+
+    let beside = |other: fn(&mut SimulatedRun)| {
+        breaches(|run| {
+            remove_with_hooks(run, "nothing");
+            other(run);
+        })
+    };
+    assert_eq!(
+        beside(|run| run.faults.push(fault("kill", "n2", 10, 200))),
+        ""
+    );
+    assert_eq!(
+        beside(|run| run.faults.push(fault("kill", "n1", 10, 200))),
+        skipped
+    );
+    assert_eq!(
+        beside(|run| run.faults.push(fault("power-cut", "n2", 150, 160))),
+        ""
+    );
+    // A daemon that does not say that it logs its hooks is not judged.
+    assert_eq!(beside(|run| run.logs[1].1 = "started\n".to_owned()), "");
 }

@@ -8,11 +8,12 @@ use harness_core::{
     meta::record::{
         Measurements,
         requests::{
-            FAILED, RequestRules, RoleRequestEnd, STALLED, START_EXITED, START_UNREADY, STOP,
-            STOP_HUNG, TOO_SLOW,
+            FAILED, HOOK_SKIPPED, RequestRules, RoleRequestEnd, STALLED, START_EXITED,
+            START_UNREADY, STOP, STOP_HUNG, TOO_SLOW,
         },
     },
     operation::OperationKinds,
+    text::stamp_in,
     verdict::{CheckInput, Witness},
 };
 use serde_json::Value;
@@ -41,6 +42,7 @@ pub(crate) fn witness(
         (START_UNREADY, []) => exceeds_bound && has_silent_source(input, witness),
         (FAILED, [operation]) => has_failed(operation),
         (FAILED, []) => step_end(input, witness).is_some_and(|end| end != RoleRequestEnd::Done),
+        (HOOK_SKIPPED, [_]) => lacks_hook(&rules, input, witness, facts),
         (TOO_SLOW, [_]) => exceeds_bound,
         (TOO_SLOW, []) => exceeds_bound && step_end(input, witness).is_some(),
         (STALLED, [first, last]) => exceeds_bound && none_succeeded(input, first, last),
@@ -58,6 +60,36 @@ pub(crate) fn witness(
         !is_disturbed(input, witness, from_ns),
         "a fault or another change was in force",
     )
+}
+
+/// Whether some promised hook of the claimed name is in none of the witness's logs, in the witness's time.
+fn lacks_hook(
+    rules: &RequestRules,
+    input: &CheckInput<'_>,
+    witness: &Witness,
+    facts: &WitnessFacts,
+) -> bool {
+    let (detail, member) = (facts.detail.as_deref(), facts.member.as_deref());
+    let is_logged = |wanted: &str| {
+        let nodes = input.meta.nodes.iter();
+        let mut nodes = nodes.filter(|node| witness.nodes.contains(&node.name));
+        nodes.any(|node| {
+            let zero_ns = input.meta.started_on(node);
+            let time_ns = zero_ns + witness.start_ns..=zero_ns + witness.end_ns;
+            let mut logs = input.logs.iter().filter(|log| log.node == node.name);
+            logs.any(|log| {
+                String::from_utf8_lossy(log.bytes).lines().any(|line| {
+                    let at_ns = stamp_in(line.as_bytes());
+                    line.ends_with(wanted) && at_ns.is_some_and(|ns| time_ns.contains(&ns))
+                })
+            })
+        })
+    };
+    let mut promised = rules.hooks.iter().flat_map(|hooks| &hooks.promised);
+    promised.any(|hook| {
+        detail.is_some_and(|detail| detail.contains(&hook.request) && detail.ends_with(&hook.name))
+            && !is_logged(&hook.line(member.unwrap_or_default()))
+    })
 }
 
 fn step_end(input: &CheckInput<'_>, witness: &Witness) -> Option<RoleRequestEnd> {

@@ -73,6 +73,8 @@ pub struct ProcedureDescriptor {
     pub members_min: usize,
     /// A load does not choose a member that has had one of these procedures since it joined.
     pub not_after: &'static [&'static str],
+    /// Whether a search performs it only in its survey, and not under faults.
+    pub is_for_survey: bool,
     /// The value to invoke it with; `None` if there is nothing left to do.
     pub(crate) plan: fn(&PlanningInput<'_>) -> Option<ProcedureValue>,
     perform: Perform,
@@ -90,6 +92,7 @@ impl ProcedureDescriptor {
             may_be_refused: false,
             members_min: 1,
             not_after: &[],
+            is_for_survey: false,
             plan: |turn| Some(ProcedureValue::of(turn.member)),
             perform,
             is_own: false,

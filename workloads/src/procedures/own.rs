@@ -9,6 +9,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_capabilities::ChangeError;
 use harness_core::{
     membership::{
         procedure::{EVIDENCE, NAMES, ProcedureValue},
@@ -22,7 +23,7 @@ use serde_json::json;
 
 use super::{PROCEDURES, ProcedureDescriptor, ProcedureResult, Work, named, steps_of};
 use crate::{
-    client::{Client, Clients, Completion, Invocation, OpenError},
+    client::{Client, Clients, Completion, Invocation, OpenError, op_error},
     membership::client::{failed, parsed, refused},
     systems::System,
     workload::membership,
@@ -38,16 +39,38 @@ pub(crate) fn is_free(name: &str) -> bool {
 
 /// Makes the name known to this process, unless the program has a procedure or an operation of that name.
 pub(crate) fn register(name: &'static str, summary: &'static str) {
+    add(descriptor(name, summary));
+}
+
+/// As [`register`], for a procedure that compares answers, which a fault would only spoil. It needs two members.
+pub(crate) fn register_for_survey(name: &'static str, summary: &'static str) {
+    add(ProcedureDescriptor {
+        is_for_survey: true,
+        members_min: 2,
+        ..descriptor(name, summary)
+    });
+}
+
+pub(crate) fn needs_other_member() -> ChangeError {
+    let error = op_error(NoAnswer::NotAllowed.as_str(), "it needs a second member");
+    ChangeError::Refused(error)
+}
+
+fn descriptor(name: &'static str, summary: &'static str) -> ProcedureDescriptor {
+    ProcedureDescriptor {
+        is_own: true,
+        ..ProcedureDescriptor::new(name, summary, |work| Box::pin(among_changes(work)))
+    }
+}
+
+fn add(descriptor: ProcedureDescriptor) {
     // Another thread must not add the name after the check.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.locked();
-    if named(name).is_some() || !is_free(name) {
+    if named(descriptor.name).is_some() || !is_free(descriptor.name) {
         return;
     }
-    let descriptor: &ProcedureDescriptor = Box::leak(Box::new(ProcedureDescriptor {
-        is_own: true,
-        ..ProcedureDescriptor::new(name, summary, |work| Box::pin(among_changes(work)))
-    }));
+    let descriptor: &ProcedureDescriptor = Box::leak(Box::new(descriptor));
     operation::ADDED.add(Box::leak(Box::new(descriptor.kind())));
     NAMES.add(&descriptor.name);
     PROCEDURES.add(descriptor);

@@ -9,6 +9,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Method, Request, StatusCode, body::Bytes, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use thiserror::Error;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Why there is no answer to a request.
 #[derive(Debug, Error)]
@@ -45,7 +46,11 @@ pub async fn send(
     spec: HttpRequest<'_>,
     timeout: Duration,
 ) -> Result<(StatusCode, Bytes), HttpError> {
-    match tokio::time::timeout(timeout, exchange(node, address, spec, timeout)).await {
+    let sent = async {
+        let stream = node.transport.connect(address, timeout).await;
+        exchange(stream.map_err(HttpError::Connect)?, spec).await
+    };
+    match tokio::time::timeout(timeout, sent).await {
         Err(_) => Err(HttpError::TimedOut(timeout)),
         Ok(ended) => ended,
     }
@@ -60,17 +65,11 @@ impl Drop for Driver {
     }
 }
 
-async fn exchange(
-    node: &Node,
-    address: &Address,
+/// Sends the request on a new stream, without a limit of time.
+pub(super) async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     spec: HttpRequest<'_>,
-    timeout: Duration,
 ) -> Result<(StatusCode, Bytes), HttpError> {
-    let stream = node
-        .transport
-        .connect(address, timeout)
-        .await
-        .map_err(HttpError::Connect)?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(cut)?;
     let _driver = Driver(tokio::spawn(connection));
     if let Some(path) = spec.precondition {
@@ -111,6 +110,6 @@ async fn request(
     Ok((status, body))
 }
 
-fn cut(error: impl std::fmt::Display) -> HttpError {
+pub(super) fn cut(error: impl std::fmt::Display) -> HttpError {
     HttpError::Cut(error.to_string())
 }

@@ -83,6 +83,10 @@ static BUILT_IN: &[&SystemDescriptor] = &[
     &sim::DESCRIPTOR,
 ];
 
+/// What registers the own procedures of a system in that list. Its descriptor is released, and has no field for it.
+static OWN_PROCEDURES: &[(&SystemDescriptor, fn())] =
+    &[(&microcluster::DESCRIPTOR, microcluster::register_procedures)];
+
 fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
     BUILT_IN.iter().copied().chain(from_file::built_in())
 }
@@ -93,7 +97,13 @@ pub fn given(value: &str) -> Result<&'static SystemDescriptor, OptionError> {
         true => &from_file::load(value)?.descriptor,
         false => named(value)?,
     };
+    // Options may name the system's own procedures, and are read before the system is configured.
     from_file::of(system).inspect(|loaded| loaded.register_procedures());
+    for (owner, register) in OWN_PROCEDURES {
+        if owner.name == system.name {
+            register();
+        }
+    }
     Ok(system)
 }
 

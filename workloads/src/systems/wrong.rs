@@ -84,6 +84,7 @@ requests! {
     InvalidBootstrap = "invalid-bootstrap", Outsider, "a node bootstraps a cluster under a name with a space and a slash";
     ForeignBootstrap = "foreign-bootstrap", Outsider, "a node bootstraps a cluster on an address that its machine does not have";
     NewerJoiner = "newer-joiner", Outsider, "a node joins with an API extension that the members lack";
+    AskOutsider = "ask-outsider", Outsider, "a node in no cluster is asked for what only a member has";
     RemoveVetoed = "remove-vetoed", OtherMember, "a member is removed although its hook forbids that";
     RemoveStranger = "remove-stranger", Nothing, "a node that never was a member is removed";
     ForceRemoveStranger = "force-remove-stranger", Nothing, "a node that never was a member is removed by force";

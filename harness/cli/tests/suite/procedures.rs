@@ -57,3 +57,15 @@ fn a_procedure_that_cannot_be_done_is_refused_with_the_reason() {
         );
     }
 }
+
+#[test]
+fn options_can_name_the_own_procedures_of_microcluster() {
+    for (option, value) in [
+        ("--changes", "tour-trust,upgrade-api"),
+        ("--only", "upgrade-schema"),
+    ] {
+        let dry_run = ["run", "--dry-run", "--system", "microcluster"];
+        let output = harness().args(dry_run).args([option, value]).output();
+        expect_code(&output.expect("the binary starts"), 0);
+    }
+}

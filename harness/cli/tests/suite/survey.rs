@@ -16,7 +16,8 @@ fn an_exploration_begins_with_all_that_a_survey_tries() {
     assert_eq!(alone["name"], "survey microcluster trixie");
     assert_eq!(alone["options"], search["options"]);
     let [situations, all] = [&alone, &search].map(|plan| plan["survey"].as_array().unwrap());
-    assert!(all.starts_with(situations) && all.len() > situations.len());
+    let (first, later) = all.split_at(situations.len());
+    assert!(situations.iter().all(|it| first.contains(it)) && !later.is_empty());
     for name in [
         "join-via-leader/1/all-up",
         "remove-leader-via-follower/2/all-up",

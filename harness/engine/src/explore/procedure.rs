@@ -54,6 +54,11 @@ impl NamedProcedure {
         procedures::own::is_own(self.name)
     }
 
+    /// Whether only the survey performs it, unless the search is about it.
+    pub fn is_for_survey(self) -> bool {
+        procedures::named(self.name).is_some_and(|known| known.is_for_survey)
+    }
+
     /// Whether a sound system may refuse it every time.
     pub fn may_be_refused(self) -> bool {
         procedures::named(self.name).is_some_and(|known| known.may_be_refused)

@@ -52,10 +52,10 @@ impl Survey {
     /// It is empty if the exploration makes no survey. A shard gets its share of the groups.
     pub fn of(plan: &CampaignPlan, vocabulary: &Vocabulary) -> Self {
         let mut survey = Self::default();
-        if !plan.exploration.as_ref().is_some_and(is_wanted) {
+        let Some(exploration) = plan.exploration.as_ref().filter(|it| is_wanted(it)) else {
             return survey;
-        }
-        for group in list::groups(vocabulary) {
+        };
+        for group in list::groups(vocabulary, is_alone(exploration)) {
             let mut applying = Vec::new();
             for situation in group {
                 match applicability::obstacle(&situation, vocabulary) {

@@ -190,7 +190,8 @@ impl Vocabulary {
             changes.push(DrawnChange::ForceRemove(node));
             changes.extend(self.failed_joins_of(node));
         }
-        let procedures = self.procedures.iter();
+        let is_drawn = |it: &&NamedProcedure| !it.is_for_survey() || self.given_change.is_some();
+        let procedures = self.procedures.iter().filter(is_drawn);
         changes.extend(procedures.map(|procedure| DrawnChange::Procedure(node, *procedure)));
         if let Some(given) = self.given_change {
             changes.retain(|change| given.allows(*change));

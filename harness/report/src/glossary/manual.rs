@@ -61,6 +61,7 @@ pub const MANUAL_TERMS: &[(&str, &str)] = &[
     ("symptom", "An anomaly that follows from another in the same run, and so gets no signature."),
     ("system", "The product under test."),
     ("target", "The nodes that get a fault, such as leader in kill:leader."),
+    ("tour", "A fixed series of requests, each with the answer that a correct server gives. The survey makes them."),
     ("trigger", "The event that a fault waits for, such as join in kill:subject@join."),
     ("trixie", "The suite Debian 13."),
     ("try", "One run of a scenario, of a replay, or of a candidate of harness shrink."),

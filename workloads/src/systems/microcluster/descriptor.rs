@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{
     Microcluster, facts,
     options::{DaemonOptions, HookAction, MicroclusterOptions, PROGRAM},
-    upgrades,
+    tours, upgrades,
 };
 use crate::{
     systems::{
@@ -39,6 +39,10 @@ macro_rules! release {
                 files: &[
                     ("main.go", include_str!("daemon/main.go")),
                     ("hooks.go", include_str!("daemon/hooks.go")),
+                    (
+                        "endpoints.go",
+                        include_str!("daemon/endpoints/endpoints.go"),
+                    ),
                     ("upgrades.go", include_str!("daemon/upgrades/upgrades.go")),
                     ($adapter, include_str!(concat!("daemon/", $adapter))),
                     (
@@ -201,8 +205,14 @@ fn daemon_options(values: &mut Values) -> Result<DaemonOptions, OptionError> {
     Ok(daemon)
 }
 
-fn configured(options: MicroclusterOptions) -> Configured {
+/// Makes the system's own procedures known to this process.
+pub(crate) fn register_procedures() {
+    tours::register_procedures();
     upgrades::register_procedures();
+}
+
+fn configured(options: MicroclusterOptions) -> Configured {
+    register_procedures();
     Configured {
         software: options
             .release

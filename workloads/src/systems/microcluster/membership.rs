@@ -6,7 +6,6 @@ use async_trait::async_trait;
 use harness_capabilities::{
     CapabilityError, ChangeError, Invitation, Leader, Membership, ProcessEvidence,
 };
-use harness_core::length;
 use harness_core::membership::FailBy;
 use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_lab::{Exec, Node};
@@ -67,7 +66,7 @@ fn classify(refusals: &Refusals, error: &RestError) -> ChangeError {
     }
 }
 
-fn left(until: Instant) -> Duration {
+pub(super) fn left(until: Instant) -> Duration {
     until.saturating_duration_since(Instant::now())
 }
 
@@ -81,12 +80,17 @@ impl Microcluster {
         token: Option<&str>,
         timeout: Duration,
     ) -> Result<(), RestError> {
+        let mut config = self.options.daemon.init_config.clone();
+        if self.options.runs_microd() {
+            // Its hooks log this, which shows that they have got the configuration.
+            config.insert("node".to_owned(), node.name.to_string());
+        }
         let request = json!({
             "name": self.options.member_name(name),
             "address": address,
             "bootstrap": token.is_none(),
             "join_token": token.unwrap_or_default(),
-            "config": self.options.daemon.init_config,
+            "config": config,
         });
         let answer = self.rest(
             node,
@@ -109,63 +113,6 @@ impl Microcluster {
             .map_err(|error| RestError::Malformed(error.to_string()))?;
         let nodes = names.iter().map(|name| self.options.node_name(name));
         Ok(nodes.collect())
-    }
-
-    pub(super) async fn token(
-        &self,
-        via: &Node,
-        name: &str,
-        until: Instant,
-    ) -> Result<String, RestError> {
-        self.expiring_token(via, name, Duration::ZERO, until).await
-    }
-
-    pub(super) async fn revoke_token(
-        &self,
-        via: &Node,
-        name: &str,
-        until: Instant,
-    ) -> Result<(), RestError> {
-        let name = self.options.member_name(name);
-        let [v2, v3] = ["1.0", "control"].map(|api| format!("/core/{api}/tokens/{name}"));
-        self.rest_versioned(via, &Method::DELETE, [&v2, &v3], None, left(until))
-            .await
-            .map(drop)
-    }
-
-    /// A token with the lifetime zero never expires. A name has one token at a time, so one that a failed join left
-    /// unused is revoked.
-    pub(super) async fn expiring_token(
-        &self,
-        via: &Node,
-        name: &str,
-        lifetime: Duration,
-        until: Instant,
-    ) -> Result<String, RestError> {
-        let request = json!({
-            "name": self.options.member_name(name),
-            "expire_after": length::ns(lifetime),
-        });
-        let issue = || {
-            self.rest(
-                via,
-                &Method::POST,
-                "/core/control/tokens",
-                Some(&request),
-                left(until),
-            )
-        };
-        let token = match issue().await {
-            Err(error)
-                if error.message_contains("UNIQUE constraint")
-                    || error.message_contains("already exists") =>
-            {
-                self.revoke_token(via, name, until).await?;
-                issue().await?
-            }
-            answer => answer?,
-        };
-        serde_json::from_value(token).map_err(|error| RestError::Malformed(error.to_string()))
     }
 
     /// Returns once a heartbeat has given the new member a role.
@@ -261,7 +208,7 @@ impl Membership for Microcluster {
         Ok(Invitation { token: Some(token) })
     }
 
-    /// The token lists all members, in random order, and the joiner contacts the first that answers.
+    /// The token lists all members, and the joiner contacts the first that answers.
     async fn join(
         &self,
         _via: &Node,
@@ -273,8 +220,9 @@ impl Membership for Microcluster {
             || ChangeError::Refused(op_error(NoAnswer::NotSent.as_str(), "a join needs a token"));
         let token = invitation.token.as_deref().ok_or_else(missing)?;
         let (name, address) = (member.name.as_str(), self.address(member));
-        self.join_as(member, name, &address, token, Instant::now() + deadline)
-            .await
+        let until = Instant::now() + deadline;
+        let token = self.with_down_members_first(token).await;
+        self.join_as(member, name, &address, &token, until).await
     }
 
     async fn join_against(

@@ -45,10 +45,13 @@ mod options;
 mod procedures;
 mod promises;
 mod sources;
+mod token;
+mod tours;
 mod upgrades;
 mod wrong;
 
 pub use descriptor::DESCRIPTOR;
+pub(crate) use descriptor::register_procedures;
 use options::MicroclusterOptions;
 
 const PROCESS: Supervised = Supervised {
@@ -62,6 +65,9 @@ const MAX_VOTERS: usize = 3;
 const MAX_STANDBY: usize = 3;
 /// The answer of a daemon that is in no cluster.
 const NOT_INITIALIZED: &str = "Database is not yet initialized";
+/// The paths that v2 and v3 have for statements, and for the folder of a token's name.
+const SQL_PATHS: [&str; 2] = ["/core/internal/sql", "/core/control/sql"];
+const TOKEN_PATHS: [&str; 2] = ["/core/1.0/tokens", "/core/control/tokens"];
 
 /// Prints the library's version, from the build information in the program `$1`, and dqlite's.
 const VERSIONS_SCRIPT: &str = r#"program=$(command -v "$1") || exit 3
@@ -111,9 +117,8 @@ impl Microcluster {
         statements: &str,
         timeout: Duration,
     ) -> Result<Value, RestError> {
-        let paths = ["/core/internal/sql", "/core/control/sql"];
         let body = json!({ "query": statements });
-        self.rest_versioned(node, &Method::POST, paths, Some(&body), timeout)
+        self.rest_versioned(node, &Method::POST, SQL_PATHS, Some(&body), timeout)
             .await
     }
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Microcluster, MicroclusterOptions, options::PROGRAM, upgrades::Upgrade};
+use super::{Microcluster, MicroclusterOptions, options::PROGRAM, tours::Tour, upgrades::Upgrade};
 use crate::systems::{
     SystemError,
     certificate::{IssuedKeyPair, KeyPair},
@@ -35,6 +35,16 @@ pub(super) struct ShownMember {
     address: String,
     role: String,
     name: String,
+}
+
+/// Fails if the node has the `microd` of an earlier harness, which has neither upgrades nor endpoints of its own.
+pub(super) async fn require_current_microd(node: &Node) -> Result<(), ChangeError> {
+    let usage = node.transport.exec(Exec::new([PROGRAM, "-help"])).await;
+    let usage = usage.map_err(|error| interrupted(error.into()))?;
+    match usage.stderr_text().contains("endpoints of its own") {
+        true => Ok(()),
+        false => not_offered(),
+    }
 }
 
 impl Microcluster {
@@ -125,7 +135,8 @@ impl Procedures for Microcluster {
     }
 
     fn has_own(&self, name: &str) -> bool {
-        Upgrade::named(name).is_some() && self.options.runs_microd()
+        let is_known = Upgrade::named(name).is_some() || Tour::of_procedure(name).is_some();
+        is_known && self.options.runs_microd()
     }
 
     async fn perform_own(
@@ -135,10 +146,12 @@ impl Procedures for Microcluster {
         members: &[Node],
         limit: Duration,
     ) -> Result<Option<String>, ChangeError> {
-        let Some(upgrade) = Upgrade::named(name) else {
-            return not_offered();
+        require_current_microd(member).await?;
+        let evidence = match (Upgrade::named(name), Tour::of_procedure(name)) {
+            (Some(upgrade), _) => self.upgrade(upgrade, member, members, limit).await?,
+            (None, Some(tour)) => self.make_tour(tour, member, members).await?,
+            (None, None) => return not_offered(),
         };
-        let evidence = self.upgrade(upgrade, member, members, limit).await?;
         Ok(Some(evidence))
     }
 

@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use harness_core::{
-    membership::{JOIN, REMOVE},
-    meta::record::requests::{DocumentedRefusal, FORCED_REMOVE, LEADER_TRANSFER, RequestRules},
+    membership::{FailBy, JOIN, REMOVE},
+    meta::record::requests::{
+        DocumentedRefusal, FORCED_REMOVE, HookNodes, LEADER_TRANSFER, LoggedHooks, PromisedHook,
+        RequestRules,
+    },
 };
 
 use super::options::{HookAction, MicroclusterOptions};
@@ -18,6 +21,13 @@ const LONGEST_HOOK: Duration = Duration::from_secs(10);
 const REMOVE_HOOKS: [&str; 2] = ["pre-remove", "post-remove"];
 /// The releases whose source says that a join succeeds although a member cannot be reached.
 const JOIN_WITH_MEMBER_DOWN: [&str; 2] = ["microcluster@v2.2.4", "microcluster@v3.1.0"];
+/// These fail after the admission, so that the joiner has something to revert.
+const REVERTED_JOINS: [FailBy; 4] = [
+    FailBy::PortTaken,
+    FailBy::SchemaError,
+    FailBy::PreJoinHook,
+    FailBy::PostJoinHook,
+];
 
 pub(super) fn requests(options: &MicroclusterOptions) -> RequestRules {
     let waits: Duration = options.hooks.iter().filter_map(|hook| hook.wait).sum();
@@ -30,6 +40,7 @@ pub(super) fn requests(options: &MicroclusterOptions) -> RequestRules {
     if JOIN_WITH_MEMBER_DOWN.contains(&release) {
         rules.with_member_down.push(JOIN.to_owned());
     }
+    rules.hooks = options.runs_microd().then(|| hooks(options));
     // go-dqlite adjusts roles by itself, and raft takes one change at a time. The invariants of membership judge
     // what such a request leaves behind.
     let busy = DocumentedRefusal::of(&[]);
@@ -38,6 +49,33 @@ pub(super) fn requests(options: &MicroclusterOptions) -> RequestRules {
     failing
         .map(refusal_by)
         .fold(rules.or_refused(busy), RequestRules::or_refused)
+}
+
+/// The hooks as the library documents them, with the arguments as `microd` logs them.
+fn hooks(options: &MicroclusterOptions) -> LoggedHooks {
+    use HookNodes::{OtherMembers, Subject};
+    let hook = PromisedHook::new;
+    let new_member = format!("name {}", options.member_name("{member}"));
+    let mut promised = vec![
+        hook(JOIN, Subject, "pre-init", "bootstrap false node {member}"),
+        hook(JOIN, Subject, "pre-join", "node {member}"),
+        hook(JOIN, OtherMembers, "on-new-member", &new_member),
+        hook(JOIN, Subject, "post-join", "node {member}"),
+        hook(REMOVE, Subject, "pre-remove", "force false"),
+        hook(REMOVE, OtherMembers, "post-remove", "force false"),
+        hook(FORCED_REMOVE, Subject, "pre-remove", "force true"),
+        hook(FORCED_REMOVE, OtherMembers, "post-remove", "force true"),
+    ];
+    promised.extend(REVERTED_JOINS.map(|way| {
+        let mut revert = hook(JOIN, Subject, "pre-remove", "force true");
+        revert.fail_by = Some(way);
+        revert
+    }));
+    // A command of the user's may remove a member in another way than it was asked to.
+    if options.daemon.remove.is_some() || options.daemon.force_remove.is_some() {
+        promised.retain(|hook| hook.request == JOIN);
+    }
+    LoggedHooks::new("microd: hooks are logged", promised)
 }
 
 fn may_fail(hook: &HookAction) -> bool {

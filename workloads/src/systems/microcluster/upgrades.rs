@@ -5,51 +5,81 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use harness_capabilities::ChangeError;
-use harness_core::membership::{refusal::NoAnswer, wrong::Answer};
-use harness_lab::{Exec, Node};
+use harness_capabilities::{ChangeError, Kill, Start};
+use harness_core::{
+    event::ANSWERED_ERROR,
+    membership::{refusal::NoAnswer, wrong::Answer},
+};
+use harness_lab::{Exec, Node, patience::scaled};
+use hyper::Method;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Microcluster, MicroclusterOptions, PROCESS,
-    options::{BASE, PROGRAM},
+    Microcluster, MicroclusterOptions, PROCESS, options::BASE, procedures::require_current_microd,
+    tours::Tour,
 };
 use crate::{
     client::op_error,
     procedures::own,
     systems::{
-        procedures::{interrupted, not_offered, run},
+        procedures::{interrupted, run},
         rest_daemon::{POLL_INTERVAL, Product},
+        supervised,
         wrong::{NotSent, Parties},
     },
 };
 
 /// By then an upgraded member has recorded its version, and waits for the others.
 const TIME_BETWEEN_MEMBERS: Duration = Duration::from_secs(2);
+/// A member that waits looks at the others again after 30 s.
+const LONG_WAIT: Duration = Duration::from_secs(32);
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(10);
 /// An API extension that no member ever has.
 const UNKNOWN_EXTENSION: &str = "harness_unreleased.api";
 
-pub(super) struct Upgrade {
-    /// The name of its procedure.
-    name: &'static str,
-    summary: &'static str,
+/// What a later release has in addition.
+struct Addition {
     file: &'static str,
     /// An SQL condition on a row of `core_cluster_members` that holds once the upgrade is complete for that member.
     is_done: &'static str,
 }
 
-static UPGRADES: [Upgrade; 2] = [
+const SCHEMA: Addition = Addition {
+    file: "harness_upgraded.schema",
+    is_done: "schema_external = 1 AND NOT EXISTS (SELECT * FROM harness_upgraded)",
+};
+const API: Addition = Addition {
+    file: "harness_upgraded_2.api",
+    is_done: "CAST(api_extensions AS TEXT) LIKE '%harness_upgraded%'",
+};
+
+pub(super) struct Upgrade {
+    /// The name of its procedure.
+    name: &'static str,
+    summary: &'static str,
+    additions: &'static [Addition],
+    /// Whether the first member is left waiting, and is examined meanwhile.
+    is_slow: bool,
+}
+
+static UPGRADES: [Upgrade; 3] = [
     Upgrade {
         name: "upgrade-schema",
         summary: "restarts the members one by one with a further update of the schema",
-        file: "harness_upgraded.schema",
-        is_done: "schema_external = 1 AND NOT EXISTS (SELECT * FROM harness_upgraded)",
+        additions: &[SCHEMA],
+        is_slow: false,
     },
     Upgrade {
         name: "upgrade-api",
         summary: "restarts the members one by one with a further API extension",
-        file: "harness_upgraded.api",
-        is_done: "CAST(api_extensions AS TEXT) LIKE '%harness_upgraded%'",
+        additions: &[API],
+        is_slow: false,
+    },
+    Upgrade {
+        name: "upgrade-slowly",
+        summary: "upgrades the schema and the API, and lets the first member wait long for the others",
+        additions: &[SCHEMA, API],
+        is_slow: true,
     },
 ];
 
@@ -61,7 +91,10 @@ impl Upgrade {
 
 pub(super) fn register_procedures() {
     for upgrade in &UPGRADES {
-        own::register(upgrade.name, upgrade.summary);
+        match upgrade.is_slow {
+            true => own::register_for_survey(upgrade.name, upgrade.summary),
+            false => own::register(upgrade.name, upgrade.summary),
+        }
     }
 }
 
@@ -69,15 +102,14 @@ fn path_of(file: &str) -> PathBuf {
     format!("{BASE}/upgrades/{file}").into()
 }
 
-/// Fails if the node has a `microd` from before it read such files.
-async fn install(node: &Node, file: &str) -> Result<(), ChangeError> {
-    let usage = node.transport.exec(Exec::new([PROGRAM, "-help"])).await;
-    let usage = usage.map_err(|error| interrupted(error.into()))?;
-    if !usage.stderr_text().contains("-upgrades-dir") {
-        return not_offered();
-    }
-    let written = node.transport.write_file(&path_of(file), 0o644, &[]).await;
-    written.map_err(|error| interrupted(error.into()))
+/// Returns whether the node lacked the file.
+async fn install(node: &Node, file: &str) -> Result<bool, ChangeError> {
+    let path = path_of(file);
+    let present = supervised::read_if_exists(node, &path).await;
+    let present = present.map_err(|error| interrupted(error.into()))?;
+    let written = node.transport.write_file(&path, 0o644, &[]).await;
+    written.map_err(|error| interrupted(error.into()))?;
+    Ok(present.is_none())
 }
 
 /// `microd` stops, and starts again in the same process. One that is down gets the upgrade with its next start.
@@ -98,22 +130,53 @@ impl Microcluster {
         limit: Duration,
     ) -> Result<String, ChangeError> {
         let until = Instant::now() + limit;
+        let mut is_new = true;
         for node in &*self.nodes {
-            install(node, upgrade.file).await?;
+            for addition in upgrade.additions {
+                is_new &= install(node, addition.file).await?;
+            }
         }
         let is_member = |node: &&Node| members.iter().any(|member| member.name == node.name);
         for outsider in self.nodes.iter().filter(|node| !is_member(node)) {
             restart(outsider).await?;
         }
         restart(first).await?;
+        // The upgrade is completed also if the first member misbehaves, so that the cluster can be judged.
+        let mut examined = Ok(());
+        if upgrade.is_slow && is_new && members.len() > 1 {
+            examined = self.examine_waiting(first, members).await;
+            // It may have crashed meanwhile.
+            self.start(first).await.map_err(interrupted)?;
+        }
         for member in members.iter().filter(|node| node.name != first.name) {
             sleep(TIME_BETWEEN_MEMBERS).await;
             restart(member).await?;
         }
+        examined?;
         for member in members {
             self.wait_for_upgrade(upgrade, member, until).await?;
         }
         Ok(format!("all {} members serve with it", members.len()))
+    }
+
+    /// A member that waits must say so for as long as it takes, and must obey a request to shut down.
+    async fn examine_waiting(&self, member: &Node, members: &[Node]) -> Result<(), ChangeError> {
+        let tour = Tour::of_waiting_member();
+        self.make_tour(tour, member, members).await?;
+        let (path, limit) = ("/core/control/shutdown", scaled(SHUTDOWN_LIMIT));
+        let answer = self.rest(member, &Method::POST, path, None, limit).await;
+        // The library closes the socket before it has answered, and leaves the process running.
+        self.kill(member).await.map_err(interrupted)?;
+        self.start(member).await.map_err(interrupted)?;
+        if let Err(error) = answer
+            && error.kind() != NoAnswer::ConnectionLost.as_str()
+        {
+            let message = format!("{} did not shut down: {}", member.name, error.describe());
+            let error = op_error(ANSWERED_ERROR, message);
+            return Err(ChangeError::Indeterminate(error));
+        }
+        sleep(LONG_WAIT).await;
+        self.make_tour(tour, member, members).await.map(drop)
     }
 
     /// Waits until the member's database has every member as upgraded, and the member is ready.
@@ -123,7 +186,8 @@ impl Microcluster {
         member: &Node,
         until: Instant,
     ) -> Result<(), ChangeError> {
-        let behind = format!("WHERE NOT ({})", upgrade.is_done);
+        let conditions = upgrade.additions.iter().map(|addition| addition.is_done);
+        let behind = format!("WHERE NOT ({})", Vec::from_iter(conditions).join(" AND "));
         loop {
             let left = until.saturating_duration_since(Instant::now());
             let why = match self.member_rows(member, "name", &behind, left).await {
@@ -145,6 +209,8 @@ impl Microcluster {
     /// The outsider joins as a release that has an API extension which the members lack.
     pub(super) async fn join_as_later_release(&self, parties: &Parties) -> Result<Answer, NotSent> {
         let outsider = parties.outsider()?;
+        let checked = require_current_microd(outsider).await;
+        checked.map_err(NotSent::preparing)?;
         let installed = install(outsider, UNKNOWN_EXTENSION).await;
         installed.map_err(NotSent::preparing)?;
         let started = self.start_empty(outsider).await;

@@ -9,7 +9,12 @@ use harness_lab::Node;
 use hyper::Method;
 use tokio::time::{Instant, sleep};
 
-use super::{Microcluster, PROCESS, options::hook_file};
+use super::{
+    Microcluster, PROCESS,
+    options::hook_file,
+    procedures::require_current_microd,
+    tours::{self, Tour},
+};
 use crate::systems::{
     rest_daemon::{
         POLL_INTERVAL, Product,
@@ -142,15 +147,22 @@ impl Microcluster {
     /// The other member is removed while its hook `pre-remove` fails.
     async fn remove_against_hook(&self, parties: &Parties) -> Result<Answer, NotSent> {
         let other = parties.other_member()?;
-        let mut answer = None;
-        let removal = async {
-            answer = Some(self.delete_member(other.name.as_str(), None, parties).await);
-            Ok(())
-        };
+        let removal = async { Ok(self.delete_member(other.name.as_str(), None, parties).await) };
         let veto = Obstacle::File(hook_file("pre-remove", "fail"), "");
-        let prepared = obstacle::during(other, &PROCESS, Some(veto), removal).await;
-        prepared.map_err(NotSent::preparing)?;
-        answer.unwrap_or_else(|| Err(NotSent::lacking(WrongRequest::RemoveVetoed)))
+        let sent = obstacle::during(other, &PROCESS, Some(veto), removal).await;
+        sent.map_err(NotSent::preparing)?
+    }
+
+    async fn ask_outsider(&self, parties: &Parties) -> Result<Answer, NotSent> {
+        let checked = require_current_microd(&parties.member).await;
+        checked.map_err(NotSent::preparing)?;
+        let members = std::slice::from_ref(&parties.member);
+        let made = self.make_tour(Tour::of_outsider(), parties.outsider()?, members);
+        match made.await.map_err(ChangeError::into_cause) {
+            Ok(evidence) => Ok(Answer::Refused(evidence)),
+            Err(error) if error.kind == tours::ACCEPTED => Ok(Answer::Accepted(error.message)),
+            Err(error) => Err(NotSent(error.message)),
+        }
     }
 
     /// Tries to make the member the only voter.
@@ -186,7 +198,7 @@ impl WrongRequests for Microcluster {
             | R::RemoveLast => true,
             // A product has a command of its own for a recovery.
             R::RecoverRunning | R::RecoverWhileOthersRun => self.options.runs_microd(),
-            R::NewerJoiner => self.options.runs_microd(),
+            R::NewerJoiner | R::AskOutsider => self.options.runs_microd(),
             // Its end would take away the file of a hook that is set to fail.
             R::RemoveVetoed => self.options.runs_microd() && self.options.hooks.is_empty(),
             R::SecondDaemon => self.can_run_second_daemon(),
@@ -242,6 +254,7 @@ impl WrongRequests for Microcluster {
             R::InvalidBootstrap => self.initialize_misnamed(None, parties).await,
             R::ForeignBootstrap => self.bootstrap_on_other_address(parties).await,
             R::NewerJoiner => self.join_as_later_release(parties).await,
+            R::AskOutsider => self.ask_outsider(parties).await,
             R::RemoveVetoed => self.remove_against_hook(parties).await,
             R::RemoveStranger => self.delete_member(STRANGER, None, parties).await,
             R::ForceRemoveStranger => {

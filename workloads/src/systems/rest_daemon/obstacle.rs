@@ -135,12 +135,12 @@ async fn clear_way_for_restart<T>(joiner: &Node, daemon: &Supervised) -> T {
 }
 
 /// Runs a join with the obstacle installed on the joiner.
-pub(crate) async fn during(
+pub(crate) async fn during<T>(
     joiner: &Node,
     daemon: &Supervised,
     obstacle: Option<Obstacle>,
-    join: impl Future<Output = Result<(), ChangeError>>,
-) -> Result<(), ChangeError> {
+    join: impl Future<Output = Result<T, ChangeError>>,
+) -> Result<T, ChangeError> {
     let Some(obstacle) = obstacle else {
         return join.await;
     };

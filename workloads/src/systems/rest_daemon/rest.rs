@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
+pub(super) const ANSWER_LIMIT_BYTES: usize = 1024 * 1024;
 
 #[derive(Debug, Error)]
 pub enum RestError {
@@ -108,7 +108,7 @@ struct RestResponse {
 }
 
 /// Returns a response's metadata, or its error.
-fn parse(body: &[u8]) -> Result<Value, RestError> {
+pub(super) fn parse(body: &[u8]) -> Result<Value, RestError> {
     let answer: RestResponse =
         serde_json::from_slice(body).map_err(|error| RestError::Malformed(error.to_string()))?;
     match answer.kind.as_str() {

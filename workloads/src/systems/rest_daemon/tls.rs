@@ -36,7 +36,7 @@ pub(super) struct TlsClient {
 }
 
 impl TlsClient {
-    fn new(credentials: Credentials) -> io::Result<Self> {
+    pub(super) fn new(credentials: Credentials) -> io::Result<Self> {
         let mut context = SslContext::builder(SslMethod::tls_client())?;
         context.set_min_proto_version(Some(SslVersion::TLS1_3))?;
         let certificate = X509::from_pem(&credentials.certificate)?;
@@ -59,7 +59,7 @@ impl TlsClient {
         let shown = stream.ssl().peer_certificate();
         if shown.map(|shown| shown.to_der()).transpose()?.as_ref() != Some(&self.peer_der) {
             return Err(io::Error::other(
-                "the peer did not present the cluster certificate",
+                "the peer did not present the expected certificate",
             ));
         }
         Ok(stream)

@@ -1,4 +1,4 @@
-//! The reproducer of `workloads/microcluster.md` on real daemons.
+//! What `workloads/microcluster.md` describes, on real daemons.
 
 use std::collections::BTreeMap;
 
@@ -130,4 +130,59 @@ remove: echo {node} >/tmp/removed && microd remove {node}
     );
     assert!(stdout(&try_on("all", "cat /tmp/removed")).contains("n4\n"));
     assert!(!on("n1", "microd list").contains("n4"));
+}
+
+#[test]
+fn the_tours_pass_and_a_hook_that_is_missing_from_a_log_is_noticed() {
+    let folder = Folder::new();
+    let file = folder.path().join("tours.yaml");
+    let steps = "title: Tours and hooks
+steps:
+  - wait: settled
+  - join: n4
+  - wait: settled
+  - procedure: tour-status:n2
+  - procedure: tour-tokens:n2
+  - procedure: tour-database:n2
+  - procedure: tour-trust:n2
+  - procedure: tour-forwarding:n2
+  - procedure: tour-listeners:n2
+  - procedure: tour-recovery:n2
+skip: [probes]
+reproduced: [checker: requests]
+";
+    std::fs::write(&file, steps).unwrap();
+    let scenario = format!("--scenario={}", file.display());
+    let system = "--system=microcluster@v2.2.4";
+    let output = run(
+        &folder,
+        &[system, "--heartbeat=1s", "--initial=3", &scenario],
+    );
+    assert_only_defects_of_the_product(&folder, output.status.code());
+    if stdout(&output).contains(HANG_UP_PANIC) {
+        return;
+    }
+    let history = lines(&folder, "history.jsonl");
+    let is_tour =
+        |event: &&serde_json::Value| event["f"].as_str().is_some_and(|f| f.starts_with("tour-"));
+    let passed = history
+        .iter()
+        .filter(is_tour)
+        .filter(|event| event["type"] == "ok");
+    assert_eq!(passed.count(), 7);
+
+    let log = folder.latest().join("logs/n2/microcluster.log");
+    let text = std::fs::read_to_string(&log).unwrap();
+    std::fs::write(
+        &log,
+        text.replace("on-new-member name n4", "on-new-member name n9"),
+    )
+    .unwrap();
+    let mut check = harness();
+    let checked = check
+        .args(["check", "--verify", "--checker=requests"])
+        .arg(folder.latest());
+    let checked = checked.output().unwrap();
+    expect_code(&checked, 1);
+    assert!(stdout(&checked).contains("skipped the hook on-new-member"));
 }

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{event::OpError, length, view::Role};
+use crate::{event::OpError, length, membership::FailBy, view::Role};
 
 /// The name of the checker that judges requests.
 pub const CHECKER: &str = "requests";
@@ -34,6 +34,8 @@ pub const START_EXITED: &str = "start-exited";
 pub const START_UNREADY: &str = "start-unready";
 /// The kind of witness for a daemon that was asked to stop, and had to be killed.
 pub const STOP_HUNG: &str = "stop-hung";
+/// The kind of witness for a request after which a node's log lacks a hook that had to run.
+pub const HOOK_SKIPPED: &str = "hook-skipped";
 
 /// The bound for a system that states none. It is longer than the default deadline of a change, so only a deadline
 /// that the user has raised can show a breach.
@@ -64,6 +66,9 @@ pub struct RequestRules {
     /// How long a graceful stop may take if the cluster may lack a quorum. `None` allows any time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_without_quorum_ms: Option<u64>,
+    /// The hooks that the system runs for its requests, if its daemon logs them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hooks: Option<LoggedHooks>,
 }
 
 impl Default for RequestRules {
@@ -83,6 +88,7 @@ impl RequestRules {
             refusals: None,
             data_errors: Vec::new(),
             stop_without_quorum_ms: None,
+            hooks: None,
         }
     }
 
@@ -141,6 +147,68 @@ impl DocumentedRefusal {
         (self.requests.is_empty() || self.requests.iter().any(|name| name == request))
             && kind.is_none_or(|kind| *kind == error.kind)
             && part.is_none_or(|part| error.message.contains(part))
+    }
+}
+
+/// The hooks that a daemon logs when they are called, each in a line with a time stamp.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LoggedHooks {
+    /// The end of a line by which a daemon says that it logs them. Another daemon is not judged.
+    pub announcement: String,
+    pub promised: Vec<PromisedHook>,
+}
+
+impl LoggedHooks {
+    pub fn new(announcement: &str, promised: Vec<PromisedHook>) -> Self {
+        Self {
+            announcement: announcement.to_owned(),
+            promised,
+        }
+    }
+}
+
+/// A hook that runs during every successful request of one name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PromisedHook {
+    pub request: String,
+    /// If it is set, the hook is instead that of a join which was made to fail in this way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fail_by: Option<FailBy>,
+    pub on: HookNodes,
+    pub name: String,
+    /// `{member}` stands for the node that joins or is removed.
+    pub arguments: String,
+}
+
+/// The nodes on which a hook runs, unless they are down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum HookNodes {
+    /// The node that joins or is removed.
+    Subject,
+    OtherMembers,
+}
+
+impl PromisedHook {
+    pub fn new(request: &str, on: HookNodes, name: &str, arguments: &str) -> Self {
+        Self {
+            request: request.to_owned(),
+            fail_by: None,
+            on,
+            name: name.to_owned(),
+            arguments: arguments.to_owned(),
+        }
+    }
+
+    /// The end of its line in a log.
+    pub fn line(&self, member: &str) -> String {
+        let arguments = self.arguments.replace("{member}", member);
+        format!("hook {} {arguments}", self.name)
     }
 }
 

@@ -9,7 +9,7 @@ use super::situation::{
     Asked, ClusterState, FEWEST_TOLERANT_MEMBERS, OperatorRequest, Removed, SurveySetting,
     SurveySituation,
 };
-use crate::explore::vocabulary::{KILL, NO_SPACE, Variation, Vocabulary};
+use crate::explore::vocabulary::{KILL, NO_SPACE, PARTITION, Variation, Vocabulary};
 
 /// The kind of fault that stops a member gracefully.
 pub const STOP: &str = "stop";
@@ -97,7 +97,7 @@ fn setting_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         (_, Some(variation)) if !variation.allows_changes && !has_set(vocabulary) => {
             Some("the setting needs fixed members, and the system has no workload for them")
         }
-        (SurveySetting::Sql, _) => lack_of_sql(vocabulary),
+        (SurveySetting::Sql | SurveySetting::DenseLoad, _) => lack_of_sql(vocabulary),
         (SurveySetting::DataLayer, _) => lack_of_write_errors(vocabulary),
         _ => None,
     }
@@ -191,9 +191,12 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
             return Some("it is tried in a setting with fixed roles");
         }
         OperatorRequest::HandOver => vocabulary.capabilities.sources.is_some(),
-        OperatorRequest::Transfer | OperatorRequest::TransferToFullDisk => can_transfer,
+        OperatorRequest::Transfer
+        | OperatorRequest::TransferAround
+        | OperatorRequest::TransferToFullDisk => can_transfer,
+        OperatorRequest::CutOffLeader => return lack_of_fault(PARTITION, vocabulary),
         OperatorRequest::Stop => return lack_of_fault(STOP, vocabulary),
-        OperatorRequest::Procedure(procedure) => {
+        OperatorRequest::Procedure(procedure) | OperatorRequest::ProcedureOnLeader(procedure) => {
             vocabulary.procedures.contains(procedure)
                 && situation.members >= procedure.members_min()
         }
@@ -201,6 +204,7 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
             Some(offer) if offer.may_damage => return Some("it is known to damage the product"),
             offer => offer.is_some(),
         },
+        OperatorRequest::StartChild => vocabulary.exposes_raft(),
         OperatorRequest::Vacuum => vocabulary.has_sql,
         OperatorRequest::Tour(_) => return lack_of_sql(vocabulary),
         OperatorRequest::TransferInTransaction | OperatorRequest::TransferAndBackInTransaction => {
@@ -208,6 +212,9 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         }
         OperatorRequest::KillInTransaction => {
             return lack_of_sql(vocabulary).or_else(|| lack_of_fault(KILL, vocabulary));
+        }
+        OperatorRequest::StopInTransaction => {
+            return lack_of_sql(vocabulary).or_else(|| lack_of_fault(STOP, vocabulary));
         }
     };
     (!is_offered).then_some("the system has no such request")

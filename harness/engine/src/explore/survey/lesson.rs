@@ -56,7 +56,7 @@ impl SurveySituation {
                 setting.is_plain() || setting.initial < vocabulary.initial_members()
             }
             SurveySetting::Own(label) => setting.label == *label,
-            SurveySetting::Sql | SurveySetting::DataLayer => false,
+            SurveySetting::Sql | SurveySetting::DataLayer | SurveySetting::DenseLoad => false,
         };
         let mut settings = vocabulary.settings.iter().filter(is_same);
         let setting = settings.find(|setting| setting.initial == self.members)?;

@@ -7,7 +7,6 @@
 use harness_core::{
     membership::{FailBy, wrong::WRONG_REQUEST},
     operation::ClusterChange,
-    order::OrderBy,
 };
 use harness_workloads::{procedures::wrong::Needs, sql::tour::TOURS};
 
@@ -18,9 +17,10 @@ use super::situation::{
         LeaderStopped, QuorumLost, StandByStopped, Stopped, StoppedInTurn,
     },
     OperatorRequest::{
-        self, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure, Remove, Serve,
-        Stop, Tour, Transfer, TransferAndBackInTransaction, TransferInTransaction,
-        TransferToFullDisk, Vacuum, WriteOnFullDisk, Wrong,
+        self, CutOffLeader, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure,
+        ProcedureOnLeader, Remove, Serve, StartChild, Stop, StopInTransaction, Tour, Transfer,
+        TransferAndBackInTransaction, TransferAround, TransferInTransaction, TransferToFullDisk,
+        Vacuum, WriteOnFullDisk, Wrong,
     },
     Removed, SurveySetting, SurveySituation,
 };
@@ -117,6 +117,7 @@ const FIVE_ALL_UP: &[Row] = &[
     (5, AllUp, REMOVE_LEADER),
     (4, AllUp, JOIN_VIA_LEADER),
     (5, AllUp, FOLLOWER_LEAVES),
+    (4, AllUp, StartChild),
 ];
 
 const FIVE_DISTURBED: &[Row] = &[
@@ -143,6 +144,17 @@ const EACH_SETTING: &[Row] = &[
     (3, AllUp, REMOVE_LEADER),
     (3, AllUp, JOIN_VIA_LEADER),
     (4, Large, JOIN_VIA_FOLLOWER),
+    (5, Killed, Serve),
+];
+/// In a setting with a slow heartbeat each join takes long, so it gets only the first rows.
+const ROWS_OF_SLOW_SETTING: usize = 3;
+/// Where it applies, this tour comes before them. It leaves further databases for the joins and the restart.
+const TOUR_OF_EACH_SETTING: &str = "tour-schema";
+
+/// The joiner has got as far as raft, and its removal leaves fewer members than a quorum usually needs.
+const FAILED_JOINS_OF_FEW: &[Row] = &[
+    (1, AllUp, FailedJoin(FailBy::PreJoinHook)),
+    (2, AllUp, FailedJoin(FailBy::PostJoinHook)),
 ];
 
 const SQL: &[Row] = &[
@@ -154,6 +166,16 @@ const SQL: &[Row] = &[
     (3, Large, Vacuum),
     (3, Killed, Serve),
     (3, Large, JOIN_VIA_LEADER),
+];
+
+/// Each way in which a leader can lose its lead while it has requests to answer. The partition comes last, because
+/// the requests soon after one are not judged.
+const LEADER_GOES: &[Row] = &[
+    (3, AllUp, TransferAround),
+    (3, LeaderStopped, Serve),
+    (3, LeaderDown, Serve),
+    (3, AllUp, REMOVE_LEADER),
+    (3, AllUp, CutOffLeader),
 ];
 
 /// The restart shows whether the members can still read what they have written.
@@ -172,7 +194,10 @@ const CHANGES_WITH_HOLDINGS: &[Row] = &[
 ];
 
 /// All situations, also those that do not apply to the system. With holdings, only those that bear on them.
-pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
+///
+/// A survey that `is_alone` ends with its slowest walk, so that one starts first. In a search it starts last, because
+/// the tries of its failures would keep the other walks waiting.
+pub fn groups(vocabulary: &Vocabulary, is_alone: bool) -> Vec<Vec<SurveySituation>> {
     let group = |rows: &[Row], setting: &SurveySetting| -> Vec<SurveySituation> {
         let situations = rows.iter().map(|row| situation(row, setting, vocabulary));
         situations.collect()
@@ -203,9 +228,14 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     let mut groups = Vec::from(tables.map(plain));
     for variation in &vocabulary.variations {
         let rows = if variation.allows_changes {
-            EACH_SETTING
+            let tour = Tour(TOUR_OF_EACH_SETTING.to_owned());
+            let rows = match variation.has_slow_changes {
+                true => &EACH_SETTING[..ROWS_OF_SLOW_SETTING],
+                false => EACH_SETTING,
+            };
+            [&[(USUAL_MEMBERS, AllUp, tour)], rows].concat()
         } else {
-            FIXED_ROLES
+            FIXED_ROLES.to_vec()
         };
         let position = if variation.has_slow_changes {
             0
@@ -214,16 +244,21 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
         };
         groups.insert(
             position,
-            group(rows, &SurveySetting::Own(variation.label.clone())),
+            group(&rows, &SurveySetting::Own(variation.label.clone())),
         );
     }
-    groups.push(plain(&failed_joins(vocabulary)));
+    let (hardest, other_failed_joins) = failed_joins(vocabulary);
+    groups.insert(0, plain(&procedures_for_survey(vocabulary)));
+    groups.push(plain(&other_failed_joins));
     groups.push(plain(&wrong(vocabulary)));
     groups.push(plain(FIVE_ALL_UP));
+    groups.push(plain(FAILED_JOINS_OF_FEW));
     groups.push(group(SQL, &SurveySetting::Sql));
+    groups.push(group(LEADER_GOES, &SurveySetting::DenseLoad));
     groups.push(group(WRITE_ERRORS, &SurveySetting::DataLayer));
     groups.push(plain(&tours()));
     groups.extend(procedures(vocabulary).iter().map(|rows| plain(rows)));
+    groups.insert(if is_alone { 0 } else { groups.len() }, plain(&hardest));
     groups
 }
 
@@ -247,19 +282,21 @@ fn situation(row: &Row, setting: &SurveySetting, vocabulary: &Vocabulary) -> Sur
     }
 }
 
+/// The stop comes last, when the leader has all those databases to close.
 fn tours() -> Vec<Row> {
     let requests = TOURS.iter().map(|tour| Tour(tour.send_name()));
     requests
+        .chain([StopInTransaction])
         .map(|request| (USUAL_MEMBERS, AllUp, request))
         .collect()
 }
 
-/// A failure while the joiner opens its database is the hardest to revert, so it comes last.
-fn failed_joins(vocabulary: &Vocabulary) -> Vec<Row> {
-    let mut ways = vocabulary.join_failures.clone();
-    ways.order_by_key(|way| *way == FailBy::SchemaError);
-    let row = |way| (USUAL_MEMBERS, AllUp, FailedJoin(way));
-    ways.into_iter().map(row).collect()
+/// A failure while the joiner opens its database is the hardest to revert, and a run waits minutes for a member that
+/// this has damaged. So it is returned apart from the other ways.
+fn failed_joins(vocabulary: &Vocabulary) -> (Vec<Row>, Vec<Row>) {
+    let ways = vocabulary.join_failures.iter();
+    let rows = ways.map(|way| (USUAL_MEMBERS, AllUp, FailedJoin(*way)));
+    rows.partition(|(_, _, request)| *request == FailedJoin(FailBy::SchemaError))
 }
 
 /// Each wrong request to the leader and to a follower. Those about another node take seconds, and go only to a
@@ -296,6 +333,12 @@ fn evacuation(requests: &[Row]) -> Vec<Row> {
     requests.iter().filter(is_on_member).cloned().collect()
 }
 
+fn procedures_for_survey(vocabulary: &Vocabulary) -> Vec<Row> {
+    let offered = vocabulary.procedures.iter().copied();
+    let own = offered.filter(|procedure| procedure.is_for_survey());
+    Vec::from_iter(own.map(|procedure| (USUAL_MEMBERS, AllUp, Procedure(procedure))))
+}
+
 /// A procedure that changes the members, their names or their addresses is the last of its group. The end of the run
 /// completes it. An upgrade is left to the search, which has a release for it.
 fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
@@ -306,7 +349,9 @@ fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
         changes.any(|change| procedure.has(change))
     };
     let offered = vocabulary.procedures.iter().copied().filter(|procedure| {
-        procedure.as_str() != WRONG_REQUEST && !procedure.has(ClusterChange::Release)
+        procedure.as_str() != WRONG_REQUEST
+            && !procedure.has(ClusterChange::Release)
+            && !procedure.is_for_survey()
     });
     let (last, others): (Vec<NamedProcedure>, Vec<NamedProcedure>) =
         offered.partition(changes_members);
@@ -314,5 +359,9 @@ fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
     let mut shared: Vec<Row> = others.into_iter().map(row).collect();
     shared.extend(groups.pop().into_iter().flatten());
     groups.insert(0, shared);
+    // The leader's files are those that the product's command edits.
+    let offered = vocabulary.procedures.iter().copied();
+    let moves = offered.filter(|procedure| procedure.has(ClusterChange::Address));
+    groups.extend(moves.map(|it| vec![(USUAL_MEMBERS, AllUp, ProcedureOnLeader(it))]));
     groups
 }

@@ -47,10 +47,20 @@ pub enum OperatorRequest {
     TransferAndBackInTransaction,
     /// The leader is killed while a client's transaction is open.
     KillInTransaction,
+    /// The same with a graceful stop.
+    StopInTransaction,
     /// A client writes while this member's disk is full. The disk then has space again.
     WriteOnFullDisk(Asked),
     /// The leadership is offered to a follower whose disk is full. That follower is then restarted with space.
     TransferToFullDisk,
+    /// The leadership is handed on several times in a row.
+    TransferAround,
+    /// The leader is cut off until it has lost its lead.
+    CutOffLeader,
+    /// As [`Self::Procedure`], which is about a follower.
+    ProcedureOnLeader(NamedProcedure),
+    /// Looks for descriptors that the leader's daemon would leave to a program which it starts.
+    StartChild,
 }
 
 /// The member that gets the request.
@@ -113,6 +123,8 @@ pub enum SurveySetting {
     Sql,
     /// The data folders have the layer that can fail their writes.
     DataLayer,
+    /// The clients write so often that every step meets requests in flight.
+    DenseLoad,
 }
 
 impl SurveySituation {
@@ -123,6 +135,7 @@ impl SurveySituation {
             SurveySetting::Own(label) => format!("/{}", label.replace(", ", "+").replace(' ', "=")),
             SurveySetting::Sql => "/sql=all".to_owned(),
             SurveySetting::DataLayer => "/data-layer".to_owned(),
+            SurveySetting::DenseLoad => "/dense-load".to_owned(),
         };
         let (request, state) = (self.request.name(), self.state.as_str());
         format!("{request}/{}/{state}{setting}", self.members)
@@ -172,6 +185,11 @@ impl OperatorRequest {
             Self::TransferInTransaction => "transfer-in-transaction".to_owned(),
             Self::TransferAndBackInTransaction => "transfer-and-back-in-transaction".to_owned(),
             Self::KillInTransaction => "kill-leader-in-transaction".to_owned(),
+            Self::StopInTransaction => "stop-leader-in-transaction".to_owned(),
+            Self::TransferAround => "transfer-around".to_owned(),
+            Self::CutOffLeader => "cut-off-leader".to_owned(),
+            Self::ProcedureOnLeader(procedure) => format!("{procedure}-leader"),
+            Self::StartChild => "start-child".to_owned(),
             Self::TransferToFullDisk => "transfer-to-full-disk".to_owned(),
             Self::WriteOnFullDisk(asked) => format!("write-on-full-disk-of-{}", asked.as_str()),
         }

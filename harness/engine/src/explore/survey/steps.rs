@@ -380,7 +380,7 @@ impl WalkWriter<'_> {
         self.settle();
     }
 
-    /// Ends the member with this kind of fault. It stays down until the aftermath.
+    /// Ends the member, or cuts it off, with this kind of fault. That lasts until the aftermath.
     fn end(&mut self, kind: &str, member: String) {
         self.fault(kind, &member, None);
         self.dead = Some(member);
@@ -424,8 +424,12 @@ impl WalkWriter<'_> {
             self.heal("all");
         }
         match request {
+            // Once the cluster is seen to have settled, the checker `requests` judges the next request too.
+            OperatorRequest::Procedure(procedure) if procedure.is_own() => {}
             // These end only once the members serve. After a procedure, a source may also have other names for them.
-            OperatorRequest::Procedure(_) | OperatorRequest::Wrong(..) => return,
+            OperatorRequest::Procedure(_)
+            | OperatorRequest::ProcedureOnLeader(_)
+            | OperatorRequest::Wrong(..) => return,
             OperatorRequest::Serve | OperatorRequest::Tour(_) if !had_dead_member => return,
             // One join shows that a node can try again. A finding's short walk has it too.
             OperatorRequest::FailedJoin(_) if self.situation == 0 => {

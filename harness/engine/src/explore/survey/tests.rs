@@ -134,9 +134,28 @@ fn roles_are_handed_over_only_where_no_leader_adjusts_them_if_the_system_has_suc
 }
 
 #[test]
-fn the_walk_that_waits_for_slow_heartbeats_starts_first() {
-    let first = &names(&survey_of("microcluster").0)[0];
-    assert!(first.ends_with("/heartbeat=10s"), "{first}");
+fn a_search_leaves_the_walk_with_the_slowest_tries_for_last() {
+    let last = names(&survey_of("microcluster").0).pop();
+    assert_eq!(last.unwrap(), "failed-join-by-schema-error/3/all-up");
+}
+
+#[test]
+fn a_survey_alone_starts_with_the_walks_that_wait_longest() {
+    let given = RunRequest::default().with("system", "microcluster");
+    let exploration = Exploration {
+        kinds: vec![RunKind::Survey],
+        ..Exploration::default()
+    };
+    let groups = survey_with(&given, exploration).0.groups;
+    let lasts = groups.iter().take(3).map(|group| group.last().unwrap());
+    assert_eq!(
+        Vec::from_iter(lasts.map(SurveySituation::name)),
+        [
+            "failed-join-by-schema-error/3/all-up",
+            "upgrade-slowly/3/all-up",
+            "remove-leader-via-follower/3/all-up/heartbeat=10s"
+        ]
+    );
 }
 
 #[test]

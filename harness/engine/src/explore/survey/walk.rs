@@ -9,6 +9,7 @@ use harness_core::{
 use harness_run::scenario::file::{Condition, Expected, FinalPhase, ScenarioFile};
 use harness_workloads::{membership::digest, workload::set};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{
     applicability, list,
@@ -94,13 +95,21 @@ impl Walk {
     /// A short walk with its situation several times, for a failure that comes by chance. `None` if the situation
     /// cannot follow itself, or if the finding is that the base refuses it.
     pub fn repeated(&self, times: usize) -> Option<Self> {
-        use OperatorRequest::{ForceRemove, Join, Remove, Serve, Transfer};
+        use OperatorRequest::{
+            CutOffLeader, ForceRemove, Join, Remove, Serve, Transfer, TransferAround,
+        };
         let [only] = &self.situations[..] else {
             return None;
         };
         let can_follow_itself = matches!(
             only.request,
-            Serve | Transfer | Join(_) | Remove(..) | ForceRemove(..)
+            Serve
+                | Transfer
+                | TransferAround
+                | CutOffLeader
+                | Join(_)
+                | Remove(..)
+                | ForceRemove(..)
         );
         let is_accepted = self.difference == Some(SituationOutcome::Completed);
         (can_follow_itself && !is_accepted).then(|| Self {
@@ -127,7 +136,7 @@ impl Walk {
     /// `None` if the walk is empty, mixes settings, or has a situation that is not in the list or does not apply here.
     pub(super) fn script(&self, vocabulary: &Vocabulary) -> Option<WalkScript> {
         let first = self.situations.first()?;
-        let listed = list::groups(vocabulary).concat();
+        let listed = list::groups(vocabulary, false).concat();
         let fits = |situation: &SurveySituation| {
             situation.setting == first.setting
                 && listed.contains(situation)
@@ -147,12 +156,8 @@ impl Walk {
         if let Some(variation) = applicability::variation(first, vocabulary) {
             options.extend(variation.options.clone());
         }
-        if first.setting == SurveySetting::Sql {
-            options.insert("sql".to_owned(), "all".into());
-        }
-        if first.setting == SurveySetting::DataLayer {
-            options.insert("data-layer".to_owned(), true.into());
-        }
+        let of_setting = options_of(&first.setting).into_iter();
+        options.extend(of_setting.map(|(name, value)| (name.to_owned(), value)));
         let has_changes = applicability::has_changes(first, vocabulary);
         if has_changes {
             options.insert("initial".to_owned(), first.members.into());
@@ -209,6 +214,20 @@ impl Walk {
             detail: Some(detail),
             ..Signature::default()
         })
+    }
+}
+
+/// The options of a setting that is not the system's own.
+fn options_of(setting: &SurveySetting) -> Vec<(&'static str, Value)> {
+    match setting {
+        SurveySetting::Plain | SurveySetting::Own(_) => Vec::new(),
+        SurveySetting::Sql => vec![("sql", "all".into())],
+        SurveySetting::DataLayer => vec![("data-layer", true.into())],
+        SurveySetting::DenseLoad => vec![
+            ("rate", 400.into()),
+            ("concurrency", "8".into()),
+            ("sql", "prepared,scripts".into()),
+        ],
     }
 }
 

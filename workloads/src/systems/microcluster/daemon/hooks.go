@@ -6,35 +6,51 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 )
 
 // hooksIn returns hooks that files in dir control, so that a test can change them while the daemon runs.
-// A hook first waits for the duration in HOOK.wait (such as "2s"), then fails if HOOK.fail exists.
+// A hook logs its call, waits for the duration in HOOK.wait (such as "2s"), and then fails if HOOK.fail exists.
 func hooksIn(dir string) *hooks {
-	return &hooks{
-		PreInit: func(ctx context.Context, _ daemonState, _ bool, _ map[string]string) error {
-			return runHook(ctx, dir, "pre-init")
+	logLine("hooks are logged")
+	all := &hooks{
+		OnStart: func(ctx context.Context, _ daemonState) error {
+			return runHook(ctx, dir, "on-start")
 		},
-		PreJoin: func(ctx context.Context, _ daemonState, _ map[string]string) error {
-			return runHook(ctx, dir, "pre-join")
+		PreInit: func(ctx context.Context, _ daemonState, bootstrap bool, config map[string]string) error {
+			return runHook(ctx, dir, "pre-init", "bootstrap", bootstrap, "node", config["node"])
 		},
-		PostJoin: func(ctx context.Context, _ daemonState, _ map[string]string) error {
-			return runHook(ctx, dir, "post-join")
+		PreJoin: func(ctx context.Context, _ daemonState, config map[string]string) error {
+			return runHook(ctx, dir, "pre-join", "node", config["node"])
 		},
-		OnNewMember: func(ctx context.Context, _ daemonState, _ newMember) error {
-			return runHook(ctx, dir, "on-new-member")
+		PostJoin: func(ctx context.Context, _ daemonState, config map[string]string) error {
+			return runHook(ctx, dir, "post-join", "node", config["node"])
 		},
-		PreRemove: func(ctx context.Context, _ daemonState, _ bool) error {
-			return runHook(ctx, dir, "pre-remove")
+		OnNewMember: func(ctx context.Context, _ daemonState, joined newMember) error {
+			return runHook(ctx, dir, "on-new-member", "name", joined.Name)
 		},
-		PostRemove: func(ctx context.Context, _ daemonState, _ bool) error {
-			return runHook(ctx, dir, "post-remove")
+		PreRemove: func(ctx context.Context, _ daemonState, force bool) error {
+			return runHook(ctx, dir, "pre-remove", "force", force)
+		},
+		PostRemove: func(ctx context.Context, _ daemonState, force bool) error {
+			return runHook(ctx, dir, "post-remove", "force", force)
+		},
+		OnDaemonConfigUpdate: func(ctx context.Context, _ daemonState, config daemonConfig) error {
+			return runHook(ctx, dir, "on-daemon-config-update", "name", config.Name)
 		},
 	}
+	onHeartbeat(all, sync.OnceFunc(func() { logLine("hook on-heartbeat") }))
+	return all
 }
 
-func runHook(ctx context.Context, dir, name string) error {
+func logLine(words ...any) {
+	stamp := time.Now().UTC().Format(time.RFC3339Nano)
+	fmt.Fprint(os.Stderr, stamp, " microd: ", fmt.Sprintln(words...))
+}
+
+func runHook(ctx context.Context, dir, name string, arguments ...any) error {
+	logLine(append([]any{"hook", name}, arguments...)...)
 	path := filepath.Join(dir, name)
 	if text, err := os.ReadFile(path + ".wait"); err == nil {
 		wait, err := time.ParseDuration(strings.TrimSpace(string(text)))

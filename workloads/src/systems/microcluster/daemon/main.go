@@ -12,6 +12,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -22,7 +23,7 @@ import (
 
 const usage = `usage: microd [FLAGS] COMMAND
 
-  daemon                   run the daemon
+  daemon                   run the daemon, with hooks and endpoints of its own
   waitready                wait until the daemon answers
   shutdown                 close the database and the listeners; the library leaves the process to SIGTERM
   bootstrap NAME ADDRESS   start a cluster
@@ -116,6 +117,7 @@ func serve(app application) error {
 	args.HeartbeatInterval = *heartbeat
 	args.DrainConnectionsTimeout = drainTimeout
 	args.Hooks = hooksIn(*hooksDir)
+	args.ExtensionServers = ownServers()
 	updates, extensions, err := upgradesIn(*upgrades)
 	if err != nil {
 		return err
@@ -126,6 +128,37 @@ func serve(app application) error {
 	args.APIExtensions = extensions
 	return runUntilUpgrade(func(ctx context.Context) error { return app.Start(ctx, args) })
 }
+
+// ownServers offers the routes beside the library's endpoints, and on two listeners that have no address at first.
+func ownServers() map[string]server {
+	own := []resources{{PathPrefix: ownPrefix}}
+	for _, route := range routes {
+		own[0].Endpoints = append(own[0].Endpoints, endpoint{Path: route.path, Post: actionOf(route)})
+	}
+	return map[string]server{
+		"beside-core": {Resources: own, CoreAPI: true, ServeUnix: true},
+		"shared":      {Resources: own},
+		"dedicated":   {Resources: own, DedicatedCertificate: true},
+	}
+}
+
+func actionOf(route route) endpointAction {
+	action := endpointAction{AllowUntrusted: route.isOpen, ProxyTarget: true}
+	action.Handler = func(state daemonState, request *http.Request) reply {
+		return replyOf(route.answer(libraryMember{state}, request))
+	}
+	if route.permits != nil {
+		action.AccessHandler = func(_ daemonState, request *http.Request) (bool, reply) {
+			return route.permits(request), nil
+		}
+	}
+	return action
+}
+
+// libraryMember is a member; the adapter has its other methods.
+type libraryMember struct{ state daemonState }
+
+func (self libraryMember) name() string { return self.state.Name() }
 
 func libraryVersion() string {
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -10,7 +10,7 @@ use crate::explore::{
         applicability::STOP,
         situation::{Asked, OperatorRequest, Removed},
     },
-    vocabulary::{KILL, NO_SPACE},
+    vocabulary::{KILL, NO_SPACE, PARTITION},
 };
 
 /// A joiner may answer its failed join before it has reset itself, and no condition shows when it is done.
@@ -21,8 +21,18 @@ const TIME_TO_OPEN_TRANSACTION: &str = "500ms";
 const TIME_TO_HAND_OVER: &str = "5s";
 /// A write is acknowledged before the slower follower has tried to store it.
 const TIME_TO_REACH_FOLLOWER: &str = "100ms";
+/// With a search's timers, this is more than the longest election timeout. Waiting for the other members to serve would
+/// take longer: go-dqlite may wait 15 s for the one that is cut off.
+const TIME_TO_LOSE_LEAD: &str = "3s";
+/// A transfer takes milliseconds, so a single one often meets no request.
+const TRANSFERS_AROUND: usize = 12;
 /// The name of the write that runs in the background.
 const OPEN_WRITE: &str = "open-write";
+/// Fails if a process of dqlite has a descriptor above 2 without `O_CLOEXEC`, which is 02000000. A child of the
+/// daemon would keep such a socket open after the daemon's end.
+const FIND_INHERITED: &str = r#"for process in $(grep -ls '^dqlite-' /proc/[0-9]*/comm | cut -d/ -f3); do
+  cd /proc/$process/fdinfo && grep -Ls '^flags:.*[2367][0-7]\{6\}$' [3-9] [1-9][0-9]* | (cd ../fd && xargs -r readlink)
+done | sed 's/^/a child would inherit /' | { ! grep .; }"#;
 
 impl WalkWriter<'_> {
     pub(super) fn request(&mut self, request: &OperatorRequest) {
@@ -48,6 +58,17 @@ impl WalkWriter<'_> {
                 let follower = self.pick_follower();
                 self.transfer(&leader, &follower);
             }
+            OperatorRequest::TransferAround => {
+                for _ in 0..TRANSFERS_AROUND {
+                    self.request(&OperatorRequest::Transfer);
+                    self.settle();
+                }
+            }
+            OperatorRequest::CutOffLeader => {
+                let leader = self.pick_leader();
+                self.end(PARTITION, leader);
+                self.wait(TIME_TO_LOSE_LEAD);
+            }
             OperatorRequest::HandOver => {
                 let leader = self.pick_leader();
                 self.push(WrittenStep {
@@ -67,6 +88,10 @@ impl WalkWriter<'_> {
                 });
             }
             OperatorRequest::Procedure(procedure) => self.procedure(*procedure),
+            OperatorRequest::ProcedureOnLeader(procedure) => {
+                let leader = self.pick_leader();
+                self.push(procedure.step(leader));
+            }
             OperatorRequest::Wrong(name, asked) => {
                 let member = self.pick_asked(*asked);
                 self.push(WrittenStep {
@@ -99,8 +124,19 @@ impl WalkWriter<'_> {
             OperatorRequest::KillInTransaction => {
                 self.in_transaction(|writer, leader, _| writer.end(KILL, leader.to_owned()));
             }
+            OperatorRequest::StopInTransaction => {
+                self.in_transaction(|writer, leader, _| writer.end(STOP, leader.to_owned()));
+            }
             OperatorRequest::WriteOnFullDisk(asked) => self.write_on_full_disk(*asked),
             OperatorRequest::TransferToFullDisk => self.transfer_to_full_disk(),
+            OperatorRequest::StartChild => {
+                let leader = self.pick_leader();
+                self.push(WrittenStep {
+                    shell: Some(FIND_INHERITED.to_owned()),
+                    via: Some(leader),
+                    ..WrittenStep::default()
+                });
+            }
         }
     }
 
@@ -125,10 +161,7 @@ impl WalkWriter<'_> {
         let member = self.pick_asked(asked);
         self.switch_load("off");
         self.fault(NO_SPACE, &member, None);
-        self.push(WrittenStep {
-            expect: Some(Expected::Any),
-            ..sending("add", &member)
-        });
+        self.send("add", &member);
         self.wait(TIME_TO_REACH_FOLLOWER);
         self.heal("all");
         self.switch_load("on");
