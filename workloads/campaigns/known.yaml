@@ -89,6 +89,9 @@ known:
     ids: { e930ed8f: "incus procedures: a member still has its old address" }
     version: incus 7.0 and later
     needs: { only-in: [raft, cache] }
+  - title: *edited
+    ids: { 6bb4e503: "incus identity-agreement: mixed-identity" }
+    needs: { consequence: true, any-node: true, within: 2s, operations: [{ f: readdress, of: run, outcome: ok }] }
 
   - title: &locked A member that dies while it replaces the cluster's certificate is locked out
     ids: { e6397576: "incus procedures: the rotate-certificate of a member cannot be finished" }
@@ -114,13 +117,14 @@ known:
       e4e7ce4b: "incus membership-progress: change-refused"
       a9ceb677: "incus members-online: shown-offline"
     needs: { consequence: true, any-node: true, within: 2m }
+  # A certificate that stays in a truststore has a signature of its own.
   - title: A running member that is forced out keeps its connection to the database
     ids:
       a710223c: "incus removed-is-out: still-inside"
       6fd8b3d9: "lxd removed-is-out: still-inside"
     needs:
       operations: [{ f: [remove, retry-remove], value: { force: true } }]
-      log: Invalid client certificate .* from {address}
+      log: Deleting member from cluster.* force=1 name={member}
       any-node: true
       within: 60s
 
@@ -149,6 +153,15 @@ known:
     ids: { 139c1a50: "lxd three-source-agreement: member left in truststore after a remove" }
     version: lxd 5.0
     needs: { operations: [{ f: [join, canary-join, retry-join], of: member, outcome: ok, within: 20s }], missing-from: truststore }
+  # The leader has forgotten the joiner. It would not if the revert left the certificate in the database.
+  - title: The followers keep trusting a joiner whose join was reverted
+    ids: { 75172de6: "incus three-source-agreement: member left in truststore after a join" }
+    version: incus 7.0 and later
+    needs:
+      operations: [{ f: join, outcome: info }]
+      log: Deleting member from cluster.* force=1 name={member}
+      any-node: true
+      missing-from: truststore
 
   # A removal that never calls raft logs the same line, but its member does not leave and return.
   - title: &again A leader that is removed is added to raft again

@@ -54,8 +54,11 @@
   new: [["[kill, 1, 2, null]", ""], [EOF, invalid key]]
 - run: |
     version: incus 7.0.2
-    witnesses: [[procedures, old-identity, 9, 40, {subject: address, listed_in: [raft]}, []]]
-  new: [[raft, database], [raft, "database, raft"]]
+    witnesses:
+      - [procedures, old-identity, 9, 40, {subject: address, listed_in: [raft]}, []]
+      - [identity-agreement, mixed-identity, 39, 40, {}, []]
+    operations: [[readdress, {member: n1}, 1, 9, null]]
+  new: [[raft, database], [raft, "database, raft"], ["39, 40", "2, 3"]]
 - also: [lxd 5.0.2]
   run: |
     version: incus 7.0.2
@@ -90,8 +93,14 @@
     version: incus 7.0.2
     witnesses: [[removed-is-out, still-inside, 16, 16, {member: n4}, [0]]]
     operations: [[remove, {member: n4, force: true}, 0, 1, null]]
-    logs: [[n1, 12, "Invalid client certificate CN=root from 10.0.0.4:59160"]]
-  new: [["true", "false"], [10.0.0.4, 10.0.0.2]]
+    logs: [[n1, 1, 'msg="Deleting member from cluster" force=1 name=n4']]
+  new: [["true", "false"], [name=n4, name=n2]]
+- run: |
+    version: incus 7.0.2
+    witnesses: [[three-source-agreement, half-a-member, 3, 60, {member: n4, listed_in: [truststore], missing_from: [truststore, raft], change: join}, [0]]]
+    operations: [[join, {member: n4}, 1, 2, Failed to save cluster certificate]]
+    logs: [[n1, 2, 'msg="Deleting member from cluster" force=1 name=n4']]
+  new: [["truststore, raft", raft], [name=n4, name=n2], [Failed to save cluster certificate, null]]
 - run: |
     version: microcluster v3.1.0
     witnesses: [[progress-after-heal, no-progress, 56, 57, {member: n4}, []]]
