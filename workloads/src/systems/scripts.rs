@@ -129,6 +129,14 @@ pub fn probe(base: &str) -> String {
 const AWAIT_EXIT_RECORD: &str = r#"m=0
 while [ ! -s "$base/exit.json" ] && [ $m -lt 25 ]; do m=$((m+1)); sleep 0.02; done"#;
 
+/// `has_threads`: whether the process, whose main thread has ended, still has others. They keep its sockets and locks.
+const HAS_THREADS: &str = r#"has_threads() {
+  [ -n "$pid" ] && read -r s 2>/dev/null <"/proc/$pid/stat" || return 1
+  set -- ${s##*) }
+  [ "${20}" = "$start" ] && [ "${18}" -gt 1 ]
+}
+"#;
+
 /// If the process runs, runs `before` and then the terminating command, and waits for the exit. Prints
 /// `gone PID`, `absent` or `alive PID`, then the exit record if there is one.
 fn end(base: &str, command: &str, before: &str, wait_s: u32) -> String {
@@ -223,7 +231,7 @@ pub fn resume(base: &str) -> String {
 }
 
 /// Kills a process that has not stopped `stop_wait_s` after it was asked to, and what the last process left running.
-/// Mounts the data folder, and archives the last exit record.
+/// Waits for the last process's threads, mounts the data folder, and archives the last exit record.
 pub fn before_start(base: &str, stop_wait_s: u32) -> String {
     format!(
         r#"{find}
@@ -240,6 +248,11 @@ if [ -e "$base/stopping" ]; then
   rm -f "$base/stopping"
 fi
 if alive; then echo "running $pid $state"; exit 0; fi
+{HAS_THREADS}if has_threads; then
+  n=0
+  while has_threads && [ $n -lt {kill_turns} ]; do n=$((n+1)); sleep 0.02; done
+  {AWAIT_EXIT_RECORD}
+fi
 {functions}[ -z "$pid" ] || kill_family "$base" "$pid $start" || {{ echo "process $family does not end" >&2; exit 1; }}
 {altered}
 own=$base base=${{base%{OTHER_PROCESS}*}}

@@ -54,6 +54,30 @@ fn a_start_keeps_the_exit_record_of_the_process_that_it_kills() {
 }
 
 #[test]
+fn a_start_waits_for_threads_that_outlive_the_main_thread() {
+    const PROGRAM: &str = r#"#include <pthread.h>
+#include <unistd.h>
+static void *linger(void *flag) { while (access(flag, F_OK)) usleep(1000); return 0; }
+int main(int count, char **words) { pthread_t t; pthread_create(&t, 0, linger, words[1]); pthread_exit(0); }"#;
+    let folder = tempfile::tempdir().unwrap();
+    let (base, at) = (folder.path(), folder.path().to_str().unwrap());
+    std::fs::write(base.join("linger.c"), PROGRAM).unwrap();
+    let begin = format!(
+        r#"cd {at} && cc -pthread -o linger linger.c || exit
+./linger may-end >/dev/null 2>&1 &
+until grep -q '^State:.Z' /proc/$!/status; do sleep 0.01; done
+cut -d' ' -f1,22 /proc/$!/stat >pid"#
+    );
+    run(&begin, base);
+    // The thread ends only if the start pauses for it.
+    let pause = format!("sleep() {{ touch {at}/may-end; }}");
+    run(&format!("{pause}\n{}", scripts::before_start(at, 0)), base);
+    let has_waited = base.join("may-end").exists();
+    std::fs::write(base.join("may-end"), "").unwrap();
+    assert!(has_waited);
+}
+
+#[test]
 fn what_the_process_put_in_the_background_ends_with_it() {
     let marked = "setsid sleep 300 & echo $!; (sleep 300; :) & echo $!";
     let all = format!("{marked}; env -i sleep 300 & echo $!");
