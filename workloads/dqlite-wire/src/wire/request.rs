@@ -27,6 +27,30 @@ use super::header::{Header, frame_bytes};
 use super::role::{ClusterFormat, Role};
 use super::value::{Value, decode_params, encode_params, params_schema};
 
+/// The type codes of the requests.
+#[allow(missing_docs, reason = "each has the name of its variant of `Request`")]
+pub mod code {
+    pub const LEADER: u8 = 0;
+    pub const CLIENT: u8 = 1;
+    pub const OPEN: u8 = 3;
+    pub const PREPARE: u8 = 4;
+    pub const EXEC: u8 = 5;
+    pub const QUERY: u8 = 6;
+    pub const FINALIZE: u8 = 7;
+    pub const EXEC_SQL: u8 = 8;
+    pub const QUERY_SQL: u8 = 9;
+    pub const INTERRUPT: u8 = 10;
+    pub const CONNECT: u8 = 11;
+    pub const ADD: u8 = 12;
+    pub const ASSIGN: u8 = 13;
+    pub const REMOVE: u8 = 14;
+    pub const DUMP: u8 = 15;
+    pub const CLUSTER: u8 = 16;
+    pub const TRANSFER: u8 = 17;
+    pub const DESCRIBE: u8 = 18;
+    pub const WEIGHT: u8 = 19;
+}
+
 /// The only format that DESCRIBE has: failure domain and weight.
 const DESCRIBE_FORMAT_0: u64 = 0;
 
@@ -161,25 +185,25 @@ impl Request {
     /// The type code.
     pub fn code(&self) -> u8 {
         match self {
-            Self::Leader => 0,
-            Self::Client { .. } => 1,
-            Self::Open { .. } => 3,
-            Self::Prepare { .. } => 4,
-            Self::Exec { .. } => 5,
-            Self::Query { .. } => 6,
-            Self::Finalize { .. } => 7,
-            Self::ExecSql { .. } => 8,
-            Self::QuerySql { .. } => 9,
-            Self::Interrupt { .. } => 10,
-            Self::Connect { .. } => 11,
-            Self::Add { .. } => 12,
-            Self::Assign { .. } => 13,
-            Self::Remove { .. } => 14,
-            Self::Dump { .. } => 15,
-            Self::Cluster { .. } => 16,
-            Self::Transfer { .. } => 17,
-            Self::Describe => 18,
-            Self::Weight { .. } => 19,
+            Self::Leader => code::LEADER,
+            Self::Client { .. } => code::CLIENT,
+            Self::Open { .. } => code::OPEN,
+            Self::Prepare { .. } => code::PREPARE,
+            Self::Exec { .. } => code::EXEC,
+            Self::Query { .. } => code::QUERY,
+            Self::Finalize { .. } => code::FINALIZE,
+            Self::ExecSql { .. } => code::EXEC_SQL,
+            Self::QuerySql { .. } => code::QUERY_SQL,
+            Self::Interrupt { .. } => code::INTERRUPT,
+            Self::Connect { .. } => code::CONNECT,
+            Self::Add { .. } => code::ADD,
+            Self::Assign { .. } => code::ASSIGN,
+            Self::Remove { .. } => code::REMOVE,
+            Self::Dump { .. } => code::DUMP,
+            Self::Cluster { .. } => code::CLUSTER,
+            Self::Transfer { .. } => code::TRANSFER,
+            Self::Describe => code::DESCRIBE,
+            Self::Weight { .. } => code::WEIGHT,
         }
     }
 
@@ -284,63 +308,63 @@ pub(crate) const SCHEMA_AT: usize = 5;
 /// Decodes the fields of a request whose code has a [`name`].
 fn decode_body(kind: u8, schema: u8, reader: &mut BodyReader<'_>) -> Result<Request, DecodeError> {
     Ok(match kind {
-        0 => {
+        code::LEADER => {
             reader.u64()?;
             Request::Leader
         }
-        1 => Request::Client { id: reader.u64()? },
-        3 => Request::Open {
+        code::CLIENT => Request::Client { id: reader.u64()? },
+        code::OPEN => Request::Open {
             name: reader.text()?,
             flags: reader.u64()?,
             vfs: reader.text()?,
         },
-        4 => Request::Prepare {
+        code::PREPARE => Request::Prepare {
             db: reader.u64()?,
             sql: reader.text()?,
             with_tail: schema == 1,
         },
-        5 | 6 => {
+        code::EXEC | code::QUERY => {
             let (db, stmt) = (reader.u32()?, reader.u32()?);
             let params = decode_params(reader, schema)?;
             match kind {
-                5 => Request::Exec { db, stmt, params },
+                code::EXEC => Request::Exec { db, stmt, params },
                 _ => Request::Query { db, stmt, params },
             }
         }
-        7 => Request::Finalize {
+        code::FINALIZE => Request::Finalize {
             db: reader.u32()?,
             stmt: reader.u32()?,
         },
-        8 | 9 => {
+        code::EXEC_SQL | code::QUERY_SQL => {
             let (db, sql) = (reader.u64()?, reader.text()?);
             let params = decode_params(reader, schema)?;
             match kind {
-                8 => Request::ExecSql { db, sql, params },
+                code::EXEC_SQL => Request::ExecSql { db, sql, params },
                 _ => Request::QuerySql { db, sql, params },
             }
         }
-        10 => Request::Interrupt { db: reader.u64()? },
-        11 => Request::Connect {
+        code::INTERRUPT => Request::Interrupt { db: reader.u64()? },
+        code::CONNECT => Request::Connect {
             id: reader.u64()?,
             address: reader.text()?,
         },
-        12 => Request::Add {
+        code::ADD => Request::Add {
             id: reader.u64()?,
             address: reader.text()?,
         },
-        13 => Request::Assign {
+        code::ASSIGN => Request::Assign {
             id: reader.u64()?,
             role: optional_role(reader)?,
         },
-        14 => Request::Remove { id: reader.u64()? },
-        15 => Request::Dump {
+        code::REMOVE => Request::Remove { id: reader.u64()? },
+        code::DUMP => Request::Dump {
             name: reader.text()?,
         },
-        16 => Request::Cluster {
+        code::CLUSTER => Request::Cluster {
             format: format(reader, ClusterFormat::from_wire_code)?,
         },
-        17 => Request::Transfer { id: reader.u64()? },
-        18 => {
+        code::TRANSFER => Request::Transfer { id: reader.u64()? },
+        code::DESCRIBE => {
             format(reader, |code| (code == DESCRIBE_FORMAT_0).then_some(()))?;
             Request::Describe
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dqlite_wire::{
     client::{ClientError, Connection, Deadline, ExecResult, Statement},
-    wire::request::Request,
+    wire::{header::HEADER_BYTES, request::Request},
 };
 
 use super::TourAnswer;
@@ -15,7 +15,6 @@ const UNKNOWN: u8 = 200;
 /// The positions of the type and of the layout's version in a message.
 const TYPE_BYTE: usize = 4;
 const LAYOUT_BYTE: usize = 5;
-const HEADER_BYTES: usize = 8;
 /// Long enough to send a request, and too short for its answer.
 const PATIENCE_OF_ABANDONED: Duration = Duration::from_millis(5);
 

@@ -1,6 +1,8 @@
 //! The tours. Their answers are those of SQLite in WAL mode with foreign keys on, except in the last four, which
 //! are about dqlite itself.
 
+use dqlite_wire::wire::request::code;
+
 use super::{
     Expected,
     Form::{
@@ -280,24 +282,12 @@ const PROTOCOL: &[TourStep] = &[
 ];
 const ADD_MANY_ROWS_UNSEEN: TourStep = runs(ADD_MANY_ROWS.sql);
 
-/// Codes of the types of requests. Those that change the members are left out, and so is `DESCRIBE`: dqlite 1.18.7
-/// aborts if that has an unknown format.
-mod code {
-    pub const OPEN: u8 = 3;
-    pub const PREPARE: u8 = 4;
-    pub const EXEC: u8 = 5;
-    pub const QUERY: u8 = 6;
-    pub const FINALIZE: u8 = 7;
-    pub const EXEC_SQL: u8 = 8;
-    pub const QUERY_SQL: u8 = 9;
-    pub const DUMP: u8 = 15;
-    pub const CLUSTER: u8 = 16;
-}
-
 /// With this text, the body of a message has two words.
 const SHORT: &str = "BEGIN";
 
 /// Messages that make no sense. Each may cost its own connection, but no other.
+///
+/// The types that change the members are left out. So is `DESCRIBE`: dqlite 1.18.7 aborts if that has an unknown format.
 const GARBLED: &[TourStep] = &[
     IS_RECENT,
     runs("CREATE TABLE t (id)"),
