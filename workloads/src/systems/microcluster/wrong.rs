@@ -158,10 +158,13 @@ impl Microcluster {
         checked.map_err(NotSent::preparing)?;
         let members = std::slice::from_ref(&parties.member);
         let made = self.make_tour(Tour::of_outsider(), parties.outsider()?, members);
-        match made.await.map_err(ChangeError::into_cause) {
+        match made.await {
             Ok(evidence) => Ok(Answer::Refused(evidence)),
-            Err(error) if error.kind == tours::ACCEPTED => Ok(Answer::Accepted(error.message)),
-            Err(error) => Err(NotSent(error.message)),
+            Err(ChangeError::Indeterminate(error)) if error.kind == tours::WRONG_ANSWER => {
+                Ok(Answer::Accepted(error.message))
+            }
+            Err(error @ ChangeError::Indeterminate(_)) => answer_of_call::<()>(Err(error)),
+            Err(error) => Err(NotSent(error.into_cause().message)),
         }
     }
 

@@ -12,14 +12,13 @@ use std::{
 };
 
 use harness_capabilities::{ChangeError, Leader};
-use harness_config::options::positive_time;
 use harness_core::event::OpError;
 use harness_lab::{Exec, Node, patience::scaled};
 use hyper::Method;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
-use self::step::{Action, Answer, Caller, Expected, MajorVersion, Nodes, Step, filled};
+use self::step::{Action, Answer, Caller, MajorVersion, Nodes, Step, filled};
 use super::{Microcluster, PROCESS, SQL_PATHS, TOKEN_PATHS, options::PROGRAM};
 use crate::{
     client::op_error,
@@ -42,9 +41,7 @@ use crate::{
 /// The names of the tours that are procedures begin with this.
 const PREFIX: &str = "tour-";
 /// The kind of the error of a tour in which a step got another answer.
-const WRONG_ANSWER: &str = "wrong-answer";
-/// The kind if that step had to be refused, and succeeded.
-pub(super) const ACCEPTED: &str = "accepted";
+pub(super) const WRONG_ANSWER: &str = "wrong-answer";
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -91,7 +88,7 @@ pub(super) fn register_procedures() {
 struct Visit<'a> {
     cluster: &'a Microcluster,
     own: &'a Node,
-    /// A member besides `own`.
+    /// The member that calls `own` over HTTPS, and that steps name as the other one.
     other: &'a Node,
     members: &'a [Node],
     stranger: KeyPair,
@@ -176,9 +173,7 @@ impl Visit<'_> {
     }
 
     async fn make_within_time(&self, step: &Step, node: &Node) -> Result<(), OpError> {
-        let within = step.within.as_deref();
-        let within = within.and_then(|time| positive_time("within", time).ok());
-        let until = Instant::now() + scaled(within.unwrap_or_default());
+        let until = Instant::now() + scaled(step.within);
         loop {
             match self.make(step, node).await {
                 Err(_) if Instant::now() < until => sleep(POLL_INTERVAL).await,
@@ -200,12 +195,8 @@ impl Visit<'_> {
         };
         let answer =
             answer.map_err(|error| op_error(&error.kind, format!("{place}: {}", error.message)))?;
-        let kind = match (&answer, step.expect) {
-            (Answer::Success(_), Expected::Refusal | Expected::Status(_)) => ACCEPTED,
-            _ => WRONG_ANSWER,
-        };
         let compared = step.compare(&answer, &values);
-        compared.map_err(|difference| op_error(kind, format!("{place} got {difference}")))
+        compared.map_err(|difference| op_error(WRONG_ANSWER, format!("{place} got {difference}")))
     }
 
     async fn ask(
@@ -262,13 +253,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_step_has_only_fields_and_times_that_are_read() {
+    fn every_step_has_only_fields_that_are_read() {
         for (name, tour) in TOURS.iter() {
             for step in &tour.steps {
                 assert!(step.unknown.is_empty(), "{name}: {step:?}");
-                if let Some(time) = &step.within {
-                    positive_time("within", time).unwrap();
-                }
             }
         }
     }

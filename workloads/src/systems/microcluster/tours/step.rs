@@ -10,9 +10,10 @@
 //! | `sql`, `tokens` | the paths that differ between the major versions |
 //! | `certificate`, `key` | a new pair that no member trusts |
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
-use serde::Deserialize;
+use harness_config::options::positive_time;
+use serde::{Deserialize, Deserializer, de::Error};
 use serde_json::Value;
 
 use crate::systems::from_file::template::{self, Variables};
@@ -35,9 +36,10 @@ pub(super) struct Step {
     pub presents: Option<String>,
     pub only: Option<MajorVersion>,
     /// The step is repeated for so long, until it gets its answer.
-    pub within: Option<String>,
+    #[serde(default, deserialize_with = "time")]
+    pub within: Duration,
     #[serde(default)]
-    pub expect: Expected,
+    expect: Expected,
     /// What the answer must [contain](contains).
     shows: Option<Value>,
     /// What it must not contain.
@@ -47,6 +49,10 @@ pub(super) struct Step {
     #[serde(flatten)]
     #[cfg(test)]
     pub unknown: serde_json::Map<String, Value>,
+}
+
+fn time<'de, D: Deserializer<'de>>(field: D) -> Result<Duration, D::Error> {
+    positive_time("within", &String::deserialize(field)?).map_err(D::Error::custom)
 }
 
 #[derive(Debug, Deserialize)]
@@ -87,11 +93,11 @@ pub(super) enum MajorVersion {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Expected {
+enum Expected {
     #[default]
     Success,
     Refusal,
-    /// Success or a refusal.
+    /// The daemon may accept or refuse the request, but it must answer.
     Any,
     NoListener,
     /// A refusal with this status of HTTP.
