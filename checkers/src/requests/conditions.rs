@@ -337,6 +337,12 @@ impl<'a> Conditions<'a> {
         during.map(|obstacle| obstacle.hindrance)
     }
 
+    /// Why a log may lack a line. Also a later fault may have damaged it, as a cut of the power does.
+    pub fn damage_to_logs(&self) -> Option<Hindrance> {
+        let mut at_any_time = self.hindrances(0, FOREVER, None);
+        at_any_time.find(|hindrance| *hindrance == Hindrance::Damage)
+    }
+
     /// When the last obstacle before this time ended. `None` if one is in force.
     pub fn calm_since_ns(&self, at_ns: u64) -> Option<u64> {
         let begun = self.obstacles.iter().filter(|it| it.from_ns <= at_ns);

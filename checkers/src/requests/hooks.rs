@@ -1,5 +1,7 @@
 //! Judges whether joins and removals have run the hooks that the system promises, by the lines in the nodes' logs.
 
+use std::collections::BTreeMap;
+
 use harness_core::{
     history::Outcome,
     membership::{JoinValue, refusal::NoAnswer},
@@ -14,7 +16,6 @@ use serde::Deserialize;
 
 use super::{
     Breach, RunFacts, Tally,
-    conditions::Hindrance,
     request::{Action, ChangeRequest},
 };
 use crate::{
@@ -30,22 +31,21 @@ pub(super) fn judge(run: &RunFacts<'_>, changes: &[ChangeRequest<'_>], tally: &m
     let Some(hooks) = &run.rules.hooks else {
         return;
     };
-    // Also a later fault may have damaged a log, as a cut of the power does.
-    let mut at_any_time = run.conditions.hindrances(0, u64::MAX, None);
-    if at_any_time.any(|hindrance| hindrance == Hindrance::Damage) {
-        return;
-    }
+    let logs = HookLog::all(run, hooks);
     for (position, change) in changes.iter().enumerate() {
         let (start_ns, end_ns) = (change.start_ns, change.end_ns);
-        let mut hindrances = run.conditions.hindrances(start_ns, end_ns, Some(position));
-        if hindrances.next().is_some() {
-            continue;
-        }
         for hook in hooks.promised.iter().filter(|hook| is_due(hook, change)) {
+            let line = hook.line(&change.member);
             let mut nodes = nodes_of(run, hook, change);
-            nodes.retain(|node| has_skipped(run, hooks, node, &hook.line(&change.member), change));
-            if !nodes.is_empty() {
-                tally.breaches.push(breach(hook, change, &nodes));
+            let has_skipped = |log: &HookLog| log.lacks(&line, start_ns, end_ns);
+            nodes.retain(|node| logs.get(node).is_some_and(has_skipped));
+            if nodes.is_empty() {
+                continue;
+            }
+            let mut hindrances = run.conditions.hindrances(start_ns, end_ns, Some(position));
+            match run.conditions.damage_to_logs().or(hindrances.next()) {
+                Some(hindrance) => tally.leave_out(hindrance),
+                None => tally.breaches.push(breach(hook, change, &nodes)),
             }
         }
     }
@@ -89,33 +89,52 @@ fn nodes_of<'a>(
     nodes
 }
 
-/// Whether the node has begun to log its hooks by then, and has no such line in the time of the change.
-fn has_skipped(
-    run: &RunFacts<'_>,
-    hooks: &LoggedHooks,
-    node: &str,
-    wanted: &str,
-    change: &ChangeRequest<'_>,
-) -> bool {
-    let (input, meta) = (&run.input, run.input.meta);
-    let unread = reach::unread(input, NodeData::Logs);
-    let is_read = unread.iter().all(|(name, _)| *name != node);
-    let Some(own) = meta.nodes.iter().find(|it| it.name == node && is_read) else {
-        return false;
-    };
-    let zero_ns = meta.started_on(own);
-    let from_ns = (zero_ns + change.start_ns).saturating_sub(CLOCK_ERROR_NS);
-    let until_ns = (zero_ns + CLOCK_ERROR_NS).saturating_add(change.end_ns);
-    let logs = input.logs.iter().filter(|log| log.node == node);
-    let lines = logs.flat_map(|log| log.bytes.split(|byte| *byte == b'\n'));
-    let has_line = |end: &str, since_ns: u64| {
-        let mut stamps = lines
-            .clone()
-            .filter(|line| line.ends_with(end.as_bytes()))
-            .filter_map(stamp_in);
-        stamps.any(|at_ns| (since_ns..=until_ns).contains(&at_ns))
-    };
-    has_line(&hooks.announcement, 0) && !has_line(wanted, from_ns)
+/// The log of a node that has announced that it logs its hooks. Its times are those of the node's clock.
+pub(super) struct HookLog<'a> {
+    run_start_ns: u64,
+    announced_ns: u64,
+    lines: Vec<&'a [u8]>,
+}
+
+impl<'a> HookLog<'a> {
+    /// By the node's name. A log that was not read whole proves nothing, and is left out.
+    pub fn all(run: &RunFacts<'a>, hooks: &LoggedHooks) -> BTreeMap<&'a str, Self> {
+        let (input, meta) = (&run.input, run.input.meta);
+        let unread = reach::unread(input, NodeData::Logs);
+        let mut all = BTreeMap::new();
+        for node in &meta.nodes {
+            if unread.iter().any(|(name, _)| *name == node.name) {
+                continue;
+            }
+            let files = input.logs.iter().filter(|log| log.node == node.name);
+            let lines = files.flat_map(|log| log.bytes.split(|byte| *byte == b'\n'));
+            let lines = Vec::from_iter(lines);
+            let announced_ns = times_of(&lines, &hooks.announcement).min();
+            if let Some(announced_ns) = announced_ns {
+                let log = Self {
+                    run_start_ns: meta.started_on(node),
+                    announced_ns,
+                    lines,
+                };
+                all.insert(node.name.as_str(), log);
+            }
+        }
+        all
+    }
+
+    /// Whether the node logged its hooks in this time of the run, and no line of that time ends with `wanted`.
+    pub fn lacks(&self, wanted: &str, start_ns: u64, end_ns: u64) -> bool {
+        let from_ns = (self.run_start_ns + start_ns).saturating_sub(CLOCK_ERROR_NS);
+        let until_ns = (self.run_start_ns + CLOCK_ERROR_NS).saturating_add(end_ns);
+        let is_in_time = |at_ns| (from_ns..=until_ns).contains(&at_ns);
+        self.announced_ns <= until_ns && !times_of(&self.lines, wanted).any(is_in_time)
+    }
+}
+
+/// The times of the lines that end so.
+fn times_of(lines: &[&[u8]], end: &str) -> impl Iterator<Item = u64> {
+    let matching = lines.iter().filter(|line| line.ends_with(end.as_bytes()));
+    matching.filter_map(|line| stamp_in(line))
 }
 
 fn breach(hook: &PromisedHook, change: &ChangeRequest<'_>, nodes: &[&str]) -> Breach {

@@ -12,6 +12,7 @@
 //! | `conditions` | says when the cluster could serve, and which members it had |
 //! | `changes` | judges joins, removals, roles, transfers and procedures |
 //! | `hooks` | judges the hooks of joins and removals |
+//! | `effects` | judges whether joins and removals have reached every member when they succeed |
 //! | `starts` | judges the starts of daemons |
 //! | `stops` | judges their graceful stops |
 //! | `data` | judges reads and writes |
@@ -22,6 +23,7 @@
 mod changes;
 mod conditions;
 mod data;
+mod effects;
 mod hooks;
 mod planted;
 mod request;
@@ -231,6 +233,7 @@ impl Checker for RequestChecker {
         let mut tally = Tally::default();
         changes::judge(&run, &changes, &mut tally);
         hooks::judge(&run, &changes, &mut tally);
+        effects::judge(&run, &changes, &mut tally);
         starts::judge(&run, &mut tally);
         stops::judge(&run, &mut tally);
         match data::judge(&run, budget, &mut tally) {

@@ -13,13 +13,13 @@ use harness_core::{
         record::{
             Measurements, MembershipSettings,
             requests::{
-                DocumentedRefusal, FAILED, HOOK_SKIPPED, HookNodes, LoggedHooks, PromisedHook,
-                RequestRules, RoleRequest, RoleRequestEnd, STALLED, START_EXITED, START_UNREADY,
-                STOP, STOP_HUNG, TOO_SLOW,
+                DocumentedRefusal, EFFECT_LATE, FAILED, HOOK_SKIPPED, HookNodes, LoggedHooks,
+                PromisedHook, PromptSource, RequestRules, RoleRequest, RoleRequestEnd, STALLED,
+                START_EXITED, START_UNREADY, STOP, STOP_HUNG, TOO_SLOW,
             },
         },
     },
-    view::{Reading, Source, UnreadKind, View},
+    view::{Member, Reading, Source, UnreadKind, View},
 };
 use serde_json::{Value, json};
 
@@ -39,12 +39,13 @@ const TOO_LONG_S: u64 = 2 * BOUND_S + 5;
 pub(super) const REJECTED: &str = "rejected";
 pub(super) const BUSY: &str = "busy";
 const ANNOUNCEMENT: &str = "hooks are logged";
+pub(super) const HEARTBEAT: &str = "hook heartbeat";
 const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
 
 /// A bug's name, the kinds of its witnesses, and what it adds to a healthy run.
 type PlantedBug = (&'static str, ExpectedKinds, fn(&mut SimulatedRun));
 
-const BUGS: [PlantedBug; 10] = [
+const BUGS: [PlantedBug; 11] = [
     ("removal-answers-500", &[FAILED], fail_removal),
     ("join-takes-too-long", &[TOO_SLOW], |run| {
         request(
@@ -82,6 +83,7 @@ const BUGS: [PlantedBug; 10] = [
     ("hook-is-skipped", &[HOOK_SKIPPED], |run| {
         remove_with_hooks(run, "hook other force false");
     }),
+    ("removed-stays-trusted", &[EFFECT_LATE], keep_trusting),
 ];
 
 pub(super) fn rules() -> RequestRules {
@@ -93,6 +95,7 @@ pub(super) fn rules() -> RequestRules {
     rules.data_errors = vec![REJECTED.to_owned()];
     let hook = PromisedHook::new(REMOVE, HookNodes::OtherMembers, "gone", "name {member}");
     rules.hooks = Some(LoggedHooks::new(ANNOUNCEMENT, vec![hook]));
+    rules.prompt_source = Some(PromptSource::new(Source::Truststore, HEARTBEAT));
     rules.or_refused(DocumentedRefusal::of(&[REMOVE]).with_kind(BUSY))
 }
 
@@ -159,6 +162,27 @@ pub(super) fn remove_with_hooks(run: &mut SimulatedRun, line_of_n2: &str) {
         let log = format!("{before} {ANNOUNCEMENT}\n{before} {PROMISED}\n{during} {line}\n");
         run.logs.push((node.to_owned(), log));
     }
+}
+
+/// A second after the removal of n3, the truststore of n2 still lists it.
+pub(super) fn keep_trusting(run: &mut SimulatedRun) {
+    remove_with_hooks(run, "hook gone name n3");
+    let log = format!("1970-01-01T00:00:01Z {ANNOUNCEMENT}\n");
+    run.logs.push(("n3".to_owned(), log));
+    let members = MEMBERS.map(|name| Member {
+        name: Some(name.to_owned()),
+        ..Member::default()
+    });
+    run.views.push(View {
+        sample: 0,
+        source: Source::Truststore,
+        label: None,
+        node: "n2".into(),
+        start_ns: (REQUEST_S + 4) * SECOND,
+        end_ns: (REQUEST_S + 4) * SECOND + MS,
+        reading: Reading::Members(members.into()),
+        raft: None,
+    });
 }
 
 /// All members are killed. The first that is started exits before the others follow.

@@ -11,8 +11,8 @@ use serde_json::json;
 use super::{
     RequestChecker, RequestRules,
     planted::{
-        BUSY, REJECTED, REQUEST_S, SECOND, fail_removal, fault, hang_in_stop, healthy_run,
-        remove_with_hooks, request, rules,
+        BUSY, HEARTBEAT, REJECTED, REQUEST_S, SECOND, fail_removal, fault, hang_in_stop,
+        healthy_run, keep_trusting, remove_with_hooks, request, rules,
     },
 };
 use crate::{processor, selftest::family::SimulatedRun};
@@ -365,4 +365,33 @@ fn a_hook_must_be_logged_with_its_arguments_by_each_member_that_runs() {
     );
     // A daemon that does not say that it logs its hooks is not judged.
     assert_eq!(beside(|run| run.logs[1].1 = "started\n".to_owned()), "");
+}
+
+#[test]
+fn a_source_must_show_a_removal_at_once_unless_a_heartbeat_overlapped_it() {
+    let late = "remove does not update the truststore";
+    let with_heartbeat = |time: &str| {
+        breaches(|run| {
+            keep_trusting(run);
+            run.logs[0].1 += &format!("1970-01-01T00:{time}Z {HEARTBEAT}\n");
+        })
+    };
+    // The removal lasts from 01:40 to 01:43, and the source is read at 01:44.
+    let verdicts = ["01:39", "01:41", "01:46", "01:48"].map(with_heartbeat);
+    assert_eq!(verdicts, [late, "", "", late]);
+
+    let read_during_removal = breaches(|run| {
+        keep_trusting(run);
+        run.views[0].start_ns -= 2 * SECOND;
+    });
+    assert_eq!(read_during_removal, "");
+}
+
+#[test]
+fn a_skipped_hook_that_a_later_fault_may_explain_is_counted() {
+    let mut run = healthy_run();
+    remove_with_hooks(&mut run, "nothing");
+    run.faults.push(fault("power-cut", "n2", 150, 160));
+    let summary = judged_by(rules(), &run).summary;
+    assert!(summary.ends_with("1 failure not judged"), "{summary}");
 }

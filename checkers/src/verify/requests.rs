@@ -4,17 +4,18 @@
 use harness_core::{
     facts::WitnessFacts,
     history::{Operation, Outcome},
-    membership::wrong,
+    membership::{JOIN, wrong},
     meta::record::{
         Measurements,
         requests::{
-            FAILED, HOOK_SKIPPED, RequestRules, RoleRequestEnd, STALLED, START_EXITED,
+            EFFECT_LATE, FAILED, HOOK_SKIPPED, RequestRules, RoleRequestEnd, STALLED, START_EXITED,
             START_UNREADY, STOP, STOP_HUNG, TOO_SLOW,
         },
     },
     operation::OperationKinds,
     text::stamp_in,
     verdict::{CheckInput, Witness},
+    view::Member,
 };
 use serde_json::Value;
 
@@ -43,6 +44,7 @@ pub(crate) fn witness(
         (FAILED, [operation]) => has_failed(operation),
         (FAILED, []) => step_end(input, witness).is_some_and(|end| end != RoleRequestEnd::Done),
         (HOOK_SKIPPED, [_]) => lacks_hook(&rules, input, witness, facts),
+        (EFFECT_LATE, [operation]) => has_stale_view(input, witness, operation, facts),
         (TOO_SLOW, [_]) => exceeds_bound,
         (TOO_SLOW, []) => exceeds_bound && step_end(input, witness).is_some(),
         (STALLED, [first, last]) => exceeds_bound && none_succeeded(input, first, last),
@@ -90,6 +92,25 @@ fn lacks_hook(
         detail.is_some_and(|detail| detail.contains(&hook.request) && detail.ends_with(&hook.name))
             && !is_logged(&hook.line(member.unwrap_or_default()))
     })
+}
+
+/// Whether a source of the witness's node, read after the operation had succeeded, contradicts it.
+fn has_stale_view(
+    input: &CheckInput<'_>,
+    witness: &Witness,
+    operation: &Operation,
+    facts: &WitnessFacts,
+) -> bool {
+    let mut views = input.views.iter().filter(|view| {
+        witness.nodes.iter().any(|node| *node == *view.node)
+            && operation.completed_ns.is_some_and(|ns| ns < view.start_ns)
+            && view.end_ns == witness.end_ns
+    });
+    let is_stale = |members: &[Member]| {
+        let is_listed = members.iter().any(|member| member.name == facts.member);
+        is_listed != (*operation.f == *JOIN)
+    };
+    operation.outcome == Outcome::Ok && views.any(|view| view.members().is_some_and(is_stale))
 }
 
 fn step_end(input: &CheckInput<'_>, witness: &Witness) -> Option<RoleRequestEnd> {

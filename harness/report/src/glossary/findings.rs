@@ -44,6 +44,7 @@ findings! {
     "start-unready", ["requests"], "A daemon ran after its start, but did not serve within the system's bound although all members ran.";
     "stop-hung", ["requests"], "A daemon was asked to stop, and still ran after the system's bound, so the harness killed it.";
     "hook-skipped", ["requests"], "A join or removal did not run a hook that the system promises, or gave it other arguments.";
+    "effect-late", ["requests"], "A join or removal succeeded, but a source that it must update on every member did not show it afterwards.";
     "voters-not-spread", ["voter-spread"], "At rest, the voters are in fewer failure domains than the system promises.";
     "crash", ["crashes"], "A process died of a signal such as SIGSEGV or SIGABRT, or dumped core while stopping.";
     "killed", ["crashes"], "A process was killed, and not by the harness; the OOM killer is a possible cause.";

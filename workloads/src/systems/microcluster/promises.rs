@@ -6,8 +6,9 @@ use harness_core::{
     membership::{FailBy, JOIN, REMOVE},
     meta::record::requests::{
         DocumentedRefusal, FORCED_REMOVE, HookNodes, LEADER_TRANSFER, LoggedHooks, PromisedHook,
-        RequestRules,
+        PromptSource, RequestRules,
     },
+    view::Source,
 };
 
 use super::options::{HookAction, MicroclusterOptions};
@@ -17,6 +18,8 @@ use crate::sql;
 const BOUND: Duration = Duration::from_secs(20);
 /// The library gives a request 30 s in all, so a hook that waits longer than this may make it fail.
 const LONGEST_HOOK: Duration = Duration::from_secs(10);
+/// From this interval on, `microd` logs every heartbeat. More frequent ones would overlap every request anyway.
+const RARE_HEARTBEAT_MS: u64 = 5_000;
 /// The hooks of a removal. All others belong to a join.
 const REMOVE_HOOKS: [&str; 2] = ["pre-remove", "post-remove"];
 /// The releases whose source says that a join succeeds although a member cannot be reached.
@@ -41,6 +44,8 @@ pub(super) fn requests(options: &MicroclusterOptions) -> RequestRules {
         rules.with_member_down.push(JOIN.to_owned());
     }
     rules.hooks = options.runs_microd().then(|| hooks(options));
+    rules.prompt_source = (options.runs_microd() && options.heartbeat_ms >= RARE_HEARTBEAT_MS)
+        .then(|| PromptSource::new(Source::Truststore, "hook on-heartbeat"));
     // go-dqlite adjusts roles by itself, and raft takes one change at a time. The invariants of membership judge
     // what such a request leaves behind.
     let busy = DocumentedRefusal::of(&[]);

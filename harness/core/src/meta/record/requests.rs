@@ -6,7 +6,12 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{event::OpError, length, membership::FailBy, view::Role};
+use crate::{
+    event::OpError,
+    length,
+    membership::FailBy,
+    view::{Role, Source},
+};
 
 /// The name of the checker that judges requests.
 pub const CHECKER: &str = "requests";
@@ -36,6 +41,8 @@ pub const START_UNREADY: &str = "start-unready";
 pub const STOP_HUNG: &str = "stop-hung";
 /// The kind of witness for a request after which a node's log lacks a hook that had to run.
 pub const HOOK_SKIPPED: &str = "hook-skipped";
+/// The kind of witness for a join or removal that succeeded before a member's source showed it.
+pub const EFFECT_LATE: &str = "effect-late";
 
 /// The bound for a system that states none. It is longer than the default deadline of a change, so only a deadline
 /// that the user has raised can show a breach.
@@ -69,6 +76,9 @@ pub struct RequestRules {
     /// The hooks that the system runs for its requests, if its daemon logs them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hooks: Option<LoggedHooks>,
+    /// The source that a join or removal has changed on every member when it succeeds. It needs `hooks`, for the logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prompt_source: Option<PromptSource>,
 }
 
 impl Default for RequestRules {
@@ -89,6 +99,7 @@ impl RequestRules {
             data_errors: Vec::new(),
             stop_without_quorum_ms: None,
             hooks: None,
+            prompt_source: None,
         }
     }
 
@@ -147,6 +158,25 @@ impl DocumentedRefusal {
         (self.requests.is_empty() || self.requests.iter().any(|name| name == request))
             && kind.is_none_or(|kind| *kind == error.kind)
             && part.is_none_or(|part| error.message.contains(part))
+    }
+}
+
+/// A source that requests change at once, and that a periodic task also rewrites.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PromptSource {
+    pub source: Source,
+    /// The end of the line that one member logs each time that the task has run.
+    pub rewritten_at: String,
+}
+
+impl PromptSource {
+    pub fn new(source: Source, rewritten_at: &str) -> Self {
+        Self {
+            source,
+            rewritten_at: rewritten_at.to_owned(),
+        }
     }
 }
 

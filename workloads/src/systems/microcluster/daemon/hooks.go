@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// Of more frequent heartbeats only the first is logged, because they would crowd out the other lines.
+const rareHeartbeat = 5 * time.Second
+
 // hooksIn returns hooks that files in dir control, so that a test can change them while the daemon runs.
 // A hook logs its call, waits for the duration in HOOK.wait (such as "2s"), and then fails if HOOK.fail exists.
 func hooksIn(dir string) *hooks {
@@ -40,7 +43,11 @@ func hooksIn(dir string) *hooks {
 			return runHook(ctx, dir, "on-daemon-config-update", "name", config.Name)
 		},
 	}
-	onHeartbeat(all, sync.OnceFunc(func() { logLine("hook on-heartbeat") }))
+	logHeartbeat := func() { logLine("hook on-heartbeat") }
+	if *heartbeat < rareHeartbeat {
+		logHeartbeat = sync.OnceFunc(logHeartbeat)
+	}
+	onHeartbeat(all, logHeartbeat)
 	return all
 }
 
