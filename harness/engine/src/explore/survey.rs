@@ -55,7 +55,13 @@ impl Survey {
         let Some(exploration) = plan.exploration.as_ref().filter(|it| is_wanted(it)) else {
             return survey;
         };
-        for group in list::groups(vocabulary, is_alone(exploration)) {
+        let mut groups = list::groups(vocabulary);
+        // A survey alone ends with its slowest walk, so that one starts first. In a search, the tries of its failures
+        // would keep the other walks waiting.
+        if is_alone(exploration) && !vocabulary.has_holdings {
+            groups.rotate_right(1);
+        }
+        for group in groups {
             let mut applying = Vec::new();
             for situation in group {
                 match applicability::obstacle(&situation, vocabulary) {

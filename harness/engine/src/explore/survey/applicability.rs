@@ -47,7 +47,9 @@ pub fn has_changes(situation: &SurveySituation, vocabulary: &Vocabulary) -> bool
 /// The members, the node that joins if one does, and the canary.
 pub fn needed_nodes(situation: &SurveySituation, vocabulary: &Vocabulary) -> usize {
     let has_joiner = match &situation.request {
-        OperatorRequest::Join(_) | OperatorRequest::FailedJoin(_) => true,
+        OperatorRequest::Join(_)
+        | OperatorRequest::FailedJoin(_)
+        | OperatorRequest::JoinDuringPromotion => true,
         OperatorRequest::Wrong(name, _) => {
             wrong_request(name, vocabulary).is_some_and(|offer| offer.needs == Needs::FormerMember)
         }
@@ -175,7 +177,9 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         OperatorRequest::Serve | OperatorRequest::Join(_) | OperatorRequest::WriteOnFullDisk(_) => {
             true
         }
-        OperatorRequest::Remove(Removed::NonVoter, _) | OperatorRequest::HandOver
+        OperatorRequest::Remove(Removed::NonVoter, _)
+        | OperatorRequest::HandOver
+        | OperatorRequest::JoinDuringPromotion
             if situation.members <= max_voters(situation, vocabulary) =>
         {
             return Some("every member votes");
@@ -195,6 +199,7 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         | OperatorRequest::TransferAround
         | OperatorRequest::TransferToFullDisk => can_transfer,
         OperatorRequest::CutOffLeader => return lack_of_fault(PARTITION, vocabulary),
+        OperatorRequest::KillOnFullDisk => return lack_of_fault(KILL, vocabulary),
         OperatorRequest::Stop => return lack_of_fault(STOP, vocabulary),
         OperatorRequest::Procedure(procedure) | OperatorRequest::ProcedureOnLeader(procedure) => {
             vocabulary.procedures.contains(procedure)
@@ -204,6 +209,10 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
             Some(offer) if offer.may_damage => return Some("it is known to damage the product"),
             offer => offer.is_some(),
         },
+        OperatorRequest::JoinDuringPromotion if vocabulary.exposes_raft() => {
+            return lack_of_fault(KILL, vocabulary);
+        }
+        OperatorRequest::JoinDuringPromotion => false,
         OperatorRequest::StartChild => vocabulary.exposes_raft(),
         OperatorRequest::Vacuum => vocabulary.has_sql,
         OperatorRequest::Tour(_) => return lack_of_sql(vocabulary),

@@ -17,10 +17,10 @@ use super::situation::{
         LeaderStopped, QuorumLost, StandByStopped, Stopped, StoppedInTurn,
     },
     OperatorRequest::{
-        self, CutOffLeader, FailedJoin, ForceRemove, HandOver, Join, KillInTransaction, Procedure,
-        ProcedureOnLeader, Remove, Serve, StartChild, Stop, StopInTransaction, Tour, Transfer,
-        TransferAndBackInTransaction, TransferAround, TransferInTransaction, TransferToFullDisk,
-        Vacuum, WriteOnFullDisk, Wrong,
+        self, CutOffLeader, FailedJoin, ForceRemove, HandOver, Join, JoinDuringPromotion,
+        KillInTransaction, KillOnFullDisk, Procedure, ProcedureOnLeader, Remove, Serve, StartChild,
+        Stop, StopInTransaction, Tour, Transfer, TransferAndBackInTransaction, TransferAround,
+        TransferInTransaction, TransferToFullDisk, Vacuum, WriteOnFullDisk, Wrong,
     },
     Removed, SurveySetting, SurveySituation,
 };
@@ -88,6 +88,7 @@ const THREE_ONE_DOWN: &[Row] = &[
 const JOINS_WITH_ONE_DOWN: &[Row] = &[
     (3, LeaderDown, JOIN_VIA_FOLLOWER),
     (3, FollowerStopped, JOIN_VIA_FOLLOWER),
+    (4, AllUp, JoinDuringPromotion),
 ];
 
 const ONE_AND_TWO: &[Row] = &[
@@ -183,6 +184,7 @@ const WRITE_ERRORS: &[Row] = &[
     (3, AllUp, WriteOnFullDisk(Asked::Follower)),
     (3, AllUp, WriteOnFullDisk(Asked::Leader)),
     (3, AllUp, TransferToFullDisk),
+    (3, AllUp, KillOnFullDisk),
     (3, Killed, Serve),
 ];
 
@@ -195,9 +197,8 @@ const CHANGES_WITH_HOLDINGS: &[Row] = &[
 
 /// All situations, also those that do not apply to the system. With holdings, only those that bear on them.
 ///
-/// A survey that `is_alone` ends with its slowest walk, so that one starts first. In a search it starts last, because
-/// the tries of its failures would keep the other walks waiting.
-pub fn groups(vocabulary: &Vocabulary, is_alone: bool) -> Vec<Vec<SurveySituation>> {
+/// The last group may take longest, if its failed join damages a member.
+pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     let group = |rows: &[Row], setting: &SurveySetting| -> Vec<SurveySituation> {
         let situations = rows.iter().map(|row| situation(row, setting, vocabulary));
         situations.collect()
@@ -258,7 +259,7 @@ pub fn groups(vocabulary: &Vocabulary, is_alone: bool) -> Vec<Vec<SurveySituatio
     groups.push(group(WRITE_ERRORS, &SurveySetting::DataLayer));
     groups.push(plain(&tours()));
     groups.extend(procedures(vocabulary).iter().map(|rows| plain(rows)));
-    groups.insert(if is_alone { 0 } else { groups.len() }, plain(&hardest));
+    groups.push(plain(&hardest));
     groups
 }
 
@@ -359,9 +360,11 @@ fn procedures(vocabulary: &Vocabulary) -> Vec<Vec<Row>> {
     let mut shared: Vec<Row> = others.into_iter().map(row).collect();
     shared.extend(groups.pop().into_iter().flatten());
     groups.insert(0, shared);
-    // The leader's files are those that the product's command edits.
+    // The leader's files are those that the product's command edits. Alone, it has no other member to make up for them.
     let offered = vocabulary.procedures.iter().copied();
-    let moves = offered.filter(|procedure| procedure.has(ClusterChange::Address));
-    groups.extend(moves.map(|it| vec![(USUAL_MEMBERS, AllUp, ProcedureOnLeader(it))]));
+    for procedure in offered.filter(|procedure| procedure.has(ClusterChange::Address)) {
+        let group = |members| vec![(members, AllUp, ProcedureOnLeader(procedure))];
+        groups.extend([USUAL_MEMBERS, 1].map(group));
+    }
     groups
 }

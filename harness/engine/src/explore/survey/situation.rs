@@ -61,6 +61,10 @@ pub enum OperatorRequest {
     ProcedureOnLeader(NamedProcedure),
     /// Looks for descriptors that the leader's daemon would leave to a program which it starts.
     StartChild,
+    /// A node joins while raft takes no other change, because a member that is down is being made a voter.
+    JoinDuringPromotion,
+    /// A follower whose disk has been full for a while is killed. It is then started with space.
+    KillOnFullDisk,
 }
 
 /// The member that gets the request.
@@ -189,6 +193,8 @@ impl OperatorRequest {
             Self::TransferAround => "transfer-around".to_owned(),
             Self::CutOffLeader => "cut-off-leader".to_owned(),
             Self::ProcedureOnLeader(procedure) => format!("{procedure}-leader"),
+            Self::JoinDuringPromotion => "join-during-promotion".to_owned(),
+            Self::KillOnFullDisk => "kill-on-full-disk".to_owned(),
             Self::StartChild => "start-child".to_owned(),
             Self::TransferToFullDisk => "transfer-to-full-disk".to_owned(),
             Self::WriteOnFullDisk(asked) => format!("write-on-full-disk-of-{}", asked.as_str()),

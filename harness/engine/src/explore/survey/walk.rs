@@ -136,7 +136,7 @@ impl Walk {
     /// `None` if the walk is empty, mixes settings, or has a situation that is not in the list or does not apply here.
     pub(super) fn script(&self, vocabulary: &Vocabulary) -> Option<WalkScript> {
         let first = self.situations.first()?;
-        let listed = list::groups(vocabulary, false).concat();
+        let listed = list::groups(vocabulary).concat();
         let fits = |situation: &SurveySituation| {
             situation.setting == first.setting
                 && listed.contains(situation)

@@ -1,6 +1,6 @@
 //! Writes the request of a situation, once the cluster has the situation's size and state.
 
-use harness_core::{membership::wrong::WRONG_REQUEST, operation::ClusterChange};
+use harness_core::{membership::wrong::WRONG_REQUEST, operation::ClusterChange, view::Role};
 use harness_run::scenario::file::{Expected, Pick, WrittenStep};
 
 use super::{WalkWriter, sending};
@@ -26,6 +26,14 @@ const TIME_TO_REACH_FOLLOWER: &str = "100ms";
 const TIME_TO_LOSE_LEAD: &str = "3s";
 /// A transfer takes milliseconds, so a single one often meets no request.
 const TRANSFERS_AROUND: usize = 12;
+/// Raft promotes a member only once that has caught up. This is long enough for a joiner to be refused meanwhile.
+const TIME_OF_PROMOTION: &str = "2s";
+/// With a search's timers, a daemon rewrites each file that it refreshes within this time.
+const TIME_TO_REFRESH_FILES: &str = "1500ms";
+/// The name of a fault that is healed before the others.
+const FULL_DISK: &str = "full-disk";
+/// The name of the promotion, which runs in the background.
+const PROMOTION: &str = "promotion";
 /// The name of the write that runs in the background.
 const OPEN_WRITE: &str = "open-write";
 /// Fails if a process of dqlite has a descriptor above 2 without `O_CLOEXEC`, which is 02000000. A child of the
@@ -129,6 +137,8 @@ impl WalkWriter<'_> {
             }
             OperatorRequest::WriteOnFullDisk(asked) => self.write_on_full_disk(*asked),
             OperatorRequest::TransferToFullDisk => self.transfer_to_full_disk(),
+            OperatorRequest::KillOnFullDisk => self.kill_on_full_disk(),
+            OperatorRequest::JoinDuringPromotion => self.join_during_promotion(),
             OperatorRequest::StartChild => {
                 let leader = self.pick_leader();
                 self.push(WrittenStep {
@@ -182,6 +192,44 @@ impl WalkWriter<'_> {
         self.heal("all");
         self.end(KILL, follower);
         self.switch_load("on");
+    }
+
+    /// Without a load, raft writes nothing. A file that the daemon overwrites in place is left empty.
+    fn kill_on_full_disk(&mut self) {
+        let follower = self.pick_asked(Asked::Follower);
+        self.switch_load("off");
+        self.fault(NO_SPACE, &follower, Some(FULL_DISK.to_owned()));
+        self.wait(TIME_TO_REFRESH_FILES);
+        self.end(KILL, follower);
+        self.heal(FULL_DISK);
+        self.switch_load("on");
+    }
+
+    fn join_during_promotion(&mut self) {
+        let leader = self.pick_leader();
+        let promoted = self.pick(Pick::NonVoter, "non-voter");
+        self.push(WrittenStep {
+            fault: Some(format!("{KILL}:{promoted}")),
+            duration: Some(TIME_OF_PROMOTION.to_owned()),
+            ..WrittenStep::default()
+        });
+        self.send("add", &leader);
+        // The leader's own adjustment of the roles may come first.
+        self.push(WrittenStep {
+            assign: Some(promoted),
+            role: Some(Role::Voter),
+            via: Some(leader),
+            r#as: Some(PROMOTION.to_owned()),
+            background: true,
+            expect: Some(Expected::Any),
+            ..WrittenStep::default()
+        });
+        self.join(Asked::Leader);
+        self.push(WrittenStep {
+            r#await: Some(PROMOTION.to_owned()),
+            ..WrittenStep::default()
+        });
+        self.heal("all");
     }
 
     /// Returns the node that joins.
