@@ -28,7 +28,7 @@ use super::role::{ClusterFormat, Role};
 use super::value::{Value, decode_params, encode_params, params_schema};
 
 /// The type codes of the requests.
-#[allow(missing_docs, reason = "each has the name of its variant of `Request`")]
+#[expect(missing_docs, reason = "each has the name of its variant of `Request`")]
 pub mod code {
     pub const LEADER: u8 = 0;
     pub const CLIENT: u8 = 1;

@@ -10,7 +10,7 @@ use harness_core::{
         invariants::{Invariant, InvariantId},
         wrong,
     },
-    meta::Meta,
+    meta::{Meta, record::requests},
     order::OrderBy,
     signature::{self, Group, Signature},
     verdict::Witness,
@@ -35,7 +35,12 @@ const NEAR_FAULT_NS: u64 = 1_000_000_000;
 /// Each of these sites can become a variant, and a finding has few variants.
 const MAX_SITES: usize = 3;
 /// These checkers judge each event by itself, so they reach a verdict without any final phase.
-const CHECKERS_OF_EVENTS: [&str; 3] = ["crashes", sql_errors::NAME, wrong::CHECKER];
+const CHECKERS_OF_EVENTS: [&str; 4] = [
+    "crashes",
+    requests::CHECKER,
+    sql_errors::NAME,
+    wrong::CHECKER,
+];
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

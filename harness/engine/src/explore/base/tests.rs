@@ -231,6 +231,11 @@ fn tries_leave_out_only_the_phases_that_came_after_the_witness() {
             witness(3, 4),
             &[Recover, Settle, Probes, FinalReads][..],
         ),
+        (
+            "requests",
+            witness(3, 4),
+            &[Recover, Settle, Probes, FinalReads],
+        ),
         ("crashes", witness(3, 9), &[Probes, Settle]),
         ("set-full", witness(3, 4), &[Probes, Settle]),
         ("crashes", witness(3, 14), &[Probes]),

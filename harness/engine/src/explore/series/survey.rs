@@ -120,15 +120,22 @@ impl Explorer<'_> {
         let is_new = |signature: &&Signature| campaign.known.find(&run, signature).is_none();
         let new = run.signatures.iter().filter(is_new);
         let new_signatures: Vec<String> = new.map(|signature| signature.id.clone()).collect();
+        let all = end.signatures.iter().map(|(signature, _)| signature);
+        let of_steps = all.filter(|it| self.needless_phases(it, finished) == JUDGING_PHASES);
+        let of_steps = Vec::from_iter(of_steps.map(|signature| signature.id.clone()));
+        let mut new_of_steps = new_signatures.clone();
+        new_of_steps.retain(|id| of_steps.contains(id));
         let walk_run = WalkRun {
             number,
-            new_signatures: &new_signatures,
+            new_signatures: &new_of_steps,
             is_out_of_time: self.survey_time_left_ms() == 0 || self.pool.is_stopped(),
         };
         self.state.survey.record(walk, end, &walk_run);
         for (signature, culprits) in &end.signatures {
             let mut walks = walk.repetitions(culprits.first().copied(), end.situations.len());
-            if self.needless_phases(signature, finished) == JUDGING_PHASES {
+            if end.of_probes.contains(&signature.id) {
+                walks.iter_mut().for_each(Walk::keep_probes);
+            } else if of_steps.contains(&signature.id) {
                 walks.iter_mut().for_each(Walk::leave_out_final_phases);
             }
             let is_known = !new_signatures.contains(&signature.id);

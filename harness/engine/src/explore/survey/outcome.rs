@@ -14,7 +14,7 @@ use harness_run::{
 use serde::{Deserialize, Serialize};
 
 use super::{steps::WalkScript, walk::Walk};
-use crate::explore::vocabulary::Vocabulary;
+use crate::explore::{site::signed, vocabulary::Vocabulary};
 
 /// The parts of a situation, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +98,8 @@ pub struct WalkEnd {
     pub situations: Vec<EndedSituation>,
     /// The run's signatures, each with the indices of the situations that it belongs to, the earliest first.
     pub signatures: Vec<(Signature, Vec<usize>)>,
+    /// The ids of those that only the final probes have shown, such as a second attempt at a join.
+    pub of_probes: Vec<String>,
 }
 
 impl WalkEnd {
@@ -108,12 +110,19 @@ impl WalkEnd {
             return None;
         }
         let mut end = Self::of_records(walk.script(vocabulary)?, log.steps);
+        let probes = run.meta.phases.iter().find(|phase| phase.name == "probes");
+        let is_in_probes = |witness: &&Witness| {
+            probes.is_some_and(|probes| signed(witness.start_ns) >= probes.start_ns)
+        };
         if let Some(verdict) = &run.verdict {
             for group in signature::grouped(&run.meta, verdict, &run.faults) {
                 let mut witnesses = Vec::from_iter(group.own.iter().map(|(witness, _)| *witness));
                 // A line of a log has no time, but the crash that is its symptom has.
                 if !witnesses.iter().any(|witness| witness.has_times()) {
                     witnesses = group.all;
+                }
+                if witnesses.iter().all(is_in_probes) {
+                    end.of_probes.push(group.signature.id.clone());
                 }
                 let culprits = end.culprits(witnesses.into_iter());
                 end.signatures.push((group.signature, culprits));
@@ -155,6 +164,7 @@ impl WalkEnd {
             records,
             situations,
             signatures: Vec::new(),
+            of_probes: Vec::new(),
         }
     }
 

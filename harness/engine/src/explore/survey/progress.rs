@@ -1,8 +1,8 @@
 //! How far the survey has come on each side, and which walk is next. It is a part of `search.json`.
 //!
 //! The base tries only the situations whose outcome there could make a finding: those that a product may refuse, and
-//! those that stopped with the change although no checker objects. Any other situation has either passed, so that the
-//! base could only be worse, or has a signature, which is tried on the base anyway.
+//! those that stopped with the change. A situation that has passed could only be worse on the base. One that has stopped
+//! is left out if a new signature, which is tried on the base anyway, shows as soon as the stop does.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub struct TriedSituation {
     pub outcome: SituationOutcome,
     /// The ids of the signatures that belong to it.
     pub signatures: Vec<String>,
-    /// Whether one of those is no known defect.
+    /// Whether one of those is no known defect, and shows without the final phases.
     pub has_new_signature: bool,
     /// Why it was not completed, for a person.
     pub why: Option<String>,
@@ -150,7 +150,7 @@ impl SurveyProgress {
         differences
     }
 
-    /// The short walk of a difference, and the walk with the change up to its situation.
+    /// The short walk of a difference, which ends with its steps, and the walk with the change up to its situation.
     fn repetitions(
         &self,
         survey: &Survey,
@@ -166,7 +166,9 @@ impl SurveyProgress {
         let mut walk = Walk::of_survey(situations.cloned().collect());
         walk.difference = Some(tried.outcome);
         let count = walk.situations.len();
-        walk.repetitions(Some(count - 1), count)
+        let mut walks = walk.repetitions(Some(count - 1), count);
+        walks.iter_mut().for_each(Walk::leave_out_final_phases);
+        walks
     }
 
     /// Adds what another shard has tried.
@@ -181,7 +183,7 @@ impl SurveyProgress {
 /// The run of a walk with the change.
 pub struct WalkRun<'a> {
     pub number: usize,
-    /// The ids of its signatures that are no known defects.
+    /// The ids of its signatures that are no known defects, and that show without the final phases.
     pub new_signatures: &'a [String],
     /// Whether the survey's time has ended meanwhile, or the exploration was interrupted.
     pub is_out_of_time: bool,

@@ -319,7 +319,7 @@ fn an_outcome_that_differs_from_the_base_is_a_finding_with_a_short_scenario() {
         assert_eq!(short.situations, walk_of(survey, &[name]).situations);
         assert_eq!(
             (short.purpose, short.difference),
-            (WalkPurpose::Short, Some(outcome))
+            (WalkPurpose::Shortest, Some(outcome))
         );
         assert!(whole.situations.len() > 1 && whole.situations.ends_with(&short.situations));
         assert_eq!(

@@ -44,7 +44,8 @@ pub enum WalkPurpose {
     Short,
     /// As [`Self::Short`], for a finding that needs no final phase. Those wait minutes for a member that is damaged.
     Shortest,
-    /// It repeats a finding with all that its cluster went through, in case the short walk does not show it.
+    /// It repeats a finding with all final phases. Usually it has all that the finding's cluster went through, in case
+    /// the short walk does not show it.
     Fallback,
 }
 
@@ -74,6 +75,11 @@ impl Walk {
         if self.purpose == WalkPurpose::Short {
             self.purpose = WalkPurpose::Shortest;
         }
+    }
+
+    /// Lets a short walk have all final phases.
+    pub fn keep_probes(&mut self) {
+        self.purpose = WalkPurpose::Fallback;
     }
 
     /// The walks that repeat a finding, in the order in which to try them. `culprit` is the index of the situation
@@ -168,11 +174,15 @@ impl Walk {
         if script.nodes.len() > vocabulary.all_nodes.len() {
             options.insert("nodes".to_owned(), script.nodes.len().into());
         }
-        let skip = match self.purpose {
+        let mut skip = match self.purpose {
             WalkPurpose::Shortest => JUDGING_PHASES.to_vec(),
             WalkPurpose::Short if has_changes => vec![FinalPhase::Probes],
             _ => Vec::new(),
         };
+        // Its step does all of it. If that fails, the phase would repeat it for minutes.
+        if matches!(first.request, OperatorRequest::ProcedureOnLeader(_)) {
+            skip.push(FinalPhase::Finish);
+        }
         Some(ScenarioFile {
             title: self.title(),
             options,

@@ -28,6 +28,8 @@ const TIME_TO_LOSE_LEAD: &str = "3s";
 const TRANSFERS_AROUND: usize = 12;
 /// Raft promotes a member only once that has caught up. This is long enough for a joiner to be refused meanwhile.
 const TIME_OF_PROMOTION: &str = "2s";
+/// A joiner asks again every second. One that gives up would otherwise cost each try the whole `change-timeout`.
+const TIME_TO_JOIN_AFTER_REFUSAL: &str = "30s";
 /// With a search's timers, a daemon rewrites each file that it refreshes within this time.
 const TIME_TO_REFRESH_FILES: &str = "1500ms";
 /// The name of a fault that is healed before the others.
@@ -224,7 +226,7 @@ impl WalkWriter<'_> {
             expect: Some(Expected::Any),
             ..WrittenStep::default()
         });
-        self.join(Asked::Leader);
+        self.join_within(Asked::Leader, Some(TIME_TO_JOIN_AFTER_REFUSAL));
         self.push(WrittenStep {
             r#await: Some(PROMOTION.to_owned()),
             ..WrittenStep::default()
@@ -234,11 +236,16 @@ impl WalkWriter<'_> {
 
     /// Returns the node that joins.
     pub(super) fn join(&mut self, asked: Asked) -> String {
+        self.join_within(asked, None)
+    }
+
+    fn join_within(&mut self, asked: Asked, within: Option<&str>) -> String {
         let via = self.pick_asked(asked);
         let node = self.outside.remove(0);
         self.push(WrittenStep {
             join: Some(node.clone()),
             via: Some(via),
+            within: within.map(str::to_owned),
             ..WrittenStep::default()
         });
         self.members += 1;
