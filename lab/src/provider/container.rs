@@ -13,7 +13,7 @@ use std::{
 use super::{
     BuiltInSpec, LabError,
     built_in::{CONSOLE_LOG, node_label},
-    process::{children, kill, processes, still_there},
+    process::{children, identity, kill, processes, still_there},
 };
 use crate::{
     host::{self, QUICK_TIMEOUT},
@@ -22,6 +22,8 @@ use crate::{
     state::{self, StateFolder},
 };
 
+/// The file in a container's folder that has the [`identity`] of its process 1.
+const INIT_NOTE: &str = "init";
 /// Interval of polling for a container's exit.
 const POLL: Duration = Duration::from_millis(10);
 /// How long a killed container may take to be gone.
@@ -60,10 +62,22 @@ impl Container {
         host::run_any(tool, &all, scaled(QUICK_TIMEOUT))
     }
 
+    /// Each run asks this several times for each node, so LXC's answer is noted for as long as that process lives.
     pub(super) fn init_pid(&self) -> Result<Option<u32>, LabError> {
+        let path = self.folder.join(INIT_NOTE);
+        let note = fs::read_to_string(&path).unwrap_or_default();
+        let noted_pid = note.split(' ').next().and_then(|pid| pid.parse().ok());
+        if noted_pid.and_then(identity).is_some_and(|now| now == note) {
+            return Ok(noted_pid);
+        }
         // LXC reports a container that it does not know on its exit code, and prints no process.
         let ran = self.lxc("lxc-info", &["-p", "-H"])?;
-        Ok(ran.stdout.trim().parse().ok().filter(|pid| *pid > 0))
+        let pid = ran.stdout.trim().parse().ok().filter(|pid| *pid > 0);
+        if let Some(note) = pid.and_then(identity) {
+            // Without the note, LXC is asked again.
+            let _ = fs::write(path, note);
+        }
+        Ok(pid)
     }
 
     pub(super) fn start(&self) -> Result<(), LabError> {

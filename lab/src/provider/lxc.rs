@@ -117,11 +117,11 @@ impl Provider for LxcProvider {
 fn start(setup: &NodeSetup, node: &NodeRecord, step: StepReporter<'_>) -> Result<(), LabError> {
     let container = Container::new(&setup.state, &setup.spec, &node.name);
     if container.init_pid()?.is_some() {
-        bridge::attach(&setup.spec.bridge, &container.name)?;
         // The last run of the pool used this node, and sshd would start two processes only to show its banner.
         if is_pooled() {
             return Ok(());
         }
+        bridge::attach(&setup.spec.bridge, &container.name)?;
     } else {
         // A start that was interrupted may still hold the name.
         container.end_processes()?;

@@ -38,6 +38,14 @@ pub(super) fn is_stopped(pid: u32) -> bool {
     stat_field(pid, 0).is_some_and(|state| state == "T")
 }
 
+/// `PID STARTTIME BOOT`, which no other process ever has. `None` once the process is exiting.
+pub(super) fn identity(pid: u32) -> Option<String> {
+    const START_TIME: usize = 19;
+    fs::read_link(format!("/proc/{pid}/root")).ok()?;
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    Some(format!("{pid} {} {boot}", stat_field(pid, START_TIME)?))
+}
+
 /// Counted from the state. The name before that is in parentheses, and may hold anything.
 fn stat_field(pid: u32, index: usize) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;

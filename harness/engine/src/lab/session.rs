@@ -110,14 +110,16 @@ pub fn with_lab(
     })
 }
 
-/// The lab that is up, if it may not be replaced and differs from `spec` only by having more nodes.
+/// The lab that is up, if it differs from `spec` only by having more nodes, and is to stay. The containers of a pool
+/// stay because making them anew costs as much as a short run.
 fn larger_lab(state: &StateFolder, spec: &LabSpec, options: &UpOptions) -> Option<LabSpec> {
     let record = state.read_lab().ok()??;
     let mut larger = spec.clone();
     let (count, _) = larger.made_mut()?;
     *count = record.nodes.len().max(*count);
     let is_kept = lab::next(&record, spec, options) == UpAction::Refuse;
-    (is_kept && record.spec.is_same_lab(&larger)).then_some(larger)
+    let is_pooled = slot::current().is_some() && matches!(spec, LabSpec::Lxc(_));
+    ((is_kept || is_pooled) && record.spec.is_same_lab(&larger)).then_some(larger)
 }
 
 /// Takes the lab down, unless its machines would stay with an unhealed fault.

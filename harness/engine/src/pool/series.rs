@@ -7,13 +7,15 @@ use std::{
 
 use harness_core::{exit::Exit, sync::Lock};
 use harness_run::cancel::CancelLevel;
+use harness_workloads::systems::from_file::format::IMAGE;
+use serde_json::Value;
 
 use super::{
     Pool,
     child::{Child, ChildEnd, ChildTask, Finished, POLL},
     slots::Claim,
 };
-use crate::{failure::Failure, observer, request::RunRequest};
+use crate::{builds::BuildPaths, failure::Failure, observer, request::RunRequest};
 
 /// Between the first runs of two labs, because forming a cluster is the busiest part of a run.
 const STAGGER: Duration = Duration::from_secs(2);
@@ -80,9 +82,22 @@ enum Activity<K> {
 struct Slot<'a, K> {
     claim: Option<&'a Claim>,
     activity: Activity<K>,
+    /// That of its last run. `None` while it has no lab.
+    build: Option<RequestedBuild>,
+}
+
+/// The options of a request in which the two sides of a comparison differ. A lab is made anew if they change.
+type RequestedBuild = [Option<Value>; 2];
+
+fn build_of(request: &RunRequest) -> RequestedBuild {
+    [BuildPaths::OPTION, IMAGE].map(|option| request.options.get(option).cloned())
 }
 
 impl<K> Slot<'_, K> {
+    fn is_free(&self) -> bool {
+        matches!(self.activity, Activity::Idle(from) if from <= Instant::now())
+    }
+
     /// Moves on if its child has exited, and returns whether it has.
     fn poll(
         &mut self,
@@ -113,6 +128,7 @@ impl<K> Slot<'_, K> {
             && let Some(child) = claim.start_removal(false)?
         {
             self.activity = Activity::RemovingLab(child);
+            self.build = None;
         }
         Ok(true)
     }
@@ -163,23 +179,31 @@ fn fill<S: ClassifiedSeries>(
     series: &mut S,
     jobs: usize,
 ) -> Result<bool, Failure> {
-    for at in 0..slots.len() {
-        if running(slots).len() >= jobs {
-            break;
-        }
-        if matches!(slots[at].activity, Activity::Idle(from) if from <= Instant::now()) {
-            let Some((key, request)) = series.next(&running(slots)) else {
-                return Ok(false);
-            };
-            let request = RunRequest {
-                in_pool: true,
-                ..request
-            };
-            let child = Child::start(ChildTask::Run(request), slots[at].claim)?;
-            slots[at].activity = Activity::Running(key, child);
+    while running(slots).len() < jobs && slots.iter().any(Slot::is_free) {
+        let Some((key, request)) = series.next(&running(slots)) else {
+            return Ok(false);
+        };
+        let build = build_of(&request);
+        let request = RunRequest {
+            in_pool: true,
+            ..request
+        };
+        if let Some(slot) = best_slot(slots, &build) {
+            let child = Child::start(ChildTask::Run(request), slot.claim)?;
+            slot.activity = Activity::Running(key, child);
+            slot.build = Some(build);
         }
     }
     Ok(true)
+}
+
+/// The first free slot whose lab has this build. Otherwise one without a lab, so that the other side keeps its labs.
+fn best_slot<'a, 'b, K>(
+    slots: &'a mut [Slot<'b, K>],
+    build: &RequestedBuild,
+) -> Option<&'a mut Slot<'b, K>> {
+    let free = slots.iter_mut().filter(|slot| slot.is_free());
+    free.min_by_key(|slot| (slot.build.as_ref() != Some(build), slot.build.is_some()))
 }
 
 impl Pool {
@@ -202,6 +226,7 @@ impl Pool {
         let began = Instant::now();
         let slot = |(claim, number): (_, u32)| Slot {
             claim,
+            build: None,
             activity: Activity::Idle(
                 began + Option::map_or(claim, Duration::ZERO, |_| STAGGER * number),
             ),
@@ -324,5 +349,27 @@ impl ClassifiedSeries for ListedRuns<'_> {
             self.title,
             self.requests.len()
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_gets_a_lab_with_its_build_and_replaces_another_only_as_a_last_resort() {
+        let change = build_of(&RunRequest::default());
+        let base = build_of(&RunRequest::default().with(BuildPaths::OPTION, "base"));
+        let mut slots = [Some(base.clone()), None, Some(change.clone())].map(|build| Slot::<()> {
+            claim: None,
+            activity: Activity::Idle(Instant::now()),
+            build,
+        });
+        for expected in [Some(change.clone()), None, Some(base)] {
+            let slot = best_slot(&mut slots, &change).unwrap();
+            assert_eq!(slot.build, expected);
+            slot.activity = Activity::Idle(Instant::now() + Duration::from_secs(3600));
+        }
+        assert!(best_slot(&mut slots, &change).is_none());
     }
 }

@@ -30,6 +30,9 @@ const FILE_LIMIT_BYTES: u64 = 256 * 1024 * 1024;
 /// Limit for one attempt. Decoded segments are cached, so the next attempt gets further.
 const FETCH_LIMIT_BYTES: usize = 64 * 1024 * 1024;
 
+/// Decoding so much takes about as long as passing it to another thread.
+const INLINE_BYTES: usize = 128 * 1024;
+
 /// The segments of the last read, by name.
 pub(super) type SegmentCache = HashMap<String, CachedSegment>;
 
@@ -196,7 +199,9 @@ async fn folder(node: &Node, path: &Path, cache: &mut SegmentCache) -> Result<Fo
         let stamp = &listing[name];
         let decode = |range, bytes: Vec<u8>, earlier| {
             let (name, stamp) = (name.clone(), stamp.clone());
-            blocking(move || CachedSegment::decode(&name, range, stamp, &bytes, earlier))
+            decoding(bytes.len(), move || {
+                CachedSegment::decode(&name, range, stamp, &bytes, earlier)
+            })
         };
         match FileName::parse(name) {
             FileName::Closed { .. } if cache.contains_key(name) => {}
@@ -254,17 +259,22 @@ async fn folder(node: &Node, path: &Path, cache: &mut SegmentCache) -> Result<Fo
             }
         }
     }
-    let decoded = cache
-        .values()
-        .map(|cached| cached.segment.clone())
-        .collect();
-    blocking(move || fetched.decode(decoded)).await
+    let segments = Vec::from_iter(cache.values().map(|cached| cached.segment.clone()));
+    let entries_bytes = segments
+        .iter()
+        .map(|segment| size_of_val(&segment.entries[..]))
+        .sum();
+    decoding(entries_bytes, move || fetched.decode(segments)).await
 }
 
-/// Keeps the checksumming of large segments off the async worker threads.
-async fn blocking<T: Send + 'static>(
+/// Keeps the work on a large input off the async worker threads.
+async fn decoding<T: Send + 'static>(
+    input_bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, FetchError> {
+    if input_bytes <= INLINE_BYTES {
+        return Ok(work());
+    }
     tokio::task::spawn_blocking(work)
         .await
         .map_err(|error| FetchError::Final(UnreadKind::Error, error.to_string()))

@@ -5,7 +5,7 @@
 //!
 //! A kept connection that fails is replaced at once, so an error is that of a new connection, unless it is a timeout.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use dqlite_wire::{
     Server,
@@ -80,12 +80,12 @@ impl<P: Product> RestDaemon<P> {
         (answer.leader?.address == address).then_some(answer.servers)
     }
 
-    /// Those of these members that answer promptly, on a kept connection, that they know no leader.
-    pub(super) async fn without_leader(
+    /// The leader's address according to each of these members that answers promptly, on a kept connection.
+    pub(super) async fn named_leaders(
         &self,
         addresses: &[String],
         limit: Duration,
-    ) -> BTreeSet<String> {
+    ) -> BTreeMap<String, Option<String>> {
         let mut questions = JoinSet::new();
         for address in addresses.iter().cloned() {
             let Some(kept) = self.kept.take(&address) else {
@@ -93,14 +93,11 @@ impl<P: Product> RestDaemon<P> {
             };
             let all = std::sync::Arc::clone(&self.kept);
             questions.spawn(async move {
-                let answer = ask_on(&all, kept, Question::Leader, limit);
-                answer
-                    .await
-                    .is_ok_and(|it| it.leader.is_none())
-                    .then_some(address)
+                let answer = ask_on(&all, kept, Question::Leader, limit).await.ok()?;
+                Some((address, answer.leader.map(|leader| leader.address)))
             });
         }
-        let mut found = BTreeSet::new();
+        let mut found = BTreeMap::new();
         let collect = async {
             while let Some(answer) = questions.join_next().await {
                 found.extend(answer.ok().flatten());

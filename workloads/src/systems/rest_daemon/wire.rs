@@ -9,7 +9,7 @@
 //! | readers of `raft` | the node itself | each node's own view, also a follower's |
 //! | data clients | the node itself, then its leader | cut off if the node is partitioned or no longer trusted |
 
-use std::{io, net::SocketAddr, path::Path, time::Duration};
+use std::{collections::BTreeMap, io, net::SocketAddr, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use dqlite_wire::client::{
@@ -71,6 +71,23 @@ fn upgraded(head: &str) -> io::Result<()> {
         Some("403") => Err(io::Error::new(io::ErrorKind::PermissionDenied, message)),
         _ => Err(other(message)),
     }
+}
+
+/// The first address is the client's own node. `named` has the leaders that some members have just named.
+///
+/// The own node's leader takes that node's place, and members without a leader are left out. Any other member's answer
+/// does not count, since the client may be cut off from it.
+fn seeds_worth_a_handshake(
+    addresses: Vec<String>,
+    named: &BTreeMap<String, Option<String>>,
+) -> Vec<String> {
+    let seeds = addresses.into_iter().enumerate();
+    let worthwhile = seeds.filter_map(|(position, address)| match named.get(&address) {
+        Some(None) => None,
+        Some(Some(leader)) if position == 0 => Some(leader.clone()),
+        _ => Some(address),
+    });
+    worthwhile.collect()
 }
 
 impl<P: Product> RestDaemon<P> {
@@ -195,11 +212,9 @@ impl<P: Product> RestDaemon<P> {
         let others = others
             .take(nodes.len())
             .filter(|other| other.name != node.name);
-        let mut seeds: Vec<String> = others.map(|seed| self.address(seed)).collect();
-        // While there is no leader, each operation would otherwise make a handshake with every member.
-        let in_vain = self.without_leader(&seeds, scaled(QUERY_TIMEOUT)).await;
-        seeds.retain(|seed| !in_vain.contains(seed));
-        seeds.insert(0, self.address(node));
+        let addresses = Vec::from_iter([node].into_iter().chain(others).map(|it| self.address(it)));
+        let named = self.named_leaders(&addresses, scaled(QUERY_TIMEOUT)).await;
+        let seeds = seeds_worth_a_handshake(addresses, &named);
         let options = DiscoverOptions {
             attempt_timeout: ATTEMPT_TIMEOUT.min(timeout),
             limits: ConnectionLimits::default(),
@@ -369,6 +384,22 @@ pub(crate) fn not_served(error: &ClientError) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_client_goes_straight_to_the_leader_of_its_own_node_only() {
+        for (named, expected) in [
+            (vec![], vec!["own", "b", "c"]),
+            (vec![("own", Some("c")), ("b", None)], vec!["c", "c"]),
+            (vec![("own", None), ("b", Some("c"))], vec!["b", "c"]),
+        ] {
+            let owned = |(member, leader): (&str, Option<&str>)| {
+                (member.to_owned(), leader.map(str::to_owned))
+            };
+            let named = named.into_iter().map(owned).collect();
+            let addresses = ["own", "b", "c"].map(str::to_owned).into();
+            assert_eq!(seeds_worth_a_handshake(addresses, &named), expected);
+        }
+    }
 
     #[test]
     fn only_101_is_an_upgrade() {
