@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use harness_core::{length, sync::Lock};
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
 use super::ActiveRun;
 use crate::recorder::Recorder;
@@ -52,6 +55,7 @@ impl ActiveRun<'_> {
             return tasks;
         }
         let ((cluster, nodes, observed), has_changes) = (shared(), self.membership.is_some());
+        let has_settled = Arc::clone(&self.has_settled);
         tasks.spawn(async move {
             loop {
                 let asked_ns = clock.now_ns();
@@ -64,7 +68,8 @@ impl ActiveRun<'_> {
                     }
                     all.push((asked_ns, names));
                 }
-                sleep(VOTERS_INTERVAL).await;
+                // A request with a member down is judged only if the voters were read since the last change.
+                let _ = timeout(VOTERS_INTERVAL, has_settled.notified()).await;
             }
         });
         tasks

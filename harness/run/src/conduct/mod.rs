@@ -45,6 +45,7 @@ use harness_workloads::{
     workload::Workload,
 };
 use thiserror::Error;
+use tokio::sync::Notify;
 
 use self::membership::MembershipRun;
 use crate::{
@@ -294,6 +295,8 @@ struct ActiveRun<'a> {
     line_watch: Option<LineWatch>,
     daemons: Option<daemons::DaemonWatchers>,
     observed: SharedObserved,
+    /// Notified when a step has seen the cluster settle under a fault.
+    has_settled: Arc<Notify>,
     /// Joins and removes, once all are recorded.
     changes: Vec<Event>,
     /// The stop within a single restart.
@@ -324,6 +327,7 @@ impl<'a> ActiveRun<'a> {
             line_watch: None,
             daemons: None,
             observed: Arc::default(),
+            has_settled: Arc::default(),
             changes: Vec::new(),
             own_stop: Arc::default(),
             settled: None,

@@ -50,7 +50,8 @@ impl ActiveRun<'_> {
             next_process: recorder.claim_processes(script.processes(), 1).into(),
             stop: stop.clone(),
         };
-        let driver = StepDriver::new(cluster, self.executor.clone(), switch, self.setup.seed);
+        let driver = StepDriver::new(cluster, self.executor.clone(), switch, self.setup.seed)
+            .notifying(Arc::clone(&self.has_settled));
         let (began, limit) = (Instant::now(), self.setup.time_limit);
         let mut reader = self.settings_reader();
         let steps = settings::read_during(reader.as_mut(), recorder, driver.run(&script));

@@ -13,6 +13,7 @@ use harness_nemesis::{
 };
 use rand::Rng;
 use tokio::{
+    sync::Notify,
     task::JoinHandle,
     time::{sleep, timeout},
 };
@@ -82,6 +83,7 @@ pub struct StepDriver<'a> {
     /// By their place in the file.
     required: BTreeMap<&'a str, RequiredFault>,
     log: StepLog,
+    has_settled: Arc<Notify>,
 }
 
 impl<'a> StepDriver<'a> {
@@ -98,6 +100,7 @@ impl<'a> StepDriver<'a> {
             seed,
             picked: PickedNodes::new(),
             faults: Vec::new(),
+            has_settled: Arc::default(),
             background: Vec::new(),
             required: BTreeMap::new(),
             log: StepLog::default(),
@@ -141,6 +144,14 @@ impl<'a> StepDriver<'a> {
 
     fn now_ns(&self) -> u64 {
         self.cluster.recorder.clock().now_ns()
+    }
+
+    /// `has_settled` is notified after each `wait: settled` during a fault.
+    pub(crate) fn notifying(self, has_settled: Arc<Notify>) -> Self {
+        Self {
+            has_settled,
+            ..self
+        }
     }
 
     fn draw_ms(&self, number: u32, (from_ms, to_ms): (u64, u64)) -> u64 {
@@ -193,6 +204,13 @@ impl<'a> StepDriver<'a> {
             }
             StepAction::Request(request) => cluster.request(request, step, &self.picked).await,
         };
+        if matches!(step.action, StepAction::Request(StepRequest::Settled))
+            && !self.faults.is_empty()
+        {
+            self.has_settled.notify_one();
+            // The reading must begin before the next step does.
+            tokio::task::yield_now().await;
+        }
         self.record(step, start_ns, self.now_ns(), result);
     }
 
