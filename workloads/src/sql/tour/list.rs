@@ -206,6 +206,13 @@ const FORBIDDEN: &[TourStep] = &[
     refuses("ATTACH 'harness-attached' AS other", ""),
     refuses("PRAGMA journal_mode = DELETE", ""),
     refuses("PRAGMA wal_checkpoint(TRUNCATE)", ""),
+    refuses("PRAGMA wal_autocheckpoint = 1", ""),
+    refuses("PRAGMA page_size = 512", ""),
+    refuses("PRAGMA synchronous = FULL", ""),
+    refuses("PRAGMA locking_mode = EXCLUSIVE", ""),
+    refuses("VACUUM INTO 'harness-copy'", ""),
+    returns("PRAGMA journal_mode", "wal"),
+    returns("PRAGMA page_size", "4096"),
     changes("INSERT INTO t VALUES (1)", 1),
     on_second(returns("SELECT * FROM t", "1")),
 ];
