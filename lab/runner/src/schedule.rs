@@ -21,18 +21,18 @@ const LABS_PER_PROCESSOR: usize = 3;
 const LABS_MAX: usize = 12;
 const PROBE_TIME: Duration = Duration::from_secs(2);
 /// Options of `harness lab image build`, the slowest first.
-const IMAGES: [&str; 5] = [
+const IMAGES: [&str; 6] = [
     "--suite trixie --with microcluster@v2.2.4",
+    "--suite forky --with dqlite@app",
     "--suite trixie --with dqlite,incus --packages sudo",
     "--suite bookworm --with dqlite,lxd",
     "--suite trixie --with etcd,nats,ovsdb",
     "--suite bookworm --with dqlite",
 ];
-const FULL_IMAGES: [&str; 9] = [
+const FULL_IMAGES: [&str; 8] = [
     "--suite forky --with incus",
     "--suite trixie --with valkey",
     "--suite forky --with rabbitmq",
-    "--suite forky --with dqlite@app",
     "--suite bookworm --with dqlite --bootable",
     "--suite trixie --with dqlite,incus",
     "--suite trixie --with dqlite,lxd",

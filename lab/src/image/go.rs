@@ -113,13 +113,20 @@ impl GoProgram {
         text
     }
 
+    /// The files for this suite, each with its path in the program's folder.
+    pub(super) fn files_of(&self, suite: Suite) -> impl Iterator<Item = (&str, &str)> {
+        self.files.iter().filter_map(move |(name, contents)| {
+            let (only_in, path) = name.split_once('/').unwrap_or((suite.name(), name));
+            (only_in == suite.name()).then_some((path, *contents))
+        })
+    }
+
     pub(super) fn write_source(&self, folder: &Path, suite: Suite) -> Result<(), StateError> {
         state::make_folder(folder, 0o755)?;
-        for (name, contents) in self.files {
-            let (only_in, name) = name.split_once('/').unwrap_or((suite.name(), name));
-            if only_in == suite.name() {
-                state::write_atomic(&folder.join(name), 0o644, contents.as_bytes())?;
-            }
+        for (name, contents) in self.files_of(suite) {
+            let path = folder.join(name);
+            state::make_folder(path.parent().unwrap_or(folder), 0o755)?;
+            state::write_atomic(&path, 0o644, contents.as_bytes())?;
         }
         Ok(())
     }

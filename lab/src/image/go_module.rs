@@ -27,6 +27,10 @@ const VERSION_FILE: &str = "library-version";
 /// Where the checkout is, seen from the program, in the container and outside it.
 const CHECKOUT: &str = "../src";
 
+/// The build tag that leaves out a program's optional files. A checkout that changes the interface which only those files
+/// use can then still be tested.
+const MINIMAL_TAG: &str = "minimal";
+
 struct Requirement {
     module: &'static str,
     version: &'static str,
@@ -156,14 +160,19 @@ impl GoProgram {
     }
 
     /// Makes the program in `folder` import this major version of its library.
-    fn import(&self, folder: &Path, library: &str, module: &str) -> Result<(), StateError> {
-        for (name, _) in self.files.iter().filter(|(name, _)| name.ends_with(".go")) {
-            let path = folder.join(name.rsplit('/').next().unwrap_or(name));
-            // The files of other suites are not there.
-            if let Ok(source) = fs::read_to_string(&path) {
-                let changed = with_imports(&source, library, module);
-                state::write_atomic(&path, 0o644, changed.as_bytes())?;
-            }
+    fn import(
+        &self,
+        folder: &Path,
+        suite: Suite,
+        library: &str,
+        module: &str,
+    ) -> Result<(), StateError> {
+        for (name, source) in self
+            .files_of(suite)
+            .filter(|(name, _)| name.ends_with(".go"))
+        {
+            let changed = with_imports(source, library, module);
+            state::write_atomic(&folder.join(name), 0o644, changed.as_bytes())?;
         }
         Ok(())
     }
@@ -196,7 +205,7 @@ impl GoProgram {
                 replaced.filter(|own| *own != module && self.library(suite, own) == Some(module));
             if let Some(own) = other_major {
                 published = None;
-                self.import(folder, module, own)?;
+                self.import(folder, suite, module, own)?;
                 // The checkout replaces this version, which need not exist.
                 lines += &format!("require {own} v{}.0.0\n", major(own));
                 continue;
@@ -304,15 +313,24 @@ impl GoProgram {
         let modules = go::run(&go, folder, &[], &["env", "GOMODCACHE"])?
             .trim()
             .to_owned();
-        let command = format!(
-            "cd /program; GOMODCACHE=/modules GOPROXY=off GOTOOLCHAIN=local GOGC=400 {} /modules/{} build {} {} -tags={} -o /out/usr/local/bin/{}",
-            CGO_VARIABLES.join(" "),
-            go.strip_prefix(&modules).unwrap_or(&go).display(),
-            BUILD_FLAGS.join(" "),
-            go_checkout::race_flag(),
-            self.tags,
-            self.name
-        );
+        let build = |tags: &str| {
+            format!(
+                "GOMODCACHE=/modules GOPROXY=off GOTOOLCHAIN=local GOGC=400 {} /modules/{} build {} {} -tags={tags} -o /out/usr/local/bin/{}",
+                CGO_VARIABLES.join(" "),
+                go.strip_prefix(&modules).unwrap_or(&go).display(),
+                BUILD_FLAGS.join(" "),
+                go_checkout::race_flag(),
+                self.name
+            )
+        };
+        let mut command = format!("cd /program; {}", build(self.tags));
+        let constraint = format!("//go:build !{MINIMAL_TAG}");
+        if self
+            .files_of(suite)
+            .any(|(_, source)| source.starts_with(&constraint))
+        {
+            command += &format!(" || {}", build(&format!("{},{MINIMAL_TAG}", self.tags)));
+        }
         Ok((command, modules))
     }
 }

@@ -84,8 +84,10 @@ static BUILT_IN: &[&SystemDescriptor] = &[
 ];
 
 /// What registers the own procedures of a system in that list. Its descriptor is released, and has no field for it.
-static OWN_PROCEDURES: &[(&SystemDescriptor, fn())] =
-    &[(&microcluster::DESCRIPTOR, microcluster::register_procedures)];
+static OWN_PROCEDURES: &[(&SystemDescriptor, fn())] = &[
+    (&dqlite::DESCRIPTOR, dqlite::register_procedures),
+    (&microcluster::DESCRIPTOR, microcluster::register_procedures),
+];
 
 fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
     BUILT_IN.iter().copied().chain(from_file::built_in())

@@ -61,7 +61,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     // A heal sends no wrong request, so the suite does not matter to it.
     restore: |config| {
         let stored = StoredOptions::deserialize(config).ok()?;
-        Some(configured(stored, false))
+        Some(configured(stored, None))
     },
     known_behaviour: facts::known_behaviour,
     explain,
@@ -154,19 +154,19 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
         failure_domains: DomainList::from_values(values)?,
         poisons_memory: values.switch(POISON_OPTION.name),
     };
-    Ok(configured(stored, is_on_bookworm(values)))
+    Ok(configured(stored, suite_of(values)))
 }
 
 /// Bookworm is the default suite of a built-in lab.
-pub(super) fn is_on_bookworm(values: &Values) -> bool {
-    values
-        .text("suite")
-        .map_or(values.get("lab").is_none(), |suite| {
-            suite == Suite::Bookworm.name()
-        })
+pub(super) fn suite_of(values: &Values) -> Option<Suite> {
+    match values.text("suite") {
+        Some(name) => name.parse().ok(),
+        None => values.get("lab").is_none().then_some(Suite::Bookworm),
+    }
 }
 
-fn configured(stored: StoredOptions, is_on_bookworm: bool) -> Configured {
+fn configured(stored: StoredOptions, suite: Option<Suite>) -> Configured {
+    super::register_procedures();
     let options = stored.released;
     Configured {
         software: DESCRIPTOR
@@ -176,7 +176,7 @@ fn configured(stored: StoredOptions, is_on_bookworm: bool) -> Configured {
         stored: json!(stored),
         make: Arc::new(move |nodes, _| {
             Arc::new(Dqlite {
-                is_on_bookworm,
+                suite,
                 failure_domains: stored.failure_domains.clone(),
                 poisons_memory: stored.poisons_memory,
                 ..Dqlite::new(nodes, options)

@@ -20,7 +20,7 @@ use harness_core::meta::{
     ProcessExit,
     record::requests::{FailureDomains, RequestRules},
 };
-use harness_lab::{Exec, Node, doctor::SystemNeeds, patience::scaled};
+use harness_lab::{Exec, Node, doctor::SystemNeeds, image::Suite, patience::scaled};
 use serde::{Deserialize, Serialize};
 
 use self::origin::NodeOrigin;
@@ -49,9 +49,11 @@ mod roles;
 mod saved;
 pub mod session;
 mod sources;
+mod tours;
 mod wrong;
 
 pub use descriptor::DESCRIPTOR;
+pub(crate) use tours::register_procedures;
 
 /// How long a cluster may take to form and its roles to settle.
 pub const FORM_TIMEOUT: Duration = Duration::from_secs(60);
@@ -82,15 +84,12 @@ const POISON: (&str, &str) = (
 /// Prints the version of go-dqlite from the build information in the program `$1`, and the versions of the packages
 /// that hold that program and its libraries.
 const VERSIONS_SCRIPT: &str = r#"program=$(command -v "$1") || exit 3
-installed() { xargs -r dpkg-query -W -f '${Package} ${Version}\n' 2>/dev/null; }
-owner() { dpkg -S "$1" 2>/dev/null | cut -d: -f1 | installed; }
 versions() {
   LC_ALL=C grep -aom1 '^dep.github.com/canonical/go-dqlite.*' "$1" | cut -f3 | sed 's/^v/go-dqlite /'
-  echo go-dqlite dqlite-tools libdqlite0 libdqlite1.17-0 libdqlite1.18-0 libraft0 libraft2 | installed
-  owner "$1"
-  ldd "$1" 2>/dev/null | sed -n 's/.*=> \(.*lib\(dqlite\|raft\)[^ ]*\).*/\1/p' | while read -r library; do
-    owner "$(readlink -f "$library")"
-  done
+  libraries=$(ldd "$1" 2>/dev/null | sed -n 's/.*=> \(.*lib\(dqlite\|raft\)[^ ]*\).*/\1/p' | xargs -r readlink -f)
+  owners=$(dpkg-query -S "$1" $libraries 2>/dev/null | cut -d: -f1)
+  dpkg-query -W -f '${Package} ${Version}\n' \
+    go-dqlite dqlite-tools libdqlite0 libdqlite1.17-0 libdqlite1.18-0 libraft0 libraft2 $owners 2>/dev/null
   true
 }
 remembered dqlite-versions versions "$program" /var/lib/dpkg/status /etc/ld.so.cache"#;
@@ -153,8 +152,8 @@ pub struct Dqlite {
     polls: Arc<polls::PollConnections>,
     failure_domains: DomainList,
     poisons_memory: bool,
-    /// Whether the run has bookworm's dqlite, which does not lock its data folder.
-    is_on_bookworm: bool,
+    /// `None` if it is not known, as on existing machines.
+    suite: Option<Suite>,
 }
 
 impl Dqlite {
@@ -167,7 +166,7 @@ impl Dqlite {
             polls: Arc::default(),
             failure_domains: DomainList::default(),
             poisons_memory: false,
-            is_on_bookworm: false,
+            suite: None,
         }
     }
 
@@ -202,10 +201,15 @@ impl Dqlite {
         } else {
             &[]
         };
-        traced
+        let traces = traced
             .iter()
-            .map(|name| (*name, "1"))
-            .chain(self.poisons_memory.then_some(POISON))
+            .map(|name| ((*name).to_owned(), "1".to_owned()));
+        traces.chain(self.environment_without_traces()).collect()
+    }
+
+    fn environment_without_traces(&self) -> Vec<(String, String)> {
+        let poison = self.poisons_memory.then_some(POISON).into_iter();
+        poison
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .chain([paths::PROCESS.temporary_files_variable()])
             .collect()

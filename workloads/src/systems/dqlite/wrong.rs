@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use async_trait::async_trait;
 use dqlite_wire::{Role, client::Deadline, outcome::Sent};
 use harness_core::{membership::wrong::Answer, view};
-use harness_lab::{Exec, Node};
+use harness_lab::{Exec, Node, image::Suite};
 
 use super::{Dqlite, outcome, paths, procedures::member_entry, roles::find_member, session};
 use crate::systems::wrong::{
@@ -145,12 +145,12 @@ impl WrongRequests for Dqlite {
             | R::ForeignAddress
             | R::SecondDaemon => Support::Refuses,
             // Any other program deletes the damaged files, and starts without them.
-            R::DamagedCopy if self.options.app.is_some() && !self.is_on_bookworm => {
+            R::DamagedCopy if self.options.app.is_some() && self.suite != Some(Suite::Bookworm) => {
                 Support::Refuses
             }
             // Raft takes the request, and then fails an assertion.
             R::RemoveLast => Support::MayDamage,
-            R::RecoverRunning | R::SecondDaemonIsolated if self.is_on_bookworm => {
+            R::RecoverRunning | R::SecondDaemonIsolated if self.suite == Some(Suite::Bookworm) => {
                 Support::MayDamage
             }
             R::RecoverRunning | R::SecondDaemonIsolated => Support::Refuses,

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt};
 
 use serde_json::Value;
 
-use super::lab::{holds_on, lab, on, run};
+use super::lab::{holds_on, lab, lines, on, run};
 use crate::support::{Folder, checker, expect_code, stderr};
 
 /// On a busy machine the load may acknowledge no write within a second, and a run without one is unknown.
@@ -162,4 +162,27 @@ fn an_edit_that_leaves_an_archive_is_made_on_one_member() {
     verdict_of(&Folder::new(), &steps, &["--system=lxd"], 0);
     let edited = ["n1", "n2", "n3"].map(|node| holds_on(node, "test -e /tmp/edited"));
     assert_eq!(edited, [true, false, false]);
+}
+
+#[test]
+fn the_tours_of_go_dqlite_pass() {
+    let tours = "values statements connections members roles transports options storage contention wire leaks";
+    let steps = Vec::from_iter(
+        tours
+            .split(' ')
+            .map(|tour| format!("procedure: tour-{tour}:n2")),
+    );
+    let steps = Vec::from_iter(steps.iter().map(String::as_str));
+    let options = [
+        "--system=dqlite@app",
+        "--suite=forky",
+        "--roles-interval=1s",
+        "--poison-memory",
+    ];
+    let folder = Folder::new();
+    verdict_of(&folder, &steps, &options, 0);
+    let passed = lines(&folder, "history.jsonl").into_iter().filter(|event| {
+        event["type"] == "ok" && event["f"].as_str().is_some_and(|f| f.starts_with("tour-"))
+    });
+    assert_eq!(passed.count(), steps.len());
 }

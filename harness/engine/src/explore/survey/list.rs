@@ -32,6 +32,9 @@ type Row = (usize, ClusterState, OperatorRequest);
 /// The size of cluster on which a request is tried if it is tried on only one.
 const USUAL_MEMBERS: usize = 3;
 
+/// A tour takes several seconds, so all of them would make the longest walk.
+const PROCEDURES_PER_GROUP: usize = 6;
+
 const JOIN_VIA_LEADER: OperatorRequest = Join(Asked::Leader);
 const JOIN_VIA_FOLLOWER: OperatorRequest = Join(Asked::Follower);
 const REMOVE_VIA_LEADER: OperatorRequest = Remove(Removed::Follower, Asked::Leader);
@@ -249,7 +252,8 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
         );
     }
     let (hardest, other_failed_joins) = failed_joins(vocabulary);
-    groups.insert(0, plain(&procedures_for_survey(vocabulary)));
+    let for_survey = procedures_for_survey(vocabulary);
+    groups.splice(..0, for_survey.chunks(PROCEDURES_PER_GROUP).map(plain));
     groups.push(plain(&other_failed_joins));
     groups.push(plain(&wrong(vocabulary)));
     groups.push(plain(FIVE_ALL_UP));

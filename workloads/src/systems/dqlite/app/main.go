@@ -40,7 +40,13 @@ var (
 	failureDomain = flag.Uint64("failure-domain", 0, "number of the node's failure domain")
 	gatewayAt     = flag.String("gateway", "", "address at which statements are taken for go-dqlite's driver")
 	newMembers    = flag.String("reconfigure", "", "write the members of this file into the data folder --dir, and exit")
+	tour          = flag.String("tour", "", "make this tour of go-dqlite with the members of --join, and exit")
 )
+
+// A build that has the tours replaces this function.
+var makeTour = func(name string, members []string) error {
+	return fmt.Errorf("%s is not in this build, because it does not compile with this go-dqlite", name)
+}
 
 func main() {
 	flag.Parse()
@@ -55,6 +61,10 @@ func run(ctx context.Context) error {
 	if *newMembers != "" {
 		return reconfigure(ctx, *dataRoot, *newMembers)
 	}
+	members := strings.FieldsFunc(*join, func(c rune) bool { return c == ',' })
+	if *tour != "" {
+		return makeTour(*tour, members)
+	}
 	if *apiAddress == "" || *dbAddress == "" || *dataRoot == "" {
 		return fmt.Errorf("--api, --db and --dir are required")
 	}
@@ -62,7 +72,7 @@ func run(ctx context.Context) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
-	node, err := newNode(folder, strings.FieldsFunc(*join, func(c rune) bool { return c == ',' }))
+	node, err := newNode(folder, members)
 	if err != nil {
 		return err
 	}

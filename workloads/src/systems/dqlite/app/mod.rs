@@ -54,7 +54,23 @@ pub(super) const SOFTWARE: Software = Software {
             "trixie/go.sum",
             "forky/node.go",
             "forky/go.mod",
-            "forky/go.sum"
+            "forky/go.sum",
+            "forky/tours.go",
+            "forky/tours/connections.go",
+            "forky/tours/contention.go",
+            "forky/tours/database.go",
+            "forky/tours/embedded.go",
+            "forky/tours/leaks.go",
+            "forky/tours/members.go",
+            "forky/tours/options.go",
+            "forky/tours/placement.go",
+            "forky/tours/roles.go",
+            "forky/tours/statements.go",
+            "forky/tours/storage.go",
+            "forky/tours/tours.go",
+            "forky/tours/transports.go",
+            "forky/tours/values.go",
+            "forky/tours/wire.go"
         ),
     }),
 };
@@ -175,7 +191,7 @@ impl AppOptions {
             return Err(OptionError::new(TRAILING.name, message));
         }
         let no_auto_recovery = values.get(AUTO_RECOVERY.name) == Some(&false.into());
-        if no_auto_recovery && super::descriptor::is_on_bookworm(values) {
+        if no_auto_recovery && super::descriptor::suite_of(values) == Some(Suite::Bookworm) {
             let message = "bookworm's go-dqlite cannot turn it off; use --suite trixie or forky";
             return Err(OptionError::new(AUTO_RECOVERY.name, message));
         }
