@@ -1,4 +1,4 @@
-//! Certificates for `rotate-certificate` and `--cluster-ca`.
+//! Certificates for `rotate-certificate`, `--cluster-ca` and `--fast-keys`.
 
 use std::time::Duration;
 
@@ -22,6 +22,9 @@ const AUTHORITY: &str = "harness CA";
 const ISSUED_FOR: Duration = Duration::from_secs(365 * 24 * 3600);
 /// A certificate is valid from this long ago, so that nodes whose clocks are behind accept it.
 const BACKDATED_S: i64 = 24 * 3600;
+const PRODUCTS_CURVE: Nid = Nid::SECP384R1;
+/// Go and OpenSSL have assembly for P-256.
+const FAST_CURVE: Nid = Nid::X9_62_PRIME256V1;
 const FINGERPRINT_BYTES: usize = 8;
 
 /// A certificate and its key, in PEM. [`Self::new`] makes a self-signed one.
@@ -40,8 +43,17 @@ pub(super) fn fingerprint(certificate: &X509) -> Result<String, ErrorStack> {
 
 impl KeyPair {
     pub fn new(valid_for: Duration) -> Result<Self, ErrorStack> {
-        let key = new_key()?;
-        let mut builder = unsigned_for_cluster(&key, NAME, valid_for)?;
+        Self::self_signed(PRODUCTS_CURVE, NAME, valid_for)
+    }
+
+    /// A pair for this host, whose handshakes take a fraction of the usual processor time.
+    pub(super) fn fast(host: &str) -> Result<Self, ErrorStack> {
+        Self::self_signed(FAST_CURVE, host, ISSUED_FOR)
+    }
+
+    fn self_signed(curve: Nid, host: &str, valid_for: Duration) -> Result<Self, ErrorStack> {
+        let key = new_key(curve)?;
+        let mut builder = unsigned_for_cluster(&key, host, host, valid_for)?;
         builder.sign(&key, MessageDigest::sha384())?;
         Self::of(&builder.build(), &key)
     }
@@ -65,14 +77,14 @@ pub(super) struct IssuedKeyPair {
 impl IssuedKeyPair {
     /// The CA is a new one, and its key is dropped.
     pub fn new() -> Result<Self, ErrorStack> {
-        let authority_key = new_key()?;
+        let authority_key = new_key(PRODUCTS_CURVE)?;
         let mut authority = unsigned(&authority_key, AUTHORITY, AUTHORITY, ISSUED_FOR)?;
         authority.append_extension(BasicConstraints::new().critical().ca().build()?)?;
         authority.append_extension(KeyUsage::new().key_cert_sign().build()?)?;
         authority.sign(&authority_key, MessageDigest::sha384())?;
 
-        let key = new_key()?;
-        let mut builder = unsigned_for_cluster(&key, AUTHORITY, ISSUED_FOR)?;
+        let key = new_key(PRODUCTS_CURVE)?;
+        let mut builder = unsigned_for_cluster(&key, NAME, AUTHORITY, ISSUED_FOR)?;
         builder.sign(&authority_key, MessageDigest::sha384())?;
         Ok(Self {
             pair: KeyPair::of(&builder.build(), &key)?,
@@ -81,8 +93,8 @@ impl IssuedKeyPair {
     }
 }
 
-fn new_key() -> Result<PKey<Private>, ErrorStack> {
-    let group = EcGroup::from_curve_name(Nid::SECP384R1)?;
+fn new_key(curve: Nid) -> Result<PKey<Private>, ErrorStack> {
+    let group = EcGroup::from_curve_name(curve)?;
     PKey::from_ec_key(EcKey::generate(&group)?)
 }
 
@@ -122,12 +134,13 @@ fn unsigned(
 /// A certificate that the members can present both as servers and as clients.
 fn unsigned_for_cluster(
     key: &PKey<Private>,
+    host: &str,
     issuer: &str,
     valid_for: Duration,
 ) -> Result<X509Builder, ErrorStack> {
-    let mut builder = unsigned(key, NAME, issuer, valid_for)?;
+    let mut builder = unsigned(key, host, issuer, valid_for)?;
     let names = SubjectAlternativeName::new()
-        .dns(NAME)
+        .dns(host)
         .build(&builder.x509v3_context(None, None))?;
     builder.append_extension(names)?;
     builder.append_extension(

@@ -43,6 +43,7 @@ macro_rules! release {
                         "endpoints.go",
                         include_str!("daemon/endpoints/endpoints.go"),
                     ),
+                    ("ask.go", include_str!("daemon/ask/ask.go")),
                     ("upgrades.go", include_str!("daemon/upgrades/upgrades.go")),
                     ($adapter, include_str!(concat!("daemon/", $adapter))),
                     (
@@ -91,7 +92,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
     explain: |_, _| None,
     log_errors: &[],
     checkers: |_| Vec::new(),
-    short_timers: &[("heartbeat", "1s")],
+    short_timers: &[("heartbeat", "1s"), (FAST_KEYS, "true")],
     settings: &[
         &[("hooks", "pre-join=2s,pre-remove=2s")],
         &[("heartbeat", "10s")],
@@ -120,6 +121,7 @@ pub static DESCRIPTOR: SystemDescriptor = SystemDescriptor {
 const FILE: &str = "microcluster-options";
 const DOMAIN: &str = "member-domain";
 const CLUSTER_CA: &str = "cluster-ca";
+const FAST_KEYS: &str = "fast-keys";
 const HEARTBEAT_MS: RangeInclusive<u64> = 500..=60_000;
 
 const OPTIONS: &[OptionSpec] = &[
@@ -151,6 +153,11 @@ const OPTIONS: &[OptionSpec] = &[
         "microcluster: the formed cluster gets a certificate from a CA, in place of its self-signed one",
     ),
     OptionSpec::new(
+        FAST_KEYS,
+        Type::Switch,
+        "microcluster: fresh nodes get P-256 certificates, whose handshakes cost far less than those of the library's P-384",
+    ),
+    OptionSpec::new(
         FILE,
         Type::File,
         "A product's own daemon, from a YAML file (its fields: workloads/microcluster.md) [default: the built-in microd]",
@@ -180,6 +187,7 @@ fn configure(values: &mut Values) -> Result<Configured, OptionError> {
         hooks: hooks.map_err(|message| OptionError::new("hooks", message))?,
         domain: values.parse(DOMAIN)?,
         has_ca: values.switch(CLUSTER_CA),
+        has_fast_keys: values.switch(FAST_KEYS),
         storage: Storage::from_values(values)?,
         daemon: daemon_options(values)?,
         serves_v3: Arc::default(),

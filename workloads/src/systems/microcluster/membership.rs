@@ -190,7 +190,9 @@ impl Microcluster {
 #[async_trait]
 impl Membership for Microcluster {
     async fn stand_by(&self, node: &Node) -> Result<ProcessEvidence, CapabilityError> {
-        self.start_empty(node).await
+        let started = self.start_empty(node).await?;
+        self.offer_fast_key(node, "server").await;
+        Ok(started)
     }
 
     fn joins_unwiped(&self) -> bool {

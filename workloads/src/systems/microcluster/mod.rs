@@ -368,6 +368,10 @@ impl System for Microcluster {
 
     async fn form(&self, nodes: &[Node]) -> Result<(), SystemError> {
         let first = self.start_all(nodes).await?;
+        for node in nodes {
+            self.offer_fast_key(node, "server").await;
+        }
+        self.offer_fast_key(first, "cluster").await;
         let (name, address) = (first.name.as_str(), self.address(first));
         let started = self
             .initialize(first, name, &address, None, scaled(STEP_TIMEOUT))

@@ -44,6 +44,8 @@ pub struct MicroclusterOptions {
     pub domain: Option<Domain>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_ca: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_fast_keys: bool,
     pub storage: Storage,
     pub daemon: DaemonOptions,
     /// Learnt from the daemon's answers, since a product's daemon may embed either major version.

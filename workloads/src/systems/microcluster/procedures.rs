@@ -37,11 +37,11 @@ pub(super) struct ShownMember {
     name: String,
 }
 
-/// Fails if the node has the `microd` of an earlier harness, which has neither upgrades nor endpoints of its own.
+/// Fails if the node has the `microd` of an earlier harness, which lacks what upgrades and tours need.
 pub(super) async fn require_current_microd(node: &Node) -> Result<(), ChangeError> {
     let usage = node.transport.exec(Exec::new([PROGRAM, "-help"])).await;
     let usage = usage.map_err(|error| interrupted(error.into()))?;
-    match usage.stderr_text().contains("endpoints of its own") {
+    match usage.stderr_text().contains("-pre-init-address") {
         true => Ok(()),
         false => not_offered(),
     }
@@ -74,6 +74,28 @@ impl Microcluster {
             .await
             .map(drop)
             .map_err(|error| failed(error.describe()))
+    }
+
+    /// With `--fast-keys`, replaces the certificate `server` or `cluster` of a daemon that is in no cluster.
+    ///
+    /// A daemon that refuses makes its own, which only costs time. So does one whose member's name is not its host's.
+    pub(super) async fn offer_fast_key(&self, node: &Node, certificate: &str) {
+        if !self.options.has_fast_keys {
+            return;
+        }
+        let offer = async {
+            let pair = KeyPair::fast(node.name.as_str()).map_err(|error| error.to_string())?;
+            let body = json!({ "cert": pair.certificate, "key": pair.key });
+            let path = format!("/core/1.0/cluster/certificates/{certificate}");
+            let answer = self.rest(node, &Method::PUT, &path, Some(&body), scaled(STEP_TIMEOUT));
+            answer.await.map_err(|error| error.describe())
+        };
+        if let Err(cause) = offer.await {
+            tracing::warn!(
+                "{} keeps its own {certificate} certificate: {cause}",
+                node.name
+            );
+        }
     }
 
     /// The library takes the socket of a killed daemon for a running one.

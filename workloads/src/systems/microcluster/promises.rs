@@ -103,6 +103,12 @@ mod tests {
     use crate::systems::microcluster::DESCRIPTOR;
 
     #[test]
+    fn microd_logs_every_heartbeat_from_the_same_interval_on() {
+        let line = format!("rareHeartbeat = {} * time.Second", RARE_HEARTBEAT_MS / 1000);
+        assert!(include_str!("daemon/hooks.go").contains(&line), "{line}");
+    }
+
+    #[test]
     fn only_a_hook_that_is_set_to_fail_excuses_its_request() {
         let error = OpError::new(ANSWERED_ERROR, "the daemon answered 500");
         for (hooks, excused) in [

@@ -10,20 +10,20 @@ use hyper::Method;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Microcluster, PROCESS,
-    options::hook_file,
-    procedures::require_current_microd,
-    tours::{self, Tour},
+    Microcluster, PROCESS, options::hook_file, procedures::require_current_microd, tours::Tour,
 };
-use crate::systems::{
-    rest_daemon::{
-        POLL_INTERVAL, Product,
-        obstacle::{self, Obstacle},
-        rest::RestError,
-    },
-    wrong::{
-        INVALID_NAME, NotSent, OTHER_ADDRESS, OwnFiles, Parties, STRANGER, Support, WrongRequest,
-        WrongRequests, answer_of_call, run_command,
+use crate::{
+    procedures::own,
+    systems::{
+        rest_daemon::{
+            POLL_INTERVAL, Product,
+            obstacle::{self, Obstacle},
+            rest::RestError,
+        },
+        wrong::{
+            INVALID_NAME, NotSent, OTHER_ADDRESS, OwnFiles, Parties, STRANGER, Support,
+            WrongRequest, WrongRequests, answer_of_call, run_command,
+        },
     },
 };
 
@@ -160,7 +160,7 @@ impl Microcluster {
         let made = self.make_tour(Tour::of_outsider(), parties.outsider()?, members);
         match made.await {
             Ok(evidence) => Ok(Answer::Refused(evidence)),
-            Err(ChangeError::Indeterminate(error)) if error.kind == tours::WRONG_ANSWER => {
+            Err(ChangeError::Indeterminate(error)) if error.kind == own::WRONG_ANSWER => {
                 Ok(Answer::Accepted(error.message))
             }
             Err(error @ ChangeError::Indeterminate(_)) => answer_of_call::<()>(Err(error)),

@@ -148,6 +148,9 @@ steps:
   - procedure: tour-forwarding:n2
   - procedure: tour-listeners:n2
   - procedure: tour-recovery:n2
+  - procedure: tour-settings:n2
+  - procedure: tour-resets:n2
+  - procedure: tour-schemas:n2
 skip: [probes]
 reproduced: [checker: requests]
 ";
@@ -156,7 +159,13 @@ reproduced: [checker: requests]
     let system = "--system=microcluster@v2.2.4";
     let output = run(
         &folder,
-        &[system, "--heartbeat=1s", "--initial=3", &scenario],
+        &[
+            system,
+            "--heartbeat=1s",
+            "--fast-keys",
+            "--initial=3",
+            &scenario,
+        ],
     );
     assert_only_defects_of_the_product(&folder, output.status.code());
     if stdout(&output).contains(HANG_UP_PANIC) {
@@ -169,7 +178,7 @@ reproduced: [checker: requests]
         .iter()
         .filter(is_tour)
         .filter(|event| event["type"] == "ok");
-    assert_eq!(passed.count(), 7);
+    assert_eq!(passed.count(), 10);
 
     let log = folder.latest().join("logs/n2/microcluster.log");
     let text = std::fs::read_to_string(&log).unwrap();

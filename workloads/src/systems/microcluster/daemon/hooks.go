@@ -24,6 +24,9 @@ func hooksIn(dir string) *hooks {
 		PreInit: func(ctx context.Context, _ daemonState, bootstrap bool, config map[string]string) error {
 			return runHook(ctx, dir, "pre-init", "bootstrap", bootstrap, "node", config["node"])
 		},
+		PostBootstrap: func(ctx context.Context, _ daemonState, _ map[string]string) error {
+			return runHook(ctx, dir, "post-bootstrap")
+		},
 		PreJoin: func(ctx context.Context, _ daemonState, config map[string]string) error {
 			return runHook(ctx, dir, "pre-join", "node", config["node"])
 		},

@@ -14,6 +14,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -33,6 +34,7 @@ const usage = `usage: microd [FLAGS] COMMAND
   list                     list the members
   remove NAME              remove a member; see --force and --address
   sql QUERY                run SQL on the cluster's database
+  ask METHOD TARGET BODY   send a request to a path of the control socket, or to a URL
   cluster show             print the local dqlite configuration as YAML
   cluster edit             replace it with the YAML on standard input; stop all daemons first
   version                  print the version of the library
@@ -51,6 +53,8 @@ var (
 	hooksDir  = flag.String("hooks-dir", "/srv/harness/microcluster/hooks", "daemon: folder of the files HOOK.fail and HOOK.wait")
 	upgrades  = flag.String("upgrades-dir", "/srv/harness/microcluster/upgrades", "daemon: folder of the files NAME.schema and NAME.api")
 	heartbeat = flag.Duration("heartbeat", 10*time.Second, "daemon: heartbeat interval")
+	noHooks   = flag.Bool("no-hooks", false, "daemon: give the library no hooks")
+	preInit   = flag.String("pre-init-address", "", "daemon: address to listen on before a bootstrap or join")
 	timeout   = flag.Duration("timeout", time.Minute, "time limit of every command but daemon")
 	force     = flag.Bool("force", false, "remove: go on when the member does not answer")
 	address   = flag.String("address", "", "remove: address of a member that is not in the truststore (v3 only)")
@@ -102,6 +106,8 @@ func run(args []string) error {
 		return app.RemoveClusterMember(ctx, args[1], *address, *force)
 	case is("sql", 1):
 		return query(ctx, app, args[1])
+	case is("ask", 3):
+		return ask(ctx, filepath.Join(*stateDir, "control.socket"), args[1], args[2], args[3])
 	case is("cluster", 1) && args[1] == "show":
 		return showCluster(app)
 	case is("cluster", 1) && args[1] == "edit":
@@ -116,7 +122,10 @@ func serve(app application) error {
 	args.Version = libraryVersion()
 	args.HeartbeatInterval = *heartbeat
 	args.DrainConnectionsTimeout = drainTimeout
-	args.Hooks = hooksIn(*hooksDir)
+	args.PreInitListenAddress = *preInit
+	if !*noHooks {
+		args.Hooks = hooksIn(*hooksDir)
+	}
 	args.ExtensionServers = ownServers()
 	updates, extensions, err := upgradesIn(*upgrades)
 	if err != nil {

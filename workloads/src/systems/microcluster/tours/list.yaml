@@ -167,7 +167,7 @@ tour-listeners:
     - {ask: GET /core/1.0, as: member, shows: {name: "{name}", ready: true}}
 
 tour-recovery:
-  summary: edits the members wrongly, in a copy of a member's folder
+  summary: edits the members wrongly, and looks at the files and backups of a recovery
   steps:
     - {edit: "s/role: .*/role: spare/", expect: refusal}
     - {edit: "0,/role: .*/s//role: absent/", expect: refusal}
@@ -176,6 +176,28 @@ tour-recovery:
     - {edit: "0,/name: .*/s//name: stranger/", expect: refusal}
     - {edit: "0,/id: .*/s//id: 7/", expect: refusal}
     - {edit: "1,4d", expect: refusal}
+    - aside: recovery_keeps_backups
+
+tour-settings:
+  summary: starts daemons without hooks, on IPv6, with a listener before their bootstrap, and with wrong settings
+  steps:
+    - aside: other_surroundings
+    - aside: listener_before_init
+    - aside: wrong_settings
+    - aside: joiner_gets_certificates
+
+tour-resets:
+  summary: bootstraps and joins daemons again that have reset themselves, without a wipe
+  steps:
+    - aside: second_attempts
+    - aside: removed_member_returns
+    - aside: token_of_other_cluster
+
+tour-schemas:
+  summary: forms a cluster with a product's schema, and then downgrades, upgrades and patches it
+  steps:
+    - aside: schema_from_the_start
+    - aside: only_member_upgrades
 
 # The tours below are no procedures.
 

@@ -40,9 +40,9 @@ use crate::{
 
 /// The names of the tours that are procedures begin with this.
 const PREFIX: &str = "tour-";
-/// The kind of the error of a tour in which a step got another answer.
-pub(super) const WRONG_ANSWER: &str = "wrong-answer";
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+/// Such a check starts several daemons, and limits each of its own waits.
+const ASIDE_LIMIT: Duration = Duration::from_secs(60);
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Runs `cluster edit` on a copy of the state folder, with the members as the script `$1` of `sed` changes them.
@@ -50,6 +50,13 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 const EDIT_COPY: &str = r#"copy=$(mktemp -d) && trap 'rm -rf "$copy"' EXIT
 cp -a {state}/. "$copy" 2>/dev/null; rm -f "$copy/control.socket"
 microd --state-dir="$copy" cluster show | sed "$1" | unshare --net microd --state-dir="$copy" cluster edit"#;
+
+/// Runs the check `$1`.
+const ASIDE: &str = concat!(
+    include_str!("aside_checks.sh"),
+    include_str!("aside.sh"),
+    "run_check \"$1\""
+);
 
 static TOURS: LazyLock<BTreeMap<String, Tour>> = LazyLock::new(|| {
     serde_yaml::from_str(include_str!("list.yaml")).expect("a test reads the built-in tours")
@@ -187,16 +194,33 @@ impl Visit<'_> {
         let place = format!("{} on {}", step.describe(&values), node.name);
         let answer = match &step.action {
             Action::Ask(request) => self.ask(step, request, node, &values).await,
-            Action::Run(command) => run(node, Exec::shell(template::shell(command, &values))).await,
+            Action::Run(command) => {
+                run(
+                    node,
+                    Exec::shell(template::shell(command, &values)),
+                    ANSWER_LIMIT,
+                )
+                .await
+            }
             Action::Edit(script) => {
                 let command = template::shell(EDIT_COPY, &values);
-                run(node, Exec::new(["/bin/sh", "-c", &command, "sh", script])).await
+                run(
+                    node,
+                    Exec::new(["/bin/sh", "-c", &command, "sh", script]),
+                    ANSWER_LIMIT,
+                )
+                .await
+            }
+            Action::Aside(check) => {
+                let exec = Exec::new(["unshare", "--net", "bash", "-c", ASIDE, "bash", check]);
+                run(node, exec, ASIDE_LIMIT).await
             }
         };
         let answer =
             answer.map_err(|error| op_error(&error.kind, format!("{place}: {}", error.message)))?;
         let compared = step.compare(&answer, &values);
-        compared.map_err(|difference| op_error(WRONG_ANSWER, format!("{place} got {difference}")))
+        compared
+            .map_err(|difference| op_error(own::WRONG_ANSWER, format!("{place} got {difference}")))
     }
 
     async fn ask(
@@ -240,8 +264,8 @@ impl Visit<'_> {
     }
 }
 
-async fn run(node: &Node, exec: Exec) -> Result<Answer, OpError> {
-    let answer = from_file::answer(PROGRAM, node, exec.timeout(scaled(ANSWER_LIMIT))).await?;
+async fn run(node: &Node, exec: Exec, limit: Duration) -> Result<Answer, OpError> {
+    let answer = from_file::answer(PROGRAM, node, exec.timeout(scaled(limit))).await?;
     Ok(match u16::try_from(answer.code) {
         Ok(0) => Answer::Success(answer.stdout.into()),
         code => Answer::Refusal(code.unwrap_or(u16::MAX), answer.all.into()),
@@ -259,6 +283,20 @@ mod tests {
                 assert!(step.unknown.is_empty(), "{name}: {step:?}");
             }
         }
+    }
+
+    #[test]
+    fn each_check_aside_is_a_step_of_one_tour() {
+        let lines = include_str!("aside_checks.sh").lines();
+        let mut defined = Vec::from_iter(lines.filter_map(|line| line.strip_suffix("() {")));
+        let steps = TOURS.values().flat_map(|tour| &tour.steps);
+        let mut named = Vec::from_iter(steps.filter_map(|step| match &step.action {
+            Action::Aside(check) => Some(check.as_str()),
+            _ => None,
+        }));
+        defined.sort_unstable();
+        named.sort_unstable();
+        assert_eq!(defined, named);
     }
 
     #[test]

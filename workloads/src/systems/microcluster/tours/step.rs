@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::systems::from_file::template::{self, Variables};
 
-const SHOWN_CHARS: usize = 120;
+const SHOWN_CHARS: usize = 200;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Step {
@@ -64,6 +64,8 @@ pub(super) enum Action {
     Run(String),
     /// A script of `sed`, which changes the members for a recovery.
     Edit(String),
+    /// A function of `aside_checks.sh`, which starts daemons of its own.
+    Aside(String),
 }
 
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
@@ -119,6 +121,7 @@ impl Step {
         let action = match &self.action {
             Action::Ask(text) | Action::Run(text) => template::fill(text, values),
             Action::Edit(script) => format!("the edit {script}"),
+            Action::Aside(check) => format!("the check {check}"),
         };
         let caller = match self.caller {
             None => "",

@@ -1,0 +1,111 @@
+# shellcheck shell=bash
+# What the checks of `aside_checks.sh` use to run daemons of their own. A daemon's name is also that of its state folder.
+# The script has a network of its own, so these daemons never meet the cluster under test.
+set -eEu
+
+PORT=7443
+WAIT_S=20
+POLL_S=0.2
+declare -A process_of
+# A check may give its daemons other addresses.
+declare -A address_of=([a]="192.0.2.1:$PORT" [b]="192.0.2.2:$PORT")
+
+# Runs the check with this name. Its first command that fails ends it, with the last line of the output.
+run_check() {
+  folder=$(mktemp -d)
+  cd "$folder"
+  exec 3>&1 >>output 2>&1
+  trap 'kill -KILL "${process_of[@]}" || true; wait; rm -rf "$folder"' EXIT
+  trap fail ERR
+  ip link set lo up
+  ip address add 192.0.2.1/24 dev lo
+  "$1"
+}
+
+# The checks come first in the script, so their lines have the numbers that they have in their file.
+fail() {
+  echo "aside_checks.sh:${BASH_LINENO[-3]}: ${*:-$(tail -n 1 "$folder/output")}" >&3
+  exit 1
+}
+
+# on NAME ARGUMENT...: runs microd with that daemon's folders.
+on() {
+  microd --state-dir="$1" --timeout="${WAIT_S}s" "${@:2}"
+}
+
+# launch NAME FLAG...: starts a daemon, and does not wait for it.
+launch() {
+  microd --state-dir="$1" --hooks-dir="$1.hooks" --upgrades-dir=upgrades --heartbeat=1s "${@:2}" daemon >>"$1.log" 2>&1 3>&- &
+  process_of[$1]=$!
+}
+
+start() {
+  launch "$@"
+  eventually on "$1" ask GET /core/1.0/ready ''
+}
+
+has_ended() {
+  ! kill -0 "${process_of[$1]}"
+}
+
+# Returns the daemon's exit code.
+await_end() {
+  local process=${process_of[$1]}
+  eventually has_ended "$1"
+  unset "process_of[$1]"
+  tail -n 1 "$1.log"
+  wait "$process"
+}
+
+stop() {
+  kill -TERM "${process_of[$1]}"
+  await_end "$1"
+}
+
+bootstrap() {
+  on "$1" bootstrap "$1" "${address_of[$1]}"
+}
+
+# The daemon a issues the token.
+join() {
+  on "$1" join "$1" "${address_of[$1]}" "$(on a token "$1")" && eventually lacks PENDING on a list
+}
+
+fail_hook() {
+  mkdir -p "$1.hooks"
+  touch "$1.hooks/$2.fail"
+}
+
+# A daemon resets itself by starting anew within its process. This waits until it has started so many times in all.
+await_start() {
+  eventually shows "^$2\$" grep -c 'hook on-start' "$1.log"
+  eventually on "$1" ask GET /core/1.0/ready ''
+}
+
+eventually() {
+  local until=$((SECONDS + WAIT_S))
+  until "$@"; do
+    ((SECONDS < until)) || fail
+    sleep $POLL_S
+  done
+}
+
+# The library's errors give the exit code 1, and a panic gives 2.
+refuses() {
+  local code=0
+  "$@" || code=$?
+  ((code == 1)) || fail "$* ended with $code"
+}
+
+# shows PATTERN COMMAND...: the command succeeds, and its output has the pattern.
+shows() {
+  local printed
+  printed=$("${@:2}") || return
+  grep -qE -- "$1" <<<"$printed" || { echo "${*:2} does not show $1"; return 1; }
+}
+
+lacks() {
+  local printed
+  printed=$("${@:2}") || return
+  ! grep -qE -- "$1" <<<"$printed" || { echo "${*:2} shows $1"; return 1; }
+}
