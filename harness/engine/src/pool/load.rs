@@ -4,13 +4,16 @@
 //! for a processor, and then their short timers fire for no reason. So the pool adds a lab while processors are idle, and
 //! withholds one while threads queue. No run is ever ended for that.
 //!
-//! Source: proc_stat(5). The numbers cover the whole machine, so the pool also yields to other programs.
+//! Source: proc_stat(5). The numbers cover the whole machine, so the pool also yields to other programs. It does not
+//! yield to those under `nice`: they leave no idle time, and the pool would never take back a lab that it has withheld.
 
 use std::{
     fs,
     ops::RangeInclusive,
     time::{Duration, Instant},
 };
+
+use rustix::process::getpriority_process;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// One decision is made from this many samples. Five seconds outlast the burst of work with which a run begins.
@@ -24,6 +27,7 @@ const READY_TO_WITHHOLD: f64 = 3.0;
 const FREE_TO_ADD_BYTES: u64 = 2 << 30;
 /// The positions of `idle` and `iowait` among the times of the line `cpu`.
 const IDLE_TIMES: [usize; 2] = [3, 4];
+const NICE_TIME: usize = 1;
 /// The times after these are those of guests, which the first ones include.
 const COUNTED_TIMES: usize = 8;
 
@@ -31,6 +35,7 @@ const COUNTED_TIMES: usize = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LoadSample {
     pub processors: usize,
+    /// The time that the pool could have had.
     idle_ticks: u64,
     all_ticks: u64,
     /// The threads that run or wait for a processor, without the one that asks.
@@ -39,10 +44,12 @@ pub(super) struct LoadSample {
 
 impl LoadSample {
     pub(super) fn read() -> Option<Self> {
-        Self::parse(&fs::read_to_string("/proc/stat").ok()?)
+        let is_nice = getpriority_process(None).ok()? > 0;
+        Self::parse(&fs::read_to_string("/proc/stat").ok()?, is_nice)
     }
 
-    fn parse(stat: &str) -> Option<Self> {
+    /// `is_nice` says that the pool itself runs under `nice`.
+    fn parse(stat: &str, is_nice: bool) -> Option<Self> {
         let numbers_after = |name: &str| -> Option<Vec<u64>> {
             let rest = stat.lines().find_map(|line| line.strip_prefix(name))?;
             let words = rest.split_whitespace();
@@ -51,10 +58,12 @@ impl LoadSample {
         let all_times = numbers_after("cpu ")?;
         let times = all_times.get(..COUNTED_TIMES)?;
         let lines_of_times = stat.lines().filter(|line| line.starts_with("cpu"));
+        let idle_ticks: u64 = IDLE_TIMES.iter().map(|position| times[*position]).sum();
+        let yielding_ticks = if is_nice { 0 } else { times[NICE_TIME] };
         Some(Self {
             // One of the lines is the sum.
             processors: lines_of_times.count() - 1,
-            idle_ticks: IDLE_TIMES.iter().map(|position| times[*position]).sum(),
+            idle_ticks: idle_ticks + yielding_ticks,
             all_ticks: times.iter().sum(),
             ready_threads: numbers_after("procs_running ")?.first()?.saturating_sub(1),
         })
@@ -219,8 +228,12 @@ mod tests {
             all_ticks: 72,
             ready_threads: 3,
         };
-        assert_eq!(LoadSample::parse(stat), Some(expected));
-        assert_eq!(LoadSample::parse("cpu  1 2 3\nprocs_running 4\n"), None);
+        assert_eq!(LoadSample::parse(stat, true), Some(expected));
+        assert_eq!(LoadSample::parse(stat, false).unwrap().idle_ticks, 47);
+        assert_eq!(
+            LoadSample::parse("cpu  1 2 3\nprocs_running 4\n", true),
+            None
+        );
         assert!(LoadSample::read().is_some());
     }
 }
