@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use harness_core::{campaign::Shard, history::Outcome, verdict::Witness};
 use harness_run::scenario::{
-    file::{Condition, Expected, Pick, WrittenStep},
+    file::{Condition, Expected, FinalPhase, Pick, WrittenStep},
     outcome::StepRecord,
 };
 
@@ -335,6 +335,8 @@ fn an_outcome_that_differs_from_the_base_is_a_finding_with_a_short_scenario() {
             outcome
         );
         assert_accepted(short, vocabulary);
+        let skipped = short.scenario(vocabulary).unwrap().skip;
+        assert!(skipped.contains(&FinalPhase::Finish));
         let stored = serde_json::json!(Trial::Walk(short.clone()));
         assert_eq!(
             serde_json::from_value::<Trial>(stored).unwrap().as_walk(),

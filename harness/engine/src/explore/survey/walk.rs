@@ -179,8 +179,10 @@ impl Walk {
             WalkPurpose::Short if has_changes => vec![FinalPhase::Probes],
             _ => Vec::new(),
         };
-        // Its step does all of it. If that fails, the phase would repeat it for minutes.
-        if matches!(first.request, OperatorRequest::ProcedureOnLeader(_)) {
+        // That phase repeats a failed procedure for minutes. One on the leader leaves nothing to finish, and a difference
+        // shows in the steps.
+        let is_on_leader = matches!(first.request, OperatorRequest::ProcedureOnLeader(_));
+        if is_on_leader || (self.purpose == WalkPurpose::Shortest && self.difference.is_some()) {
             skip.push(FinalPhase::Finish);
         }
         Some(ScenarioFile {
