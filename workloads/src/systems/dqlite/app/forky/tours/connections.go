@@ -42,6 +42,7 @@ var connectionChecks = []check{
 	{"a search for the leader keeps its limit of attempts, and pauses between them", attemptsAreLimited},
 	{"a broken connection is reported as bad, and is replaced", brokenConnectionsAreBad},
 	{"a broken TLS connection is reported as bad, and is replaced", brokenTLSConnectionsAreBad},
+	{"a connection that breaks within a result is reported as bad", brokenResultsAreBad},
 	{"a request ends with its context, and its late answer reaches no other request", requestsEndInTime},
 	{"a connection outlives the contexts of earlier requests", deadlinesAreCleared},
 	{"an answer may arrive in pieces", piecesAreJoined},
@@ -50,8 +51,10 @@ var connectionChecks = []check{
 // A network dials for the library, and can disturb the connections.
 type network struct {
 	dials, open atomic.Int64
-	// nextRead runs before the next read of any connection. Its error fails that read.
+	// nextRead runs before the next read of any connection. Its error breaks that connection.
 	nextRead atomic.Pointer[func() error]
+	// nextWrite is the error of the next write of any connection.
+	nextWrite atomic.Pointer[error]
 	// pieceBytes limits each read, unless it is 0.
 	pieceBytes int
 }
@@ -93,22 +96,45 @@ func (n *network) beforeNextRead(action func() error) {
 	n.nextRead.Store(&action)
 }
 
+func (n *network) breakNextRead(cause error) {
+	n.beforeNextRead(func() error { return cause })
+}
+
+func (n *network) breakNextWrite(cause error) {
+	n.nextWrite.Store(&cause)
+}
+
 type disturbedConnection struct {
 	net.Conn
 	network  *network
 	isClosed atomic.Bool
+	breakage error
 }
 
 func (c *disturbedConnection) Read(buffer []byte) (int, error) {
 	if action := c.network.nextRead.Swap(nil); action != nil {
-		if err := (*action)(); err != nil {
-			return 0, err
+		if c.breakage = (*action)(); c.breakage != nil {
+			// The answer is sent, and gets lost. dqlite 1.18.7 never ends a query whose answer it cannot send.
+			c.Conn.Read(buffer)
 		}
+	}
+	if c.breakage != nil {
+		return 0, c.breakage
 	}
 	if c.network.pieceBytes > 0 {
 		buffer = buffer[:min(len(buffer), c.network.pieceBytes)]
 	}
 	return c.Conn.Read(buffer)
+}
+
+func (c *disturbedConnection) Write(buffer []byte) (int, error) {
+	if cause := c.network.nextWrite.Swap(nil); cause != nil {
+		c.breakage = *cause
+	}
+	if c.breakage != nil {
+		return 0, c.breakage
+	}
+	return c.Conn.Write(buffer)
 }
 
 func (c *disturbedConnection) Close() error {
@@ -188,8 +214,9 @@ func brokenConnectionsAreBad(v *visit) {
 	pool := v.pool(v.members, driver.WithDialFunc(network.dial))
 	v.exec(pool, "CREATE TABLE t (n)")
 	for _, cause := range []error{io.EOF, syscall.ECONNRESET, &net.OpError{Op: "read", Err: syscall.ETIMEDOUT}} {
-		v.breakEachRequest(pool, network, cause)
+		v.breakEachRequest(pool, network.breakNextRead, cause)
 	}
+	v.breakEachRequest(pool, network.breakNextWrite, &net.OpError{Op: "write", Err: syscall.EPIPE})
 }
 
 // TLS wraps the errors of the connection below it.
@@ -198,16 +225,19 @@ func brokenTLSConnectionsAreBad(v *visit) {
 	cluster, network := v.embed(1, app.WithTLS(listen, dial)), v.network()
 	pool := v.pool(cluster.addresses(), driver.WithDialFunc(client.DialFuncWithTLS(network.dial, dial)))
 	v.exec(pool, "CREATE TABLE t (n)")
-	v.breakEachRequest(pool, network, &net.OpError{Op: "read", Err: syscall.ECONNRESET})
+	v.breakEachRequest(pool, network.breakNextRead, &net.OpError{Op: "read", Err: syscall.ECONNRESET})
+	v.breakEachRequest(pool, network.breakNextWrite, &net.OpError{Op: "write", Err: syscall.EPIPE})
 }
 
-// breakEachRequest needs a pool that dials through this network, and has the empty table t.
-func (v *visit) breakEachRequest(pool *sql.DB, network *network, cause error) {
+// breakEachRequest needs a pool whose database has the empty table t.
+func (v *visit) breakEachRequest(pool *sql.DB, breakNext func(error), cause error) {
 	for name, prepare := range v.requests() {
 		request := prepare(v.connection(pool))
-		network.beforeNextRead(func() error { return cause })
+		breakNext(cause)
 		err := request()
-		expect(errors.Is(err, sqldriver.ErrBadConn), "%s got the error %v after %v", name, err, cause)
+		// database/sql closes a bad connection, and then tries a prepared statement on it again.
+		isBad := errors.Is(err, sqldriver.ErrBadConn) || errors.Is(err, sql.ErrConnDone)
+		expect(isBad, "%s got the error %v after %v", name, err, cause)
 	}
 	equals(v.count(pool), 0)
 }
@@ -225,11 +255,36 @@ func (v *visit) requests() map[string]func(*sql.Conn) func() error {
 		"Prepare": func(db *sql.Conn) func() error {
 			return func() error { return errorOf(db.PrepareContext(v, harmless)) }
 		},
+		"a prepared Exec": func(db *sql.Conn) func() error {
+			statement := must(db.PrepareContext(v, harmless))
+			return func() error { return errorOf(statement.ExecContext(v)) }
+		},
+		"a prepared Query": func(db *sql.Conn) func() error {
+			statement := must(db.PrepareContext(v, harmless))
+			return func() error { return errorOf(valuesOf(statement.QueryContext(v))) }
+		},
 		"Begin": func(db *sql.Conn) func() error {
 			return func() error { return errorOf(db.BeginTx(v, nil)) }
 		},
 		"Commit":   func(db *sql.Conn) func() error { return must(db.BeginTx(v, nil)).Commit },
 		"Rollback": func(db *sql.Conn) func() error { return must(db.BeginTx(v, nil)).Rollback },
+	}
+}
+
+func brokenResultsAreBad(v *visit) {
+	const query, rowsOfTwoMessages = numbers + "SELECT n FROM numbers", 300
+	network := v.network()
+	pool := v.pool(v.members, driver.WithDialFunc(network.dial))
+	readAll := func(rows *sql.Rows) error { return errorOf(valuesOf(rows, nil)) }
+	for _, end := range []func(*sql.Rows) error{readAll, (*sql.Rows).Close} {
+		plain := must(v.connection(pool).QueryContext(v, query, rowsOfTwoMessages))
+		statement := must(v.connection(pool).PrepareContext(v, query))
+		prepared := must(statement.QueryContext(v, rowsOfTwoMessages))
+		for _, rows := range []*sql.Rows{plain, prepared} {
+			network.breakNextRead(io.EOF)
+			err := end(rows)
+			expect(errors.Is(err, sqldriver.ErrBadConn), "got the error %v", err)
+		}
 	}
 }
 

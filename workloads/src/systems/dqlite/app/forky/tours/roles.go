@@ -20,6 +20,7 @@ var roleChecks = []check{
 	{"a role goes to a free failure domain, and then to the lowest weight", candidatesAreRanked},
 	{"adjustments end with the configured roles", adjustmentsConverge},
 	{"joiners take the roles that are missing, and hand them over", rolesAreHandedOver},
+	{"a leader hands over to a voter that is online", offlineVotersArePassed},
 	{"the leader replaces members that are gone, and calls the product's hook", lostRolesAreReplaced},
 }
 
@@ -44,6 +45,17 @@ func rolesAreHandedOver(v *visit) {
 	})
 	cluster[5].stop()
 	equals(must(dqlite.ReadLastEntryInfo(cluster[5].folder)).Term, must(dqlite.ReadLastEntryInfo(cluster[1].folder)).Term+1)
+}
+
+// The cluster is idle, so raft takes the stopped voter to be as up to date as the other.
+func offlineVotersArePassed(v *visit) {
+	cluster := v.embed(3)
+	for _, node := range cluster {
+		v.eventually(func() { equals(v.rolesAt(node), []client.NodeRole{voter, voter, voter}) })
+	}
+	cluster[1].stop()
+	succeeds(cluster[0].Handover(v))
+	equals(must(v.leaderOf(cluster.addresses()).Leader(v)).ID, cluster[2].ID())
 }
 
 func lostRolesAreReplaced(v *visit) {
