@@ -57,9 +57,10 @@ await_end() {
   wait "$process"
 }
 
+# The library closes a listener and then its server, which by chance closes it again. That error harms nothing.
 stop() {
   kill -TERM "${process_of[$1]}"
-  await_end "$1"
+  await_end "$1" || tail -n 1 "$1.log" | grep -q 'close .*: use of closed network connection$'
 }
 
 bootstrap() {
