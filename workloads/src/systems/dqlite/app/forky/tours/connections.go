@@ -235,11 +235,14 @@ func (v *visit) breakEachRequest(pool *sql.DB, breakNext func(error), cause erro
 		request := prepare(v.connection(pool))
 		breakNext(cause)
 		err := request()
-		// database/sql closes a bad connection, and then tries a prepared statement on it again.
-		isBad := errors.Is(err, sqldriver.ErrBadConn) || errors.Is(err, sql.ErrConnDone)
-		expect(isBad, "%s got the error %v after %v", name, err, cause)
+		expect(isBadConnection(err), "%s got the error %v after %v", name, err, cause)
 	}
 	equals(v.count(pool), 0)
+}
+
+// database/sql closes a bad connection, and then tries a prepared statement on it again.
+func isBadConnection(err error) bool {
+	return errors.Is(err, sqldriver.ErrBadConn) || errors.Is(err, sql.ErrConnDone)
 }
 
 // requests has each request of the driver. Its function prepares a connection, and returns what sends the request.

@@ -1,8 +1,6 @@
 package tours
 
 import (
-	sqldriver "database/sql/driver"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,7 +85,7 @@ func clientsFollowTheLeader(v *visit) {
 		v.transfer(node, next)
 		for name, request := range requests {
 			err := request()
-			expect(errors.Is(err, sqldriver.ErrBadConn), "%s got the error %v", name, err)
+			expect(isBadConnection(err), "%s got the error %v", name, err)
 		}
 		equals(v.count(pool), round+1)
 		found := must(cluster[2].FindLeader(v))
