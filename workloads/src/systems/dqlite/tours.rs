@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Each name with its summary.
-const TOURS: [(&str, &str); 11] = [
+const TOURS: [(&str, &str); 12] = [
     (
         "tour-values",
         "writes and reads each type of value through the driver",
@@ -60,6 +60,10 @@ const TOURS: [(&str, &str); 11] = [
     (
         "tour-leaks",
         "repeats each request, and measures the memory that stays allocated",
+    ),
+    (
+        "tour-native",
+        "uses the servers, the roles and the settings that only dqlite's C interface has",
     ),
 ];
 

@@ -166,7 +166,7 @@ fn an_edit_that_leaves_an_archive_is_made_on_one_member() {
 
 #[test]
 fn the_tours_of_go_dqlite_pass() {
-    let tours = "values statements connections members roles transports options storage contention wire leaks";
+    let tours = "values statements connections members roles transports options storage contention wire leaks native";
     let steps = Vec::from_iter(
         tours
             .split(' ')

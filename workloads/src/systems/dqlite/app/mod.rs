@@ -62,6 +62,8 @@ pub(super) const SOFTWARE: Software = Software {
             "forky/tours/embedded.go",
             "forky/tours/leaks.go",
             "forky/tours/members.go",
+            "forky/tours/native.go",
+            "forky/tours/native_servers.go",
             "forky/tours/options.go",
             "forky/tours/placement.go",
             "forky/tours/roles.go",

@@ -117,10 +117,14 @@ func (v *visit) clientOf(node *embeddedNode) *client.Client {
 }
 
 // rolesAt returns the roles in the node's own configuration, in the order of the joins.
-func (v *visit) rolesAt(node *embeddedNode) (roles []client.NodeRole) {
+func (v *visit) rolesAt(node *embeddedNode) []client.NodeRole {
 	own := must(node.Client(v))
 	defer own.Close()
-	for _, member := range must(own.Cluster(v)) {
+	return rolesIn(must(own.Cluster(v)))
+}
+
+func rolesIn(members []client.NodeInfo) (roles []client.NodeRole) {
+	for _, member := range members {
 		roles = append(roles, member.Role)
 	}
 	return roles

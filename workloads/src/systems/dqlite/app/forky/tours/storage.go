@@ -18,6 +18,7 @@ var storageChecks = []check{
 	{"snapshots bring every database to a restarted node and to a joiner", snapshotsAreComplete},
 	{"a snapshot replaces the data of a former leader whose clients are still connected", snapshotsReplaceData},
 	{"a dump is a database that SQLite can read", dumpsAreReadable},
+	{"dqlite leaves the process's own SQLite databases alone", localDatabasesStayPlain},
 	{"a deleted database stays deleted", deletionsLast},
 	{"a recovery keeps the data, and sets the roles that it was given", recoveriesKeepData},
 	{"only auto-recovery touches a damaged segment", damageIsReported},
@@ -107,6 +108,21 @@ func dumpsAreReadable(v *visit) {
 	defer dumped.Close()
 	equals(v.query(dumped, "SELECT * FROM t"), v.query(db, "SELECT * FROM t"))
 	v.exec(db, "DELETE FROM t")
+}
+
+// A product usually keeps its node's own settings in such a database. These statements are refused in a replicated one.
+func localDatabasesStayPlain(v *visit) {
+	node := v.embed(1)[0]
+	const temporary = ""
+	for _, name := range []string{filepath.Join(v.folder, embeddedDatabase), ":memory:", temporary} {
+		pool := must(sql.Open("sqlite3", name))
+		v.atEnd(func() { pool.Close() })
+		local := v.connection(pool)
+		v.exec(local, "PRAGMA page_size = 512; PRAGMA synchronous = FULL; ATTACH ':memory:' AS other")
+		v.exec(local, "CREATE TABLE t (value); "+addRow)
+		equals(v.query(local, "PRAGMA page_size"), []any{int64(512)})
+	}
+	equals(v.count(v.open(node)), 0)
 }
 
 func deletionsLast(v *visit) {

@@ -44,6 +44,7 @@ var tours = map[string][]check{
 	"tour-contention":  contentionChecks,
 	"tour-wire":        wireChecks,
 	"tour-leaks":       leakChecks,
+	"tour-native":      nativeChecks,
 }
 
 // Make runs the checks of a tour, up to the first that fails. It prints the evidence.
