@@ -151,6 +151,8 @@ steps:
   - procedure: tour-settings:n2
   - procedure: tour-resets:n2
   - procedure: tour-schemas:n2
+  - procedure: tour-servers:n2
+  - procedure: tour-repairs:n2
 skip: [probes]
 reproduced: [checker: requests]
 ";
@@ -178,7 +180,7 @@ reproduced: [checker: requests]
         .iter()
         .filter(is_tour)
         .filter(|event| event["type"] == "ok");
-    assert_eq!(passed.count(), 10);
+    assert_eq!(passed.count(), 12);
 
     let log = folder.latest().join("logs/n2/microcluster.log");
     let text = std::fs::read_to_string(&log).unwrap();

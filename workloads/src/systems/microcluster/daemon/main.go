@@ -55,6 +55,8 @@ var (
 	heartbeat = flag.Duration("heartbeat", 10*time.Second, "daemon: heartbeat interval")
 	noHooks   = flag.Bool("no-hooks", false, "daemon: give the library no hooks")
 	preInit   = flag.String("pre-init-address", "", "daemon: address to listen on before a bootstrap or join")
+	servers   = flag.String("servers", "{}", "daemon: further servers by their names, as JSON of the library's type")
+	rounds    = flag.Int("rounds", 1, "ask: how often to send the request")
 	timeout   = flag.Duration("timeout", time.Minute, "time limit of every command but daemon")
 	force     = flag.Bool("force", false, "remove: go on when the member does not answer")
 	address   = flag.String("address", "", "remove: address of a member that is not in the truststore (v3 only)")
@@ -107,7 +109,7 @@ func run(args []string) error {
 	case is("sql", 1):
 		return query(ctx, app, args[1])
 	case is("ask", 3):
-		return ask(ctx, filepath.Join(*stateDir, "control.socket"), args[1], args[2], args[3])
+		return ask(ctx, filepath.Join(*stateDir, "control.socket"), args[1], args[2], args[3], *rounds)
 	case is("cluster", 1) && args[1] == "show":
 		return showCluster(app)
 	case is("cluster", 1) && args[1] == "edit":
@@ -127,6 +129,9 @@ func serve(app application) error {
 		args.Hooks = hooksIn(*hooksDir)
 	}
 	args.ExtensionServers = ownServers()
+	if err := addServers(args.ExtensionServers, *servers); err != nil {
+		return err
+	}
 	updates, extensions, err := upgradesIn(*upgrades)
 	if err != nil {
 		return err
@@ -149,6 +154,23 @@ func ownServers() map[string]server {
 		"shared":      {Resources: own},
 		"dedicated":   {Resources: own, DedicatedCertificate: true},
 	}
+}
+
+// addServers lets every endpoint of the described servers echo a POST of anyone.
+func addServers(all map[string]server, description string) error {
+	var described map[string]server
+	if err := json.Unmarshal([]byte(description), &described); err != nil {
+		return fmt.Errorf("--servers: %w", err)
+	}
+	for name, one := range described {
+		for _, group := range one.Resources {
+			for position := range group.Endpoints {
+				group.Endpoints[position].Post = actionOf(route{isOpen: true, answer: echo})
+			}
+		}
+		all[name] = one
+	}
+	return nil
 }
 
 func actionOf(route route) endpointAction {

@@ -7,6 +7,7 @@ PORT=7443
 WAIT_S=20
 POLL_S=0.2
 declare -A process_of
+declare -a callers
 # A check may give its daemons other addresses.
 declare -A address_of=([a]="192.0.2.1:$PORT" [b]="192.0.2.2:$PORT")
 
@@ -24,7 +25,7 @@ run_check() {
 
 # The checks come first in the script, so their lines have the numbers that they have in their file.
 fail() {
-  echo "aside_checks.sh:${BASH_LINENO[-3]}: ${*:-$(tail -n 1 "$folder/output")}" >&3
+  echo "aside_checks.sh:${BASH_LINENO[-3]}: $(tail -n 1 "$folder/output")" >&3
   exit 1
 }
 
@@ -57,10 +58,11 @@ await_end() {
   wait "$process"
 }
 
-# The library closes a listener and then its server, which by chance closes it again. That error harms nothing.
+# stop NAME [SIGNAL]. Two errors come by chance, and harm nothing: the library closes a listener twice, and it does not
+# wait for a request that is under way, such as a heartbeat.
 stop() {
-  kill -TERM "${process_of[$1]}"
-  await_end "$1" || tail -n 1 "$1.log" | grep -q 'close .*: use of closed network connection$'
+  kill -s "${2:-TERM}" "${process_of[$1]}"
+  await_end "$1" || tail -n 1 "$1.log" | grep -qE '(close .*: use of closed network connection|context canceled)$'
 }
 
 bootstrap() {
@@ -70,6 +72,24 @@ bootstrap() {
 # The daemon a issues the token.
 join() {
   on "$1" join "$1" "${address_of[$1]}" "$(on a token "$1")" && eventually lacks PENDING on a list
+}
+
+# server NAME SETTINGS [PREFIX]: prints an entry for --servers. Its endpoints are "late", and "early" with the alias "first".
+server() {
+  local endpoints='{"Path": "late"}, {"Path": "early", "AllowedBeforeInit": true, "Aliases": [{"Path": "first"}]}'
+  printf '"%s": {%s, "Resources": [{"PathPrefix": "%s", "Endpoints": [%s]}]}' "$1" "$2" "${3:-$1}" "$endpoints"
+}
+
+# repeat NAME ROUNDS METHOD TARGET BODY: sends the request in the background, until `await_callers`.
+repeat() {
+  microd --state-dir="$1" --timeout="${WAIT_S}s" --rounds="$2" ask "${@:3}" >/dev/null 3>&- &
+  callers+=("$!")
+}
+
+await_callers() {
+  for caller in "${callers[@]}"; do
+    wait "$caller"
+  done
 }
 
 fail_hook() {
@@ -92,10 +112,14 @@ eventually() {
 }
 
 # The library's errors give the exit code 1, and a panic gives 2.
-refuses() {
+is_refused() {
   local code=0
   "$@" || code=$?
-  ((code == 1)) || fail "$* ended with $code"
+  ((code == 1)) || { echo "$* ended with $code"; return 1; }
+}
+
+refuses() {
+  is_refused "$@" || fail
 }
 
 # shows PATTERN COMMAND...: the command succeeds, and its output has the pattern.

@@ -178,3 +178,134 @@ recovery_keeps_backups() {
   shows ":$PORT" tar -xzOf b/db_backup.*.tar.gz database/info.yaml
   lacks ":$PORT|UNREACHABLE" on b list
 }
+
+servers_before_init() {
+  local early=192.0.2.1:7000 own=192.0.2.1:7001 later=192.0.2.1:7002
+  start a --pre-init-address=$early --servers="{
+    $(server cores '"CoreAPI": true, "PreInit": true'),
+    $(server local '"CoreAPI": true, "ServeUnix": true'),
+    $(server own '"PreInit": true, "address": "'$own'"' core),
+    $(server later '"address": "'$later'"')}"
+  for served in https://$early/cores/{early,first} https://$own/core/early /local/early; do
+    on a ask POST "$served" 1
+  done
+  for absent in https://$early/{cores/late,local/early} https://$own/cores/early https://$later/later/early /cores/early; do
+    refuses on a ask POST "$absent" 1
+  done
+  bootstrap a
+  for served in "https://${address_of[a]}"/{cores,local}/late https://$own/core/late https://$later/later/late; do
+    on a ask POST "$served" 1
+  done
+  refuses on a ask POST "https://${address_of[a]}/later/late" 1
+  refuses on a ask PUT /core/1.0/daemon/servers '{"cores": {"address": "192.0.2.1:7003"}}'
+  stop a PWR
+}
+
+wrong_servers() {
+  local core='"CoreAPI": true' address='"address": "192.0.2.1:7001"'
+  local mistakes=(
+    '"empty": {}'
+    '"empty": {"Resources": [{"PathPrefix": "empty"}]}'
+    "$(server core "$address")"
+    "$(server unix "$address")"
+    "$(server 'not a name' "$address")"
+    "$(server one '"ServeUnix": true')"
+    "$(server one "$core, $address")"
+    "$(server one "$core"', "DedicatedCertificate": true')"
+    "$(server one "$core" core/own)"
+    "$(server one "$core" same), $(server other "$core" same)"
+    "$(server one "$address"), $(server other "$address")"
+  )
+  for mistake in "${mistakes[@]}"; do
+    launch a --servers="{$mistake}"
+    refuses await_end a
+  done
+}
+
+joiner_of_other_release() {
+  start a
+  bootstrap a
+  mkdir upgrades
+  touch upgrades/newer.api
+  start b
+  refuses join b
+  lacks '^b ' on a list
+}
+
+hook_refuses_removal() {
+  start a
+  start b
+  bootstrap a
+  join b
+  fail_hook b pre-remove
+  refuses on a remove b
+  shows '^b .* ONLINE' on b list
+  on a --force remove b
+  await_start b 2
+  lacks '^b ' on a list
+}
+
+# An operator who repairs a cluster edits the truststore by hand. The daemon a must learn of that without a heartbeat.
+truststore_is_watched() {
+  start a
+  start b
+  bootstrap a
+  join b
+  rm b/truststore/b.yaml
+  eventually test -e b/truststore/b.yaml
+  stop a INT
+  start a --heartbeat=1h
+  on b ask POST /1.0/others/word ''
+  cp a/truststore/b.yaml .
+  rm a/truststore/b.yaml
+  eventually is_refused on b ask POST /1.0/others/word ''
+  refuses on a token c
+  cp b.yaml a/truststore
+  eventually on b ask POST /1.0/others/word ''
+}
+
+removal_by_address() {
+  start a
+  start b
+  bootstrap a
+  join b
+  stop a
+  rm a/truststore/b.yaml
+  start a --heartbeat=1h
+  refuses on a --force --address="${address_of[a]}" remove b
+  refuses on a --force --address="192.0.2.3:$PORT" remove b
+  on a --force --address="${address_of[b]}" remove b
+  lacks '^b ' on a list
+  on a token b
+}
+
+database_restarts() {
+  start a
+  start b
+  bootstrap a
+  on a ask PATCH '/core/1.0/daemon/config?restart=true' '{"failure-domain": 1}'
+  join b
+  on b ask PATCH '/core/1.0/daemon/config?restart=true' '{"failure-domain": 2}'
+  on b sql 'CREATE TABLE later (id)'
+  stop b
+  start b
+  shows '"failure-domain":2' on b ask GET /core/1.0/daemon/config ''
+}
+
+# Each heartbeat rewrites the truststore and the members' rows, while the requests read them.
+requests_at_once() {
+  start a --heartbeat=100ms
+  start b
+  bootstrap a
+  join b
+  for name in a b; do
+    repeat $name 1000 GET /core/1.0 ''
+    repeat $name 1000 GET /core/1.0/daemon/servers ''
+    repeat $name 5 GET /core/1.0/cluster ''
+    repeat $name 5 POST /1.0/others/word ''
+    repeat $name 5 PUT /core/1.0/daemon/servers '{}'
+    repeat $name 5 POST /core/control/tokens '{"name": "'$name'-guest", "expire_after": 1}'
+  done
+  await_callers
+  lacks UNREACHABLE on b list
+}

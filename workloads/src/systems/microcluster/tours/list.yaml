@@ -198,6 +198,22 @@ tour-schemas:
   steps:
     - aside: schema_from_the_start
     - aside: only_member_upgrades
+    - aside: joiner_of_other_release
+
+tour-servers:
+  summary: starts daemons with a product's further servers, rightly and wrongly, and sends many requests at once
+  steps:
+    - aside: servers_before_init
+    - aside: wrong_servers
+    - aside: requests_at_once
+
+tour-repairs:
+  summary: edits the truststore by hand, forces members out, and restarts the database
+  steps:
+    - aside: hook_refuses_removal
+    - aside: truststore_is_watched
+    - {aside: removal_by_address, only: v3}
+    - {aside: database_restarts, only: v3}
 
 # The tours below are no procedures.
 

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// ask sends one request without the library's client, and prints the answer. The nodes have no curl.
+// ask sends a request so many times without the library's client, and prints each answer. The nodes have no curl.
 // A path goes to the control socket. A URL is asked as a stranger would, who has no certificate and verifies none.
-func ask(ctx context.Context, socket, method, target, body string) error {
+func ask(ctx context.Context, socket, method, target, body string, rounds int) error {
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	if strings.HasPrefix(target, "/") {
 		target = "http://control.socket" + target
@@ -21,6 +21,15 @@ func ask(ctx context.Context, socket, method, target, body string) error {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}
 	}
+	for range rounds {
+		if err := send(ctx, transport, method, target, body); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func send(ctx context.Context, transport *http.Transport, method, target, body string) error {
 	request, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(body))
 	if err != nil {
 		return err
