@@ -50,18 +50,21 @@ impl Explorer<'_> {
             .next_walk(&self.survey, &Vec::from_iter(walks))
     }
 
-    /// The next walk on the base, once every walk with the change has a lab.
+    /// The next walk on the base. Unless it is urgent, it waits until every walk with the change has a lab.
     pub(super) fn next_base_walk(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
-        let has_time = self.survey_time_left_ms() > 0;
-        if self.exploration.base.is_none() || !has_time || self.next_walk(running).is_some() {
+        if self.exploration.base.is_none() || self.survey_time_left_ms() == 0 {
             return None;
         }
         let walks = running.iter().filter_map(|task| match task {
             ExplorerTask::BaseWalk { trial, .. } => trial.as_walk(),
             _ => None,
         });
-        let progress = &self.state.survey;
-        let walk = progress.next_walk_on_base(&self.survey, &Vec::from_iter(walks))?;
+        let (progress, walks) = (&self.state.survey, Vec::from_iter(walks));
+        let walk = match progress.urgent_walk_on_base(&self.survey, &walks) {
+            Some(urgent) => urgent,
+            None if self.next_walk(running).is_some() => return None,
+            None => progress.next_walk_on_base(&self.survey, &walks)?,
+        };
         self.base_walks_started += 1;
         Some(ExplorerTask::BaseWalk {
             trial: Trial::Walk(walk),

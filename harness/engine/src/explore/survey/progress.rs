@@ -46,25 +46,23 @@ impl SurveyProgress {
         self.with_change.contains_key(&situation.name())
     }
 
-    /// The untried situations of the first group that has some, and of which no walk is running.
+    /// The next walk with the change.
     pub fn next_walk(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
-        let idle = survey
-            .groups
-            .iter()
-            .filter(|group| !is_walked(group, running));
-        idle.map(|group| selection(group, |situation| !self.is_tried(situation)))
-            .find(|walk| !walk.situations.is_empty())
+        first_walk(survey.groups.iter(), running, |it| !self.is_tried(it))
     }
 
     /// The same for the base. A group gets its turn once the change has finished it.
     pub fn next_walk_on_base(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
-        let is_ready = |group: &&Vec<SurveySituation>| {
-            group.iter().all(|situation| self.is_tried(situation)) && !is_walked(group, running)
-        };
-        let ready = survey.groups.iter().filter(is_ready);
-        ready
-            .map(|group| selection(group, |situation| self.awaits_base(situation)))
-            .find(|walk| !walk.situations.is_empty())
+        let groups = survey.groups.iter();
+        let finished = groups.filter(|group| group.iter().all(|it| self.is_tried(it)));
+        first_walk(finished, running, |it| self.awaits_base(it))
+    }
+
+    /// A walk on the base that waits for no other: its situations have stopped with the change, although a sound product
+    /// completes them.
+    pub fn urgent_walk_on_base(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
+        let is_urgent = |it: &SurveySituation| self.awaits_base(it) && !it.may_be_refused();
+        first_walk(survey.groups.iter(), running, is_urgent)
     }
 
     /// Whether the base has yet to try a situation that could differ there.
@@ -203,6 +201,17 @@ fn is_finding(
         (_, SituationOutcome::Completed) => true,
         _ => with_change != on_base && is_base_sound,
     }
+}
+
+/// The wanted situations of the first group that has some, and of which no walk is running.
+fn first_walk<'a>(
+    groups: impl Iterator<Item = &'a Vec<SurveySituation>>,
+    running: &[&Walk],
+    is_wanted: impl Fn(&SurveySituation) -> bool,
+) -> Option<Walk> {
+    let idle = groups.filter(|group| !is_walked(group, running));
+    idle.map(|group| selection(group, &is_wanted))
+        .find(|walk| !walk.situations.is_empty())
 }
 
 fn is_walked(group: &[SurveySituation], running: &[&Walk]) -> bool {

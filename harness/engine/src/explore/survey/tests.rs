@@ -147,11 +147,13 @@ fn a_survey_alone_starts_with_the_walks_that_wait_longest() {
         ..Exploration::default()
     };
     let groups = survey_with(&given, exploration).0.groups;
-    let lasts = groups.iter().take(3).map(|group| group.last().unwrap());
+    let lasts = groups.iter().take(5).map(|group| group.last().unwrap());
     assert_eq!(
         Vec::from_iter(lasts.map(SurveySituation::name)),
         [
             "failed-join-by-schema-error/3/all-up",
+            "tour-resets/3/all-up",
+            "tour-trust/3/all-up",
             "upgrade-slowly/3/all-up",
             "remove-leader-via-follower/3/all-up/heartbeat=10s"
         ]
@@ -283,6 +285,25 @@ fn a_situation_that_stops_its_walk_hides_no_other() {
         report.totals()
     );
     assert!(SurveyReport::new(survey, &progress, true).has_gaps());
+}
+
+#[test]
+fn only_a_stop_that_no_sound_product_has_is_urgent_on_the_base() {
+    let of_system = survey_of("microcluster");
+    let survey = &of_system.0;
+    for (refused, is_urgent) in [
+        ("join-via-leader/2/all-up", true),
+        ("join-via-leader/3/follower-down", false),
+    ] {
+        let mut progress = SurveyProgress::default();
+        run_change(&mut progress, &of_system, Some(refused));
+        let alone = walk_of(survey, &[refused]);
+        assert_eq!(progress.urgent_walk_on_base(survey, &[&alone]), None);
+        assert_eq!(
+            progress.urgent_walk_on_base(survey, &[]),
+            is_urgent.then_some(alone)
+        );
+    }
 }
 
 #[test]
