@@ -56,7 +56,7 @@ var (
 	noHooks   = flag.Bool("no-hooks", false, "daemon: give the library no hooks")
 	preInit   = flag.String("pre-init-address", "", "daemon: address to listen on before a bootstrap or join")
 	servers   = flag.String("servers", "{}", "daemon: further servers by their names, as JSON of the library's type")
-	rounds    = flag.Int("rounds", 1, "ask: how often to send the request")
+	repeatFor = flag.Duration("repeat-for", 0, "ask: how long to send the request again and again")
 	timeout   = flag.Duration("timeout", time.Minute, "time limit of every command but daemon")
 	force     = flag.Bool("force", false, "remove: go on when the member does not answer")
 	address   = flag.String("address", "", "remove: address of a member that is not in the truststore (v3 only)")
@@ -109,7 +109,7 @@ func run(args []string) error {
 	case is("sql", 1):
 		return query(ctx, app, args[1])
 	case is("ask", 3):
-		return ask(ctx, filepath.Join(*stateDir, "control.socket"), args[1], args[2], args[3], *rounds)
+		return ask(ctx, filepath.Join(*stateDir, "control.socket"), args[1], args[2], args[3], *repeatFor)
 	case is("cluster", 1) && args[1] == "show":
 		return showCluster(app)
 	case is("cluster", 1) && args[1] == "edit":

@@ -6,6 +6,7 @@ set -eEu
 PORT=7443
 WAIT_S=20
 POLL_S=0.2
+REPEAT_S=2
 declare -A process_of
 declare -a callers
 # A check may give its daemons other addresses.
@@ -80,9 +81,9 @@ server() {
   printf '"%s": {%s, "Resources": [{"PathPrefix": "%s", "Endpoints": [%s]}]}' "$1" "$2" "${3:-$1}" "$endpoints"
 }
 
-# repeat NAME ROUNDS METHOD TARGET BODY: sends the request in the background, until `await_callers`.
+# repeat NAME METHOD TARGET BODY: repeats the request in the background for a while. `await_callers` judges the answers.
 repeat() {
-  microd --state-dir="$1" --timeout="${WAIT_S}s" --rounds="$2" ask "${@:3}" >/dev/null 3>&- &
+  microd --state-dir="$1" --timeout="${WAIT_S}s" --repeat-for="${REPEAT_S}s" ask "${@:2}" >/dev/null 3>&- &
   callers+=("$!")
 }
 

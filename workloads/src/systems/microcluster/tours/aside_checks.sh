@@ -294,17 +294,20 @@ database_restarts() {
 
 # Each heartbeat rewrites the truststore and the members' rows, while the requests read them.
 requests_at_once() {
-  start a --heartbeat=100ms
+  start a
   start b
   bootstrap a
   join b
+  # A join needs a whole heartbeat, which a busy machine does not finish at this pace.
+  stop a
+  start a --heartbeat=100ms
   for name in a b; do
-    repeat $name 1000 GET /core/1.0 ''
-    repeat $name 1000 GET /core/1.0/daemon/servers ''
-    repeat $name 5 GET /core/1.0/cluster ''
-    repeat $name 5 POST /1.0/others/word ''
-    repeat $name 5 PUT /core/1.0/daemon/servers '{}'
-    repeat $name 5 POST /core/control/tokens '{"name": "'$name'-guest", "expire_after": 1}'
+    repeat $name GET /core/1.0 ''
+    repeat $name GET /core/1.0/daemon/servers ''
+    repeat $name GET /core/1.0/cluster ''
+    repeat $name POST /1.0/others/word ''
+    repeat $name PUT /core/1.0/daemon/servers '{}'
+    repeat $name POST /core/control/tokens '{"name": "'$name'-guest", "expire_after": 1}'
   done
   await_callers
   lacks UNREACHABLE on b list

@@ -9,11 +9,12 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"time"
 )
 
-// ask sends a request so many times without the library's client, and prints each answer. The nodes have no curl.
+// ask sends a request without the library's client, repeats it for the duration, and prints each answer. The nodes have no curl.
 // A path goes to the control socket. A URL is asked as a stranger would, who has no certificate and verifies none.
-func ask(ctx context.Context, socket, method, target, body string, rounds int) error {
+func ask(ctx context.Context, socket, method, target, body string, duration time.Duration) error {
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	if strings.HasPrefix(target, "/") {
 		target = "http://control.socket" + target
@@ -21,12 +22,12 @@ func ask(ctx context.Context, socket, method, target, body string, rounds int) e
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		}
 	}
-	for range rounds {
-		if err := send(ctx, transport, method, target, body); err != nil {
+	began := time.Now()
+	for {
+		if err := send(ctx, transport, method, target, body); err != nil || time.Since(began) >= duration {
 			return err
 		}
 	}
-	return nil
 }
 
 func send(ctx context.Context, transport *http.Transport, method, target, body string) error {
