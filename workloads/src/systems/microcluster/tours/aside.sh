@@ -47,7 +47,7 @@ start() {
 }
 
 has_ended() {
-  ! kill -0 "${process_of[$1]}"
+  ! kill -0 "${process_of[$1]}" || { echo "the daemon $1 still runs"; return 1; }
 }
 
 # Returns the daemon's exit code.
@@ -59,11 +59,15 @@ await_end() {
   wait "$process"
 }
 
-# stop NAME [SIGNAL]. Two errors come by chance, and harm nothing: the library closes a listener twice, and it does not
-# wait for a request that is under way, such as a heartbeat.
+# stop NAME [SIGNAL]. Two errors come by chance, and harm nothing: the library closes a listener twice, and a member
+# does not wait for a heartbeat that is under way.
 stop() {
+  local harmless='close .*: use of closed network connection'
+  if [[ -e $1/database/info.yaml ]]; then
+    harmless+='|context canceled'
+  fi
   kill -s "${2:-TERM}" "${process_of[$1]}"
-  await_end "$1" || tail -n 1 "$1.log" | grep -qE '(close .*: use of closed network connection|context canceled)$'
+  await_end "$1" || tail -n 1 "$1.log" | grep -qE "($harmless)\$"
 }
 
 bootstrap() {
@@ -75,6 +79,13 @@ join() {
   on "$1" join "$1" "${address_of[$1]}" "$(on a token "$1")" && eventually lacks PENDING on a list
 }
 
+form_pair() {
+  start a
+  start b
+  bootstrap a
+  join b
+}
+
 # server NAME SETTINGS [PREFIX]: prints an entry for --servers. Its endpoints are "late", and "early" with the alias "first".
 server() {
   local endpoints='{"Path": "late"}, {"Path": "early", "AllowedBeforeInit": true, "Aliases": [{"Path": "first"}]}'
@@ -83,6 +94,7 @@ server() {
 
 # repeat NAME METHOD TARGET BODY: repeats the request in the background for a while. `await_callers` judges the answers.
 repeat() {
+  # In a function such as `on`, a failure would run the trap, whose output would hide the error.
   microd --state-dir="$1" --timeout="${WAIT_S}s" --repeat-for="${REPEAT_S}s" ask "${@:2}" >/dev/null 3>&- &
   callers+=("$!")
 }

@@ -92,10 +92,7 @@ second_attempts() {
 }
 
 removed_member_returns() {
-  start a
-  start b
-  bootstrap a
-  join b
+  form_pair
   on a remove b
   await_start b 2
   lacks . find b/truststore b/database -type f
@@ -157,10 +154,7 @@ only_member_upgrades() {
 
 recovery_keeps_backups() {
   local archive
-  start a
-  start b
-  bootstrap a
-  join b
+  form_pair
   eventually shows 'name: b' on a cluster show
   stop b
   stop a
@@ -233,10 +227,7 @@ joiner_of_other_release() {
 }
 
 hook_refuses_removal() {
-  start a
-  start b
-  bootstrap a
-  join b
+  form_pair
   fail_hook b pre-remove
   refuses on a remove b
   shows '^b .* ONLINE' on b list
@@ -247,10 +238,7 @@ hook_refuses_removal() {
 
 # An operator who repairs a cluster edits the truststore by hand. The daemon a must learn of that without a heartbeat.
 truststore_is_watched() {
-  start a
-  start b
-  bootstrap a
-  join b
+  form_pair
   rm b/truststore/b.yaml
   eventually test -e b/truststore/b.yaml
   stop a INT
@@ -265,10 +253,7 @@ truststore_is_watched() {
 }
 
 removal_by_address() {
-  start a
-  start b
-  bootstrap a
-  join b
+  form_pair
   stop a
   rm a/truststore/b.yaml
   start a --heartbeat=1h
@@ -294,10 +279,7 @@ database_restarts() {
 
 # Each heartbeat rewrites the truststore and the members' rows, while the requests read them.
 requests_at_once() {
-  start a
-  start b
-  bootstrap a
-  join b
+  form_pair
   # A join needs a whole heartbeat, which a busy machine does not finish at this pace.
   stop a
   start a --heartbeat=100ms

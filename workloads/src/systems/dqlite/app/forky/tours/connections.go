@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -235,14 +236,15 @@ func (v *visit) breakEachRequest(pool *sql.DB, breakNext func(error), cause erro
 		request := prepare(v.connection(pool))
 		breakNext(cause)
 		err := request()
-		expect(isBadConnection(err), "%s got the error %v after %v", name, err, cause)
+		expect(isBadConnection(name, err), "%s got the error %v after %v", name, err, cause)
 	}
 	equals(v.count(pool), 0)
 }
 
 // database/sql closes a bad connection, and then tries a prepared statement on it again.
-func isBadConnection(err error) bool {
-	return errors.Is(err, sqldriver.ErrBadConn) || errors.Is(err, sql.ErrConnDone)
+func isBadConnection(request string, err error) bool {
+	isPrepared := strings.HasPrefix(request, "a prepared ")
+	return errors.Is(err, sqldriver.ErrBadConn) || isPrepared && errors.Is(err, sql.ErrConnDone)
 }
 
 // requests has each request of the driver. Its function prepares a connection, and returns what sends the request.

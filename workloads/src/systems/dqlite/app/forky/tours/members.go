@@ -85,7 +85,7 @@ func clientsFollowTheLeader(v *visit) {
 		v.transfer(node, next)
 		for name, request := range requests {
 			err := request()
-			expect(isBadConnection(err), "%s got the error %v", name, err)
+			expect(isBadConnection(name, err), "%s got the error %v", name, err)
 		}
 		equals(v.count(pool), round+1)
 		found := must(cluster[2].FindLeader(v))

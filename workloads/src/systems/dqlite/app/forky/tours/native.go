@@ -1,20 +1,18 @@
 package tours
 
 // #cgo LDFLAGS: -ldqlite
-// #include <stdlib.h>
 // #include <dqlite.h>
 import "C"
 
 import (
 	"bytes"
 	"os"
-	"path/filepath"
-	"unsafe"
 
 	"github.com/canonical/go-dqlite/v3/client"
 )
 
 // These checks call the parts of dqlite's C interface that go-dqlite leaves out. Products in other languages use them.
+// They never free a C string, since a node may keep it, and the tour's process ends soon.
 
 var nativeChecks = []check{
 	{"servers form a cluster, and find it again after a restart", serversFormClusters},
@@ -33,12 +31,6 @@ const firstID = 1
 // lz4Magic begins a compressed snapshot.
 var lz4Magic = []byte{0x04, 0x22, 0x4d, 0x18}
 
-func (v *visit) cString(value string) *C.char {
-	copied := C.CString(value)
-	v.atEnd(func() { C.free(unsafe.Pointer(copied)) })
-	return copied
-}
-
 // A nativeNode is a dqlite_node. Its handle is nil while it is stopped.
 type nativeNode struct {
 	handle          *C.dqlite_node
@@ -52,10 +44,10 @@ func (v *visit) newNativeNode(id uint64) *nativeNode {
 	return node
 }
 
-func (v *visit) startNative(node *nativeNode, configure func(*C.dqlite_node)) {
+func (node *nativeNode) start(configure func(*C.dqlite_node)) {
 	var handle *C.dqlite_node
-	equals(C.dqlite_node_create(C.dqlite_node_id(node.id), v.cString(node.address), v.cString(node.folder), &handle), 0)
-	equals(C.dqlite_node_set_bind_address(handle, v.cString(node.address)), 0)
+	equals(C.dqlite_node_create(C.dqlite_node_id(node.id), C.CString(node.address), C.CString(node.folder), &handle), 0)
+	equals(C.dqlite_node_set_bind_address(handle, C.CString(node.address)), 0)
 	equals(C.dqlite_node_set_network_latency_ms(handle, C.uint(embeddedLatency.Milliseconds())), 0)
 	configure(handle)
 	code := C.dqlite_node_start(handle)
@@ -79,7 +71,7 @@ func nodesManageRoles(v *visit) {
 	} {
 		node := v.newNativeNode(uint64(firstID + position))
 		nodes = append(nodes, node)
-		v.startNative(node, func(handle *C.dqlite_node) {
+		node.start(func(handle *C.dqlite_node) {
 			equals(C.dqlite_node_set_failure_domain(handle, C.ulonglong(metadata.FailureDomain)), 0)
 		})
 		own := must(client.New(v, node.address))
@@ -93,7 +85,7 @@ func nodesManageRoles(v *visit) {
 
 	// The leader begins only now, so that it has all candidates to choose from.
 	nodes[0].stop()
-	v.startNative(nodes[0], func(handle *C.dqlite_node) {
+	nodes[0].start(func(handle *C.dqlite_node) {
 		equals(C.dqlite_node_set_target_voters(handle, 3), 0)
 		equals(C.dqlite_node_set_target_standbys(handle, 1), 0)
 		equals(C.dqlite_node_enable_role_management(handle), 0)
@@ -114,12 +106,13 @@ func restartsKeepData(v *visit, compresses bool) {
 	db := v.pool([]string{node.address})
 	written := 0
 	for _, blockBytes := range []C.size_t{4 << 10, 256 << 10, 16 << 10} {
-		v.startNative(node, func(handle *C.dqlite_node) {
+		node.start(func(handle *C.dqlite_node) {
 			expect(C.dqlite_node_set_block_size(handle, blockBytes+1) != 0, "an odd block size was accepted")
 			equals(C.dqlite_node_set_block_size(handle, blockBytes), 0)
 			equals(C.dqlite_node_set_snapshot_params(handle, shortLog, shortLog), 0)
-			// A build without lz4 refuses to compress.
 			if C.dqlite_node_set_snapshot_compression(handle, C.bool(compresses)) != 0 {
+				expect(compresses, "the compression cannot be turned off")
+				v.skip("dqlite refuses to compress, as a build without lz4 does")
 				compresses = false
 			}
 		})
@@ -127,7 +120,7 @@ func restartsKeepData(v *visit, compresses bool) {
 		equals(v.count(db), written)
 		v.eventually(func() {
 			v.writeBeyondLog(db)
-			files := must(filepath.Glob(filepath.Join(node.folder, "snapshot-*[0-9]")))
+			files := filesIn(node.folder, "snapshot-*[0-9]")
 			expect(len(files) > 0, "the node takes no snapshots")
 			for _, file := range files {
 				equals(bytes.HasPrefix(must(os.ReadFile(file)), lz4Magic), compresses)
@@ -140,8 +133,8 @@ func restartsKeepData(v *visit, compresses bool) {
 
 func runningNodesKeepSettings(v *visit) {
 	node := v.newNativeNode(firstID)
-	v.startNative(node, func(*C.dqlite_node) {})
-	equals(C.dqlite_node_set_bind_address(node.handle, v.cString(newAddress(loopback))), C.DQLITE_MISUSE)
+	node.start(func(*C.dqlite_node) {})
+	equals(C.dqlite_node_set_bind_address(node.handle, C.CString(newAddress(loopback))), C.DQLITE_MISUSE)
 	equals(C.dqlite_node_set_network_latency_ms(node.handle, 1), C.DQLITE_MISUSE)
 	equals(C.dqlite_node_set_snapshot_params(node.handle, shortLog, shortLog), C.DQLITE_MISUSE)
 	equals(C.dqlite_node_set_block_size(node.handle, 4<<10), C.DQLITE_MISUSE)
@@ -154,7 +147,7 @@ func idleNodesDoNotStop(v *visit) {
 		expect(C.dqlite_node_handover(handle) != 0, "the hand-over was accepted")
 	}
 	node := v.newNativeNode(firstID)
-	v.startNative(node, refusesToStop)
+	node.start(refusesToStop)
 	equals(C.dqlite_node_stop(node.handle), 0)
 	refusesToStop(node.handle)
 	C.dqlite_node_destroy(node.handle)

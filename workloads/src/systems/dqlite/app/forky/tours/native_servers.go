@@ -27,15 +27,15 @@ func (v *visit) newServer(peers ...string) *nativeServer {
 	return server
 }
 
-// tryServer returns whether the server has started.
-func (v *visit) tryServer(server *nativeServer) bool {
+// tryStart returns whether the server has started.
+func (server *nativeServer) tryStart() bool {
 	var handle *C.dqlite_server
-	equals(C.dqlite_server_create(v.cString(server.folder), &handle), 0)
-	equals(C.dqlite_server_set_address(handle, v.cString(server.address)), 0)
+	equals(C.dqlite_server_create(C.CString(server.folder), &handle), 0)
+	equals(C.dqlite_server_set_address(handle, C.CString(server.address)), 0)
 	equals(C.dqlite_server_set_auto_bootstrap(handle, C.bool(server.bootstraps)), 0)
 	var peers []*C.char
 	for _, peer := range server.peers {
-		peers = append(peers, v.cString(peer))
+		peers = append(peers, C.CString(peer))
 	}
 	equals(C.dqlite_server_set_auto_join(handle, unsafe.SliceData(peers), C.uint(len(peers))), 0)
 	if C.dqlite_server_start(handle) != 0 {
@@ -43,7 +43,7 @@ func (v *visit) tryServer(server *nativeServer) bool {
 		C.dqlite_server_destroy(handle)
 		return false
 	}
-	// dqlite 1.18.7 takes 30 s for a stop that comes before the server's own thread waits for it.
+	// By the source of dqlite 1.18.7, the server's own thread can miss a stop that comes before it begins to wait.
 	time.Sleep(2 * shortTimeout)
 	server.handle = handle
 	return true
@@ -51,7 +51,7 @@ func (v *visit) tryServer(server *nativeServer) bool {
 
 func (v *visit) startServer(peers ...string) *nativeServer {
 	server := v.newServer(peers...)
-	expect(v.tryServer(server), "a server with the peers %v does not start", peers)
+	expect(server.tryStart(), "a server with the peers %v does not start", peers)
 	return server
 }
 
@@ -76,7 +76,7 @@ func (v *visit) promote(leader *client.Client, server *nativeServer) {
 func serversFormClusters(v *visit) {
 	first := v.startServer()
 	first.stop()
-	expect(v.tryServer(first), "the first server does not start again")
+	expect(first.tryStart(), "the first server does not start again")
 	leader := v.leaderOf([]string{first.address})
 	second := v.startServer(newAddress(loopback), first.address)
 	v.promote(leader, second)
@@ -86,7 +86,7 @@ func serversFormClusters(v *visit) {
 
 	third.stop()
 	third.peers = nil
-	expect(v.tryServer(third), "a server does not find its cluster by its own files")
+	expect(third.tryStart(), "a server does not find its cluster by its own files")
 	equals(third.id(), members[2].ID)
 	equals(must(leader.Cluster(v)), members)
 	expect(C.dqlite_server_start(third.handle) != 0, "a running server starts again")
@@ -108,17 +108,17 @@ func serversHandOver(v *visit) {
 
 func serversRefuseMistakes(v *visit) {
 	first := v.startServer()
-	expect(!v.tryServer(v.newServer(newAddress(loopback))), "a server joins a cluster that does not exist")
+	expect(!v.newServer(newAddress(loopback)).tryStart(), "a server joins a cluster that does not exist")
 	undecided := v.newServer(first.address)
 	undecided.bootstraps = true
-	expect(!v.tryServer(undecided), "a server both bootstraps and joins")
+	expect(!undecided.tryStart(), "a server both bootstraps and joins")
 	first.stop()
 	for _, name := range []string{"server-info", "node-store"} {
 		path := filepath.Join(first.folder, name)
 		contents := must(os.ReadFile(path))
 		succeeds(os.WriteFile(path, contents[:len(contents)-1], 0o600))
-		expect(!v.tryServer(first), "a server starts with a truncated %s", name)
+		expect(!first.tryStart(), "a server starts with a truncated %s", name)
 		succeeds(os.WriteFile(path, contents, 0o600))
 	}
-	expect(v.tryServer(first), "a server does not start after those refusals")
+	expect(first.tryStart(), "a server does not start after those refusals")
 }

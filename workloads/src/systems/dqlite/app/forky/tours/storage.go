@@ -30,8 +30,8 @@ func (v *visit) writeBeyondLog(db session) {
 	}
 }
 
-func filesIn(node *embeddedNode, pattern string) []string {
-	return must(filepath.Glob(filepath.Join(node.folder, pattern)))
+func filesIn(folder, pattern string) []string {
+	return must(filepath.Glob(filepath.Join(folder, pattern)))
 }
 
 // successorOf lets a new node join the only member, and take over its lead.
@@ -56,7 +56,7 @@ func snapshotsAreComplete(v *visit) {
 	db := v.open(node)
 	v.eventually(func() {
 		v.writeBeyondLog(db)
-		expect(len(filesIn(node, "snapshot-*.meta")) > 1, "the node takes no snapshots")
+		expect(len(filesIn(node.folder, "snapshot-*.meta")) > 1, "the node takes no snapshots")
 	})
 	written := v.count(db)
 	expectAll := func(node *embeddedNode) {
@@ -170,13 +170,13 @@ func damageIsReported(v *visit) {
 	node := v.embed(1)[0]
 	v.writeBeyondLog(v.open(node))
 	node.stop()
-	segments := filesIn(node, "0*-0*")
+	segments := filesIn(node.folder, "0*-0*")
 	last := segments[len(segments)-1]
 	contents := must(os.ReadFile(last))
 	contents[len(contents)/2] ^= 1
 	succeeds(os.WriteFile(last, contents, 0o600))
 	refuses(errorOf(dqlite.ReadLastEntryInfo(node.folder)), "a damaged segment")
-	equals(filesIn(node, "0*-0*"), segments)
+	equals(filesIn(node.folder, "0*-0*"), segments)
 	succeeds(node.tryStart())
-	expect(len(filesIn(node, "corrupt-*")) > 0, "the damaged segment was not set aside")
+	expect(len(filesIn(node.folder, "corrupt-*")) > 0, "the damaged segment was not set aside")
 }
