@@ -20,6 +20,10 @@ use tokio_openssl::SslStream;
 
 use crate::sql::SqlStream;
 
+/// The curves for the key exchange, the cheapest first. A machine's OpenSSL may be set to prefer P-384, which costs the
+/// controller milliseconds for each connection.
+const CURVES: &str = "P-256:P-384:P-521";
+
 /// A node's files, in PEM.
 #[derive(PartialEq, Eq)]
 pub(super) struct Credentials {
@@ -39,6 +43,7 @@ impl TlsClient {
     pub(super) fn new(credentials: Credentials) -> io::Result<Self> {
         let mut context = SslContext::builder(SslMethod::tls_client())?;
         context.set_min_proto_version(Some(SslVersion::TLS1_3))?;
+        context.set_groups_list(CURVES)?;
         let certificate = X509::from_pem(&credentials.certificate)?;
         context.set_certificate(&certificate)?;
         let key = PKey::private_key_from_pem(&credentials.key)?;
