@@ -44,6 +44,7 @@ mod line;
 pub mod membership;
 #[cfg(feature = "model")]
 pub mod meta;
+#[cfg(feature = "model")]
 mod named;
 #[cfg(feature = "model")]
 pub mod operation;
