@@ -315,7 +315,11 @@ known:
   - { title: *unclosed, words: "crashes: process exited with code 1", needs: *gap }
   - { title: *truncation, words: "sql-errors: ", needs: *around }
   - { title: *unclosed, words: "sql-errors: ", needs: *around }
-  # The node logs nothing. A restart repairs it, so the entry is for runs without any other fault.
+  # The checker says so only after a fault that refused the node's writes.
+  - title: A follower that cannot store a snapshot appends the entries after it
+    words: "raft-rules: logs-differ"
+    version: *dqlite
+    needs: { story: 'belongs after snapshot \d+' }
   - title: A follower that cannot store a snapshot aborts at its next election
     ids: { 0b5ae23a: "dqlite logs: assertion `index > 0' failed in logTermOf" }
     needs: { log: 'save snapshot \d+: ' }
@@ -324,6 +328,7 @@ known:
     ids: &leaked { 7d0d9a98: "dqlite logs: assertion `db->leaders == 0' failed in db__close" }
     needs: { options: { sql: all } }
   - { title: *hung-up, ids: *leaked, needs: { options: { sql: interrupts } } }
+  # The node logs nothing. A restart repairs it, so the entry is for runs without any other fault.
   - title: &unstored A node that cannot store its term leaves raft silently
     words: "availability: not-recovered"
     version: *dqlite

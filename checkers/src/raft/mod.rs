@@ -274,7 +274,7 @@ fn report<'a>(
         } else {
             let mut facts = WitnessFacts::of_member(violation.state.node.as_str());
             facts.detail = (!detail.is_empty()).then(|| format!("{}, {detail}", rule.words().0));
-            result.add_witness(violation.witness(), facts);
+            result.add_witness(violation.witness(epoch), facts);
             excerpts.push(violation.excerpt(epoch).into());
         }
     }

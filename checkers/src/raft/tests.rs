@@ -145,6 +145,35 @@ fn a_wrong_log_is_put_down_to_an_io_error_only_if_that_left_a_segment_open() {
 }
 
 #[test]
+fn a_wrong_entry_is_put_after_a_snapshot_only_if_the_others_have_it_there_and_writes_failed() {
+    // Each entry's digest is its index. So 4 means that n1 has skipped one entry, and 99 that it has a foreign one.
+    for (third_digest, seen_s, fault, is_after_snapshot) in [
+        (7, 11, io_error(true, true), true),
+        (4, 11, io_error(true, true), false),
+        (8, 11, io_error(true, true), false),
+        (99, 11, io_error(true, true), false),
+        (7, 2, io_error(true, true), false),
+        (7, 11, io_error(false, false), false),
+    ] {
+        let sound = |number| FolderState {
+            digests: (1..=8).collect(),
+            snapshot: (6, 1),
+            ..folder(number, 1, 8, 3)
+        };
+        let wrong = FolderState {
+            digests: vec![1, 2, third_digest],
+            ..folder(1, seen_s, 3, 3)
+        };
+        let story = with_input(vec![sound(2), sound(3), wrong], &[fault], |input| {
+            judge(input, &Unlimited).unwrap().witnesses.remove(0).story
+        });
+        assert!(story.contains("with different contents"), "{story}");
+        let has_cause = story.contains("belongs after snapshot 6");
+        assert_eq!(has_cause, is_after_snapshot, "{story}");
+    }
+}
+
+#[test]
 fn a_leader_that_gives_up_its_vote_at_once_is_still_a_possible_winner() {
     // n3 wins the term 2, and its first entry leaves n1 and n2 as the voters. n1 has the vote that decides.
     for (vote_of_n1, is_won) in [(3, true), (1, false)] {

@@ -1,6 +1,8 @@
 //! A broken rule, its witness, and the logs around it for the report.
 
-use harness_core::{fault::FaultRecord, history::Operation, verdict::Witness};
+use std::collections::BTreeSet;
+
+use harness_core::{fault::FaultRecord, history::Operation, order::InsertAll, verdict::Witness};
 use serde_json::{Value, json};
 
 use super::{
@@ -131,16 +133,55 @@ impl<'a> Violation<'a> {
         self
     }
 
-    pub fn witness(&self) -> Witness {
+    /// The last index of a snapshot that the node lacks, if its wrong entry is the one that follows that snapshot.
+    fn skipped_snapshot(&self, epoch: &Epoch<'_>) -> Option<u64> {
+        let index = self.index.filter(|_| self.rule == RaftRule::Matching)?;
+        let entry_of =
+            |state: &FolderState, index| state.term_at(index).zip(state.digest_at(index));
+        let wrong = entry_of(self.state, index)?;
+        let others = epoch
+            .in_order
+            .iter()
+            .filter(|other| other.node != self.state.node);
+        let snapshots: BTreeSet<u64> = others.clone().map(|other| other.snapshot.0).insert_all();
+        let first_lacking = index.max(self.state.snapshot.0.saturating_add(1));
+        snapshots.range(first_lacking..).copied().find(|last| {
+            let next = last.saturating_add(1);
+            others
+                .clone()
+                .any(|other| entry_of(other, next) == Some(wrong))
+        })
+    }
+
+    /// A fault that refused the node's writes while it could have received the wrong entry.
+    fn write_fault<'b>(&self, epoch: &Epoch<'b>) -> Option<&'b FaultRecord> {
+        epoch.input.faults.iter().rfind(|fault| {
+            ["disk-full", "io-error"].contains(&&*fault.kind)
+                && fault.took_effect()
+                && fault.nodes.contains(&self.state.node)
+                && overlaps(fault, self.other.start_ns, self.state.end_ns)
+        })
+    }
+
+    pub fn witness(&self, epoch: &Epoch<'_>) -> Witness {
         let ((kind, title), (state, other)) = (self.rule.words(), (self.state, self.other));
         let mut nodes = vec![state.node.clone(), other.node.clone()];
         nodes.dedup();
+        let mut story = self.story.clone();
+        if let Some(fault) = self.write_fault(epoch)
+            && let Some(last) = self.skipped_snapshot(epoch)
+        {
+            story += &format!(
+                " That of {} belongs after snapshot {last}, which it did not store during fault {} ({}).",
+                state.node, fault.id, fault.label
+            );
+        }
         Witness {
             nodes,
             start_ns: state.start_ns.min(other.start_ns),
             end_ns: state.end_ns.max(other.end_ns),
             operations: Vec::from_iter(self.operation.map(|operation| operation.index)),
-            ..words::witness(kind, title, self.story.clone(), &[], &[])
+            ..words::witness(kind, title, story, &[], &[])
         }
     }
 

@@ -54,6 +54,9 @@ pub(super) struct Needs {
     /// The member founded the cluster. It is not written if false, so that earlier releases can read the needs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     first_member: bool,
+    /// A regular expression for what the checker says about the failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    story: Option<String>,
 }
 
 impl Needs {
@@ -62,7 +65,10 @@ impl Needs {
         // Any name and address will do to see whether the pattern compiles.
         let log = self.log.as_ref().map(|log| with_member(log, "n1", "::1"));
         let errors = self.operations.iter().map(|needed| &needed.error);
-        for text in errors.chain([&log, &self.at, &self.step]).flatten() {
+        for text in errors
+            .chain([&log, &self.at, &self.step, &self.story])
+            .flatten()
+        {
             if pattern(text)?.is_match(b"") {
                 return Err(format!("{text:?} matches any text; quote a part of it"));
             }
@@ -94,6 +100,7 @@ impl Needs {
         // Each check holds if its fields are left out. Those that read files come last.
         self.options_match(symptom)
             && self.member_matches(symptom)
+            && self.story_matches(symptom)
             && self.follows_defect(symptom, defects)
             && self.events_match(symptom)
             && self.step_was_taken(symptom)
@@ -119,6 +126,11 @@ impl Needs {
         (!self.first_member || symptom.member() == founder)
             && (self.only_in.is_empty() || is_only_in)
             && self.missing_from.is_none_or(is_missing_from)
+    }
+
+    fn story_matches(&self, symptom: WitnessedSymptom<'_>) -> bool {
+        let wanted = self.story.as_deref();
+        wanted.is_none_or(|wanted| is_match(wanted, &symptom.witness.story))
     }
 
     fn follows_defect(
