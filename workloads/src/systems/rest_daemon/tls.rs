@@ -22,7 +22,7 @@ use crate::sql::SqlStream;
 
 /// The curves for the key exchange, the cheapest first. A machine's OpenSSL may be set to prefer P-384, which costs the
 /// controller milliseconds for each connection.
-const CURVES: &str = "P-256:P-384:P-521";
+const CURVES: &str = "P-256:X25519:P-384:P-521";
 
 /// A node's files, in PEM.
 #[derive(PartialEq, Eq)]
