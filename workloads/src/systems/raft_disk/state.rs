@@ -1,6 +1,9 @@
 //! Reduces a folder to what the checker `raft-rules` judges.
 
-use std::{collections::HashSet, path::Path};
+use std::{
+    collections::{BTreeMap, HashSet},
+    path::Path,
+};
 
 use dqlite_wire::raft::{Folder, Problem, ProblemKind, ProblemSeverity, SegmentRange, SegmentUse};
 use harness_checkers::raft::{Flaw, FolderState};
@@ -20,6 +23,8 @@ pub struct FolderWatch {
     cache: SegmentCache,
     /// Index, term and digest of the entries of the last whole log.
     known: HashSet<(u64, u64, u32)>,
+    /// The open segments of the last read by their counters, and whether raft had moved on from each.
+    left_open: BTreeMap<u64, bool>,
 }
 
 impl FolderWatch {
@@ -41,7 +46,8 @@ impl FolderWatch {
             ),
         });
         state.flaws = flaws(&folder);
-        state.has_segment_left_open = Some(has_segment_left_open(&folder));
+        self.note_open_segments(&folder);
+        state.has_segment_left_open = Some(self.left_open.values().any(|is_left| *is_left));
         let is_whole = state.has_whole_log();
         let mut entries = Vec::new();
         // What raft would skip shows why a log is broken.
@@ -86,24 +92,32 @@ impl FolderWatch {
         }
         Ok(state)
     }
-}
 
-/// Raft writes its open segments in the order of their counters. So it has moved on from one with entries if a later
-/// one has entries too, or if the next one has been closed or removed.
-fn has_segment_left_open(folder: &Folder) -> bool {
-    let open = Vec::from_iter(
-        folder
-            .segments
-            .iter()
-            .filter_map(|segment| match segment.range {
-                SegmentRange::Open { counter } => Some((counter, !segment.entries.is_empty())),
-                SegmentRange::Closed { .. } => None,
-            }),
-    );
-    open.windows(2).any(|pair| {
-        let ((counter, has_entries), (next_counter, next_has_entries)) = (pair[0], pair[1]);
-        has_entries && (next_has_entries || next_counter - counter > 1)
-    })
+    /// Raft writes its open segments in the order of their counters. So it has moved on from one with entries if a
+    /// later one has entries too, or if the next one has been closed or removed.
+    fn note_open_segments(&mut self, folder: &Folder) {
+        let segments = folder.segments.iter();
+        let open = Vec::from_iter(segments.filter_map(|segment| match segment.range {
+            SegmentRange::Open { counter } => Some((counter, !segment.entries.is_empty())),
+            SegmentRange::Closed { .. } => None,
+        }));
+        let mut left_open = BTreeMap::new();
+        for (position, &(counter, has_entries)) in open.iter().enumerate() {
+            let has_moved_on = open.get(position + 1).is_some_and(|&(next, is_written)| {
+                is_written || self.may_have_used_segment_between(counter, next)
+            });
+            left_open.insert(counter, has_entries && has_moved_on);
+        }
+        self.left_open = left_open;
+    }
+
+    /// A gap in the counters does not prove it, because raft also skips the counter of a segment that it cannot create.
+    fn may_have_used_segment_between(&self, counter: u64, next: u64) -> bool {
+        let gap = counter.saturating_add(1)..next;
+        let was_skipped = self.left_open.get(&counter) == Some(&false)
+            && !self.left_open.keys().any(|seen| gap.contains(seen));
+        !gap.is_empty() && !was_skipped
+    }
 }
 
 fn flaw(kind: &str, text: String, index: Option<u64>, breaks_log: bool) -> Flaw {

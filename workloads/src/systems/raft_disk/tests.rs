@@ -388,3 +388,31 @@ async fn a_folder_that_changes_is_read_again_but_not_for_ever() {
         "{message}"
     );
 }
+
+#[tokio::test]
+async fn a_segment_that_was_never_created_does_not_make_the_one_before_it_left_open() {
+    // Only open-1 has entries. Each read finds the empty segments with these counters after it.
+    for reads in [
+        [(&[][..], false), (&[3], false), (&[3, 4], false)],
+        [(&[2, 3], false), (&[3], true), (&[3, 4], true)],
+        [(&[], false), (&[3, 4], false), (&[4], true)],
+    ] {
+        let fixture = Fixture::new("trixie-live");
+        let path = |counter: &u64| fixture.folder.path().join(format!("open-{counter}"));
+        let empty = fs::read(path(&2)).unwrap();
+        let mut present: &[u64] = &[2, 3];
+        let mut watch = FolderWatch::default();
+        for (counters, is_left_open) in reads {
+            for counter in present {
+                fs::remove_file(path(counter)).unwrap();
+            }
+            for counter in counters {
+                fs::write(path(counter), &empty).unwrap();
+            }
+            present = counters;
+            let state = watch.read(&fixture.node, fixture.folder.path()).await;
+            let found = state.unwrap().has_segment_left_open;
+            assert_eq!(found, Some(is_left_open), "{counters:?} of {reads:?}");
+        }
+    }
+}
