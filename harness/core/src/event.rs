@@ -104,6 +104,8 @@ fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
 
 /// Error kind for an error response that does not show how much of the operation took effect.
 pub const ANSWERED_ERROR: &str = "answered-error";
+/// Error kind for a tour in which a step did not get the documented answer.
+pub const WRONG_ANSWER: &str = "wrong-answer";
 
 /// Why an operation did not end `ok`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -29,9 +29,6 @@ use crate::{
     workload::membership,
 };
 
-/// The kind of the error of a tour in which a step got another answer.
-pub(crate) const WRONG_ANSWER: &str = "wrong-answer";
-
 /// Whether a file may give a procedure this name. Several files may use the same one.
 pub(crate) fn is_free(name: &str) -> bool {
     match named(name) {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use harness_capabilities::ChangeError;
-use harness_core::frame::DAEMON_VARIABLES_FILE;
+use harness_core::{event::WRONG_ANSWER, frame::DAEMON_VARIABLES_FILE};
 use harness_lab::{Exec, Node, shell::quote};
 
 use super::{Dqlite, app, paths};
@@ -111,11 +111,20 @@ impl Dqlite {
         if answer.all.starts_with(UNKNOWN_FLAG) {
             return not_offered();
         }
-        let stderr = answer.all[answer.stdout.len()..].trim_start_matches("Error: ");
-        let cause = Vec::from_iter(stderr.split_whitespace()).join(" ");
-        let error = op_error(own::WRONG_ANSWER, format!("{cause:.SHOWN_CHARS$}"));
-        Err(ChangeError::Indeterminate(error))
+        let message = failure_message(&answer.all[answer.stdout.len()..]);
+        Err(ChangeError::Indeterminate(op_error(WRONG_ANSWER, message)))
     }
+}
+
+/// A report takes the cause from the first line of a message, so the stack of a crash gets a second line.
+fn failure_message(stderr: &str) -> String {
+    let one_line = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+    let stderr = stderr.trim_start_matches("Error: ");
+    let message = match stderr.find("\ngoroutine ").map(|at| stderr.split_at(at)) {
+        Some((cause, stack)) => format!("{}\n{}", one_line(cause), one_line(stack)),
+        None => one_line(stderr),
+    };
+    format!("{message:.SHOWN_CHARS$}")
 }
 
 #[cfg(test)]
@@ -133,6 +142,16 @@ mod tests {
             let row = format!("| `{name}` | {summary} |");
             assert!(include_str!("../../../dqlite.md").contains(&row), "{row}");
         }
+    }
+
+    #[test]
+    fn the_first_line_of_a_failure_has_its_cause_and_no_stack() {
+        let crash = "SIGSEGV: segmentation violation\nPC=0x7f\n\ngoroutine 9 [syscall]:\nruntime.cgocall()\n";
+        assert_eq!(
+            failure_message(crash),
+            "SIGSEGV: segmentation violation PC=0x7f\ngoroutine 9 [syscall]: runtime.cgocall()"
+        );
+        assert_eq!(failure_message("Error: got\n  2 rows\n"), "got 2 rows");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::ChangeError;
-use harness_core::membership::wrong::Answer;
+use harness_core::{event::WRONG_ANSWER, membership::wrong::Answer};
 use harness_lab::Node;
 use hyper::Method;
 use tokio::time::{Instant, sleep};
@@ -12,18 +12,15 @@ use tokio::time::{Instant, sleep};
 use super::{
     Microcluster, PROCESS, options::hook_file, procedures::require_current_microd, tours::Tour,
 };
-use crate::{
-    procedures::own,
-    systems::{
-        rest_daemon::{
-            POLL_INTERVAL, Product,
-            obstacle::{self, Obstacle},
-            rest::RestError,
-        },
-        wrong::{
-            INVALID_NAME, NotSent, OTHER_ADDRESS, OwnFiles, Parties, STRANGER, Support,
-            WrongRequest, WrongRequests, answer_of_call, run_command,
-        },
+use crate::systems::{
+    rest_daemon::{
+        POLL_INTERVAL, Product,
+        obstacle::{self, Obstacle},
+        rest::RestError,
+    },
+    wrong::{
+        INVALID_NAME, NotSent, OTHER_ADDRESS, OwnFiles, Parties, STRANGER, Support, WrongRequest,
+        WrongRequests, answer_of_call, run_command,
     },
 };
 
@@ -160,7 +157,7 @@ impl Microcluster {
         let made = self.make_tour(Tour::of_outsider(), parties.outsider()?, members);
         match made.await {
             Ok(evidence) => Ok(Answer::Refused(evidence)),
-            Err(ChangeError::Indeterminate(error)) if error.kind == own::WRONG_ANSWER => {
+            Err(ChangeError::Indeterminate(error)) if error.kind == WRONG_ANSWER => {
                 Ok(Answer::Accepted(error.message))
             }
             Err(error @ ChangeError::Indeterminate(_)) => answer_of_call::<()>(Err(error)),

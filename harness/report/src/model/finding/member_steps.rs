@@ -2,7 +2,7 @@
 //! later requests were refused.
 
 use harness_core::{
-    event::ANSWERED_ERROR,
+    event::{ANSWERED_ERROR, WRONG_ANSWER},
     facts::without_quoted_log,
     history::Outcome,
     membership::{ChangeKind, JoinValue, Purpose, wrong::WRONG_REQUEST},
@@ -175,6 +175,7 @@ impl<'a> FindingInput<'a> {
             .error
             .as_ref();
         let how = match change.outcome {
+            Outcome::Info if error.is_some_and(|error| error.kind == WRONG_ANSWER) => "fails",
             Outcome::Info if error.is_none_or(|error| error.kind != ANSWERED_ERROR) => {
                 "gets no answer"
             }

@@ -12,7 +12,7 @@ use std::{
 };
 
 use harness_capabilities::{ChangeError, Leader};
-use harness_core::event::OpError;
+use harness_core::event::{OpError, WRONG_ANSWER};
 use harness_lab::{Exec, Node, patience::scaled};
 use hyper::Method;
 use serde::Deserialize;
@@ -219,8 +219,7 @@ impl Visit<'_> {
         let answer =
             answer.map_err(|error| op_error(&error.kind, format!("{place}: {}", error.message)))?;
         let compared = step.compare(&answer, &values);
-        compared
-            .map_err(|difference| op_error(own::WRONG_ANSWER, format!("{place} got {difference}")))
+        compared.map_err(|difference| op_error(WRONG_ANSWER, format!("{place} got {difference}")))
     }
 
     async fn ask(
