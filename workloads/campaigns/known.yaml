@@ -315,11 +315,10 @@ known:
   - { title: *unclosed, words: "crashes: process exited with code 1", needs: *gap }
   - { title: *truncation, words: "sql-errors: ", needs: *around }
   - { title: *unclosed, words: "sql-errors: ", needs: *around }
-  # The checker says so only after a fault that refused the node's writes.
   - title: A follower that cannot store a snapshot appends the entries after it
     words: "raft-rules: logs-differ"
     version: *dqlite
-    needs: { story: 'belongs after snapshot \d+' }
+    needs: { clue: unstored-snapshot }
   - title: A follower that cannot store a snapshot aborts at its next election
     ids: { 0b5ae23a: "dqlite logs: assertion `index > 0' failed in logTermOf" }
     needs: { log: 'save snapshot \d+: ' }

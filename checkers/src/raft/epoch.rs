@@ -120,6 +120,19 @@ impl<'a> Epoch<'a> {
         Vec::from_iter(voters(members).map(|one| self.node_of(one).unwrap_or("?"))).join(", ")
     }
 
+    /// The faults of these kinds that took effect on the node, in the order of the ledger.
+    pub fn faults_on(
+        &self,
+        node: &str,
+        kinds: &[&str],
+    ) -> impl DoubleEndedIterator<Item = &'a FaultRecord> {
+        self.input.faults.iter().filter(move |fault| {
+            kinds.contains(&fault.kind.as_str())
+                && fault.took_effect()
+                && fault.nodes.iter().any(|name| name == node)
+        })
+    }
+
     /// Whether the node may have lost what it had synced.
     pub fn may_forget(&self, node: &str, from_ns: u64, until_ns: u64) -> bool {
         let mut all = self.excuses.iter();

@@ -22,7 +22,7 @@ mod violation;
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
-    facts::{UnknownCause, WitnessFacts},
+    facts::UnknownCause,
     history::Operation,
     meta::record::{Measurements, keys},
     operation::OperationKinds,
@@ -272,9 +272,8 @@ fn report<'a>(
                 .notes
                 .push(words::note(rule.words().0, Severity::Info, text));
         } else {
-            let mut facts = WitnessFacts::of_member(violation.state.node.as_str());
-            facts.detail = (!detail.is_empty()).then(|| format!("{}, {detail}", rule.words().0));
-            result.add_witness(violation.witness(epoch), facts);
+            let (witness, facts) = violation.witness(epoch);
+            result.add_witness(witness, facts);
             excerpts.push(violation.excerpt(epoch).into());
         }
     }

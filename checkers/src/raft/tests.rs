@@ -1,7 +1,7 @@
 //! A signature names a cause only where the folders show it, so that a known defect hides no other.
 
 use harness_core::{
-    facts::FaultFacts,
+    facts::{Clue, FaultFacts},
     fault::{Evidence, FaultRecord},
     history::History,
     meta::{Meta, NodeMeta},
@@ -105,7 +105,10 @@ fn io_error(is_observed: bool, is_met: bool) -> FaultRecord {
         healed_ns: Some(10 * SECOND_NS),
         evidence: vec![Evidence {
             node: "n1".to_owned(),
-            text: FaultFacts::text(|facts| facts.met = is_met),
+            text: FaultFacts::text(|facts| {
+                facts.met = is_met;
+                facts.has_failed_writes = is_met;
+            }),
         }],
         ..FaultRecord::default()
     }
@@ -146,6 +149,8 @@ fn a_wrong_log_is_put_down_to_an_io_error_only_if_that_left_a_segment_open() {
 
 #[test]
 fn a_wrong_entry_is_put_after_a_snapshot_only_if_the_others_have_it_there_and_writes_failed() {
+    let mut failed_reads = io_error(true, true);
+    failed_reads.evidence[0].text = FaultFacts::text(|facts| facts.met = true);
     // Each entry's digest is its index. So 4 means that n1 has skipped one entry, and 99 that it has a foreign one.
     for (third_digest, seen_s, fault, is_after_snapshot) in [
         (7, 11, io_error(true, true), true),
@@ -153,6 +158,7 @@ fn a_wrong_entry_is_put_after_a_snapshot_only_if_the_others_have_it_there_and_wr
         (8, 11, io_error(true, true), false),
         (99, 11, io_error(true, true), false),
         (7, 2, io_error(true, true), false),
+        (7, 11, failed_reads, false),
         (7, 11, io_error(false, false), false),
     ] {
         let sound = |number| FolderState {
@@ -164,9 +170,15 @@ fn a_wrong_entry_is_put_after_a_snapshot_only_if_the_others_have_it_there_and_wr
             digests: vec![1, 2, third_digest],
             ..folder(1, seen_s, 3, 3)
         };
-        let story = with_input(vec![sound(2), sound(3), wrong], &[fault], |input| {
-            judge(input, &Unlimited).unwrap().witnesses.remove(0).story
+        let (witness, facts) = with_input(vec![sound(2), sound(3), wrong], &[fault], |input| {
+            judge(input, &Unlimited).unwrap().take_witnesses().remove(0)
         });
+        assert_eq!(
+            facts.clue,
+            is_after_snapshot.then_some(Clue::UnstoredSnapshot)
+        );
+        assert_eq!(facts.detail, None, "the signature must keep its id");
+        let story = witness.story;
         assert!(story.contains("with different contents"), "{story}");
         let has_cause = story.contains("belongs after snapshot 6");
         assert_eq!(has_cause, is_after_snapshot, "{story}");

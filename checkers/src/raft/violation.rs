@@ -2,7 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use harness_core::{fault::FaultRecord, history::Operation, order::InsertAll, verdict::Witness};
+use harness_core::{
+    facts::{Clue, WitnessFacts},
+    fault::FaultRecord,
+    history::Operation,
+    order::InsertAll,
+    verdict::Witness,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -155,34 +161,42 @@ impl<'a> Violation<'a> {
 
     /// A fault that refused the node's writes while it could have received the wrong entry.
     fn write_fault<'b>(&self, epoch: &Epoch<'b>) -> Option<&'b FaultRecord> {
-        epoch.input.faults.iter().rfind(|fault| {
-            ["disk-full", "io-error"].contains(&&*fault.kind)
-                && fault.took_effect()
-                && fault.nodes.contains(&self.state.node)
-                && overlaps(fault, self.other.start_ns, self.state.end_ns)
-        })
+        let node = self.state.node.as_str();
+        epoch
+            .faults_on(node, &["disk-full", "io-error"])
+            // Nothing counts the writes that a full disk fails.
+            .filter(|fault| {
+                fault.kind == "disk-full" || fault.facts_on(Some(node)).has_failed_writes
+            })
+            .rfind(|fault| overlaps(fault, self.other.start_ns, self.state.end_ns))
     }
 
-    pub fn witness(&self, epoch: &Epoch<'_>) -> Witness {
+    pub fn witness(&self, epoch: &Epoch<'_>) -> (Witness, WitnessFacts) {
         let ((kind, title), (state, other)) = (self.rule.words(), (self.state, self.other));
         let mut nodes = vec![state.node.clone(), other.node.clone()];
         nodes.dedup();
+        let mut facts = WitnessFacts::of_member(&state.node);
+        if !self.details.is_empty() {
+            facts.detail = Some(format!("{kind}, {}", self.details.join(" ")));
+        }
         let mut story = self.story.clone();
         if let Some(fault) = self.write_fault(epoch)
             && let Some(last) = self.skipped_snapshot(epoch)
         {
+            facts.clue = Some(Clue::UnstoredSnapshot);
             story += &format!(
                 " That of {} belongs after snapshot {last}, which it did not store during fault {} ({}).",
                 state.node, fault.id, fault.label
             );
         }
-        Witness {
+        let witness = Witness {
             nodes,
             start_ns: state.start_ns.min(other.start_ns),
             end_ns: state.end_ns.max(other.end_ns),
             operations: Vec::from_iter(self.operation.map(|operation| operation.index)),
             ..words::witness(kind, title, story, &[], &[])
-        }
+        };
+        (witness, facts)
     }
 
     /// Each node's log at the time, and the state that it is compared with.
@@ -258,10 +272,7 @@ fn error_that_left_a_segment_open<'a>(
             state.end_ns <= until_ns && is_near && is_left_open
         })
     };
-    epoch.input.faults.iter().rfind(|fault| {
-        fault.kind == "io-error"
-            && fault.took_effect()
-            && fault.nodes.iter().any(|name| name == node)
-            && left_one_open(fault)
-    })
+    epoch
+        .faults_on(node, &["io-error"])
+        .rfind(|fault| left_one_open(fault))
 }

@@ -9,7 +9,7 @@ use super::shared::{
 use crate::fault::{
     AtFunction, Capability, Fault, FaultNeeds,
     options::{FaultOptions, OptionType, option},
-    script::{ScriptEnv, Scripted, Scripts},
+    script::{ScriptEnv, Scripted, Scripts, print_facts},
 };
 
 pub static FAULT: Fault = Fault {
@@ -89,12 +89,14 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
         "calls of the system failed",
         "no call of the system failed; raise share or --rate, add to ops, or keep the fault on for longer",
     );
+    let writes_failed = print_facts(|facts| facts.has_failed_writes = true);
     let heal = format!(
         "{FIND}said=$(tell pass) || fail 'the layer does not let everything pass'\n\
          set -- $(echo \"$said\" | sed -n 's/^refused //p')\n\
          dd if=/dev/zero of=\"$folder/{TRIAL}\" bs=4k count=1 conv=fsync 2>/dev/null && dd if=\"$folder/{TRIAL}\" of=/dev/null 2>/dev/null; ok=$?\n\
          rm -f \"$folder/{TRIAL}\"\n[ $ok = 0 ] || fail 'a write is still refused'\n\
          echo \"everything passes: a write, a sync and a read succeeded; of the system's had failed $1 reads, $2 writes, $3 syncs\"\n\
+         [ $((${{2:-0}} + ${{3:-0}})) = 0 ] || {writes_failed}\n\
          {met}else echo 'the layer is gone, and its errors with it'; fi\n"
     );
     Scripts {

@@ -35,6 +35,8 @@ pub struct WitnessFacts {
     pub subject: Option<String>,
     /// Distinguishes failures of one kind. It is part of the signature's id, so it names no node or time.
     pub detail: Option<String>,
+    /// Points to the failure's cause. Unlike `detail`, it is no part of the signature.
+    pub clue: Option<Clue>,
     pub pid: Option<u32>,
     /// Such as `SIGSEGV`.
     pub signal: Option<String>,
@@ -53,6 +55,15 @@ impl WitnessFacts {
             ..Self::default()
         }
     }
+}
+
+/// What a checker saw of a failure's cause. An entry of a known defect can ask for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Clue {
+    /// A node's writes failed, and it has the entries that follow a snapshot, but not that snapshot.
+    UnstoredSnapshot,
 }
 
 /// Why a result is unknown. It chooses the remedy.
@@ -97,6 +108,8 @@ pub struct FaultFacts {
     pub nodes: Vec<String>,
     /// Whether the system ran into the fault, such as a full disk, on any node.
     pub met: bool,
+    /// Whether writes or syncs were among the system's calls that `io-error` failed.
+    pub has_failed_writes: bool,
     /// What would reach a fault that was not met.
     pub advice: Option<String>,
     /// Whether the heal left the damaged file as it was before.
@@ -119,6 +132,7 @@ impl FaultFacts {
                 later.nodes
             },
             met: self.met || later.met,
+            has_failed_writes: self.has_failed_writes || later.has_failed_writes,
             advice: later.advice.or(self.advice),
             restored: later.restored.or(self.restored),
             node_clock: self.node_clock || later.node_clock,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use harness_config::options::unquoted;
 use harness_core::{
-    fault::FaultRecord, history::Operation, membership::roster::host, view::Source,
+    facts::Clue, fault::FaultRecord, history::Operation, membership::roster::host, view::Source,
 };
 use harness_nemesis::faults;
 use harness_report::number::NS_PER_S;
@@ -54,9 +54,9 @@ pub(super) struct Needs {
     /// The member founded the cluster. It is not written if false, so that earlier releases can read the needs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     first_member: bool,
-    /// A regular expression for what the checker says about the failure.
+    /// What the checker saw of the cause.
     #[serde(skip_serializing_if = "Option::is_none")]
-    story: Option<String>,
+    clue: Option<Clue>,
 }
 
 impl Needs {
@@ -65,10 +65,7 @@ impl Needs {
         // Any name and address will do to see whether the pattern compiles.
         let log = self.log.as_ref().map(|log| with_member(log, "n1", "::1"));
         let errors = self.operations.iter().map(|needed| &needed.error);
-        for text in errors
-            .chain([&log, &self.at, &self.step, &self.story])
-            .flatten()
-        {
+        for text in errors.chain([&log, &self.at, &self.step]).flatten() {
             if pattern(text)?.is_match(b"") {
                 return Err(format!("{text:?} matches any text; quote a part of it"));
             }
@@ -100,7 +97,7 @@ impl Needs {
         // Each check holds if its fields are left out. Those that read files come last.
         self.options_match(symptom)
             && self.member_matches(symptom)
-            && self.story_matches(symptom)
+            && self.clue_matches(symptom)
             && self.follows_defect(symptom, defects)
             && self.events_match(symptom)
             && self.step_was_taken(symptom)
@@ -128,9 +125,8 @@ impl Needs {
             && self.missing_from.is_none_or(is_missing_from)
     }
 
-    fn story_matches(&self, symptom: WitnessedSymptom<'_>) -> bool {
-        let wanted = self.story.as_deref();
-        wanted.is_none_or(|wanted| is_match(wanted, &symptom.witness.story))
+    fn clue_matches(&self, symptom: WitnessedSymptom<'_>) -> bool {
+        self.clue.is_none() || self.clue == symptom.facts.clue
     }
 
     fn follows_defect(

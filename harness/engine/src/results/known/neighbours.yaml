@@ -1,8 +1,8 @@
 # Small runs with a known defect. Each pair under `new` replaces a text in the run, which keeps
 # the symptom and takes away the cause. Times are in seconds; node n4 has the address 10.0.0.4.
 # `also` has further versions on which the same holds, and `packages` has versions beside the system's own.
-#   witness: checker, kind, start, end, facts, operations, story     operation: f, value, start, end, error
-#   fault: kind, start, end, function                                log: node, time, text
+#   witness: checker, kind, start, end, facts, operations     operation: f, value, start, end, error
+#   fault: kind, start, end, function                         log: node, time, text
 - run: |
     version: microcluster v3.1.0
     witnesses:
@@ -204,8 +204,8 @@
 - run: |
     version: dqlite 1.18.7
     packages: {libdqlite0: 1.18.7-1}
-    witnesses: [[raft-rules, logs-differ, 9, 15, {member: n4}, [], That of n4 belongs after snapshot 192]]
-  new: [[belongs after snapshot 192, differs]]
+    witnesses: [[raft-rules, logs-differ, 9, 15, {member: n4, clue: unstored-snapshot}, []]]
+  new: [[", clue: unstored-snapshot", ""]]
 - run: |
     version: rabbitmq 4.3.6
     witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]

@@ -49,8 +49,7 @@ fn store(run: &Value, folder: &Path) {
     append("steps.json", &steps);
     let results = items(&run["witnesses"]).iter().map(|row| {
         let mut result = CheckResult::new(row[0].as_str().unwrap(), Verdict::Invalid, "");
-        let story = row[6].as_str().unwrap_or_default();
-        let witness = json!({"kind": row[1], "title": "", "story": story, "nodes": ["n1", "n4"],
+        let witness = json!({"kind": row[1], "title": "", "story": "", "nodes": ["n1", "n4"],
             "start_ns": ns(&row[2]), "end_ns": ns(&row[3]), "operations": row[5]});
         result.add_witness(
             from_value(witness).unwrap(),
