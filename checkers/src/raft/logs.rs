@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use harness_core::view::{Member, Role, View};
+use harness_core::{
+    fault::FaultRecord,
+    view::{Member, Role, View},
+};
 
 use super::{
-    FolderState, RaftRule, Violation,
+    Flaw, FolderState, RaftRule, Violation,
     epoch::{Epoch, overlaps},
     excuses::FolderChange,
 };
@@ -20,10 +23,23 @@ const STALE: &str = "an older entry stays";
 
 /// Whether a fault may have held back the node's writes.
 pub(super) fn is_held(epoch: &Epoch<'_>, node: &str, from_ns: u64, until_ns: u64) -> bool {
+    let mut faults = epoch.input.faults.iter();
+    faults.any(|fault| may_hold(fault, node, from_ns, until_ns))
+}
+
+fn may_hold(fault: &FaultRecord, node: &str, from_ns: u64, until_ns: u64) -> bool {
+    fault.connections.is_none()
+        && overlaps(fault, from_ns, until_ns)
+        && fault.nodes.iter().any(|name| name == node)
+}
+
+/// Whether a fault excuses a flaw in a node's last state. A stop is never healed if raft refuses the folder at the
+/// next start, so it does not excuse a broken log after that start.
+fn is_held_at_end(epoch: &Epoch<'_>, last: &FolderState, flaw: &Flaw) -> bool {
     epoch.input.faults.iter().any(|fault| {
-        fault.connections.is_none()
-            && overlaps(fault, from_ns, until_ns)
-            && fault.nodes.iter().any(|name| name == node)
+        let was_started =
+            fault.kind == "stop" && fault.heal_asked_ns.is_some_and(|ns| ns < last.start_ns);
+        may_hold(fault, &last.node, last.start_ns, last.end_ns) && !(was_started && flaw.breaks_log)
     })
 }
 
@@ -59,8 +75,7 @@ pub(super) fn malformed<'a>(
                 let from_ns = later.start_ns.saturating_sub(WRITE_NS);
                 flaw.index.is_some() && later.last_index() > first.last_index()
                     || first.end_ns <= from_ns && !is_held(epoch, node, from_ns, later.end_ns)
-                    || states.last() == Some(later)
-                        && !is_held(epoch, node, later.start_ns, later.end_ns)
+                    || states.last() == Some(later) && !is_held_at_end(epoch, later, flaw)
             };
             let Some(later) = states[at + 1..]
                 .iter()

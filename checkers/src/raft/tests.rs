@@ -148,6 +148,38 @@ fn a_wrong_log_is_put_down_to_an_io_error_only_if_that_left_a_segment_open() {
 }
 
 #[test]
+fn a_stop_does_not_excuse_the_broken_log_that_prevents_its_heal() {
+    for (kind, started_s, breaks_log, expected) in [
+        ("stop", Some(6), true, &["malformed-log"][..]),
+        ("stop", None, true, &[]),
+        ("stop", Some(6), false, &[]),
+        ("pause", Some(6), true, &[]),
+    ] {
+        let unhealed = FaultRecord {
+            kind: kind.to_owned(),
+            nodes: vec!["n1".to_owned()],
+            intended_ns: 5 * SECOND_NS,
+            observed_ns: Some(5 * SECOND_NS),
+            heal_asked_ns: started_s.map(|at_s| at_s * SECOND_NS),
+            ..FaultRecord::default()
+        };
+        let flaw = Flaw {
+            breaks_log,
+            ..Flaw::default()
+        };
+        let state = |at_s: u64| FolderState {
+            flaws: Vec::from_iter((at_s >= 5).then(|| flaw.clone())),
+            ..folder(1, at_s, 5, 3)
+        };
+        let result = with_input((0..20).map(state).collect(), &[unhealed], |input| {
+            judge(input, &Unlimited).unwrap()
+        });
+        let found = Vec::from_iter(result.witnesses.iter().map(|one| one.kind.as_str()));
+        assert_eq!(found, expected, "{kind} {started_s:?} {breaks_log}");
+    }
+}
+
+#[test]
 fn a_wrong_entry_is_put_after_a_snapshot_only_if_the_others_have_it_there_and_writes_failed() {
     let mut failed_reads = io_error(true, true);
     failed_reads.evidence[0].text = FaultFacts::text(|facts| facts.met = true);
@@ -168,6 +200,7 @@ fn a_wrong_entry_is_put_after_a_snapshot_only_if_the_others_have_it_there_and_wr
         };
         let wrong = FolderState {
             digests: vec![1, 2, third_digest],
+            has_segment_left_open: Some(false),
             ..folder(1, seen_s, 3, 3)
         };
         let (witness, facts) = with_input(vec![sound(2), sound(3), wrong], &[fault], |input| {
