@@ -55,9 +55,17 @@ cargo_with_progress() {
   return "${PIPESTATUS[0]}"
 }
 
+# The build that is shipped and measured.
 build_release() {
-  echo 'building the harness; the first build takes about ten minutes on 2 cores' >&2
+  echo 'building the harness with all optimisations; that takes about a quarter of an hour on 2 cores' >&2
   cargo_with_progress build --release --locked -p harness
+}
+
+# The build of the tests, as far as the program needs it. Cargo gives the dependencies the features that they have in
+# the tests only if it also builds a test or an example, so this names the smallest example.
+build_quickly() {
+  echo 'building the harness; the first build takes about five minutes on 2 cores' >&2
+  cargo_with_progress build --workspace --all-features --locked --bin harness --example probe
 }
 
 needed_rust() { sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml; }

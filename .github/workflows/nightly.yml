@@ -13,7 +13,7 @@ concurrency: nightly
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     env:
       # As in pull-request.yml.
       RUSTUP_TOOLCHAIN: 1.95.0

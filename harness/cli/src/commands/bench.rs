@@ -27,6 +27,18 @@ use crate::{
 const CHECK_LIMIT_S: u64 = 300;
 
 pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
+    let is_row = matches!(
+        args.command,
+        BenchCommand::Checkers {
+            measure: Some(_),
+            ..
+        }
+    );
+    if cfg!(debug_assertions) && !is_row {
+        harness_engine::observer::note(
+            "warning: this build is not optimised; measure the one of `cargo build --release`",
+        );
+    }
     match args.command {
         BenchCommand::Interpreter {
             operations,

@@ -29,9 +29,9 @@ fn cargo(version: &str) -> String {
         r#"[ "$1" != --version ] || exec echo 'cargo {version} (0 2025-01-01)'
 echo "cargo {version} $1 as $(id -un)" >>"$SITE/log"
 case "$*" in *--quiet*) ;; *) echo Compiling >&2 ;; esac
-mkdir -p target/release
-printf '#!/bin/sh\necho "harness $*" >>"$SITE/log"\n' >target/release/harness
-chmod +x target/release/harness"#
+mkdir -p target/debug
+printf '#!/bin/sh\necho "harness $*" >>"$SITE/log"\n' >target/debug/harness
+chmod +x target/debug/harness"#
     )
 }
 
@@ -207,4 +207,5 @@ fn the_demo_refuses_an_old_cargo_and_finds_that_of_rustup() {
     assert!(log.starts_with("cargo 1.100.0 build as "), "{log}");
     assert!(!log.contains("as root"), "{log}");
     assert!(log.ends_with("harness run --nemesis partition\n"), "{log}");
+    assert!(site.at("target/release/harness").is_file());
 }
