@@ -149,12 +149,17 @@ fn expected_roles(
         let entries = readings().flat_map(|reading| reading.members.iter().flatten());
         let spares = entries.filter(|(_, entry)| settings.is_spare(entry));
         let spares = BTreeSet::from_iter(spares.map(|(id, _)| *id));
-        let others = members.len() - spares.len();
-        let max_voters = settings.max_voters.min(others);
-        let max_standby = settings.max_standby.min(others - max_voters);
-        let wanted = roles::wanted(members.len(), max_voters, max_standby);
-        wanted.map_or(voters == 1, |wanted| wanted == (voters, stand_bys))
-            && spares.iter().all(|id| roles.get(id) == Some(&Role::Spare))
+        let is_wanted_with = |spares: &BTreeSet<Id>| {
+            let others = members.len() - spares.len();
+            let max_voters = settings.max_voters.min(others);
+            let max_standby = settings.max_standby.min(others - max_voters);
+            let wanted = roles::wanted(members.len(), max_voters, max_standby);
+            wanted.map_or(voters == 1, |wanted| wanted == (voters, stand_bys))
+                && spares.iter().all(|id| roles.get(id) == Some(&Role::Spare))
+        };
+        let mut with_evacuated = spares.clone();
+        with_evacuated.extend(super::roles::evacuated(analysis, state));
+        is_wanted_with(&spares) || is_wanted_with(&with_evacuated)
     };
     let is_led = !analysis.rules.has(Source::Raft)
         || readings().any(|reading| leader::names_a_voter(analysis, reading));

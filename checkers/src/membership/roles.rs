@@ -3,7 +3,7 @@
 //! Roles are judged in every source that has them. The number of voters is managed by go-dqlite, not raft: it
 //! promotes members until there are `max_voters`. It cannot promote a node that is down, so the target is
 //! judged only while all members are live, on every live node's view of raft. The target is what the product
-//! is set to at that time: see [`settings`].
+//! is set to at that time: see [`settings`]. An evacuated member need not vote.
 //!
 //! go-dqlite adjusts roles periodically, up to a whole period after the last disturbance, and each node
 //! copies them at its next refresh. A cache may therefore keep the old role for one settle time after raft
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use harness_core::{
     membership::stripes::CombinedRole,
-    view::{Role, Source},
+    view::{MemberState, Role, Source},
 };
 
 use super::{
@@ -199,11 +199,25 @@ pub(super) fn voter_target(analysis: &MembershipAnalysis<'_>) -> InvariantJudgem
     judgement
 }
 
+/// The members that a source lists as evacuated. A product may take their roles, and give them to other members.
+pub(super) fn evacuated(analysis: &MembershipAnalysis<'_>, state: &SettledState<'_>) -> Vec<Id> {
+    let readings = state
+        .readings
+        .iter()
+        .map(|number| &analysis.readings[*number]);
+    readings
+        .flat_map(|reading| reading.members.iter().flatten())
+        .filter(|(_, member)| member.state == Some(MemberState::Evacuated))
+        .map(|(id, _)| *id)
+        .collect()
+}
+
 fn wrong_count(
     analysis: &MembershipAnalysis<'_>,
     settled: &SettledState<'_>,
     settings: &RoleSettings,
 ) -> Vec<InvariantFinding> {
+    let evacuated = evacuated(analysis, settled);
     let mut findings = Vec::new();
     for number in &settled.readings {
         let reading = &analysis.readings[*number];
@@ -247,11 +261,18 @@ fn wrong_count(
             continue;
         }
         let mut target = settings.max_voters;
-        let (fewest, wanted) = if members.len() >= target {
+        let fewest = if members.len() >= target {
             target = target.min(members.len() - spares.len());
-            (target, target.to_string())
+            let eligible = members
+                .iter()
+                .filter(|(id, member)| !settings.is_spare(member) && !evacuated.contains(id));
+            target.min(eligible.count())
         } else {
-            (1, format!("1 to {target}"))
+            1
+        };
+        let wanted = match fewest == target {
+            true => target.to_string(),
+            false => format!("{fewest} to {target}"),
         };
         if (fewest..=target).contains(&voters.len()) {
             continue;

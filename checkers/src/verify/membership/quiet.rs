@@ -217,6 +217,12 @@ fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Ve
     {
         return Verification::Refuted("a member did not run, and cannot be promoted".to_owned());
     }
+    let is_evacuated = |member: &Member| {
+        let mut entries = listings.iter().flat_map(|(_, members)| members.iter());
+        entries.any(|entry| {
+            entry.state == Some(MemberState::Evacuated) && entry.address == member.address
+        })
+    };
     let wrong = |members: &[Member]| {
         let voters = members
             .iter()
@@ -224,7 +230,9 @@ fn voters(world: &RunFacts<'_>, listings: &SourceListings<'_>, at_ns: u64) -> Ve
         let spare_votes = voters.clone().any(|member| settings.is_spare(member));
         let (voters, target) = (voters.count(), settings.max_voters);
         let gives = members.iter().any(|member| member.role.is_some());
-        let may_vote = members.iter().filter(|member| !settings.is_spare(member));
+        let may_vote = members
+            .iter()
+            .filter(|member| !settings.is_spare(member) && !is_evacuated(member));
         let few = if members.len() >= target {
             target.min(may_vote.count())
         } else {

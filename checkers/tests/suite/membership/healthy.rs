@@ -8,7 +8,7 @@ use harness_core::{
     event::{Event, EventType, OpError, Process},
     membership::{known::KnownBehaviour, shell},
     verdict::Verdict,
-    view::{LOG, Member, RaftPosition, Reading, Source, View},
+    view::{LOG, Member, MemberState, RaftPosition, Reading, Source, View},
 };
 use serde_json::{Value, json};
 
@@ -429,6 +429,47 @@ fn a_shell_step_does_not_excuse_another_member() {
         },
     );
     assert_eq!(with(&stepped.judge(), Verdict::Invalid), ["members-online"]);
+}
+
+#[test]
+fn an_evacuated_member_need_not_vote_but_another_must_take_its_place() {
+    // The members are n1 to n6, and n8. Only the first two vote.
+    let name = "there are too few voters";
+    let mutation = TABLE.iter().find(|row| row.name == name).unwrap();
+    for (evacuated, verdict) in [
+        (&[3, 4, 5, 6, 8][..], Verdict::Valid),
+        (&[3, 4, 5, 6][..], Verdict::Invalid),
+    ] {
+        let mut runs = (1..).map(|seed| run(seed, mutation.layout, mutation.profile));
+        let changed = runs.find_map(|mut run| (mutation.breaks)(&mut run).then_some(run));
+        let mut run = changed.unwrap();
+        let without_evacuation = result(&run, "voter-target");
+        let addresses = Vec::from_iter(evacuated.iter().map(|it| format!("10.0.0.{it}:8443")));
+        for view in run
+            .views
+            .iter_mut()
+            .filter(|it| it.source == Source::Database)
+        {
+            let Reading::Members(members) = &mut view.reading else {
+                continue;
+            };
+            for member in members {
+                if member
+                    .address
+                    .as_ref()
+                    .is_some_and(|it| addresses.contains(it))
+                {
+                    member.state = Some(MemberState::Evacuated);
+                }
+            }
+        }
+        let judged = result(&run, "voter-target");
+        assert_eq!(judged.verdict, verdict, "{}", judged.summary);
+        assert_eq!(
+            confirms(&run, &without_evacuation),
+            [verdict == Verdict::Invalid]
+        );
+    }
 }
 
 #[test]

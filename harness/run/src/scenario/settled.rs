@@ -136,9 +136,13 @@ impl StepCluster {
         let readable = self.system.capabilities().sources;
         let stores = readable.iter().flat_map(|sources| sources.stores());
         let sources: BTreeSet<Source> = stores.map(|store| store.source).collect();
+        // The database comes before raft, which does not know of evacuations.
+        let mut evacuated = 0;
         for source in sources {
             for copy in self.read(node, source).await? {
-                if let Some(difference) = expected.difference(source, &copy) {
+                let is_evacuated = |listed: &&Member| listed.state == Some(MemberState::Evacuated);
+                evacuated = evacuated.max(copy.iter().filter(is_evacuated).count());
+                if let Some(difference) = expected.difference(source, &copy, evacuated) {
                     let text = format!("{source} of {} {difference}", node.name);
                     return Ok((Outcome::Fail, text));
                 }
@@ -156,8 +160,9 @@ struct ExpectedList<'a> {
 }
 
 impl ExpectedList<'_> {
-    /// The first way in which a copy of the source differs, as the end of a sentence.
-    fn difference(&self, source: Source, copy: &[Member]) -> Option<String> {
+    /// The first way in which a copy of the source differs, as the end of a sentence. The `evacuated` members need not
+    /// vote.
+    fn difference(&self, source: Source, copy: &[Member], evacuated: usize) -> Option<String> {
         for node in self.members {
             match copy.iter().find(|listed| is_same_node(listed, node)) {
                 None => return Some(format!("does not list {}", node.name)),
@@ -173,8 +178,10 @@ impl ExpectedList<'_> {
         }
         let is_voter = |listed: &&Member| listed.role == Some(Role::Voter);
         let voters = copy.iter().filter(is_voter).count();
+        let eligible = copy.len().saturating_sub(evacuated);
+        let is_allowed = |wanted: usize| (wanted.min(eligible)..=wanted).contains(&voters);
         match self.voters {
-            Some(wanted) if source == Source::Raft && voters != wanted => {
+            Some(wanted) if source == Source::Raft && !is_allowed(wanted) => {
                 Some(format!("has {voters} of {wanted} voters"))
             }
             _ => None,
@@ -216,9 +223,13 @@ mod tests {
             ),
             (Source::Database, pending, Some("lists sim3 as pending")),
             (Source::Raft, spare.clone(), Some("has 2 of 3 voters")),
-            (Source::Database, spare, None),
+            (Source::Database, spare.clone(), None),
         ] {
-            assert_eq!(expected.difference(source, &copy).as_deref(), difference);
+            assert_eq!(expected.difference(source, &copy, 0).as_deref(), difference);
         }
+        // An evacuated member excuses one missing voter, and no more.
+        assert_eq!(expected.difference(Source::Raft, &spare, 1), None);
+        spare[1].role = Some(Role::Spare);
+        assert!(expected.difference(Source::Raft, &spare, 1).is_some());
     }
 }

@@ -20,6 +20,11 @@ use crate::{
 /// A join starts a daemon, makes its certificates and waits for a heartbeat, which takes half a minute on a busy machine.
 const BOUND: Duration = Duration::from_secs(45);
 
+/// The requests that evacuate a member, or begin with that.
+const WITH_EVACUATION: [&str; 3] = ["evacuate", "restore", "remove"];
+/// LXD 6.9 takes the vote of an evacuated member, and refuses an evacuation after which the others have no quorum.
+pub(super) const TOO_FEW_VOTERS: &str = "Insufficient online voters to maintain quorum";
+
 pub(super) fn group_name(number: u64) -> String {
     format!("group-{number}")
 }
@@ -36,8 +41,10 @@ impl<F: Flavor> Cluster<F> {
                 .data_errors
                 .extend([holdings::REFUSED, holdings::FAILED].map(str::to_owned));
         }
-        // A member that has instances, images or volumes must be emptied first.
-        rules.or_refused(DocumentedRefusal::of(&[]).with_kind("not-empty"))
+        rules
+            // A member that has instances, images or volumes must be emptied first.
+            .or_refused(DocumentedRefusal::of(&[]).with_kind("not-empty"))
+            .or_refused(DocumentedRefusal::of(&WITH_EVACUATION).with_message(TOO_FEW_VOTERS))
     }
 
     pub(super) async fn create_groups(
