@@ -11,11 +11,7 @@ use harness_lab::shell::quote;
 use harness_lab::{Node, patience::scaled};
 use serde_json::Value;
 
-use super::{
-    Cluster, Flavor, Options, commands,
-    flavor::FlavorProgram,
-    rest::{Database, PROJECT},
-};
+use super::{Cluster, Flavor, Options, commands, flavor::FlavorProgram, rest::Database};
 use crate::systems::{
     SystemError,
     rest_daemon::{Product, STEP_TIMEOUT, not_formed, rest::RestError},
@@ -195,13 +191,6 @@ impl<F: Flavor> Cluster<F> {
         placed.await.map_err(|error| {
             not_formed(format!(
                 "setting a failure domain or a group: {}",
-                error.describe()
-            ))
-        })?;
-        let created = self.write_description(first, "", scaled(STEP_TIMEOUT));
-        created.await.map_err(|error| {
-            not_formed(format!(
-                "creating the project {PROJECT}: {}",
                 error.describe()
             ))
         })

@@ -1,9 +1,9 @@
 //! The product's own requests: SQL, and the write of the availability probe.
 //!
 //! `POST /internal/sql` is what `lxd sql` uses: `local` reads the database of that daemon alone, `global`
-//! goes to the leader. The probe changes the description of a project. That is one replicated row of which no
-//! other member is notified, so it needs only a majority. Creating a project needs every member in LXD 5.21.7 and
-//! from 6.7 on, so the first member creates it before any other joins.
+//! goes to the leader. The probe changes the description of the project `default`. That is one replicated row of which
+//! no other member is notified, so it needs only a majority. Every daemon has that project from its start, which
+//! matters: from LXD 6.6 on, a member panics at a change of a project that was made before it joined.
 
 use std::time::Duration;
 
@@ -15,8 +15,7 @@ use super::{Cluster, Flavor};
 use crate::systems::rest_daemon::rest::{RestError, rows};
 
 /// The project that the probe writes to.
-pub const PROJECT: &str = "harness";
-const NOT_FOUND: u16 = 404;
+pub const PROJECT: &str = "default";
 /// The status of a daemon that is starting or stopping.
 pub(super) const UNAVAILABLE: u16 = 503;
 
@@ -65,8 +64,7 @@ impl<F: Flavor> Cluster<F> {
         Ok(cluster.await?["enabled"] != false)
     }
 
-    /// Sets the description of the probe's project through a node's daemon. It creates the project if that is
-    /// missing, as on a new or wiped daemon.
+    /// Sets the description of the probe's project through a node's daemon.
     /// Errors: see [`RestError`]; `not-sent` proves that nothing was written.
     pub async fn write_description(
         &self,
@@ -74,25 +72,9 @@ impl<F: Flavor> Cluster<F> {
         description: &str,
         timeout: Duration,
     ) -> Result<(), RestError> {
-        let started = tokio::time::Instant::now();
-        let left = || timeout.saturating_sub(started.elapsed());
         let path = format!("/1.0/projects/{PROJECT}");
         let body = json!({"description": description});
-        let written = self.rest(node, &Method::PATCH, &path, Some(&body), left());
-        match written.await {
-            Err(RestError::Answer {
-                code: NOT_FOUND, ..
-            }) => {}
-            other => return other.map(drop),
-        }
-        let project = json!({"name": PROJECT});
-        let made = self.rest(node, &Method::POST, "/1.0/projects", Some(&project), left());
-        match made.await {
-            // Another client may have created it concurrently; the write below decides.
-            Ok(_) | Err(RestError::Answer { .. }) => {}
-            Err(error) => return Err(error),
-        }
-        let written = self.rest(node, &Method::PATCH, &path, Some(&body), left());
+        let written = self.rest(node, &Method::PATCH, &path, Some(&body), timeout);
         written.await.map(drop)
     }
 }

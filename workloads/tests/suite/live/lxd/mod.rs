@@ -26,7 +26,6 @@ use harness_workloads::{
     systems::{
         System, catalog,
         lxd::{Lxd, LxdOptions},
-        lxd_family::rest::Database,
     },
     workload::set,
 };
@@ -301,7 +300,7 @@ async fn clients_work(lxd: &Lxd, members: &[Node]) {
         eprintln!("an availability write: {:?}", started.elapsed());
         // It is in the replicated table, as another node's daemon reads it from the leader.
         let other = &members[(thread + 1) % members.len()];
-        let query = "SELECT description FROM projects WHERE name = 'harness'";
+        let query = "SELECT description FROM projects WHERE name = 'default'";
         let database = harness_workloads::systems::lxd_family::rest::Database::Global;
         let rows = lxd.sql(other, database, query, READ).await.unwrap();
         assert_eq!(rows, [[json!(format!("{name} 7 1"))]]);
@@ -453,10 +452,6 @@ async fn joins_removes_and_faults_show_in_every_source() {
     let started = Instant::now();
     lxd.form(&nodes[..3]).await.unwrap();
     eprintln!("formed 3: {:?}", started.elapsed());
-    // Newer LXD could not create it later, while a member is down.
-    let project = "SELECT name FROM projects WHERE name = 'harness'";
-    let projects = lxd.sql(n2, Database::Global, project, READ).await.unwrap();
-    assert_eq!(projects.len(), 1);
     agree(&lxd, nodes, &[n1, n2, n3], "forming").await;
     lxd.stand_by(n4).await.unwrap();
     assert!(!lxd.can_access_data(n4, READ).await.unwrap());
