@@ -10,15 +10,19 @@
 //!    place of the checkout. So all runs test the same files, and the code that makes them knows no checkouts.
 
 mod build;
+mod go_product;
 mod lines;
 mod programs;
 mod settings;
 
-use std::error::Error;
+use std::{error::Error, path::Path};
 
 use harness_config::options::{OptionOrigin, Values};
 use harness_core::campaign::comparison::Base;
-use harness_lab::image::{Suite, source::CheckoutSnapshot};
+use harness_lab::{
+    image::{Suite, source::CheckoutSnapshot},
+    inventory,
+};
 use harness_workloads::systems;
 
 pub use self::build::CheckoutBuilder;
@@ -103,7 +107,7 @@ impl Checkout {
     /// Puts the builds in place of the checkout.
     fn replaced_by(&self, builds: BuildPaths, suite: Suite, base: Option<Base>) -> BuiltCheckout {
         // A build works only on the suite that it was made for, whichever lab is up when its runs start.
-        let suite = self.values.get("lab").is_none().then_some(suite);
+        let suite = lab_leaves_suite_open(&self.values).then_some(suite);
         let mut request = self.request.clone();
         for option in CHECKOUT_OPTIONS {
             request.options.remove(option);
@@ -195,7 +199,7 @@ impl MergedRequest {
             values.origin("suite"),
             None | Some(OptionOrigin::Implied(_))
         );
-        !is_chosen && values.get("lab").is_none()
+        !is_chosen && lab_leaves_suite_open(values)
     }
 
     /// Chooses the version of the system whose program is built with this Go module, and the suite of that version.
@@ -203,7 +207,7 @@ impl MergedRequest {
         let values = &self.options.values;
         let program = programs::choose(module, values)
             .map_err(|failure| file::with_origin(values, failure))?;
-        if values.get("lab").is_none() {
+        if lab_leaves_suite_open(values) {
             self = self.with("suite", program.suite.name())?;
         }
         // On that suite, a scenario may name the right version already.
@@ -214,6 +218,14 @@ impl MergedRequest {
         }
         self.with("system", program.software.name)
     }
+}
+
+/// Whether there is no file of a lab, or one whose image the harness builds on any suite.
+fn lab_leaves_suite_open(values: &Values) -> bool {
+    values.text("lab").map(Path::new).is_none_or(|file| {
+        let lab = inventory::read_without_files(file, systems::catalog());
+        inventory::omits_suite(file) && lab.is_ok_and(|lab| lab.recipe().is_some())
+    })
 }
 
 fn system_name(values: &Values) -> &str {

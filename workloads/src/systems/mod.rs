@@ -24,7 +24,7 @@ use harness_core::{
 use harness_lab::{
     Address, Node,
     doctor::SystemNeeds,
-    image::{Software, SoftwareCatalog},
+    image::{Software, SoftwareCatalog, Suite},
 };
 use serde_json::Value;
 use thiserror::Error;
@@ -201,6 +201,27 @@ pub struct SystemTiming {
     pub rest: Option<RestRule>,
 }
 
+/// What the source of a product in Go needs to compile, besides Go and a C compiler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GoNeeds {
+    pub suite: Suite,
+    /// The Debian packages with the headers of its C libraries.
+    pub libraries: &'static [&'static str],
+    /// Build tags, separated by commas.
+    pub tags: &'static str,
+}
+
+impl GoNeeds {
+    pub const fn new(suite: Suite, libraries: &'static [&'static str], tags: &'static str) -> Self {
+        Self {
+            suite,
+            libraries,
+            tags,
+        }
+    }
+}
+
 /// A system under test on the nodes of a lab.
 #[async_trait]
 pub trait System: Send + Sync {
@@ -287,6 +308,11 @@ pub trait System: Send + Sync {
 
     /// Requirements on the machines; `None` if the system needs no machines.
     fn needs(&self) -> Option<SystemNeeds> {
+        None
+    }
+
+    /// Set if the programs of [`Self::needs`] are written in Go. A checkout that has them then needs no settings.
+    fn go_needs(&self) -> Option<GoNeeds> {
         None
     }
 

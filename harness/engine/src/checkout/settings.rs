@@ -5,7 +5,8 @@
 //! 1. the command line, the scenario, or a file that `--config` names;
 //! 2. `harness.yaml` in the checkout;
 //! 3. `harness.yaml` in the current folder. It may be meant for another checkout, so it is read only if the method
-//!    of the build is still unknown.
+//!    of the build is still unknown;
+//! 4. the defaults for a product in Go, if nothing else names a command.
 
 use std::{
     fs,
@@ -19,7 +20,7 @@ use harness_config::{
 use harness_lab::image::{Recipe, Suite, source::go_checkout};
 use harness_workloads::systems;
 
-use super::{own_program_advice, programs, refusal, system_name};
+use super::{go_product::GoProductBuild, own_program_advice, programs, refusal, system_name};
 use crate::{
     failure::Failure,
     options::file::{self, CONFIG_FILE, NO_FILE},
@@ -67,6 +68,14 @@ impl BuildSettings {
         add_settings_in(&folder, &mut settings)?;
         if settings.get(COMMAND).is_none() && module_of_system.is_none() {
             add_settings_in(Path::new(""), &mut settings)?;
+        }
+        if settings.get(COMMAND).is_none()
+            && module.is_some()
+            && let Some(build) = GoProductBuild::find(&folder, system, values)
+        {
+            settings.set_default(COMMAND, build.command);
+            settings.set_default(PACKAGES, build.packages.join(","));
+            settings.set_default(SUITE, build.suite.name());
         }
         let method = match (settings.text(COMMAND), module_of_system) {
             (Some(command), _) => BuildChoice::Command(command.to_owned()),

@@ -9,7 +9,9 @@ use crate::options::file::ConfigFile;
 fn checkout_with(files: &[(&str, &str)]) -> (TempDir, RunRequest) {
     let folder = tempfile::tempdir().unwrap();
     for (name, text) in files {
-        fs::write(folder.path().join(name), text).unwrap();
+        let path = folder.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
     }
     let request = RunRequest::default().with("source", folder.path().to_string_lossy());
     (folder, request)
@@ -37,6 +39,59 @@ fn the_request_outranks_the_file_in_the_checkout() {
     assert_eq!(command_of(&checkout), "given");
     assert_eq!(checkout.suite(), Some("forky"));
     assert_eq!(checkout.settings.packages, ["gcc", "make"]);
+}
+
+#[test]
+fn a_go_module_with_the_programs_of_its_system_needs_no_settings() {
+    for (system, daemon, client, installed) in [
+        ("lxd", "lxd", "lxc", "/usr/local/bin/lxd"),
+        (
+            "incus",
+            "cmd/incusd",
+            "cmd/incus",
+            "/usr/libexec/incus/incusd",
+        ),
+    ] {
+        let (folder, request) = checkout_with(&[
+            ("go.mod", "module example.org/fork"),
+            (&format!("{daemon}/main.go"), ""),
+            (&format!("{client}/main.go"), ""),
+        ]);
+        let request = request.with("system", system);
+        let checkout = Checkout::resolve(&request).unwrap().unwrap();
+        let command = command_of(&checkout);
+        assert!(
+            command.contains(&format!("{installed} ./{daemon}\n")),
+            "{command}"
+        );
+        assert!(command.ends_with(&format!(" ./{client}\n")), "{command}");
+        assert_eq!(checkout.suite(), Some("forky"));
+        assert!(checkout.settings.packages.contains(&"lxc-dev".to_owned()));
+
+        fs::write(folder.path().join("harness.yaml"), "build-command: own").unwrap();
+        let checkout = Checkout::resolve(&request).unwrap().unwrap();
+        assert_eq!((command_of(&checkout), checkout.suite()), ("own", None));
+
+        fs::remove_file(folder.path().join("harness.yaml")).unwrap();
+        fs::remove_dir_all(folder.path().join(client)).unwrap();
+        let refused = Checkout::resolve(&request).err().unwrap().message;
+        assert!(refused.contains("say how it is built"), "{refused}");
+    }
+}
+
+#[test]
+fn the_file_of_a_lab_chooses_the_suite_only_if_it_names_one() {
+    for (lab, suite) in [
+        ("provider: lxc", Some("forky")),
+        ("{provider: lxc, suite: trixie}", None),
+    ] {
+        let (folder, request) = checkout_with(&[
+            ("harness.yaml", "{suite: forky, build-command: own}"),
+            ("lab.yaml", lab),
+        ]);
+        let request = request.with("lab", folder.path().join("lab.yaml").to_string_lossy());
+        assert_eq!(Checkout::resolve(&request).unwrap().unwrap().suite(), suite);
+    }
 }
 
 #[test]

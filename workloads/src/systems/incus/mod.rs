@@ -6,7 +6,7 @@ use harness_core::membership::FailBy;
 use harness_lab::image::{Software, Suite};
 
 use super::{
-    ByHand, SystemDescriptor,
+    ByHand, GoNeeds, SystemDescriptor,
     lxd_family::{
         self, Flavor, flags,
         flavor::{FlavorProgram, Generation},
@@ -45,6 +45,14 @@ impl Flavor for IncusFlavor {
         for_own_build: &[],
         program: None,
     }];
+    const GO_NEEDS: Option<GoNeeds> = Some(lxd_family::go_needs(&[
+        "libacl1-dev",
+        "libcap-dev",
+        "libcowsql-dev",
+        "libsqlite3-dev",
+        "libudev-dev",
+        "lxc-dev",
+    ]));
     const INSTALL: &'static str = "apt-get install incus-base";
     const PROGRAM_PACKAGES: &'static [&'static str] = &["incus-base", "incus-client"];
     const LIBRARY_PACKAGES: &'static [&'static str] = &["libcowsql0", "libraft0"];

@@ -18,7 +18,7 @@ use harness_core::membership::FailBy;
 use harness_lab::image::{Software, Suite};
 
 use super::{
-    ByHand, SystemDescriptor,
+    ByHand, GoNeeds, SystemDescriptor,
     lxd_family::{
         self, Flavor, flags,
         flavor::{FlavorProgram, Generation},
@@ -32,15 +32,15 @@ pub static DESCRIPTOR: SystemDescriptor =
 pub type Lxd = lxd_family::Cluster<LxdFlavor>;
 pub type LxdOptions = lxd_family::Options<LxdFlavor>;
 
-/// `sqlite3` reads the daemon's databases.
-const PACKAGES: &[&str] = &["lxd", "lxd-client", "sqlite3"];
-/// The daemon makes no bridge without dnsmasq.
-const WITH_HOLDINGS: &[&str] = &["dnsmasq-base", "lxd", "lxd-client", "sqlite3"];
-/// The libraries that the daemon links to, and the tools without which it refuses to start.
+/// `sqlite3` reads the daemon's databases. The daemon makes no bridge without dnsmasq.
+const PACKAGES: &[&str] = &["dnsmasq-base", "lxd", "lxd-client", "sqlite3"];
+/// The libraries that the daemon links to, the tools without which it refuses to start, and the folder on which
+/// liblxc mounts a container.
 const FOR_OWN_BUILD: &[&str] = &[
     "attr",
     "dnsmasq-base",
     "libdqlite0",
+    "liblxc-common",
     "liblxc1t64",
     "rsync",
     "sqlite3",
@@ -63,15 +63,14 @@ impl Flavor for LxdFlavor {
         for_own_build: &[(Suite::Forky, FOR_OWN_BUILD)],
         program: None,
     }];
-    const SOFTWARE_WITH_HOLDINGS: Option<&'static Software> = Some(&Software {
-        name: Self::NAME,
-        packages: &[
-            (Suite::Bookworm, WITH_HOLDINGS),
-            (Suite::Trixie, WITH_HOLDINGS),
-        ],
-        for_own_build: &[(Suite::Forky, FOR_OWN_BUILD)],
-        program: None,
-    });
+    const GO_NEEDS: Option<GoNeeds> = Some(lxd_family::go_needs(&[
+        "libacl1-dev",
+        "libcap-dev",
+        "libdqlite-dev",
+        "libsqlite3-dev",
+        "libudev-dev",
+        "lxc-dev",
+    ]));
     const INSTALL: &'static str = "apt-get install lxd lxd-client";
     const PROGRAM_PACKAGES: &'static [&'static str] = &["lxd", "lxd-client"];
     const LIBRARY_PACKAGES: &'static [&'static str] = &[

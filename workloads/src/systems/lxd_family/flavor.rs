@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use harness_core::membership::FailBy;
 use harness_lab::image::Software;
 
-use crate::systems::supervised::Supervised;
+use crate::systems::{GoNeeds, supervised::Supervised};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FlavorProgram {
@@ -39,6 +39,8 @@ pub trait Flavor: Clone + Debug + PartialEq + Eq + Send + Sync + 'static {
     const SOFTWARE: &'static [Software];
     /// What a cluster with holdings needs, if that is more.
     const SOFTWARE_WITH_HOLDINGS: Option<&'static Software> = None;
+    /// What a checkout of its source needs to compile.
+    const GO_NEEDS: Option<GoNeeds> = None;
     /// The command that installs it on a machine.
     const INSTALL: &'static str;
     /// The Debian packages of the programs, whose versions a run records. The first stands for the product.

@@ -27,11 +27,11 @@ use harness_core::meta::{
     ProcessExit,
     record::requests::{FailureDomains, RequestRules},
 };
-use harness_lab::{Address, Node, doctor::SystemNeeds};
+use harness_lab::{Address, Node, doctor::SystemNeeds, image::Suite};
 
 use super::{
-    CoreDump, System, SystemError, SystemTiming, procedures::Procedures, rest_daemon::RestDaemon,
-    save_restore::SaveRestore, service_bounds,
+    CoreDump, GoNeeds, System, SystemError, SystemTiming, procedures::Procedures,
+    rest_daemon::RestDaemon, save_restore::SaveRestore, service_bounds,
 };
 use crate::{
     client::Clients,
@@ -64,6 +64,11 @@ pub use options::{FieldError, Options};
 
 /// A handover gives up after a minute without a leader.
 pub(super) const STOP_WAIT_S: u32 = 75;
+
+/// Current releases need the newest suite. The tag makes Go's driver use the SQLite that the database links to.
+pub(super) const fn go_needs(libraries: &'static [&'static str]) -> GoNeeds {
+    GoNeeds::new(Suite::Forky, libraries, "libsqlite3")
+}
 
 /// A product's daemons on the nodes of a lab. Cheap to clone.
 pub type Cluster<F> = RestDaemon<Options<F>>;
@@ -148,6 +153,10 @@ impl<F: Flavor> System for Cluster<F> {
             ports: vec![self.options.port],
             folder: self.options.state_folder.clone(),
         })
+    }
+
+    fn go_needs(&self) -> Option<GoNeeds> {
+        F::GO_NEEDS
     }
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
