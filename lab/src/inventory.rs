@@ -40,7 +40,7 @@ use std::{
 use harness_config::yaml::{Document, YamlError, YamlStep};
 use harness_core::length;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 
 use self::endpoint::Lookup;
 use crate::{
@@ -59,6 +59,11 @@ struct InventoryHead {
 #[derive(Deserialize)]
 struct SuiteField {
     suite: Option<Suite>,
+}
+
+#[derive(Deserialize)]
+struct NodesField {
+    nodes: Option<IgnoredAny>,
 }
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
@@ -141,6 +146,11 @@ pub fn parse(file: &Path, text: &str) -> Result<LabSpec, YamlError> {
 /// Whether the inventory leaves the suite to the system under test.
 pub fn omits_suite(file: &Path) -> bool {
     Document::read(file).is_ok_and(|document| has_no_suite(&document))
+}
+
+/// Whether the inventory leaves the number of nodes to the command.
+pub fn omits_nodes(file: &Path) -> bool {
+    Document::read(file).is_ok_and(|it| matches!(it.parse(), Ok(NodesField { nodes: None })))
 }
 
 fn has_no_suite(document: &Document) -> bool {

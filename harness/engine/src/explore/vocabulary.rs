@@ -96,6 +96,14 @@ pub struct Variation {
     pub places_instances: bool,
 }
 
+/// What the survey tries with holdings, in a search whose other clusters have none.
+#[derive(Clone, Default)]
+pub struct HoldingsOffer {
+    /// Each turns the holdings on.
+    pub variations: Vec<Variation>,
+    pub procedures: Vec<NamedProcedure>,
+}
+
 #[derive(Clone)]
 pub struct Vocabulary {
     /// The names of all nodes of the lab.
@@ -115,6 +123,10 @@ pub struct Vocabulary {
     pub has_changes: bool,
     /// Whether the clusters hold instances. The search is then about those.
     pub has_holdings: bool,
+    /// Empty if the system has no holdings, or if the user has set that option.
+    pub optional_holdings: HoldingsOffer,
+    /// Whether the user has left the size of the lab to the harness.
+    pub can_add_nodes: bool,
     /// The ways in which a join can be made to fail.
     pub join_failures: Vec<FailBy>,
     pub procedures: Vec<NamedProcedure>,

@@ -12,7 +12,7 @@ use crate::{
         edit::JUDGING_PHASES,
         episode::Episode,
         finding::SearchFinding,
-        survey::{self, SituationOutcome, Walk, WalkEnd, WalkRun},
+        survey::{SituationOutcome, Walk, WalkEnd, WalkRun},
         trial::Trial,
     },
     observer,
@@ -20,19 +20,16 @@ use crate::{
     request::RunRequest,
 };
 
-/// On its own, a survey ends its walks this long before its budget, so that their runs can still be judged.
+/// A survey ends its walks this long before its budget, so that their runs can still be judged.
 const TIME_TO_END_WALK_MS: u64 = 60_000;
 /// No walk of a sound cluster takes this long, even on virtual machines.
 const MAX_WALK_S: u64 = 1800;
 
 impl Explorer<'_> {
-    /// How long walks may still take steps. Beside a search, the survey gets at most two thirds of the budget.
+    /// How long walks may still take steps. The survey finds the most in its time, so it may take nearly all the budget.
     pub(super) fn survey_time_left_ms(&self) -> u64 {
         let budget_ms = self.recorder.campaign.plan.budget_ms.unwrap_or(u64::MAX);
-        let mut allowed_ms = budget_ms / 3 * 2;
-        if survey::is_alone(&self.exploration) {
-            allowed_ms = allowed_ms.max(budget_ms.saturating_sub(TIME_TO_END_WALK_MS));
-        }
+        let allowed_ms = budget_ms - TIME_TO_END_WALK_MS.min(budget_ms / 3);
         allowed_ms.saturating_sub(self.recorder.spent_ms())
     }
 

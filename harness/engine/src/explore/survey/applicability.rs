@@ -29,7 +29,8 @@ pub fn variation<'a>(
     let SurveySetting::Own(label) = &situation.setting else {
         return None;
     };
-    let mut variations = vocabulary.variations.iter();
+    let with_holdings = &vocabulary.optional_holdings.variations;
+    let mut variations = vocabulary.variations.iter().chain(with_holdings);
     variations.find(|variation| variation.label == *label)
 }
 
@@ -78,19 +79,12 @@ fn size_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option
     if Some(situation.members) < sizes.min() {
         return Some("the system forms no cluster of so few members");
     }
-    let available = if can_add_nodes(vocabulary) {
+    let available = if vocabulary.can_add_nodes {
         MAX_NODES.max(lab_size)
     } else {
         lab_size
     };
     (needed_nodes(situation, vocabulary) > available).then_some("the lab has too few nodes")
-}
-
-/// Whether the user has left the lab and its size to the harness.
-fn can_add_nodes(vocabulary: &Vocabulary) -> bool {
-    let mut settings = vocabulary.settings.iter();
-    vocabulary.plain_run.config.lab.is_none()
-        && settings.all(|setting| !setting.options.contains_key("nodes"))
 }
 
 fn setting_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
@@ -202,7 +196,8 @@ fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Opt
         OperatorRequest::KillOnFullDisk => return lack_of_fault(KILL, vocabulary),
         OperatorRequest::Stop => return lack_of_fault(STOP, vocabulary),
         OperatorRequest::Procedure(procedure) | OperatorRequest::ProcedureOnLeader(procedure) => {
-            vocabulary.procedures.contains(procedure)
+            let with_holdings = &vocabulary.optional_holdings.procedures;
+            (vocabulary.procedures.contains(procedure) || with_holdings.contains(procedure))
                 && situation.members >= procedure.members_min()
         }
         OperatorRequest::Wrong(name, _) => match wrong_request(name, vocabulary) {

@@ -24,7 +24,10 @@ use super::situation::{
     },
     Removed, SurveySetting, SurveySituation,
 };
-use crate::explore::{procedure::NamedProcedure, vocabulary::Vocabulary};
+use crate::explore::{
+    procedure::NamedProcedure,
+    vocabulary::{Variation, Vocabulary},
+};
 
 /// The number of members, their state, and the request.
 type Row = (usize, ClusterState, OperatorRequest);
@@ -198,7 +201,7 @@ const CHANGES_WITH_HOLDINGS: &[Row] = &[
     (3, Killed, Serve),
 ];
 
-/// All situations, also those that do not apply to the system. With holdings, only those that bear on them.
+/// All situations, also those that do not apply to the system. In a search about holdings, only those that bear on them.
 ///
 /// The last group may take longest, if its failed join damages a member.
 pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
@@ -208,17 +211,12 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     };
     let plain = |rows: &[Row]| group(rows, &SurveySetting::Plain);
     if vocabulary.has_holdings {
-        let requests = requests_on_holdings(vocabulary);
-        let mut groups = vec![plain(&requests)];
-        let variations = vocabulary.variations.iter();
-        for variation in variations.filter(|it| it.places_instances) {
-            groups.push(group(
-                &evacuation(&requests),
-                &SurveySetting::Own(variation.label.clone()),
-            ));
-        }
-        groups.push(plain(CHANGES_WITH_HOLDINGS));
-        return groups;
+        let (procedures, variations) = (&vocabulary.procedures, &vocabulary.variations);
+        let groups = on_holdings(procedures, &SurveySetting::Plain, variations);
+        return groups
+            .iter()
+            .map(|(rows, setting)| group(rows, setting))
+            .collect();
     }
     let tables = [
         WITHOUT_QUORUM,
@@ -254,6 +252,12 @@ pub fn groups(vocabulary: &Vocabulary) -> Vec<Vec<SurveySituation>> {
     let (hardest, other_failed_joins) = failed_joins(vocabulary);
     let for_survey = procedures_for_survey(vocabulary);
     groups.splice(..0, for_survey.chunks(PROCEDURES_PER_GROUP).map(plain));
+    let offer = &vocabulary.optional_holdings;
+    if let Some(first) = offer.variations.first() {
+        let setting = SurveySetting::Own(first.label.clone());
+        let further = on_holdings(&offer.procedures, &setting, &offer.variations);
+        groups.extend(further.iter().map(|(rows, setting)| group(rows, setting)));
+    }
     groups.push(plain(&other_failed_joins));
     groups.push(plain(&wrong(vocabulary)));
     groups.push(plain(FIVE_ALL_UP));
@@ -326,10 +330,21 @@ fn wrong(vocabulary: &Vocabulary) -> Vec<Row> {
     alone
 }
 
-fn requests_on_holdings(vocabulary: &Vocabulary) -> Vec<Row> {
-    let offered = vocabulary.procedures.iter().copied();
-    let own = offered.filter(|procedure| procedure.is_on_holdings());
-    Vec::from_iter(own.map(|procedure| (USUAL_MEMBERS, AllUp, Procedure(procedure))))
+/// The groups that bear on holdings, each with its setting. Clusters have holdings in `setting`.
+fn on_holdings(
+    procedures: &[NamedProcedure],
+    setting: &SurveySetting,
+    variations: &[Variation],
+) -> Vec<(Vec<Row>, SurveySetting)> {
+    let own = procedures.iter().filter(|it| it.is_on_holdings());
+    let requests = Vec::from_iter(own.map(|it| (USUAL_MEMBERS, AllUp, Procedure(*it))));
+    let mut groups = vec![(requests.clone(), setting.clone())];
+    for variation in variations.iter().filter(|it| it.places_instances) {
+        let setting = SurveySetting::Own(variation.label.clone());
+        groups.push((evacuation(&requests), setting));
+    }
+    groups.push((CHANGES_WITH_HOLDINGS.to_vec(), setting.clone()));
+    groups
 }
 
 /// The evacuation and the restore among these.

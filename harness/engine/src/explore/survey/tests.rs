@@ -111,6 +111,57 @@ fn assert_accepted(walk: &Walk, vocabulary: &Vocabulary) {
 }
 
 #[test]
+fn a_survey_includes_holdings_unless_the_option_is_given() {
+    let with_holdings = |survey: &Survey| {
+        let mut all = names(survey);
+        all.retain(|name| name.contains("/holdings=true"));
+        all
+    };
+    for system in ["lxd", "incus"] {
+        let given = RunRequest::default().with("system", system);
+        let (whole, vocabulary) = survey_with(&given, Exploration::default());
+        let [only, without] = [true, false].map(|switch| {
+            let given = given.clone().with("holdings", switch);
+            survey_with(&given, Exploration::default()).0
+        });
+        let included = with_holdings(&whole);
+        assert_eq!(included.len(), names(&only).len(), "{included:?}");
+        assert_eq!(
+            names(&whole).len(),
+            names(&only).len() + names(&without).len()
+        );
+        assert_eq!(with_holdings(&without), [""; 0]);
+        for name in [
+            "move-resident/3/all-up/holdings=true",
+            "evacuate/3/all-up/holdings=true+cluster-groups=1,2,1",
+        ] {
+            let walk = walk_of(&whole, &[name]);
+            assert_eq!(
+                walk.scenario(&vocabulary).unwrap().options["holdings"],
+                true
+            );
+            assert_accepted(&walk, &vocabulary);
+        }
+    }
+    assert_eq!(with_holdings(&survey_of("microcluster").0), [""; 0]);
+}
+
+#[test]
+fn the_file_of_a_lab_limits_the_survey_only_if_it_names_its_nodes() {
+    let folder = tempfile::tempdir().unwrap();
+    let count_with = |name: &str, text: &str| {
+        let file = folder.path().join(name);
+        std::fs::write(&file, text).unwrap();
+        let given = RunRequest::default().with("system", "dqlite");
+        let given = given.with("lab", file.to_string_lossy());
+        names(&survey_with(&given, Exploration::default()).0).len()
+    };
+    let all = names(&survey_of("dqlite").0).len();
+    assert_eq!(count_with("open.yaml", "provider: lxc"), all);
+    assert!(count_with("five.yaml", "{provider: lxc, nodes: 5}") < all);
+}
+
+#[test]
 fn roles_are_handed_over_only_where_no_leader_adjusts_them_if_the_system_has_such_a_setting() {
     let hand_overs = |system| {
         let mut all = names(&survey_of(system).0);

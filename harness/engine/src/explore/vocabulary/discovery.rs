@@ -10,7 +10,9 @@ use harness_core::{
     length,
     membership::FailBy,
 };
+use harness_lab::inventory;
 use harness_workloads::{
+    holdings,
     procedures::wrong::{self, Offer},
     systems::{OptionValues, from_file},
     workload::membership,
@@ -18,7 +20,8 @@ use harness_workloads::{
 use serde_json::Value;
 
 use super::{
-    EpisodeSetting, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation, Vocabulary,
+    EpisodeSetting, HoldingsOffer, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation,
+    Vocabulary,
     kinds::{DEFAULT_FAULTS, FULL_DISK, LOSE_WRITES, WIPE, WRITE_ERRORS, fault_of},
 };
 use crate::{
@@ -27,6 +30,7 @@ use crate::{
         procedure::NamedProcedure,
     },
     failure::Failure,
+    lab::is_built_in_file,
     options::declared,
     request::RunRequest,
     run::PreparedRun,
@@ -41,6 +45,7 @@ const DATA_LAYER: OptionValues = &[("data-layer", "true")];
 const SMALL_DISK: OptionValues = &[("data-size", "96MiB")];
 /// Groups say where instances may go, so they are a setting only with holdings. The second member is alone in its group.
 const CLUSTER_GROUPS: OptionValues = &[("cluster-groups", "1,2,1")];
+const HOLDINGS: OptionValues = &[(holdings::OPTION.name, "true")];
 /// By how much a long fault outlasts the product's timeout, whose clock starts only with a request.
 const LONG_FAULT_MARGIN: Duration = Duration::from_secs(5);
 /// The settings that are tried on every system.
@@ -89,8 +94,11 @@ impl Vocabulary {
             capabilities: config.configured.on(&[]).capabilities(),
             has_changes: discovery.has_changes,
             has_holdings: discovery.has_holdings(),
+            optional_holdings: discovery.optional_holdings()?,
+            can_add_nodes: !discovery.request.options.contains_key("nodes")
+                && lab.is_none_or(|file| is_built_in_file(file) && inventory::omits_nodes(file)),
             join_failures: discovery.join_failures(),
-            procedures: discovery.procedures(),
+            procedures: procedures(&discovery.request),
             wrong_requests: discovery.wrong_requests(),
             given_faults,
             given_change,
@@ -179,22 +187,42 @@ impl<'a> Discovery<'a> {
         let mut accepted = Vec::new();
         let of_system = self.plain_run.config.system.settings.iter().copied();
         for options in of_system.chain(self.has_holdings().then_some(CLUSTER_GROUPS)) {
-            let Some(run) = self.prepare_with(options) else {
-                continue;
-            };
-            let variation = Variation {
-                label: label(options),
-                options: scenario_options(&with_options(&RunRequest::default(), options))?,
-                voters: max_voters(&run),
-                stand_bys: max_stand_bys(&run),
-                allows_changes: spreads_changes_in_time(&run),
-                has_slow_changes: spreads_changes_in_time(&run)
-                    && heartbeat(&run) > heartbeat(&self.plain_run),
-                places_instances: options == CLUSTER_GROUPS,
-            };
-            accepted.push(OwnSetting { options, variation });
+            if let Some(variation) = self.variation(options)? {
+                accepted.push(OwnSetting { options, variation });
+            }
         }
         Ok(accepted)
+    }
+
+    /// `None` if a run refuses these options.
+    fn variation(&self, options: &[(&str, &str)]) -> Result<Option<Variation>, Failure> {
+        let Some(run) = self.prepare_with(options) else {
+            return Ok(None);
+        };
+        Ok(Some(Variation {
+            label: label(options),
+            options: scenario_options(&with_options(&RunRequest::default(), options))?,
+            voters: max_voters(&run),
+            stand_bys: max_stand_bys(&run),
+            allows_changes: spreads_changes_in_time(&run),
+            has_slow_changes: spreads_changes_in_time(&run)
+                && heartbeat(&run) > heartbeat(&self.plain_run),
+            places_instances: options.ends_with(CLUSTER_GROUPS),
+        }))
+    }
+
+    fn optional_holdings(&self) -> Result<HoldingsOffer, Failure> {
+        let mut offer = HoldingsOffer::default();
+        if self.has_holdings() {
+            return Ok(offer);
+        }
+        for options in [HOLDINGS, &[HOLDINGS, CLUSTER_GROUPS].concat()] {
+            offer.variations.extend(self.variation(options)?);
+        }
+        if !offer.variations.is_empty() {
+            offer.procedures = procedures(&with_options(&self.request, HOLDINGS));
+        }
+        Ok(offer)
     }
 
     /// The plain setting, the common settings, the system's own, and the system's own with the data layer.
@@ -358,12 +386,14 @@ impl<'a> Discovery<'a> {
         }
         wrong::offered(&*self.plain_run.config.configured.on(&[]))
     }
+}
 
-    fn procedures(&self) -> Vec<NamedProcedure> {
-        NamedProcedure::all()
-            .filter(|procedure| self.accepts("changes", procedure.as_str()))
-            .collect()
-    }
+/// The procedures that a run of this request accepts.
+fn procedures(request: &RunRequest) -> Vec<NamedProcedure> {
+    let is_accepted = |procedure: &NamedProcedure| {
+        PreparedRun::new(&request.clone().with("changes", procedure.as_str())).is_ok()
+    };
+    NamedProcedure::all().filter(is_accepted).collect()
 }
 
 fn prepare_with_fault(request: &RunRequest, kind: &str) -> Result<PreparedRun, Failure> {
