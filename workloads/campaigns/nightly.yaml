@@ -24,6 +24,24 @@ matrix:
   # Instances, volumes and networks beside joins and removals.
   - { system: incus, data-workload: instances, priority: 1, seeds: 1 }
 
+  # Each release that the manual lists as tested and that no block below has. A test compares the two.
+  - priority: 1
+    seeds: 1
+    nemesis: partition
+    time-limit: 30s
+    settings:
+      - { system: dqlite, suite: bookworm }
+      - { system: incus, suite: trixie }
+      - { system: microcluster@v2.2.1, suite: trixie }
+      - { system: microcluster@v2.2.4, suite: trixie }
+      - { system: rabbitmq }
+  - system: [etcd, ovsdb, nats, valkey]
+    suite: [trixie, forky]
+    priority: 1
+    seeds: 1
+    nemesis: partition
+    time-limit: 30s
+
   # Blocks take turns, and each of the four shards makes every fourth run. With five blocks of at least four
   # configurations, a shard reaches all of them in its first five runs.
   - system: dqlite

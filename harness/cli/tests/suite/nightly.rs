@@ -248,6 +248,27 @@ fn doctor_runs_as_root_for_an_ordinary_user() {
     );
 }
 
+/// Each `--system` and suite in the manual's table of tested releases.
+fn tested_releases() -> Vec<(String, &'static str)> {
+    let page = std::fs::read_to_string(top().join("workloads/systems.md")).expect("the page");
+    let (_, section) = page
+        .split_once("## Tested releases\n\n")
+        .expect("the section");
+    let mut releases = Vec::new();
+    for row in section.lines().take_while(|line| line.starts_with('|')) {
+        let cells = Vec::from_iter(row.split('|').skip(1).map(str::trim));
+        let Some(system) = cells[0].split('`').nth(1) else {
+            continue;
+        };
+        let suites = ["bookworm", "trixie", "forky"].into_iter().zip(&cells[1..]);
+        for (suite, _) in suites.filter(|(_, release)| !release.is_empty()) {
+            releases.push((system.to_owned(), suite));
+        }
+    }
+    assert!(releases.len() > 10, "{releases:?}");
+    releases
+}
+
 #[test]
 fn the_shipped_campaigns_are_valid_on_the_nightly_lab() {
     let lab = top().join("lab/nightly.yaml");
@@ -274,9 +295,16 @@ fn the_shipped_campaigns_are_valid_on_the_nightly_lab() {
     ] {
         assert!(plans[1].contains(wanted), "{wanted} in {}", plans[1]);
     }
+    for (system, suite) in tested_releases() {
+        let is_of_release = |run: &str| {
+            let words = Vec::from_iter(run.split_whitespace());
+            words.get(1) == Some(&system.as_str()) && words.contains(&suite)
+        };
+        assert!(plans[1].lines().any(is_of_release), "{system} on {suite}");
+    }
     // A shard that its budget cuts short still reaches every system.
     for shard in 0..4 {
-        let first: Vec<_> = plans[1].lines().skip(shard).step_by(4).take(6).collect();
+        let first: Vec<_> = plans[1].lines().skip(shard).step_by(4).take(10).collect();
         for system in ["  dqlite ·", "  lxd ·", "  incus ·", "  microcluster@"] {
             assert!(first.iter().any(|run| run.contains(system)), "{first:#?}");
         }
