@@ -1,6 +1,6 @@
 //! Warnings about unknown `HARNESS_*` variables and misnamed `harness.yaml` files.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{cell::LazyCell, collections::BTreeSet, path::Path};
 
 use clap::{
     Command, CommandFactory,
@@ -56,7 +56,8 @@ pub fn unknown_variables() -> Vec<String> {
 }
 
 fn unknown(names: impl Iterator<Item = String>) -> Vec<String> {
-    let known = known();
+    // Listing them builds the whole command line again, and most environments have none to look up.
+    let known = LazyCell::new(known);
     let strange = |name: &String| {
         name.starts_with(PREFIX) && !name.starts_with(TEST_PREFIX) && !known.contains(name)
     };
