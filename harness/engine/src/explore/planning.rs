@@ -37,6 +37,8 @@ const PREFERRED_WORKLOADS: [&str; 2] = [membership::DESCRIPTOR.name, set::DESCRI
 const CHANGE_TIMEOUT: &str = "75s";
 /// Runs of a system that is cheap to sample mostly wait for elections, so the machine can take more of them at once.
 const JOBS_OF_CHEAP_SYSTEM_PERCENT: usize = 160;
+/// The daemons of the other systems keep a processor busy while they form, and five clusters on two processors may fail to.
+const JOBS_OF_COSTLY_SYSTEM_PERCENT: usize = 60;
 
 /// The plan of an exploration. `given` has the options that choose the system and the lab; they are not varied.
 pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<CampaignPlan, Failure> {
@@ -153,10 +155,14 @@ pub fn default_jobs(plan: &CampaignPlan, labs: Labs) -> usize {
     let containers = Labs::PerSlot {
         are_machines: false,
     };
-    if labs == containers && is_cheap_to_sample(plan) {
-        return (labs.default_jobs() * JOBS_OF_CHEAP_SYSTEM_PERCENT / 100).min(MAX_JOBS);
+    if labs != containers {
+        return labs.default_jobs();
     }
-    labs.default_jobs()
+    let percent = match is_cheap_to_sample(plan) {
+        true => JOBS_OF_CHEAP_SYSTEM_PERCENT,
+        false => JOBS_OF_COSTLY_SYSTEM_PERCENT,
+    };
+    (labs.default_jobs() * percent / 100).clamp(1, MAX_JOBS)
 }
 
 /// Whether the system's members can be read so cheaply that the sampler needs no longer interval for more nodes.
