@@ -18,7 +18,8 @@ use harness_core::{
     facts::{UnknownCause, WitnessFacts},
     meta::{
         NodeData, ProcessExit,
-        observed::{Observed, with_process},
+        observed::{Observed, exit_key, with_process},
+        record::Measurements,
     },
     order::InsertAll,
     text::signal_in,
@@ -191,6 +192,7 @@ impl Checker for Crashes {
         let mut found: Vec<CrashEvidence> = Vec::new();
         let mut result = CheckResult::new(self.name(), Verdict::Valid, "");
         let mut exits = 0;
+        let causes = Measurements::of(meta).exit_causes;
         for node in &meta.nodes {
             exits += node.exits.len();
             let damage = NodeDamage::of(input, &node.name);
@@ -207,6 +209,7 @@ impl Checker for Crashes {
                     let mut facts = WitnessFacts::default();
                     facts.pid = Some(exit.pid);
                     facts.subject = meta.process_of(exit).map(str::to_owned);
+                    facts.detail = causes.get(&exit_key(exit)).cloned();
                     let is_own = |signal: &i32| CRASH_SIGNALS.iter().any(|own| own.0 == *signal);
                     let signal = exit
                         .signal

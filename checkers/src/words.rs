@@ -3,7 +3,7 @@
 use harness_core::{
     history::{History, Operation, Outcome},
     order::OrderBy,
-    text::without_colours,
+    text::{abridge, without_colours},
     verdict::{CheckResult, NOTE_LIMIT, Note, Severity, Verdict, WITNESS_LIMIT, Witness},
 };
 use serde_json::Value;
@@ -67,10 +67,25 @@ pub(crate) fn cut(text: &str, limit: usize) -> String {
     short
 }
 
-/// Sanitizes a log line: removes colour codes, and is otherwise [`escaped`].
+/// Sanitizes a log line: removes colour codes, and is otherwise [`escaped`]. A long line ends at a word.
 pub(crate) fn excerpt(line: &[u8]) -> String {
+    /// A longer word is cut, since too little of the line would be left without it.
+    const WORD_BYTES: usize = 40;
     let head = &line[..line.len().min(EXCERPT_LIMIT_BYTES)];
-    escaped(without_colours(&String::from_utf8_lossy(head)).as_bytes())
+    let text = escaped(without_colours(&String::from_utf8_lossy(head)).as_bytes());
+    let is_cut = text.chars().count() == EXCERPT_LIMIT_CHARS && text.ends_with('…');
+    match text.rsplit_once(' ') {
+        Some((words, part)) if is_cut && part.len() <= WORD_BYTES => format!("{words} …"),
+        _ => text,
+    }
+}
+
+/// Sanitizes an error message. A long one loses its middle, because the cause is at its end.
+pub(crate) fn error_excerpt(message: &str) -> String {
+    match message.chars().nth(EXCERPT_LIMIT_CHARS) {
+        Some(_) => abridge(&without_colours(message), EXCERPT_LIMIT_CHARS),
+        None => excerpt(message.as_bytes()),
+    }
 }
 
 /// Escapes control characters, replaces invalid UTF-8, and truncates the line. Ids of signatures depend on the result.
@@ -339,6 +354,7 @@ mod tests {
             "12.40 s"
         );
         assert_eq!(cut("abcdef", 4), "abc…");
+        assert!(excerpt("retrying ".repeat(40).as_bytes()).ends_with("retrying …"));
         let line = b"a\x1b[31mred\x1b[2J\xff\r\n";
         assert_eq!(excerpt(line), "ared\\u{1b}[2J\u{fffd}");
         assert_eq!(escaped(line), "a\\u{1b}[31mred\\u{1b}[2J\u{fffd}");

@@ -122,7 +122,7 @@ impl Checker for Faults {
             if let Some(problem) = fault.problems.last()
                 && fault.asked_ns.is_some()
             {
-                text = format!("{text}; {}", words::excerpt(problem.as_bytes()));
+                text = format!("{text}; {}", words::error_excerpt(problem));
             }
             result.note(kind, Severity::Warning, text);
         }
@@ -134,7 +134,7 @@ impl Checker for Faults {
             let text = format!(
                 "fault {}: {}, but it was healed in the end",
                 fault.id,
-                words::excerpt(problem.as_bytes())
+                words::error_excerpt(problem)
             );
             result.note("problem", Severity::Info, text);
         }

@@ -41,6 +41,8 @@ pub mod length;
 #[cfg(feature = "model")]
 mod line;
 #[cfg(feature = "model")]
+pub mod log;
+#[cfg(feature = "model")]
 pub mod membership;
 #[cfg(feature = "model")]
 pub mod meta;

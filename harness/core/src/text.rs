@@ -287,6 +287,24 @@ pub fn clip(text: &str, limit_chars: usize) -> String {
     }
 }
 
+/// [`one_line`] of at most `limit_chars` characters, without whole words of its middle. The start of a message says what
+/// failed, and its end says why.
+pub fn abridge(text: &str, limit_chars: usize) -> String {
+    const GAP: &str = " … ";
+    let line = one_line(text.trim());
+    let length = line.chars().count();
+    let room = limit_chars.saturating_sub(GAP.chars().count());
+    if length <= limit_chars || room == 0 {
+        return clip(&line, limit_chars);
+    }
+    let (head_chars, tail_chars) = (room / 2, room - room / 2);
+    let head = String::from_iter(line.chars().take(head_chars));
+    let tail = String::from_iter(line.chars().skip(length - tail_chars));
+    let head = head.rsplit_once(' ').map_or(&*head, |(words, _)| words);
+    let tail = tail.split_once(' ').map_or(&*tail, |(_, words)| words);
+    [head, GAP, tail].concat()
+}
+
 /// The words of a text, without the punctuation around them.
 pub(crate) fn tokens(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split_whitespace();
@@ -360,6 +378,17 @@ mod tests {
         assert!(!shown.contains(needs_escape));
         assert_eq!(serde_json::from_str::<String>(&shown).unwrap(), text);
         assert!(matches!(escape_controls("plain\tä"), Cow::Borrowed(_)));
+    }
+
+    #[test]
+    fn a_long_message_loses_whole_words_of_its_middle() {
+        let message = "failed to start the daemon: failed to load the store: empty certificate";
+        assert_eq!(abridge(message, 100), message);
+        assert_eq!(
+            abridge(message, 45),
+            "failed to start the … empty certificate"
+        );
+        assert_eq!(abridge(&"ä".repeat(20), 9), "äää … äää");
     }
 
     #[test]

@@ -15,9 +15,9 @@ use crate::failure::Failure;
 /// Set for the elevated process, so that it never tries again.
 const ELEVATED: &str = "HARNESS_ELEVATED";
 /// Variables passed through sudo besides `HARNESS_*` and those of builds. A lab.yaml refers to the user's `~` and
-/// ssh-agent. `GOFLAGS` and `GOWORK` say which files of a checkout Go builds. The last two name the credentials
-/// for a registry.
-const PASSED: [&str; 11] = [
+/// ssh-agent. `GOFLAGS` and `GOWORK` say which files of a checkout Go builds. gdb reads `DEBUGINFOD_URLS`. The last two
+/// name the credentials for a registry.
+const PASSED: [&str; 12] = [
     "NO_COLOR",
     "TERM",
     "LANG",
@@ -27,6 +27,7 @@ const PASSED: [&str; 11] = [
     "SSH_AUTH_SOCK",
     "GOFLAGS",
     "GOWORK",
+    "DEBUGINFOD_URLS",
     "REGISTRY_AUTH_FILE",
     "DOCKER_CONFIG",
 ];

@@ -389,7 +389,7 @@ impl JudgedTry {
         if self
             .signatures
             .iter()
-            .any(|signature| signature.id == wanted.id)
+            .any(|signature| signature.has_id(&wanted.id))
         {
             Recurrence::Reproduced
         } else if !has_judged || !self.meta.harness_failures.is_empty() {

@@ -1,9 +1,11 @@
 //! Keeps what a maintainer needs of a run that is not valid: data folders, and of a crash the core, the program and a backtrace.
 //!
 //! - [`FOLDER`] holds keys and cannot be redacted. Only its owner can read its archives.
-//! - Nothing here changes a verdict. A file that cannot be kept is replaced by a note with the reason.
+//! - Nothing here changes a verdict, but the place of a crash is part of its signature.
+//! - A file that cannot be kept is replaced by a note with the reason.
 
 mod backtrace;
+mod stack;
 
 use std::{
     fs::{self, Permissions},
@@ -48,6 +50,21 @@ pub fn backtrace_file(node: &str) -> String {
     format!("{BACKTRACES}/{}.txt", plain_name(node))
 }
 
+/// Where a process crashed, as its core dump shows.
+pub(crate) struct CrashPlace {
+    node: String,
+    /// One of them is the id of the process.
+    thread_ids: Vec<u32>,
+    /// Such as `in uvSendWriteCb`.
+    pub words: String,
+}
+
+impl CrashPlace {
+    pub fn is_of(&self, node: &NodeMeta, exit: &ProcessExit) -> bool {
+        self.node == node.name && self.thread_ids.contains(&exit.pid)
+    }
+}
+
 /// The nodes of a run that has ended, before anything wipes them.
 #[derive(Clone)]
 pub struct NodeFiles {
@@ -86,7 +103,9 @@ impl NodeFiles {
     }
 
     /// Keeps the cores, the program and a backtrace of each node that crashed. The files of an earlier call stay.
-    pub(crate) async fn keep_crashes(&self, run: &RunFolder, meta: &Meta) {
+    /// Returns the places that the new cores show.
+    pub(crate) async fn keep_crashes(&self, run: &RunFolder, meta: &Meta) -> Vec<CrashPlace> {
+        let mut places = Vec::new();
         let mut crashed = self.reachable(meta);
         crashed.retain(|(_, end)| has_crashed(end));
         let (with_core, without_core): (Vec<_>, Vec<_>) = crashed
@@ -96,7 +115,7 @@ impl NodeFiles {
         let wanted_archives = with_core.len().clamp(1, CRASHED_NODES_MAX);
         for (index, (node, end)) in with_core.into_iter().chain(without_core).enumerate() {
             let Some(program) = self.crashed_program(end, meta) else {
-                return;
+                break;
             };
             let archive = archive_path(run, node, "crash");
             if archive.exists() {
@@ -107,7 +126,15 @@ impl NodeFiles {
                 let cores = &end.core_dumps[..end.core_dumps.len().min(CORES_PER_NODE_MAX)];
                 let pack = pack_crash(&*program, cores);
                 if let Some(path) = fetch(node, pack, &archive, CRASH_LIMIT_BYTES).await {
-                    text = backtrace::of_cores(&archive, path.trim(), cores).await;
+                    for core in cores {
+                        let found = backtrace::of_core(&archive, path.trim(), core).await;
+                        text += &found.text;
+                        places.extend(found.place.map(|words| CrashPlace {
+                            node: end.name.clone(),
+                            thread_ids: found.thread_ids,
+                            words,
+                        }));
+                    }
                 }
             }
             text += &backtrace::of_logs(&run.path("logs").join(plain_name(&end.name)));
@@ -115,6 +142,7 @@ impl NodeFiles {
                 store_backtrace(run, &end.name, &text);
             }
         }
+        places
     }
 
     /// The program of the node's first process that dumped core, or else of its first process that crashed. `None`

@@ -132,6 +132,7 @@ fn matches(args: &ListArgs, run: &IndexedRun) -> bool {
         let wanted = wanted.to_lowercase();
         run.signatures.iter().any(|signature| {
             signature.id.starts_with(&wanted)
+                || signature.general_id().starts_with(&wanted)
                 || signature.words.to_lowercase().contains(&wanted)
                 || signature.symptoms.contains(&wanted)
         })

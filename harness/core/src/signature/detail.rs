@@ -9,7 +9,7 @@ use crate::{
     view::Source,
 };
 
-use super::WitnessWithFacts;
+use super::{CAUSE_FOLLOWS, WitnessWithFacts};
 
 /// How long after a crash point its leftovers may first appear in a sample.
 const SAMPLED_WITHIN_NS: u64 = 15_000_000_000;
@@ -84,12 +84,16 @@ pub(super) fn crash_point(
     candidates.min().map(|(_, _, function)| function)
 }
 
-/// How a process ended, for a witness of `crashes`.
+/// How a process ended, and why if that is known, for a witness of `crashes`.
 pub(super) fn process_end(facts: &WitnessFacts) -> Option<String> {
     let process = facts.subject.as_deref().unwrap_or("process");
-    Some(match &facts.signal {
+    let end = match &facts.signal {
         Some(signal) => format!("{process} died of {signal}"),
         None => format!("{process} exited with code {}", facts.exit_code?),
+    };
+    Some(match &facts.detail {
+        Some(cause) => format!("{end}{CAUSE_FOLLOWS}{cause}"),
+        None => end,
     })
 }
 

@@ -4,6 +4,8 @@
 //! - only invalid results have signatures, and each of their witnesses belongs to exactly one;
 //! - an id depends on system, checker, kind of witness, detail and crash point. It does not depend on node
 //!   names, times, seeds, versions or other faults. People store ids, so a change here is a breaking one;
+//! - the detail of a crash ends with its cause, if the run recorded one. The id without that cause stays valid as the
+//!   [general id](Signature::general_id), since earlier releases printed it;
 //! - a finding that another one explains is a symptom and gets no id (see `explains`). The rules for that
 //!   are narrow, because a known signature must not hide a new failure.
 //!
@@ -27,6 +29,8 @@ use crate::{
 /// Hexadecimal digits of an id.
 pub const ID_DIGITS: usize = 8;
 const WORDS_CHARS: usize = 240;
+/// In the detail of a crash, separates how the process ended from why.
+const CAUSE_FOLLOWS: &str = ": ";
 /// Checkers that all notice when a cluster stops serving. The first that is invalid names the signature.
 const OUTAGE: [&str; 6] = [
     "availability",
@@ -36,6 +40,12 @@ const OUTAGE: [&str; 6] = [
     "stats",
     "no-hang",
 ];
+/// The kind of witness for a member that answers that acknowledged data does not exist.
+pub const DATA_GONE: &str = "data-gone";
+/// The kind of witness for acknowledged data that no member returns.
+pub const DATA_UNAVAILABLE: &str = "data-unavailable";
+/// The kinds of witnesses that those checkers report about a cluster that works: a member's leftovers, and lost data.
+const NO_OUTAGE: [&str; 3] = ["way-out-refused", DATA_GONE, DATA_UNAVAILABLE];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Signature {
@@ -54,6 +64,46 @@ pub struct Signature {
     pub crash_point: Option<String>,
     /// Other checkers that this failure made invalid in this run. Not part of the id.
     pub symptoms: Vec<String>,
+}
+
+impl Signature {
+    /// The id that all crashes of this system with this exit code or signal share, whatever their cause. For any other
+    /// failure it is the id itself.
+    pub fn general_id(&self) -> String {
+        match self.general_detail() {
+            Some(detail) if Some(detail) != self.detail.as_deref() => {
+                id_of([&self.system, &self.checker, &self.kind, detail, ""])
+            }
+            _ => self.id.clone(),
+        }
+    }
+
+    /// Whether a user who wrote this id means this signature.
+    pub fn has_id(&self, id: &str) -> bool {
+        id.eq_ignore_ascii_case(&self.id) || id.eq_ignore_ascii_case(&self.general_id())
+    }
+
+    /// Whether the details are equal, or differ only in that one of them lacks the cause of the crash.
+    pub fn has_like_detail(&self, other: &Self) -> bool {
+        self.detail == other.detail
+            || self.detail.as_deref() == other.general_detail()
+            || self.general_detail() == other.detail.as_deref()
+    }
+
+    fn general_detail(&self) -> Option<&str> {
+        let detail = self.detail.as_deref()?;
+        Some(match self.checker.as_str() {
+            "crashes" => text::before(detail, CAUSE_FOLLOWS),
+            _ => detail,
+        })
+    }
+}
+
+/// Hashes the system, the checker, the kind of witness, the detail and the crash point.
+fn id_of(parts: [&str; 5]) -> String {
+    let mut id = format!("{:x}", Sha256::digest(parts.join("\n")));
+    id.truncate(ID_DIGITS);
+    id
 }
 
 /// A witness, with the facts that signatures need.
@@ -183,8 +233,7 @@ fn explains(cause: &WitnessWithFacts<'_>, effect: &WitnessWithFacts<'_>) -> bool
     let same_node = first.nodes.iter().any(|node| second.nodes.contains(node));
     let outage = |finding: &WitnessWithFacts<'_>| {
         let rank = OUTAGE.iter().position(|name| *name == finding.checker);
-        // This kind is about a member's leftovers, in a cluster that works.
-        rank.filter(|_| finding.kind != "way-out-refused")
+        rank.filter(|_| !NO_OUTAGE.contains(&finding.kind))
     };
     if let Some(member) = cause.listed_member() {
         let same_member = effect.member() == Some(member);
@@ -196,6 +245,8 @@ fn explains(cause: &WitnessWithFacts<'_>, effect: &WitnessWithFacts<'_>) -> bool
     }
     match (cause.checker, effect.checker) {
         ("lost-writes", "linearizable") => effect.kind == cause.kind,
+        // Both report the same answer of the server.
+        ("sql-errors", "availability") => effect.facts.subject.as_deref() == Some(cause.kind),
         ("availability", "service") => effect.kind == "no-write",
         ("crashes", "crashes") => {
             same_node && cause.kind != "core-dump" && effect.kind == "core-dump"
@@ -232,25 +283,24 @@ impl WitnessWithFacts<'_> {
     fn signature(&self, meta: &Meta, all: &[Self], faults: &[FaultRecord]) -> Signature {
         let (facts, member) = (&self.facts, self.listed_member());
         let pending = |other: &Self| other.listed_member() == member && other.kind == "pending";
-        let detail = facts.detail.clone().or_else(|| match self.checker {
-            "logs" => detail::log_message(self),
+        let detail = match self.checker {
             "crashes" => detail::process_end(facts),
+            _ if facts.detail.is_some() => facts.detail.clone(),
+            "logs" => detail::log_message(self),
             "procedures" => detail::procedure(self.kind, facts),
             other => listing_rank(other).and(detail::leftovers(facts, all.iter().any(pending))),
-        });
+        };
         let about_member = self.witness.zip(member);
         let crash_point =
             about_member.and_then(|(witness, member)| detail::crash_point(witness, member, faults));
         let crash_point = crash_point.as_deref();
-        let parts = [
+        let id = id_of([
             &meta.system,
             self.checker,
             self.kind,
             detail.as_deref().unwrap_or_default(),
             crash_point.unwrap_or_default(),
-        ];
-        let mut id = format!("{:x}", Sha256::digest(parts.join("\n")));
-        id.truncate(ID_DIGITS);
+        ]);
         let at = crash_point.map(|function| format!(", at {function}"));
         let words = format!(
             "{}: {}{}",

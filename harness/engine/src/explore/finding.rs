@@ -91,7 +91,7 @@ impl SearchFinding {
     /// many crash points.
     pub fn covers(&self, other: &Signature) -> bool {
         let own = &self.signature;
-        own.checker == other.checker && own.kind == other.kind && own.detail == other.detail
+        own.checker == other.checker && own.kind == other.kind && own.has_like_detail(other)
     }
 
     /// With a base, whether the change introduced the failure. Without a base, whether it is not a known defect.

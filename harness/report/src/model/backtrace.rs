@@ -1,8 +1,10 @@
 //! The backtraces of crashes. A model holds them as those excerpts of a node that are not from its logs.
 
+use harness_core::log::LINE_CHARS;
+
 use super::{
     Model,
-    log::{Excerpt, ExcerptLine, LINE_CHARS},
+    log::{Excerpt, ExcerptLine},
     node::NodeRow,
 };
 use crate::{number, text};

@@ -7,12 +7,13 @@
 
 use std::collections::BTreeMap;
 
+pub use harness_core::log::LogClock;
 use harness_core::{
-    meta::{Meta, NodeMeta},
+    log::{LINE_CHARS, SCAN_BYTES, ScannedLine, scan, tail},
     verdict::LogText,
 };
 
-use crate::{number, text, wall};
+use crate::{number, text};
 
 /// Lines that are taken around one moment.
 const LINES_PER_EVENT: usize = 6;
@@ -20,27 +21,12 @@ const LINES_PER_EVENT: usize = 6;
 const BEFORE_NS: u64 = 300 * number::NS_PER_MS;
 /// How long after a moment lines are taken.
 const AFTER_NS: u64 = 1_500 * number::NS_PER_MS;
-/// Maximum number of lines matching `ALARMS`, from anywhere in the file.
+/// Maximum number of lines that indicate a crash, from anywhere in the file.
 const ALARM_LINES: usize = 20;
 /// Lines that follow an alarm and are taken with it.
 const AFTER_ALARM_LINES: usize = 6;
 /// Lines of one file, at most.
 const FILE_LINES: usize = 120;
-/// Characters of one line.
-pub(super) const LINE_CHARS: usize = 320;
-/// Bytes of one file that are searched, from its end.
-const SCAN_BYTES: usize = 64 * 1024 * 1024;
-/// Lower-case substrings that indicate a crash.
-const ALARMS: [&str; 8] = [
-    "panic:",
-    "assertion",
-    "fatal error",
-    "sanitizer:",
-    "runtime error:",
-    "segmentation fault",
-    "sigsegv",
-    "sigabrt",
-];
 
 /// An event around which log lines are shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +51,7 @@ pub enum ExcerptLine {
         /// When it was written, since the run started; None if it has no time stamp.
         at: Option<String>,
         text: String,
-        /// Whether it matches `ALARMS`.
+        /// Whether it indicates a crash.
         alarm: bool,
     },
 }
@@ -80,70 +66,6 @@ pub struct Excerpt {
     pub lines: Vec<ExcerptLine>,
     /// Why the excerpt is empty or incomplete.
     pub remark: Option<String>,
-}
-
-/// How a node's time stamps become times of the run.
-#[derive(Clone, Copy, Debug)]
-pub struct LogClock {
-    /// Nanoseconds since 1970 when the run started, on the controller.
-    pub started_wall_ns: u64,
-    /// The node's clock minus the controller's.
-    pub offset_ns: i64,
-}
-
-impl LogClock {
-    pub fn of(meta: &Meta, node: &NodeMeta) -> Self {
-        Self {
-            started_wall_ns: meta.started_wall_ns,
-            offset_ns: node.clock_offset_ns.unwrap_or_default(),
-        }
-    }
-
-    /// Nanoseconds since the run started; negative before it.
-    #[must_use]
-    pub fn of_run(self, node_wall_ns: u64) -> i64 {
-        let difference = i128::from(node_wall_ns)
-            - i128::from(self.started_wall_ns)
-            - i128::from(self.offset_ns);
-        i64::try_from(difference).unwrap_or(if difference < 0 { i64::MIN } else { i64::MAX })
-    }
-}
-
-pub(super) struct ScannedLine<'a> {
-    pub bytes: &'a [u8],
-    pub at_ns: Option<i64>,
-    pub stamped: bool,
-}
-
-impl ScannedLine<'_> {
-    /// Whether its beginning has one of these lower-case parts, in any case.
-    pub(super) fn has_any(&self, parts: &[&str]) -> bool {
-        let head = &self.bytes[..self.bytes.len().min(LINE_CHARS)];
-        parts
-            .iter()
-            .any(|part| contains_ignoring_case(head, part.as_bytes()))
-    }
-
-    pub(super) fn is_alarming(&self) -> bool {
-        self.has_any(&ALARMS)
-    }
-}
-
-/// The lines of a log's end, with their times.
-pub(super) fn scan(bytes: &[u8], clock: LogClock) -> Vec<ScannedLine<'_>> {
-    let mut at_ns = None;
-    let lines = tail(bytes).0.split(|byte| *byte == b'\n');
-    lines
-        .map(|line| {
-            let stamp = wall::stamp_in(line).map(|stamp| clock.of_run(stamp));
-            at_ns = stamp.or(at_ns);
-            ScannedLine {
-                bytes: line,
-                at_ns,
-                stamped: stamp.is_some(),
-            }
-        })
-        .collect()
 }
 
 /// Selects the relevant lines of one log.
@@ -178,14 +100,6 @@ pub fn excerpt(log: &LogText<'_>, clock: LogClock, moments: &[LogAnchor]) -> Exc
     }
 }
 
-fn tail(bytes: &[u8]) -> (&[u8], bool) {
-    let trimmed = bytes.trim_ascii_end();
-    match trimmed.len().checked_sub(SCAN_BYTES) {
-        Some(start) if start > 0 => (&trimmed[start..], true),
-        _ => (trimmed, false),
-    }
-}
-
 fn choose_alarms(lines: &[ScannedLine<'_>], chosen: &mut BTreeMap<usize, bool>) {
     let indices = (0..lines.len()).filter(|index| lines[*index].is_alarming());
     for index in indices.take(ALARM_LINES) {
@@ -194,11 +108,6 @@ fn choose_alarms(lines: &[ScannedLine<'_>], chosen: &mut BTreeMap<usize, bool>) 
             chosen.entry(next).or_insert(false);
         }
     }
-}
-
-fn contains_ignoring_case(text: &[u8], lower: &[u8]) -> bool {
-    text.windows(lower.len())
-        .any(|window| window.eq_ignore_ascii_case(lower))
 }
 
 /// Selects the lines around each event. Returns the events, keyed by their first line.

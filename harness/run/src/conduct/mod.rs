@@ -72,6 +72,7 @@ use crate::{
 mod bootstrap;
 mod daemons;
 mod drain;
+mod exit_causes;
 mod final_reads;
 mod finish;
 mod form;
@@ -566,8 +567,8 @@ impl<'a> ActiveRun<'a> {
             self.end_system().await;
         }
         self.collect(ended_wall_ns).await;
+        self.record_exit_causes().await;
         if !self.setup.leave_running {
-            self.keep_crashes_of_mounted_programs().await;
             self.undo_alterations().await;
             self.remove_leftovers().await;
         }

@@ -86,16 +86,6 @@ impl ActiveRun<'_> {
             .await
     }
 
-    /// A core is of no use without the release or the image that wrote it, and the end of the run unmounts both.
-    pub(super) async fn keep_crashes_of_mounted_programs(&self) {
-        let program = self.setup.system.capabilities().program;
-        let is_in_image = program.is_some_and(|program| program.is_in_image());
-        if is_in_image || !procedure::planned_changes(&self.meta).is_empty() {
-            let files = crate::node_files::NodeFiles::new(&self.setup.nodes, &self.setup.system);
-            files.keep_crashes(&self.setup.folder, &self.meta).await;
-        }
-    }
-
     /// A node on which this fails is set right by the next run.
     pub(super) async fn undo_alterations(&self) {
         if procedure::planned_changes(&self.meta).is_empty() {

@@ -1,19 +1,23 @@
 //! The stack of the thread that crashed: from a core by the controller's gdb, and from the log for Go, whose panics leave no core.
 //!
 //! Backtraces are published, so gdb prints no values from the core.
+//!
+//! If the user has named servers of debug symbols, the text has their names too. The place of the crash never does, so
+//! that a signature does not depend on whether a server answered.
 
 use std::{io, path::Path, process::Stdio, sync::LazyLock};
 
 use regex::bytes::Regex;
 use tokio::process::Command;
 
-use super::{STEP_TIMEOUT, private_folder_beside};
+use super::{STEP_TIMEOUT, private_folder_beside, stack::Stack};
 use crate::{files, map::Mapped};
 
 const FRAMES_MAX: usize = 40;
-const GDB_SETTINGS: [&str; 6] = [
+/// The variable in which gdb looks for servers of debug symbols.
+const SYMBOL_SERVERS: &str = "DEBUGINFOD_URLS";
+const GDB_SETTINGS: [&str; 5] = [
     "set auto-load off",
-    "set debuginfod enabled off",
     "set sysroot .",
     "set debug-file-directory ./usr/lib/debug",
     "set print frame-arguments presence",
@@ -38,18 +42,24 @@ pub(super) fn of_logs(folder: &Path) -> String {
     first.unwrap_or_default()
 }
 
-/// `program` and `cores` are paths on the node, as in the archive.
-pub(super) async fn of_cores(archive: &Path, program: &str, cores: &[String]) -> String {
-    let mut text = String::new();
-    for core in cores {
-        text += &of_core(archive, program, core).await.unwrap_or_else(|error| {
-            format!("No backtrace of {core}: {error}. It takes tar and gdb on the controller: apt-get install gdb\n")
-        });
-    }
-    text
+/// What one core dump shows.
+#[derive(Default)]
+pub(super) struct Backtrace {
+    /// The frames, or why there are none.
+    pub text: String,
+    pub place: Option<String>,
+    pub thread_ids: Vec<u32>,
 }
 
-async fn of_core(archive: &Path, program: &str, core: &str) -> io::Result<String> {
+/// `program` and `core` are paths on the node, as in the archive.
+pub(super) async fn of_core(archive: &Path, program: &str, core: &str) -> Backtrace {
+    read_core(archive, program, core).await.unwrap_or_else(|error| Backtrace {
+        text: format!("No backtrace of {core}: {error}. It takes tar and gdb on the controller: apt-get install gdb\n"),
+        ..Backtrace::default()
+    })
+}
+
+async fn read_core(archive: &Path, program: &str, core: &str) -> io::Result<Backtrace> {
     let root = private_folder_beside(archive)?;
     let mut tar = Command::new("tar");
     tar.args([
@@ -67,28 +77,36 @@ async fn of_core(archive: &Path, program: &str, core: &str) -> io::Result<String
         archive.with_file_name("unwind.py"),
         include_str!("unwind.py"),
     )?;
+    let stack = Stack::parse(&output_of(gdb(root.path(), program, core, "off")).await?);
+    let mut text = stack.text();
+    if std::env::var_os(SYMBOL_SERVERS).is_some_and(|servers| !servers.is_empty()) {
+        match output_of(gdb(root.path(), program, core, "on")).await {
+            Ok(output) => text = Stack::parse(&output).text(),
+            Err(error) => text += &format!("No symbols from {SYMBOL_SERVERS}: {error}\n"),
+        }
+    }
+    Ok(Backtrace {
+        text,
+        place: stack.place(),
+        thread_ids: stack.thread_ids,
+    })
+}
+
+/// `debuginfod` is `on` or `off`.
+fn gdb(root: &Path, program: &str, core: &str, debuginfod: &str) -> Command {
     let mut gdb = Command::new("gdb");
-    gdb.current_dir(root.path())
-        .args(["-nx", "-batch", "-ix", "../unwind.py"]);
+    gdb.current_dir(root)
+        .args(["-nx", "-batch", "-ix", "../unwind.py"])
+        .args(["-iex", &format!("set debuginfod enabled {debuginfod}")])
+        // The harness runs as root, and must leave no files of root's in the user's home.
+        .env("DEBUGINFOD_CACHE_PATH", "symbols");
     for setting in GDB_SETTINGS {
         gdb.args(["-iex", setting]);
     }
-    gdb.args([
-        "-ex",
-        &format!("backtrace {FRAMES_MAX}"),
-        &format!("./{program}"),
-        &format!("./{core}"),
-    ]);
-    let output = output_of(gdb).await?;
-    let is_shown = |line: &&str| {
-        line.starts_with('#')
-            || line.starts_with("Program terminated")
-            || line.contains("may not match")
-    };
-    let mut lines = Vec::from_iter(output.lines().filter(is_shown));
-    // gdb also prints the first frame as it loads the core.
-    lines.dedup();
-    Ok(lines.join("\n").replace(" from ./", " from /") + "\n")
+    gdb.args(["-ex", "info proc mappings"])
+        .args(["-ex", &format!("backtrace {FRAMES_MAX}")])
+        .args([format!("./{program}"), format!("./{core}")]);
+    gdb
 }
 
 async fn output_of(mut command: Command) -> io::Result<String> {

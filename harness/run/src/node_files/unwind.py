@@ -16,6 +16,7 @@ REGISTERS = "r8 r9 r10 r11 r12 r13 r14 r15 rdi rsi rbp rbx rdx rax rcx rsp rip".
 SIGNAL_FRAME = struct.Struct("<17Q8xH118xi")
 USER_CODE_SEGMENT = 0x33
 SEARCH_BYTES = 2048
+RAISED_AGAIN = "Frame 0 is Go's handler, which raised the signal again."
 
 
 class PastGoHandler:
@@ -41,6 +42,7 @@ class PastGoHandler:
                 values[-1] += 1
                 for name, value in zip(REGISTERS, values):
                     caller.add_saved_register(name, gdb.Value(value).cast(frame.read_register(name).type))
+                print(RAISED_AGAIN)
                 return caller
         return None
 

@@ -11,6 +11,7 @@ use harness_checkers::registry;
 use harness_core::{
     history::Outcome,
     meta::record::requests::StepFacts,
+    signature::{Signature, signatures},
     text::without_colours,
     verdict::{COMPLETENESS, CheckResult, Verdict, VerdictFile},
 };
@@ -330,7 +331,11 @@ impl StoredTry<'_> {
     /// An id does not say which checker makes it, so any checker that could not judge may have missed it.
     fn signature(&self, id: &str) -> (Truth, String) {
         let start = id.to_ascii_lowercase();
-        if let Some(own) = self.signatures.iter().find(|own| own.starts_with(&start)) {
+        let of_run = |verdict| signatures(&self.run.meta, verdict, &self.run.faults);
+        let all = self.verdict.map(of_run).unwrap_or_default();
+        let general_ids = all.iter().map(Signature::general_id);
+        let mut ids = self.signatures.iter().cloned().chain(general_ids);
+        if let Some(own) = ids.find(|own| own.starts_with(&start)) {
             return (Truth::True, format!("signature {own}"));
         }
         let mut results = self.verdict.iter().flat_map(|file| &file.results);

@@ -42,6 +42,9 @@ stored_struct! {
         pub role_readings: Option<Vec<RoleReadings>> = "role_settings",
         /// The name of each exit's process, if the system names them. [`Meta::process_of`] looks one up.
         pub exited_processes: BTreeMap<String, String> = keys::EXITED_PROCESSES,
+        /// Why each process failed, by [`exit_key`]: the template of its last error, or the place of its crash. It is
+        /// part of a signature's id, and is stored so that the id of a run never changes.
+        pub exit_causes: BTreeMap<String, String> = "exit_causes",
         /// What the cluster held before the load. `None` unless it has holdings.
         pub first_holdings: Option<FirstHoldings> = "first_holdings",
     }

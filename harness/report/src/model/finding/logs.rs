@@ -2,22 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use harness_core::{order::OrderBy, verdict::LogText};
-
-use crate::{
-    model::{
-        ReportInput,
-        log::{self, LINE_CHARS, LogClock},
-    },
-    number, text,
+use harness_core::{
+    log::{self, LogClock, MARGIN_NS, message},
+    order::OrderBy,
+    verdict::LogText,
 };
+
+use crate::{model::ReportInput, number, text};
 
 /// Lines of one finding.
 const SHOWN_LIMIT: usize = 8;
 /// Lines of one log that are considered, from its end.
 const KEPT_LIMIT: usize = 5_000;
-/// Many logs have whole seconds.
-pub(super) const MARGIN_NS: u64 = 1_500 * number::NS_PER_MS;
 /// How the logs of the systems mark these levels.
 const LEVELS: [&str; 10] = [
     "level=error",
@@ -31,8 +27,6 @@ const LEVELS: [&str; 10] = [
     "[err]",
     "[wrn]",
 ];
-/// How they mark the message with which a program ends.
-const FATAL_LEVELS: [&str; 4] = ["level=fatal", r#""level":"fatal""#, "|emer|", "[ftl]"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogLine {
@@ -61,7 +55,7 @@ impl<'a> NotableLines<'a> {
             };
             let lines = log::scan(log.bytes, LogClock::of(input.meta, node));
             let notable = lines.iter().rev().filter_map(|line| {
-                let is_crash = line.is_alarming() || line.has_any(&FATAL_LEVELS);
+                let is_crash = line.is_fatal();
                 (is_crash || line.has_any(&LEVELS)).then_some(Notable {
                     at_ns: line.at_ns?,
                     log,
@@ -130,16 +124,4 @@ impl<'a> NotableLines<'a> {
         });
         shown.collect()
     }
-}
-
-/// The line without a leading `time=…`, which has no space. Of a line of JSON, its message and error.
-pub(super) fn message(bytes: &[u8]) -> String {
-    if let Ok(fields) = serde_json::from_slice::<serde_json::Value>(bytes)
-        && let (Some(message), Some(error)) = (fields["msg"].as_str(), fields["error"].as_str())
-    {
-        return text::clip(&format!("{message}: {error}"), LINE_CHARS);
-    }
-    let line = String::from_utf8_lossy(bytes);
-    let rest = line.strip_prefix("time=").and_then(|it| it.split_once(' '));
-    text::clip(rest.map_or(&*line, |(_, rest)| rest), LINE_CHARS)
 }

@@ -5,10 +5,10 @@
 //! - a step states one recorded fact and links to it. No step is said to cause another;
 //! - every signature of the run belongs to exactly one finding.
 
+mod exits;
 mod extent;
 mod fault_steps;
 mod holdings_steps;
-mod last_error;
 mod leaders;
 pub mod logs;
 mod member_steps;
@@ -329,7 +329,7 @@ impl<'a> FindingInput<'a> {
             cause.roots.first(),
         ) {
             (Some(title), _) => title,
-            (None, Some(root)) => self.title(*root, notable),
+            (None, Some(root)) => self.title(*root),
             (None, None) => {
                 let checker = text::clip(&cause.signatures[0].checker, 60);
                 format!("{checker} found a violation.")
@@ -369,8 +369,11 @@ impl<'a> FindingInput<'a> {
     }
 
     /// The witness's title, with the size of the finding or the error with which a process exited.
-    fn title(&self, root: ShownWitness<'_>, notable: &NotableLines<'_>) -> String {
-        let error = self.exit_error(root, notable);
+    fn title(&self, root: ShownWitness<'_>) -> String {
+        let error = match root.stored.kind.as_str() {
+            "not-recovered" => self.start_error(root),
+            _ => self.exit_error(root),
+        };
         let error = error.map(|error| text::root_cause(&error, TITLE_ERROR_CHARS));
         let title = &root.shown.title;
         text::full_stop(
@@ -379,17 +382,6 @@ impl<'a> FindingInput<'a> {
                 None => title.clone(),
             },
         )
-    }
-
-    /// The last error in the log of a process that exited with an error code, if the witness is about one.
-    fn exit_error(&self, proof: ShownWitness<'_>, notable: &NotableLines<'_>) -> Option<String> {
-        let (witness, facts) = (proof.stored, proof.facts);
-        let (Some(_), [node]) = (facts.exit_code, &*witness.nodes) else {
-            return None;
-        };
-        let process = facts.subject.as_deref();
-        let fatal = notable.fatal(node, witness.end_ns);
-        fatal.or_else(|| last_error::before_exit(self.input, node, process, witness.end_ns))
     }
 
     /// Names and addresses by which a log line may refer to the cause's nodes.

@@ -119,6 +119,7 @@ impl<'a> FindingInput<'a> {
             })),
         };
         let last_ns = drafts.iter().map(Draft::order_ns).max().unwrap_or(0);
+        self.add_starts(&mut drafts, cause);
         self.add_procedures(&mut drafts, last_ns);
         self.add_obstacles(&mut drafts, last_ns);
         let scripted_left_out = self.add_scripted(&mut drafts, last_ns);
@@ -275,7 +276,7 @@ impl<'a> FindingInput<'a> {
             && let Some(message) = notable.fatal(node, to_ns)
         {
             text = full_stop(format!("{text} It logged: {message}"));
-        } else if let Some(error) = self.exit_error(root, notable) {
+        } else if let Some(error) = self.exit_error(root) {
             text = full_stop(format!("{text} The last error in its log: {error}"));
         }
         drafts.push(Draft::of_witness(to_ns, text, root));

@@ -3,21 +3,16 @@
 //! A program that gives up often prints its reason without a time stamp, as in `Error: …`. Such a line was written
 //! between the stamped lines around it, and belongs to an exit in that interval.
 
-use harness_core::verdict::LogText;
-
-use super::logs::{self, MARGIN_NS};
+use super::{LogClock, MARGIN_NS, ScannedLine, message, scan};
 use crate::{
-    model::{
-        ReportInput,
-        log::{self, LogClock, ScannedLine},
-    },
-    number,
+    meta::{Meta, NodeMeta, ProcessExit},
+    verdict::LogText,
 };
 
 /// Lines before the exit that are searched.
 const SEARCHED_LINES: usize = 200;
 /// An error with an older time stamp says nothing about the exit.
-const RECENT_NS: i64 = 10 * number::NS_PER_S.cast_signed();
+const RECENT_NS: i64 = 10_000_000_000;
 /// How a line with a time stamp marks an error, in lower case.
 const LEVELS: [&str; 8] = [
     "level=error",
@@ -33,24 +28,30 @@ const LEVELS: [&str; 8] = [
 const WORDS: [&str; 3] = ["error", "fatal", "exception"];
 
 /// Searches the logs of the node, or only those that are named after the process, if there are any.
-pub(super) fn before_exit(
-    input: &ReportInput<'_>,
-    node: &str,
-    process: Option<&str>,
-    exit_ns: u64,
+pub fn last_error(
+    meta: &Meta,
+    logs: &[LogText<'_>],
+    node: &NodeMeta,
+    exit: &ProcessExit,
 ) -> Option<String> {
-    let clock = LogClock::of(
-        input.meta,
-        input.meta.nodes.iter().find(|it| it.name == node)?,
-    );
-    let mut logs = Vec::from_iter(input.logs.iter().filter(|log| log.node == node));
+    let (clock, process) = (LogClock::of(meta, node), meta.process_of(exit));
+    let mut logs = Vec::from_iter(logs.iter().filter(|log| log.node == node.name));
     let is_own = |log: &&LogText<'_>| process.is_some_and(|name| log.path.contains(name));
     if logs.iter().any(is_own) {
         logs.retain(is_own);
     }
-    let exit_ns = i64::try_from(exit_ns).ok()?;
-    logs.into_iter()
-        .find_map(|log| in_lines(&log::scan(log.bytes, clock), exit_ns))
+    let exit_ns = clock.of_run(exit.wall_ns);
+    logs.into_iter().find_map(|log| {
+        let lines = scan(log.bytes, clock);
+        fatal_message(&lines, exit_ns).or_else(|| in_lines(&lines, exit_ns))
+    })
+}
+
+fn fatal_message(lines: &[ScannedLine<'_>], exit_ns: i64) -> Option<String> {
+    let is_near = |at_ns: i64| at_ns.abs_diff(exit_ns) <= MARGIN_NS;
+    let mut near = lines.iter().filter(|line| line.at_ns.is_some_and(is_near));
+    let fatal = near.find(|line| line.is_fatal())?;
+    Some(message(fatal.bytes))
 }
 
 fn in_lines(lines: &[ScannedLine<'_>], exit_ns: i64) -> Option<String> {
@@ -63,7 +64,7 @@ fn in_lines(lines: &[ScannedLine<'_>], exit_ns: i64) -> Option<String> {
     let ends = [exit_ns, exit_ns.saturating_add(margin_ns)].map(first_after);
     let near_from = lines[..ends[0]]
         .iter()
-        .rposition(|line| line.stamped && line.at_ns < Some(exit_ns - margin_ns));
+        .rposition(|line| line.stamped && line.at_ns < Some(exit_ns.saturating_sub(margin_ns)));
     let tail = |from: usize, end: usize| {
         lines[from.max(end.saturating_sub(SEARCHED_LINES))..end]
             .iter()
@@ -74,20 +75,19 @@ fn in_lines(lines: &[ScannedLine<'_>], exit_ns: i64) -> Option<String> {
         let mut errors = near.filter(|line| !line.stamped && line.has_any(&WORDS));
         // A stack trace or a text on usage may follow, and mention errors too.
         let begins_so = |line: &&ScannedLine<'_>| {
-            let message = logs::message(line.bytes).to_lowercase();
+            let message = message(line.bytes).to_lowercase();
             WORDS.iter().any(|word| message.starts_with(word))
         };
         errors.clone().find(begins_so).or_else(|| errors.next())
     });
     let stamped = || {
         ends.into_iter().find_map(|end| {
-            let mut recent = tail(0, end).filter(|line| line.at_ns >= Some(exit_ns - RECENT_NS));
+            let mut recent =
+                tail(0, end).filter(|line| line.at_ns >= Some(exit_ns.saturating_sub(RECENT_NS)));
             recent.find(|line| line.stamped && line.has_any(&LEVELS))
         })
     };
-    unstamped
-        .or_else(stamped)
-        .map(|line| logs::message(line.bytes))
+    unstamped.or_else(stamped).map(|line| message(line.bytes))
 }
 
 #[cfg(test)]
@@ -101,7 +101,7 @@ mod tests {
             started_wall_ns: 0,
             offset_ns: 0,
         };
-        in_lines(&log::scan(log.as_bytes(), clock), 30_000_000_000)
+        in_lines(&scan(log.as_bytes(), clock), 30_000_000_000)
     }
 
     #[test]
