@@ -1,4 +1,4 @@
-//! Checks that every live node serves again soon after healing.
+//! Checks that every live node serves again soon after healing, and that the data can be read (see `reads`).
 //!
 //! The phase `recover` starts once the last fault is healed. The workload then retries a write through each
 //! live node until it is `ok` (`f = "availability"`, with `node` set). A node has recovered with its first
@@ -11,7 +11,9 @@
 //! moment later), if the harness could not reach the node, if it was rebooted from outside the harness, if
 //! it still refuses a file that a fault damaged, or if the nodes were starved of a [processor](crate::processor).
 
-use std::collections::BTreeMap;
+mod reads;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -90,11 +92,20 @@ impl Checker for Availability {
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
+        let (mut result, serving) = self.check_writes(input);
+        reads::judge(input, serving.as_ref(), &mut result);
+        words::finish(result)
+    }
+}
+
+impl Availability {
+    /// Also returns the nodes that accept writes, if the cluster can do without the others.
+    fn check_writes(&self, input: &CheckInput<'_>) -> (CheckResult, Option<BTreeSet<String>>) {
         let Some(phase) = input.meta.phase("recover") else {
-            return CheckResult::new(
-                self.name(),
-                Verdict::NotApplicable,
-                "the run never reached the phase recover",
+            let why = "the run never reached the phase recover";
+            return (
+                CheckResult::new(self.name(), Verdict::NotApplicable, why),
+                None,
             );
         };
         let recorded = RunSettings::of(input.meta);
@@ -119,7 +130,10 @@ impl Checker for Availability {
             }
         }
         if attempts.is_empty() {
-            return CheckResult::unknown(self.name(), "no node was tried after healing");
+            return (
+                CheckResult::unknown(self.name(), "no node was tried after healing"),
+                None,
+            );
         }
         let (waits, timeout_ns) = (
             ProcessorWaits::of(input),
@@ -137,8 +151,18 @@ impl Checker for Availability {
                 (*node, excuse.map_or(state, NodeRecovery::Unreached))
             })
             .collect();
-        self.judge(input, &attempts, &states, timeout_ms, start_ns)
+        let result = self.judge(input, &attempts, &states, timeout_ms, start_ns);
+        (result, serving_nodes(&states))
     }
+}
+
+/// The nodes that accepted a write in time. `None` if more failed than a cluster with three copies of its data bears.
+fn serving_nodes(states: &BTreeMap<&str, NodeRecovery>) -> Option<BTreeSet<String>> {
+    let recovered = states
+        .iter()
+        .filter(|(_, state)| matches!(state, NodeRecovery::Recovered(_)));
+    let serving = BTreeSet::from_iter(recovered.map(|(node, _)| (*node).to_owned()));
+    (states.len() - serving.len() <= reach::bearable_losses(states.len())).then_some(serving)
 }
 
 fn state(attempts: &[&Operation], start_ns: u64, timeout_ns: u64) -> NodeRecovery {
@@ -230,7 +254,7 @@ fn last_answered<'a>(attempts: &[&'a Operation]) -> Option<&'a Operation> {
 fn describe_answer(attempts: &[&Operation]) -> String {
     let error = last_answered(attempts).and_then(|attempt| attempt.error.as_ref());
     error.map_or_else(String::new, |error| {
-        let message = words::excerpt(error.message.as_bytes());
+        let message = words::error_excerpt(&error.message);
         format!(
             " The last answer: {}: {message}.",
             words::cut(&error.kind, 40)
@@ -418,6 +442,6 @@ impl Availability {
             recovered.iter().max().map(|after| ms(*after)),
         );
         result.set_figure("recovery_timeout_ms", timeout_ms);
-        words::finish(result)
+        result
     }
 }

@@ -8,7 +8,8 @@
 //! - **missing-account**, **unexpected-account**: the accounts are not those that the bank was opened with;
 //! - **null-balance**: an account without a balance.
 //!
-//! A read that does not give integer balances makes the verdict unknown.
+//! Once the total is known, a read of null or `[]` shows a bank without accounts. Any other read that does not give
+//! integer balances makes the verdict unknown.
 //!
 //! Total, accounts and whether balances may be negative come from the options, else from the run's [`DataSettings`].
 //! Without a total, that of the first read is used and a note reports it. Based on Jepsen's bank test.
@@ -138,7 +139,7 @@ impl Bank {
             };
             judged += 1;
             has_maps |= output.is_object();
-            vectors.extend(output.is_array().then_some(*read));
+            vectors.extend(output.get(0).map(|_| *read));
             if totals.last().is_none_or(|(_, last)| *last != total) {
                 totals.push((end_ns(read), total));
             }
@@ -242,7 +243,11 @@ fn judge_read<'a>(
     rules: &BankRules,
     violations: &mut Vec<BadBalances<'a>>,
 ) -> Option<i128> {
-    let map = &*by_account(output)?;
+    let is_empty = output.is_null() || output.as_array().is_some_and(Vec::is_empty);
+    let map = &*match rules.total {
+        Some(_) if is_empty => Cow::Owned(Map::new()),
+        _ => by_account(output)?,
+    };
     // Positions say nothing about accounts that are not numbered from 0.
     let is_numbered = |accounts: &Vec<String>| {
         accounts.iter().all(|name| {
@@ -250,7 +255,7 @@ fn judge_read<'a>(
                 .is_ok_and(|number: usize| number < accounts.len())
         })
     };
-    if !output.is_object() && !rules.accounts.as_ref().is_none_or(is_numbered) {
+    if !is_empty && !output.is_object() && !rules.accounts.as_ref().is_none_or(is_numbered) {
         return None;
     }
     let readable = |balance: &Value| balance.is_null() || words::whole(balance).is_some();

@@ -14,6 +14,8 @@
 //! last read of the run, or a process's last read with Jepsen's `:final?`. Without final reads, a stale read cannot be
 //! distinguished from a loss, and the verdict is unknown.
 //!
+//! A read of null counts as 0: most stores have no key before the first add, nor after they have lost it.
+//!
 //! A history with adds but no attempt to read is valid, as in Jepsen, with a warning. The verdict is unknown
 //! if all reads failed or a value is not an integer. `[key, n]` pairs are checked per key (see `keyed`).
 
@@ -198,8 +200,11 @@ impl<'a> CounterHistory<'a> {
         if read.outcome != Outcome::Ok {
             return;
         }
-        let (Some(seen), Some(end)) = (words::whole(&read.output.read()), read.completed_index)
-        else {
+        let sum = match &*read.output.read() {
+            Value::Null => Some(0),
+            sum => words::whole(sum),
+        };
+        let (Some(seen), Some(end)) = (sum, read.completed_index) else {
             self.malformed_reads.push(read);
             return;
         };

@@ -2,13 +2,17 @@
 //!
 //! A run repeats each final read until the members agree or the settle time is over, so only a member's last try
 //! counts. Two answers that differ are **invalid**, even if each is legal by itself, as old balances with the right
-//! total are. A member whose last try failed makes the verdict **unknown**. For sets, `set-full` does both.
+//! total are. A member whose last try failed makes the verdict **unknown**. For sets, `set-full` does both. If no member
+//! returns the data, `availability` makes the run invalid.
 //!
 //! In another tool's history, the final reads are those with Jepsen's `:final?`, and each process stands for a member.
 //!
 //! The leader may have given all those answers. `completeness` says whose own copies were read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use harness_core::{
     event::Process,
@@ -38,6 +42,12 @@ pub const PHASE: &str = "final-reads";
 pub const READERS: &str = keys::FINAL_READERS;
 /// The key under which a run's record stores [`Measurements::not_running_at_end`].
 pub const NOT_RUNNING: &str = keys::NOT_RUNNING_AT_END;
+/// How long a run asks a member that fails a final read, at the least.
+pub const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+/// The error kind of a final read whose copy has not caught up yet.
+pub const BEHIND: &str = "behind";
+/// The error kind with which a client says that the data it was asked for certainly does not exist.
+pub const MISSING: &str = "missing";
 const DIFFER: &str = "members-differ";
 const NOT_READ: &str = "not-read";
 
@@ -128,7 +138,7 @@ impl Checker for MembersAgree {
                     None => drop(unread.insert(member.as_str())),
                 }
                 if let Some(error) = last.and_then(|read| read.error.as_ref()) {
-                    let why = words::excerpt(error.message.as_bytes());
+                    let why = words::error_excerpt(&error.message);
                     let text = format!("the last read through {member} failed: {why}");
                     result.note(NOT_READ, Severity::Error, text);
                 }

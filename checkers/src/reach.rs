@@ -100,6 +100,11 @@ fn lived_to_the_end(input: &CheckInput<'_>) -> BTreeSet<String> {
     nodes
 }
 
+/// How many of its nodes a cluster can do without. Systems under test have three voters, or fewer members.
+pub(crate) fn bearable_losses(node_count: usize) -> usize {
+    usize::from(node_count >= VOTERS)
+}
+
 /// Why the node's availability after `from_ns` cannot be judged: it was unreachable, was rebooted without
 /// its system or refuses a damaged file, or so many others were gone that quorum may have been lost.
 pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> Option<String> {
@@ -116,10 +121,8 @@ pub(crate) fn out_of_reach(input: &CheckInput<'_>, node: &str, from_ns: u64) -> 
     if let Some(why) = gone(known) {
         return Some(why);
     }
-    // Systems under test have three voters, or fewer members.
-    let bearable = usize::from(nodes.len() >= VOTERS);
     let others: Vec<String> = nodes.iter().filter_map(gone).collect();
-    if others.len() > bearable {
+    if others.len() > bearable_losses(nodes.len()) {
         return Some(format!("{}: there may be no majority", others.join(", ")));
     }
     // Missing data implies a lost connection only if the run got as far as collecting.

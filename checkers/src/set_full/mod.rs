@@ -20,9 +20,11 @@
 //!
 //! An indeterminate add may appear at any time or never. The verdict is unknown without a read invoked after
 //! the last acknowledged add, or if all final reads of a member failed, since losses could go undetected.
-//! It is also unknown if a read is not a list of the adds' type. Based on Jepsen's set-full.
+//! It is also unknown if a read is neither a list of the adds' type nor null, which is an empty set.
+//! Based on Jepsen's set-full.
 //!
 //! An element that the survivor of a `recover` did not have is not lost, but that recovery's cost, and a warning.
+//! With `linearizable`, that does not excuse an element that a read had lacked before any recovery began.
 //!
 //! Histories of `[key, value]` pairs are checked per key (see `keyed`).
 
@@ -31,7 +33,7 @@ mod losses;
 mod story;
 mod verdict;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use harness_core::{
     history::{Operation, Outcome},
@@ -126,6 +128,8 @@ struct SetElement<'a> {
     /// A last read that lacks it although it was known.
     lacking_in: u32,
     is_in_a_last_read: bool,
+    /// Whether it was lost before the first recovery began.
+    was_lost_before_recovery: bool,
 }
 
 #[derive(Default)]
@@ -176,7 +180,8 @@ impl SetAnalysis<'_> {
 
     /// The first recovery after an element's add, unless its survivor is known to have had the element.
     fn recovery_without(&self, element: &SetElement<'_>) -> Option<&ProcedureAttempt<'_>> {
-        let add = element.add.filter(|_| !element.is_in_a_last_read)?;
+        let has_other_cause = element.is_in_a_last_read || element.was_lost_before_recovery;
+        let add = element.add.filter(|_| !has_other_cause)?;
         let mut recoveries = self.recoveries.iter();
         let first = recoveries.find(|it| it.operation.completed_index > Some(add.index))?;
         let had = first.value.held.as_ref().zip(add.input.as_i64());
@@ -263,10 +268,8 @@ impl SetFull {
         read.retain(|operation| operation.outcome == Outcome::Ok);
         let mut found = Vec::new();
         for operation in read {
-            let is_list = analysis
-                .atoms
-                .read_list(&operation.output, &mut found)
-                .is_some();
+            let list = analysis.atoms.read_list(&operation.output, &mut found);
+            let is_list = list.is_some() || operation.output.is_null();
             let types = found.iter().map(|atom| analysis.atoms.type_of(*atom));
             let only_integers = analysis.atoms.others().next().is_none();
             if is_list && (only_integers || analysis.added.admit(types.collect())) {
@@ -277,6 +280,11 @@ impl SetFull {
             budget.spend(analysis.memory_bytes())?;
         }
         analysis.absences();
+        if self.options.linearizable && !analysis.recoveries.is_empty() {
+            let mut operations = input.history.operations.iter();
+            let first = operations.find(|it| kinds.changes(&it.f, ClusterChange::DropsOthers));
+            analysis.mark_lost_before(first.map_or(0, |recovery| recovery.index));
+        }
         analysis.compare_last_reads(budget)?;
         Ok(analysis)
     }
@@ -317,6 +325,7 @@ impl<'a> SetAnalysis<'a> {
                 duplicated_in: NONE,
                 lacking_in: NONE,
                 is_in_a_last_read: false,
+                was_lost_before_recovery: false,
             });
         }
         &mut self.elements[at]
@@ -360,6 +369,23 @@ impl<'a> SetAnalysis<'a> {
             }
             element.known = earlier(element.known, operation.completed_index);
             element.last_present = number;
+        }
+    }
+
+    /// Marks the known elements that the last read before this event lacks.
+    fn mark_lost_before(&mut self, recovery_index: u64) {
+        let has_ended =
+            |read: &&Operation| read.completed_index.is_some_and(|end| end < recovery_index);
+        let Some(read) = self.reads.iter().copied().rfind(has_ended) else {
+            return;
+        };
+        let mut found = Vec::new();
+        self.atoms.read_list(&read.output, &mut found);
+        let present: HashSet<u64> = found.iter().map(|value| value.word()).collect();
+        for element in &mut self.elements {
+            let was_known = element.known.is_some_and(|known| known < read.index);
+            element.was_lost_before_recovery =
+                was_known && !present.contains(&element.value.word());
         }
     }
 

@@ -11,7 +11,8 @@
 //! indeterminate drain any number, if their times fit (see `excuses`); otherwise the verdict is `unknown`.
 //! An `ok` drain without a list proves no loss and gives `unknown`, unless it
 //! returns null and nothing is missing. Histories of `[key, value]` pairs are checked per key (see `keyed`).
-//! A run must also have finished its drain ([`DrainState`]). Based on Jepsen's total-queue, which allows duplicates.
+//! A run is valid only if it has also finished its drain ([`DrainState`]). One that has not still proves a loss, if
+//! nothing more came out while a member kept finding the queue empty. Based on Jepsen's total-queue, which allows duplicates.
 
 mod excuses;
 mod planted;
@@ -21,6 +22,7 @@ use std::collections::BTreeMap;
 use harness_core::{
     facts::UnknownCause,
     history::{Operation, Outcome},
+    length,
     meta::record::{DrainState, Measurements, keys},
     verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
@@ -29,7 +31,9 @@ use serde::Deserialize;
 use crate::{
     descriptor::names,
     descriptor::{CheckerInfo, parse_options},
+    final_reads::{self, ANSWER_LIMIT},
     keyed::{self, ValueRole, ValueShape},
+    reach,
     reply::Types,
     verify::{self, Verifier},
     words::{self, TimeFormatter, end_ns},
@@ -107,7 +111,7 @@ struct QueueAnalysis<'a> {
 }
 
 /// Whether a failed operation gives an empty queue as its reason. An error counts before the value.
-fn says_empty(failed: &Operation) -> bool {
+pub(crate) fn says_empty(failed: &Operation) -> bool {
     let value = failed.output.read();
     let word = match &failed.error {
         Some(error) => Some(&*error.kind),
@@ -188,6 +192,30 @@ fn analyze(operations: &[Operation]) -> QueueAnalysis<'_> {
     analysis
 }
 
+/// Whether a drain that ran to its limit found the queue empty for [`ANSWER_LIMIT`] after the last element. A member that
+/// fails all the while keeps the drain from finishing, but is no reason for the others to lack the elements.
+fn has_stayed_empty(input: &CheckInput<'_>) -> bool {
+    let phase = input.meta.phase(final_reads::PHASE);
+    let Some(phase) = phase.filter(|phase| phase.end_ns.is_some()) else {
+        return false;
+    };
+    let start_ns = phase.start_ns.unsigned_abs();
+    let mut nodes = input.meta.nodes.iter();
+    if nodes.any(|node| reach::out_of_reach(input, &node.name, start_ns).is_some()) {
+        return false;
+    }
+    let operations = input.history.operations.iter().rev();
+    let of_drain = operations.take_while(|it| it.invoked_ns >= start_ns);
+    let mut empty = of_drain
+        .filter(|it| &*it.f == "dequeue")
+        .take_while(|it| it.outcome != Outcome::Ok || it.output.is_null())
+        .filter(|it| it.outcome == Outcome::Ok || says_empty(it));
+    let (last, first) = (empty.next(), empty.last());
+    last.zip(first).is_some_and(|(last, first)| {
+        end_ns(last).saturating_sub(first.invoked_ns) >= length::ns(ANSWER_LIMIT)
+    })
+}
+
 /// The result if elements came out with a type that none went in with.
 fn mistyped(operations: &[Operation]) -> Option<CheckResult> {
     let enqueues = operations.iter().filter(|one| &*one.f == "enqueue");
@@ -256,7 +284,8 @@ impl TotalQueue {
         }
         let is_cut_short = Measurements::of(input.meta).drain == Some(DrainState::Unfinished);
         let last_empty = analysis.last_empty.map(|operation| operation.index);
-        let drained = !is_cut_short && last_empty > analysis.last_acknowledged;
+        let drained =
+            (!is_cut_short || has_stayed_empty(input)) && last_empty > analysis.last_acknowledged;
         let unexcused = excuses::unexcused(&missing, &analysis.indeterminate, analysis.last_empty);
         let excused = analysis.unseen.unwrap_or(usize::MAX);
         let lost = if drained {

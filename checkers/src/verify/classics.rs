@@ -42,7 +42,8 @@ pub(crate) fn counter(_options: &Value, input: &CheckInput<'_>, witness: &Witnes
     let [read] = bad.as_slice() else {
         return Verification::Refuted(NO_OPERATIONS.to_owned());
     };
-    let (Some(seen), Some(end)) = (number(&read.output), read.completed_index) else {
+    let seen = number(&read.output).or(read.output.is_null().then_some(0));
+    let (Some(seen), Some(end)) = (seen, read.completed_index) else {
         return Verification::Refuted("that read gave no number".to_owned());
     };
     let (mut least, mut most) = (0_i128, 0_i128);

@@ -80,7 +80,8 @@ pub(crate) fn set(options: &Value, input: &CheckInput<'_>, witness: &Witness) ->
     let added: HashSet<_> = scalars.map(|other| type_of(&other.input)).collect();
     let fits =
         |value: &Value| value.is_null() || added.is_empty() || added.contains(&type_of(value));
-    if !bad.output.is_array() || !(elements(bad).is_empty() || elements(bad).iter().any(fits)) {
+    let is_set = bad.output.is_array() || bad.output.is_null();
+    if !is_set || !(elements(bad).is_empty() || elements(bad).iter().any(fits)) {
         return Verification::Refuted("that read is no list of the type that was added".to_owned());
     }
     match witness.kind.as_str() {

@@ -15,6 +15,8 @@ use crate::logs::patterns::PATTERNS;
 
 /// The default recovery timeout.
 const RECOVERY_MS: u64 = 60_000;
+/// How long the final reads must have failed.
+const FAILING_MS: u64 = 30_000;
 const NS_PER_MS: u64 = 1_000_000;
 /// Linux signals that a program causes itself: CPU exceptions, `abort` and forbidden system calls.
 const CRASH_SIGNALS: [i32; 7] = [4, 5, 6, 7, 8, 11, 31];
@@ -26,6 +28,9 @@ pub(crate) fn availability(
     input: &CheckInput<'_>,
     witness: &Witness,
 ) -> Verification {
+    if witness.kind.starts_with("data-") {
+        return unread_data(input, witness);
+    }
     let meta = input.meta;
     let ([node], Some(phase)) = (witness.nodes.as_slice(), meta.phase("recover")) else {
         return Verification::Refuted("it names no node, or nothing was healed".to_owned());
@@ -58,6 +63,35 @@ pub(crate) fn availability(
         return Verification::Refuted(format!("{node} served in time"));
     }
     Verification::of(tried, "attempts stopped before the timeout")
+}
+
+/// A write was acknowledged, and later a member failed one request again and again, until the end.
+fn unread_data(input: &CheckInput<'_>, witness: &Witness) -> Verification {
+    let all = || input.history.operations.iter();
+    let named = Vec::from_iter(all().filter(|it| witness.operations.contains(&it.index)));
+    let ([write, first, ..], Some(last)) = (&named[..], named.last()) else {
+        return Verification::Refuted("it names no write and read".to_owned());
+    };
+    let is_missing = |kind: &str| ["missing", "sql-missing-table"].contains(&kind);
+    let is_of_one_member = witness.kind == "data-gone";
+    if is_of_one_member && !last.error.iter().any(|error| is_missing(&error.kind)) {
+        return Verification::Refuted("no answer says that the data is missing".to_owned());
+    }
+    let mut tries = all().filter(|it| {
+        let is_same_request = it.f == last.f && it.input == last.input;
+        is_same_request && it.index >= first.index && it.node == last.node
+    });
+    let failed_ms = last
+        .completed_ns
+        .unwrap_or(0)
+        .saturating_sub(first.invoked_ns)
+        / NS_PER_MS;
+    Verification::of(
+        write.outcome == Outcome::Ok
+            && failed_ms >= FAILING_MS
+            && tries.all(|it| it.outcome != Outcome::Ok),
+        "no write was acknowledged, or the reads did not keep failing",
+    )
 }
 
 /// The node's record contains the claimed process exit or core dump.

@@ -175,7 +175,13 @@ fn never_flips(distortions: &[fn(&mut Operation)], restoring: fn(&[Operation]) -
                             .iter()
                             .any(|witness| witness.culprits.contains(&one.index));
                         if is_culprit || rng.random_bool(share) {
+                            let reply = one.output.clone();
                             distort(one);
+                            // A read of null shows a set or a bank that is gone.
+                            if one.output.is_null() && ["set-full", "bank"].contains(&judge.checker)
+                            {
+                                one.output = reply;
+                            }
                         }
                     }
                     let after = judged(&distorted, &judge.options);

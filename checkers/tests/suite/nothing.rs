@@ -161,7 +161,9 @@ fn answers_that_cannot_be_read_are_unknown() {
         ("total-queue", vec![put, drain("[]")], invalid),
         ("total-queue", vec![put, take, take, drain("true")], invalid),
         ("bank", vec![money, ["read", "nil", "\"closed\""]], unknown),
-        ("bank", vec![money, ["read", "nil", "nil"]], unknown),
+        ("bank", vec![money, ["read", "nil", "nil"]], invalid),
+        ("bank", vec![money, ["read", "nil", "[]"]], invalid),
+        ("bank", vec![["read", "nil", "nil"], money], unknown),
         (
             "bank",
             vec![money, ["read", "nil", "{0 \"5\", 1 \"5\"}"]],
@@ -205,7 +207,7 @@ fn answers_that_cannot_be_read_are_unknown() {
         (
             "counter",
             vec![["read", "nil", "0"], ["read", "nil", "nil"]],
-            unknown,
+            valid,
         ),
         (
             "set-full",
@@ -214,8 +216,8 @@ fn answers_that_cannot_be_read_are_unknown() {
         ),
         (
             "set-full",
-            vec![set, ["read", "nil", "nil"], ["read", "nil", "[1]"]],
-            unknown,
+            vec![set, ["read", "nil", "[1]"], ["read", "nil", "nil"]],
+            invalid,
         ),
         (
             "causal-reverse",

@@ -15,6 +15,11 @@ Json = Any
 # The cluster puts a consumer on a replica that it draws at random.
 PLACEMENT_TRIES = 40
 CONSUMER = {"ack_policy": "none", "mem_storage": True, "num_replicas": 1}
+STREAM_NOT_FOUND = 10059
+
+
+class MissingError(OSError):
+    """The cluster says that it has no such stream."""
 
 
 class Nats:
@@ -111,7 +116,8 @@ class Nats:
 def checked(payload: bytes) -> Json:
     answer = json.loads(payload)
     if "error" in answer:
-        raise OSError(str(answer["error"]))
+        kind = MissingError if answer["error"].get("err_code") == STREAM_NOT_FOUND else OSError
+        raise kind(str(answer["error"]))
     return answer
 
 
@@ -131,7 +137,7 @@ def outcome(address: str, request: Json) -> Json:
                 nats.request("set", request["value"])
             return {"type": "ok"}
     except (OSError, json.JSONDecodeError) as error:
-        kind = "timeout" if isinstance(error, TimeoutError) else "unavailable"
+        kind = "timeout" if isinstance(error, TimeoutError) else "missing" if isinstance(error, MissingError) else "unavailable"
         return {"type": "info" if may_have_added else "fail", "error": kind, "message": str(error)}
 
 

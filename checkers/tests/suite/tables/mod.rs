@@ -223,7 +223,12 @@ fn bank() {
             Verdict::Invalid,
             vec!["null-balance"],
         ),
-        (json!([]), Verdict::Unknown, vec![]),
+        (
+            json!([]),
+            Verdict::Invalid,
+            vec!["wrong-total", "missing-account"],
+        ),
+        (json!("closed"), Verdict::Unknown, vec![]),
     ];
     for (value, verdict, expected) in table {
         let shown = history(&[

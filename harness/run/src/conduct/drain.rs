@@ -28,9 +28,7 @@ use harness_workloads::{
 };
 use serde::Deserialize as _;
 
-use super::{
-    ActiveRun, ConductError, InterpreterCall, final_reads::ANSWER_LIMIT, membership::SETTLE,
-};
+use super::{ActiveRun, ConductError, InterpreterCall, membership::SETTLE};
 use crate::{cancel::Cancel, recorder::Recorder};
 
 /// The pause of a thread after a dequeue that brought no new element.
@@ -51,7 +49,7 @@ impl ActiveRun<'_> {
             keys: recorder.keys().into_iter().collect(),
             deliveries_max: self.deliveries_max(),
         };
-        let drain = Drain::new(members.len(), settle, allowed);
+        let drain = Drain::new(members.len(), settle, self.answer_limit(), allowed);
         let finished = Arc::clone(&drain.finished);
         let drain = drain.time_limit(self.setup.time_limit + settle + EXTRA_TIME);
         self.begin_phase(PHASE, None)?;
@@ -110,6 +108,8 @@ struct EmptyAnswers {
 struct Drain {
     allowed: AllowedElements,
     settle_ns: u64,
+    /// How much longer than the settle time the drain may go without a new element.
+    answer_limit_ns: u64,
     /// For each thread, the earliest time of its next dequeue.
     next_ns: Vec<u64>,
     /// For each thread, its empty answers since the last element or error.
@@ -127,10 +127,16 @@ struct Drain {
 }
 
 impl Drain {
-    fn new(threads: usize, settle: Duration, allowed: AllowedElements) -> Self {
+    fn new(
+        threads: usize,
+        settle: Duration,
+        answer_limit: Duration,
+        allowed: AllowedElements,
+    ) -> Self {
         Self {
             allowed,
             settle_ns: length::ns(settle),
+            answer_limit_ns: length::ns(answer_limit),
             next_ns: vec![0; threads],
             empty: vec![None; threads],
             ..Self::default()
@@ -188,7 +194,7 @@ impl Drain {
 impl Generator for Drain {
     fn advance(&mut self, context: &Context<'_>) {
         let progress_ns = *self.progress_ns.get_or_insert(context.time_ns);
-        let is_overdue = context.time_ns > progress_ns + self.settle_ns + length::ns(ANSWER_LIMIT);
+        let is_overdue = context.time_ns > progress_ns + self.settle_ns + self.answer_limit_ns;
         let has_lost_thread = self
             .threads()
             .any(|thread| !context.threads.contains(thread));
@@ -242,7 +248,7 @@ mod tests {
             keys: (0..100).map(|element| key_of(&json!(element))).collect(),
             deliveries_max,
         };
-        let mut drain = Drain::new(1, Duration::from_secs(1), allowed);
+        let mut drain = Drain::new(1, Duration::from_secs(1), Duration::from_secs(30), allowed);
         let mut dequeues = 0;
         let mut respond = |_: &Op, _| {
             dequeues += 1;

@@ -9,7 +9,11 @@ use std::{
     time::Duration,
 };
 
-use harness_checkers::{completeness::Copies, final_reads::PHASE, lost_writes::RECEIPTS};
+use harness_checkers::{
+    completeness::Copies,
+    final_reads::{ANSWER_LIMIT, BEHIND, PHASE},
+    lost_writes::RECEIPTS,
+};
 use harness_core::{
     event::{Event, EventType},
     generator::{BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec},
@@ -20,14 +24,10 @@ use harness_workloads::{client::Clients, workload::membership::data};
 use serde_json::Value;
 
 use super::{
-    ActiveRun, ConductError, InterpreterCall,
-    membership::SETTLE,
-    own_copies::{BEHIND, CopyReaders},
+    ActiveRun, ConductError, InterpreterCall, membership::SETTLE, own_copies::CopyReaders,
 };
 use crate::{cancel::Cancel, collect, recorder::Recorder};
 
-/// How long a member may fail a read before it is left out.
-pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The pause between two rounds is the settle time divided by this.
 const ROUNDS_MAX: u64 = 20;
@@ -76,7 +76,7 @@ impl ActiveRun<'_> {
             return Ok(());
         }
         let settle = system.timing().map_or(SETTLE, |timing| timing.settle);
-        let rounds = UntilAgreed::new(reads, members.len(), settle);
+        let rounds = UntilAgreed::new(reads, members.len(), settle, self.answer_limit());
         let readers = Arc::new(CopyReaders::new(clients, settle));
         self.run_final_reads(rounds.boxed(), readers.clone(), members.len(), recorder)
             .await?;
@@ -88,6 +88,14 @@ impl ActiveRun<'_> {
         let servers = Vec::from_iter(servers.map(|(_, node)| node.clone()));
         self.record_copies(&servers, |node| readers.has_read_copy_of(node));
         Ok(())
+    }
+
+    /// How long a member may fail a read before it is left out. Reads have the recovery timeout, as writes do.
+    pub(super) fn answer_limit(&self) -> Duration {
+        let healed_ns = self.meta.phase("heal").and_then(|phase| phase.end_ns);
+        let since_heal_ns = healed_ns.map_or(0, |ns| self.now_ns().abs_diff(ns));
+        let timeout = self.setup.recovery_timeout;
+        ANSWER_LIMIT.max(timeout.saturating_sub(Duration::from_nanos(since_heal_ns)))
     }
 
     /// A simulation has no copies.
@@ -147,6 +155,7 @@ struct UntilAgreed {
     /// By thread.
     readers: Vec<FinalReader>,
     settle_ns: u64,
+    answer_limit_ns: u64,
     /// Set by the first `advance`.
     began_ns: Option<u64>,
     is_last_round: bool,
@@ -162,11 +171,12 @@ struct FinalReader {
 }
 
 impl UntilAgreed {
-    fn new(reads: Vec<OpSpec>, threads: usize, settle: Duration) -> Self {
+    fn new(reads: Vec<OpSpec>, threads: usize, settle: Duration, answer_limit: Duration) -> Self {
         Self {
             reads,
             readers: vec![FinalReader::default(); threads],
             settle_ns: length::ns(settle),
+            answer_limit_ns: length::ns(answer_limit),
             began_ns: None,
             is_last_round: false,
         }
@@ -250,7 +260,7 @@ impl Generator for UntilAgreed {
                 reader.not_before_ns = event.time_ns + self.settle_ns / ROUNDS_MAX;
             }
             EventType::Fail | EventType::Info => {
-                reader.is_left_out |= event.time_ns - since_ns >= length::ns(ANSWER_LIMIT);
+                reader.is_left_out |= event.time_ns - since_ns >= self.answer_limit_ns;
                 reader.not_before_ns = event.time_ns + length::ns(RETRY_PAUSE);
             }
         }
@@ -270,7 +280,7 @@ mod tests {
     /// key 1 can be odd. Returns the second at which each key was last asked for.
     fn last_asked_s(odd: fn(u64) -> Option<Value>) -> [u64; 2] {
         let reads = [0, 1].map(|key| OpSpec::new("read", key)).to_vec();
-        let mut rounds = UntilAgreed::new(reads, 3, Duration::from_secs(10));
+        let mut rounds = UntilAgreed::new(reads, 3, Duration::from_secs(10), ANSWER_LIMIT);
         let mut last_s = [u64::MAX; 2];
         let mut respond = |op: &Op, _| {
             let key = op.value.as_u64().unwrap() as usize;

@@ -11,14 +11,12 @@ use std::{
 };
 
 use async_trait::async_trait;
+use harness_checkers::final_reads::BEHIND;
 use harness_core::sync::Lock;
 use harness_workloads::client::{Client, Clients, Completion, FinalRead, Invocation, OpenError};
 use tokio::time::Instant;
 
 use super::final_reads::digest;
-
-/// The error kind of a final read whose copy has not caught up yet.
-pub(super) const BEHIND: &str = "behind";
 
 /// For each node that answered a read, whether all its answers came from its own copy.
 type Answered = Arc<Mutex<BTreeMap<Arc<str>, bool>>>;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{edit, golden, read, write};
 use crate::support::{Folder, stdout};
@@ -11,11 +11,15 @@ const RUN: &str = "run";
 
 /// A join of n4 is cut off, and three forced removals fail. The harness then removes n4 by force, and wipes it.
 fn ghost() -> Folder {
+    unpacked("ghost-after-refused-removal.tar.gz")
+}
+
+fn unpacked(archive: &str) -> Folder {
     let folder = Folder::new();
     std::fs::create_dir(folder.at(RUN)).unwrap();
     let mut tar = Command::new("tar");
     tar.args(["--strip-components=1", "-xf"]);
-    tar.arg(golden("ghost-after-refused-removal.tar.gz"));
+    tar.arg(golden(archive));
     assert!(tar.current_dir(folder.at(RUN)).status().unwrap().success());
     folder
 }
@@ -65,5 +69,46 @@ fn an_exit_is_told_with_the_last_error_of_its_log() {
     for text in outputs(&folder) {
         assert!(text.contains(": Error: no space left."), "{text}");
         assert!(!text.contains("[31m"), "{text}");
+    }
+}
+
+#[test]
+fn a_stream_that_no_member_returns_is_told_with_the_product_s_answer() {
+    let folder = unpacked("nats-stream-gone.tar.gz");
+    folder.command(&format!("check --verify ./{RUN}"), 1);
+    for text in outputs(&folder) {
+        for words in ["No member returns the data.", "stream not found"] {
+            assert!(text.contains(words), "{words}: {text}");
+        }
+    }
+}
+
+#[test]
+fn an_exit_soon_after_a_start_is_told_with_the_kill_before_it_although_another_fault_is_in_force() {
+    const SECOND_NS: u64 = 1_000_000_000;
+    let folder = ghost();
+    let mut ledger = read(&folder.at(RUN).join("ledger.jsonl"));
+    // The run's only fault kills n4 until 11 s. Its copy kills n2 from 16 s to 26 s.
+    for line in ledger.clone().lines().skip(1) {
+        let mut step: Value = serde_json::from_str(&line.replace("n4", "n2")).unwrap();
+        step["fault"] = json!(2);
+        step["time_ns"] = json!(step["time_ns"].as_u64().unwrap() + 15 * SECOND_NS);
+        if step["step"] != "triggered" {
+            ledger += &format!("{step}\n");
+        }
+    }
+    write(&folder.at(RUN).join("ledger.jsonl"), &ledger);
+    edit(&folder.at(RUN).join("meta.json"), |meta| {
+        meta["files"]["ledger.jsonl"] = json!(ledger.len());
+        let wall_ns = meta["started_wall_ns"].as_u64().unwrap() + 20 * SECOND_NS;
+        meta["nodes"][3]["exits"][1] =
+            json!({"pid": 289, "code": 1, "wall_ns": wall_ns, "expected": false});
+    });
+    folder.command(&format!("check ./{RUN}"), 1);
+    let [shown, ..] = outputs(&folder);
+    let (_, story) = shown.split_once("A process on n4 died by itself").unwrap();
+    let (story, _) = story.split_once("violated").unwrap();
+    for words in ["n4 is killed", "n2 is killed"] {
+        assert!(story.contains(words), "{words}: {story}");
     }
 }
