@@ -78,8 +78,40 @@ struct LeasedLockChecker(LeaseOptions);
 struct LockHold<'a> {
     acquire: &'a Operation,
     release: Option<&'a Operation>,
+    /// The holder's first release that failed, and so did not end the hold.
+    failed_release: Option<&'a Operation>,
     from: u64,
     to: u64,
+}
+
+impl LockHold<'_> {
+    /// What the holder did to give the lock up, as the rest of a sentence about the holder.
+    fn describe_end(&self, clock: TimeFormatter) -> String {
+        let Some(failed) = self.failed_release else {
+            return match self.release {
+                Some(release) => format!(
+                    "began to release it only at {}",
+                    clock.at(release.invoked_ns)
+                ),
+                None if self.to == u64::MAX => "never released it".to_owned(),
+                None => "had not released it".to_owned(),
+            };
+        };
+        let reason = failed.error.as_ref().map(|error| {
+            let text = if error.message.is_empty() {
+                &error.kind
+            } else {
+                &error.message
+            };
+            format!(" ({})", words::error_excerpt(text))
+        });
+        format!(
+            "asked to release it at {}, which failed at {}{}",
+            clock.at(failed.invoked_ns),
+            clock.at(end_ns(failed)),
+            reason.unwrap_or_default()
+        )
+    }
 }
 
 impl Checker for LockChecker {
@@ -103,14 +135,7 @@ impl LeasedLockChecker {
     fn add_overlap(&self, result: &mut CheckResult, first: &LockHold<'_>, second: &LockHold<'_>) {
         let (one, other) = (first.acquire, second.acquire);
         let clock = TimeFormatter::spanning([end_ns(one), end_ns(other)]);
-        let until = match first.release {
-            Some(release) => format!(
-                "began to release it only at {}",
-                clock.at(release.invoked_ns)
-            ),
-            None if first.to == u64::MAX => "never released it".to_owned(),
-            None => "had not released it".to_owned(),
-        };
+        let until = first.describe_end(clock);
         let story = format!(
             "Process {} got the lock at {} and {until}; process {} got it at {}.",
             words::process(one),
@@ -118,10 +143,11 @@ impl LeasedLockChecker {
             words::process(other),
             clock.at(end_ns(other))
         );
-        let involved: Vec<&Operation> = [Some(one), first.release, Some(other)]
-            .into_iter()
-            .flatten()
-            .collect();
+        let involved: Vec<&Operation> =
+            [Some(one), first.failed_release, first.release, Some(other)]
+                .into_iter()
+                .flatten()
+                .collect();
         let Some(lease) = self.expired_lease(first, second) else {
             let title = "Two processes held the lock at once.";
             return words::add_anomaly(result, "two-owners", title, story, &involved);
@@ -153,6 +179,11 @@ impl Checker for LeasedLockChecker {
             let key = (&*operation.input, operation.process);
             let (acquires, releases) = (&*operation.f == "acquire", &*operation.f == "release");
             if operation.outcome == Outcome::Fail || !(acquires || releases) {
+                if let Some(&at) = held.get(&key).filter(|_| releases)
+                    && let Some(of_lock) = holds.get_mut(&*operation.input)
+                {
+                    of_lock[at].failed_release.get_or_insert(operation);
+                }
                 continue;
             }
             // The process's next operation on the lock ends its certain hold.
@@ -178,6 +209,7 @@ impl Checker for LeasedLockChecker {
                 of_lock.push(LockHold {
                     acquire: operation,
                     release: None,
+                    failed_release: None,
                     from: operation.completed_index.unwrap_or(operation.index),
                     to: u64::MAX,
                 });

@@ -33,7 +33,6 @@ impl Transactional {
         let counts: Vec<(Anomaly, u64)> = analysis.findings.counts().collect();
         let anomalies: Vec<Anomaly> = counts.iter().map(|(anomaly, _)| *anomaly).collect();
         let (not, also_not) = model::ruled_out(&anomalies);
-        let forbidden = |anomaly: Anomaly| self.model.forbids(anomaly);
         let verdict = if analysis.violates(self.model) {
             Verdict::Invalid
         } else if analysis.proves(self.model) {
@@ -72,7 +71,9 @@ impl Transactional {
         ] {
             figures.insert(name.to_owned(), value);
         }
-        result.witnesses = analysis.findings.witnesses(forbidden);
+        // Each witness of an invalid result gets a signature, so an anomaly that the model allows keeps only its warning.
+        let is_shown = |anomaly| verdict != Verdict::Invalid || self.model.forbids(anomaly);
+        result.witnesses = analysis.findings.witnesses(is_shown);
         if let Some(explanation) = &self.explanation_for_realtime {
             let names: Vec<String> = anomalies
                 .iter()

@@ -66,15 +66,16 @@ impl Findings {
             .map(|(anomaly, (count, _))| (*anomaly, *count))
     }
 
-    /// Takes the witnesses. Anomalies that match `first` lead; within each group, kinds alternate.
-    pub fn witnesses(&mut self, first: impl Fn(Anomaly) -> bool) -> Vec<Witness> {
+    /// Takes the witnesses of the anomalies that `is_shown` accepts. Kinds alternate.
+    pub fn witnesses(&mut self, is_shown: impl Fn(Anomaly) -> bool) -> Vec<Witness> {
         let mut all = Vec::new();
-        for (anomaly, (_, witnesses)) in std::mem::take(&mut self.kinds) {
+        let kinds = std::mem::take(&mut self.kinds).into_iter();
+        for (anomaly, (_, witnesses)) in kinds.filter(|(anomaly, _)| is_shown(*anomaly)) {
             for (position, witness) in witnesses.into_iter().enumerate() {
-                all.push((!first(anomaly), position, anomaly, witness));
+                all.push((position, anomaly, witness));
             }
         }
-        all.order_by_key(|(late, position, anomaly, _)| (*late, *position, *anomaly));
+        all.order_by_key(|(position, anomaly, _)| (*position, *anomaly));
         all.into_iter().map(|(.., witness)| witness).collect()
     }
 }

@@ -4,6 +4,7 @@
 mod common;
 mod corpora;
 mod described;
+mod destroyed;
 mod initial;
 mod keyed;
 mod last_reads;
@@ -22,6 +23,7 @@ mod rows;
 mod sanitizers;
 mod selftest;
 mod service;
+mod stories;
 mod tables;
 mod txn_bytes;
 mod txn_corpora;
