@@ -148,11 +148,15 @@ fn a_wrong_log_is_put_down_to_an_io_error_only_if_that_left_a_segment_open() {
 }
 
 #[test]
-fn a_stop_does_not_excuse_the_broken_log_that_prevents_its_heal() {
+fn a_fault_does_not_excuse_the_broken_log_that_prevents_its_heal() {
     for (kind, started_s, breaks_log, expected) in [
         ("stop", Some(6), true, &["malformed-log"][..]),
         ("stop", None, true, &[]),
         ("stop", Some(6), false, &[]),
+        ("kill", Some(6), true, &["malformed-log"]),
+        ("kill", None, true, &[]),
+        ("lose-writes", Some(6), true, &["malformed-log"]),
+        ("clock", None, false, &["malformed-log"]),
         ("pause", Some(6), true, &[]),
     ] {
         let unhealed = FaultRecord {
