@@ -290,7 +290,7 @@ fn scan(
             continue;
         };
         let kind = &search.kinds[at].kind;
-        let origin = origin(kind, &log.bytes[..start], prefix);
+        let origin = origin(kind, &log.bytes[..start], prefix, &log.bytes[offset..]);
         let is_harmless = origin.iter().any(|name| ends_only_a_connection(kind, name));
         if is_harmless || is_refusal(at, start, prefix) {
             continue;

@@ -112,7 +112,17 @@ pub const PATTERNS: &[Pattern] = &[
         UNCAUGHT_EXCEPTION,
         "A thread died of an exception.",
         "Java and Python print this only for an exception that nothing caught",
-        r#"(?-u)(^|\s)Exception in thread ("[^"]{0,200}" [\w$]+\.[\w.$]+|[^\s"].{0,200}:\r?\n?$)"#,
+        concat!(
+            // The runtimes' own handlers.
+            r#"(?-u)(^|\s)Exception in thread ("[^"]{0,200}" [\w$]+\.[\w.$]+|[^\s"].{0,200}:\r?\n?$)"#,
+            // A handler that logs Java's `Thread` object, as Cassandra's does.
+            r"|\sException in thread Thread\[",
+            // Kafka's `KafkaThread` and `ShutdownableThread`.
+            r"|(^|\s)[Uu]ncaught exception in thread ['\[]",
+            r"|\sERROR \[[^\]]{1,200}\]:? Error due to( \(|\s*$)",
+            // Python's asyncio.
+            r"|\bTask exception was never retrieved",
+        ),
     ),
     error(
         "runtime-abort",

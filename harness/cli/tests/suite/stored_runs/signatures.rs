@@ -279,3 +279,58 @@ fn a_crash_is_named_by_its_last_message_without_what_varies() {
         ]
     );
 }
+
+#[test]
+fn a_dead_thread_or_task_is_named_by_its_exception() {
+    let java = "\njava.lang.IllegalStateException: gap\n\tat a.B.run(B.java:7)\n";
+    for line in [
+        "[2027-01-01 12:00:00,000] ERROR Uncaught exception in thread 'data-plane-kafka-network-thread-1': (org.apache.kafka.common.utils.KafkaThread)",
+        "[2027-01-01 12:00:00,000] ERROR [ReplicaFetcherThread-0-2]: Error due to (kafka.server.ReplicaFetcherThread)",
+        "ERROR [CompactionExecutor:1] 2027-01-01 12:00:00,000 JVMStabilityInspector.java:70 - Exception in thread Thread[CompactionExecutor:1,5,main]",
+    ] {
+        let named = "logs: uncaught-exception: java.lang.IllegalStateException";
+        assert_eq!(
+            after_logging(&(line.to_owned() + java), None, Some(0)),
+            [named]
+        );
+    }
+    let task = "ERROR:asyncio:Task exception was never retrieved
+future: <Task finished name='Task-2' coro=<beat() done, defined at /a.py:2> exception=KeyError('term')>";
+    assert_eq!(
+        after_logging(task, None, Some(0)),
+        ["logs: uncaught-exception: KeyError"]
+    );
+    for handled in [
+        "[2027-01-01 12:00:00,000] ERROR Uncaught exception in scheduled task 'flush' (kafka.utils.KafkaScheduler)",
+        "[2027-01-01 12:00:00,000] ERROR [Controller id=1] Error due to a lost session, retrying",
+    ] {
+        assert!(after_logging(&(handled.to_owned() + java), None, Some(0)).is_empty());
+    }
+}
+
+#[test]
+fn a_recorded_cause_gives_a_crash_its_own_id_and_the_general_id_still_selects_it() {
+    let folder = Folder::with_runs();
+    let id_with = |cause: &str| {
+        super::edit(&folder.at(CRASH).join("meta.json"), |meta| {
+            let nodes = meta["nodes"].as_array().unwrap().iter();
+            let exits = nodes.flat_map(|node| node["exits"].as_array().unwrap());
+            let causes = exits.map(|exit| (format!("{}@{}", exit["pid"], exit["wall_ns"]), cause));
+            meta["workload_options"]["exit_causes"] = causes.collect::<Value>();
+        });
+        folder.command("check 04c9", 1);
+        let run = LoadedRun::load(RunFolder::at(&folder.at(CRASH))).unwrap();
+        let verdict = run.verdict.as_ref().unwrap();
+        let signature = signatures(&run.meta, verdict, &run.faults).remove(0);
+        assert_eq!(
+            signature.words,
+            format!("crashes: process died of SIGSEGV: {cause}")
+        );
+        assert_eq!(signature.general_id(), CRASH_ID);
+        signature
+    };
+    let (one, other) = (id_with("in walRead"), id_with("in uvSendWriteCb"));
+    assert!(one.has_id(CRASH_ID) && !one.has_id(&other.id));
+    assert!(!one.has_like_detail(&other));
+    assert_eq!(folder.listed(&format!("--signature {CRASH_ID}")), "04c9");
+}
