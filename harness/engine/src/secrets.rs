@@ -2,9 +2,10 @@
 //!
 //! A secret is recognized in four ways:
 //! - by name: the value of a field, variable or flag whose name ends in `password`, `token` and the like;
-//! - by mark: an option, captured value or file that a system's file lists under `secrets`;
+//! - by mark: an option, captured value, variable or file that a system's file lists under `secrets`;
 //! - by form: private keys, join tokens, credentials in an address or a header;
-//! - by value: what the configuration holds or a step captured under such a name is removed wherever else it occurs.
+//! - by value: what the configuration, a step's capture, an image's variables or the caller's hold under such a name is
+//!   removed wherever else it occurs, however it is escaped.
 //!
 //! A block of base64 is removed if it decodes to a private key or to any of these.
 //!
@@ -16,8 +17,11 @@ mod configuration;
 mod encoded;
 mod find;
 mod marks;
+mod spelling;
 mod structured;
 mod syntax;
+#[cfg(test)]
+mod tests;
 mod values;
 
 use std::{borrow::Cow, collections::BTreeSet, path::Path};
@@ -31,8 +35,9 @@ use self::{
     encoded::EncodedSecrets,
     find::{Found, could_be_a_word},
     marks::Marks,
+    spelling::START_BYTES,
     syntax::FileSyntax,
-    values::{START_BYTES, ValueSet},
+    values::ValueSet,
 };
 
 pub const PLACEHOLDER: &str = "REDACTED";
@@ -127,7 +132,8 @@ impl Secrets {
     fn redact<'a>(&self, name: &Path, bytes: &'a [u8], found: &mut Found) -> Option<Cow<'a, [u8]>> {
         let context = FieldContext::of_file(name);
         if let Ok(path) = name.strip_prefix("system")
-            && self.marks.covers_file(path, &|name| self.is_option(name))
+            && (self.marks.covers_file(path, &|name| self.is_option(name))
+                || marks::registry_logins(bytes).is_some())
         {
             return self.redact_whole_file(path, bytes, found);
         }
@@ -176,8 +182,12 @@ impl Secrets {
     ) -> Option<Cow<'static, [u8]>> {
         found.inputs.insert(path.display().to_string());
         let text = text::decode(bytes).ok()?;
-        for value in marks::values_in(&text, &|name| self.is_option(name)) {
-            found.add(value, true);
+        let values = marks::registry_logins(bytes).unwrap_or_else(|| {
+            let values = marks::values_in(&text, &|name| self.is_option(name));
+            values.into_iter().map(str::to_owned).collect()
+        });
+        for value in values {
+            found.add(&value, true);
         }
         Some(format!("{PLACEHOLDER}\n").into_bytes().into())
     }

@@ -10,6 +10,7 @@ use super::{
     FieldContext, NO_VALUE, PLACEHOLDER, Secrets,
     encoded::EncodedSecrets,
     marks::{self, Marks},
+    syntax::FileSyntax,
     values::{self, ValueSet},
 };
 use crate::failure::Failure;
@@ -22,6 +23,8 @@ const WORD_BYTES_MIN: usize = 3;
 const DISTINCT_BYTES_MIN: usize = 8;
 /// From this length, a captured word may be a token, whatever its name is.
 const TOKEN_BYTES_MIN: usize = 12;
+/// The values of a variable such as `ALLOW_EMPTY_PASSWORD`, which is a switch and no secret.
+const SWITCHES: [&str; 8] = ["0", "1", "no", "yes", "off", "on", "false", "true"];
 /// A long run captures thousands of tokens.
 const WORDS_PATTERN_BYTES: usize = 256 << 20;
 
@@ -110,7 +113,8 @@ fn forms() -> Result<Vec<Regex>, regex::Error> {
 }
 
 impl Secrets {
-    /// Learns the secret values from the configuration among `files`, which are named as in a run's folder.
+    /// Learns the secret values from the configuration among `files`, which are named as in a run's folder, and from
+    /// the variables of this process.
     pub fn find<'a>(
         files: impl Iterator<Item = (&'a Path, &'a [u8])>,
         further: &[String],
@@ -128,7 +132,9 @@ impl Secrets {
                 let captured: Vec<(String, String)> =
                     serde_json::from_slice(bytes).unwrap_or_default();
                 for (name, value) in captured {
-                    if secrets.is_option(&name) {
+                    if name.contains(char::is_uppercase) {
+                        secrets.learn_variable(&name, &value, &mut found);
+                    } else if secrets.is_option(&name) {
                         found.add(&value, secrets.marks.names.contains(&name));
                     } else if could_be_a_token(&value) {
                         tokens.push(value);
@@ -136,6 +142,17 @@ impl Secrets {
                 }
             } else if context.configuration && !context.prose {
                 secrets.redact(name, bytes, &mut found);
+            }
+        }
+        for value in &secrets.marks.assigned {
+            found.add(value, true);
+        }
+        for (name, value) in std::env::vars_os() {
+            let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+            // Such a variable as `GOOGLE_APPLICATION_CREDENTIALS` names the file that has the secret.
+            let is_path = value.starts_with('/') && Path::new(&*value).exists();
+            if secrets.is_option(&name) && !is_path {
+                secrets.learn_variable(&name, &value, &mut found);
             }
         }
         let (mut words, distinct): (Vec<_>, Vec<_>) = found
@@ -169,6 +186,18 @@ impl Secrets {
             secrets.words = Some(builder.size_limit(WORDS_PATTERN_BYTES).build()?);
         }
         Ok(secrets)
+    }
+
+    /// Its value is secret by its name or its mark, or may hold a secret, as an address with a password does.
+    fn learn_variable(&self, name: &str, value: &str, found: &mut Found) {
+        let is_switch = SWITCHES.contains(&value.to_lowercase().as_str());
+        if self.marks.names.contains(name) {
+            found.add(value, true);
+        } else if self.is_option(name) && !is_switch {
+            found.add(value, false);
+        } else {
+            self.redact_as(value.as_bytes(), false, FileSyntax::Template, found);
+        }
     }
 
     /// Recognizes secrets only by name, mark and form.

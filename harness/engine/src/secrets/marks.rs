@@ -1,4 +1,4 @@
-//! What a system's file marks as secret: options, captured values and files.
+//! What a system's file marks as secret: options, captured values, variables and files.
 //!
 //! A marked value is removed wherever its bytes occur, however short it is. The exception is a *plain* value such as
 //! `guest` or `42`. That also occurs by chance inside other words and ids, so it is removed where it is a word of its
@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeSet, ops::Range, path::Path, sync::LazyLock};
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use harness_core::text;
 use harness_workloads::systems::from_file;
 use regex::bytes::Regex;
@@ -14,7 +15,8 @@ use serde_yaml::Value;
 use super::parse_yaml;
 
 /// Files that hold secrets by convention.
-const USUAL_FILES: [&str; 13] = [
+const USUAL_FILES: [&str; 14] = [
+    ".git-credentials",
     ".pgpass",
     "pgpass",
     "pgpass.conf",
@@ -45,6 +47,13 @@ const ESCAPE_BYTES: usize = 16;
 static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?-u)([[:alnum:]]*)\{([a-z][a-z0-9-]*)\}([[:alnum:]]*)").expect("a fixed pattern")
 });
+/// A variable that a command sets to a literal value.
+static ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(
+        r#"(?-u)\b([A-Z_][A-Z0-9_]*)=(?:'([^'{\n]+)'|"([^"$`{\n]+)"|([^\s"'$`{;]+)(?:[\s"';]|$))"#,
+    )
+    .expect("a fixed pattern")
+});
 /// The end of an escaped character or a colour code, whose last letter is no part of the next word.
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?-u)(?:\\[nrt]|\\u[[:xdigit:]]{4}|%[[:xdigit:]]{2}|\[[0-9;]*m)$")
@@ -55,6 +64,8 @@ static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
 pub struct Marks {
     /// What is listed under `secrets`.
     pub names: BTreeSet<String>,
+    /// The values that the system's commands give to the variables among those.
+    pub assigned: BTreeSet<String>,
     /// The names of all values. A plain secret may be a part of one, as `password` is of `db-password`.
     value_names: BTreeSet<Vec<u8>>,
     /// What commands put directly before and after a marked value, such as the `p` of `-p{pin}`.
@@ -102,6 +113,28 @@ pub fn values_in<'a>(file: &'a str, is_name: &dyn Fn(&str) -> bool) -> Vec<&'a s
     values
 }
 
+/// The secrets in a file that `docker login` or `podman login` has written. `None` for any other file.
+pub fn registry_logins(file: &[u8]) -> Option<Vec<String>> {
+    let file: serde_json::Value = serde_json::from_slice(file).ok()?;
+    let mut values = Vec::new();
+    for login in file["auths"].as_object()?.values() {
+        let fields = ["auth", "password", "identitytoken", "registrytoken"];
+        values.extend(
+            fields
+                .iter()
+                .filter_map(|field| login[field].as_str())
+                .map(str::to_owned),
+        );
+        let pair = STANDARD.decode(login["auth"].as_str().unwrap_or_default());
+        let pair = String::from_utf8(pair.unwrap_or_default()).unwrap_or_default();
+        values.extend(
+            pair.split_once(':')
+                .map(|(_, password)| password.to_owned()),
+        );
+    }
+    Some(values)
+}
+
 impl Marks {
     /// Reads `system.yaml`, and `meta.json`, which alone names a built-in system.
     pub fn of(files: &[(&Path, &[u8])]) -> Self {
@@ -134,6 +167,13 @@ impl Marks {
             if self.names.iter().any(|marked| marked.as_bytes() == name) {
                 self.prefixes.insert(prefix.to_vec());
                 self.suffixes.insert(suffix.to_vec());
+            }
+        }
+        for assignment in ASSIGNMENT.captures_iter(text.as_bytes()) {
+            let (_, parts) = assignment.extract();
+            let [name, value] = parts.map(String::from_utf8_lossy);
+            if self.names.contains(&*name) {
+                self.assigned.insert(value.into_owned());
             }
         }
         self.prefixes.remove(&Vec::new());

@@ -10,14 +10,13 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use harness_core::text::one_line;
 use regex::bytes::Regex;
 
-use super::PLACEHOLDER;
+use super::{
+    PLACEHOLDER,
+    spelling::{self, ESCAPE_STARTS, Letter, START_BYTES},
+};
 
-/// What ends an excerpt.
-const ELLIPSIS: &str = "…";
-/// The start of a value is searched for first. An excerpt that has so much of a value is removed too.
-pub const START_BYTES: usize = 4;
-
-/// A value as it is, on one line, quoted for JSON or a shell, and encoded in an address.
+/// A value as it is, on one line, quoted for JSON or a shell, and encoded in an address. It serves a pattern, which
+/// cannot have every spelling as a [`ValueSet`] does.
 pub fn spellings(value: &str) -> BTreeSet<String> {
     let quoted = serde_json::Value::from(value).to_string();
     let quoted = &quoted[1..quoted.len() - 1];
@@ -53,22 +52,52 @@ pub fn in_base64(value: &str) -> [String; 2] {
 #[derive(Default)]
 pub struct ValueSet {
     starts: Option<Regex>,
-    by_first_byte: BTreeMap<u8, BTreeSet<Vec<u8>>>,
+    /// Each value is under every byte with which a spelling of it can begin.
+    by_first_byte: BTreeMap<u8, BTreeSet<String>>,
+    letters: BTreeMap<char, Letter>,
+}
+
+/// The bytes with which a spelling of the text can begin.
+fn first_bytes(text: &str) -> Vec<u8> {
+    match text.bytes().next() {
+        Some(first) if first.is_ascii_alphanumeric() => vec![first],
+        Some(first) => [&[first], ESCAPE_STARTS].concat(),
+        None => Vec::new(),
+    }
+}
+
+/// A pattern that matches where any spelling of the value begins.
+fn start_pattern(value: &str) -> String {
+    let plain = value.bytes().take_while(u8::is_ascii_alphanumeric);
+    let (start, rest) = value.split_at(plain.take(START_BYTES).count());
+    if start.len() == START_BYTES || rest.is_empty() {
+        return start.to_owned();
+    }
+    let next = first_bytes(rest)
+        .into_iter()
+        .map(|byte| format!(r"\x{byte:02x}"));
+    format!("{start}[{}]", String::from_iter(next))
 }
 
 impl ValueSet {
     pub fn new<'a>(values: impl IntoIterator<Item = &'a String>) -> Result<Self, regex::Error> {
         let (mut set, mut starts) = (Self::default(), BTreeSet::new());
-        for spelling in values.into_iter().flat_map(|value| spellings(value)) {
-            let Some(first) = spelling.bytes().next() else {
-                continue;
-            };
-            let start = spelling.bytes().take(START_BYTES);
-            starts.insert(String::from_iter(
-                start.map(|byte| format!(r"\x{byte:02x}")),
-            ));
-            let same_start = set.by_first_byte.entry(first).or_default();
-            same_start.insert(spelling.into_bytes());
+        let values = values
+            .into_iter()
+            .flat_map(|value| [value.clone(), one_line(value)]);
+        for value in values.filter(|value| !value.is_empty()) {
+            starts.insert(start_pattern(&value));
+            for letter in value.chars() {
+                set.letters
+                    .entry(letter)
+                    .or_insert_with(|| Letter::new(letter));
+            }
+            for first in first_bytes(&value) {
+                set.by_first_byte
+                    .entry(first)
+                    .or_default()
+                    .insert(value.clone());
+            }
         }
         if !starts.is_empty() {
             let pattern = format!("(?-u){}", Vec::from_iter(starts).join("|"));
@@ -79,18 +108,20 @@ impl ValueSet {
 
     /// The length of the longest value, or excerpt of one, that `text` begins with.
     fn length_at_start(&self, text: &[u8]) -> Option<usize> {
-        let length = |value: &Vec<u8>| {
-            let common = value.iter().zip(text).take_while(|(a, b)| a == b).count();
-            if common == value.len() {
-                Some(common)
-            } else if common >= START_BYTES && text[common..].starts_with(ELLIPSIS.as_bytes()) {
-                Some(common + ELLIPSIS.len())
-            } else {
-                None
-            }
+        let length = |value: &String| {
+            let letters = value.chars().filter_map(|letter| self.letters.get(&letter));
+            spelling::length_at_start(letters, text)
+        };
+        // No program escapes a letter or a digit, so most values are ruled out at once.
+        let may_match = |value: &&String| {
+            let plain = value
+                .bytes()
+                .take(START_BYTES)
+                .take_while(u8::is_ascii_alphanumeric);
+            plain.zip(text).all(|(own, found)| own == *found)
         };
         let candidates = self.by_first_byte.get(text.first()?)?;
-        candidates.iter().filter_map(length).max()
+        candidates.iter().filter(may_match).filter_map(length).max()
     }
 
     /// The first occurrence from the byte `from` on that `counts`.

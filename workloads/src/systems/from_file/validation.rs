@@ -528,9 +528,10 @@ impl<'a> Validation<'a> {
             let mut paths = files.texts.keys().chain(files.binaries.keys());
             self.require(
                 values.any(|value| value == name)
+                    || super::captured::is_variable(name)
                     || (is_below(name) && paths.any(|path| Path::new(path).starts_with(name))),
                 &["secrets".into(), index.into()],
-                "is no option, captured value or file; write the name of one, or a path as under files",
+                "is no option, captured value or file; write the name of one, a path as under files, or a variable's name in capitals",
             )?;
         }
         Ok(())
