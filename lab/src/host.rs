@@ -234,6 +234,9 @@ pub(crate) fn package(tool: &str) -> &'static str {
         "qemu-img" => "qemu-utils",
         "mkfs.ext4" => "e2fsprogs",
         "zstd" => "zstd",
+        "gzip" => "gzip",
+        "xz" => "xz-utils",
+        "bzip2" => "bzip2",
         "skopeo" => "skopeo",
         "umoci" => "umoci",
         _ => "util-linux",
@@ -243,7 +246,7 @@ pub(crate) fn package(tool: &str) -> &'static str {
 pub(crate) fn install_remedy(package: &str) -> String {
     let part = match package {
         "qemu-system-x86" | "qemu-utils" | "e2fsprogs" | "zstd" => " qemu",
-        "skopeo" | "umoci" => " images",
+        "skopeo" | "umoci" | "xz-utils" | "bzip2" => " images",
         _ => "",
     };
     format!("lab/install{part}, or apt-get install {package}")

@@ -16,7 +16,11 @@
 //!
 //! This module takes file offsets; `harness_nemesis::symbols` finds and verifies them.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
 pub use harness_core::frame::probe::{
@@ -53,6 +57,16 @@ pub struct ProbeOrder {
 pub trait Probes: Send + Sync {
     /// Arms probes.
     async fn arm(&self, order: ProbeOrder) -> Result<Probe, TransportError>;
+
+    /// The same, but only the server of the supervised process with this `pid_file` counts, also after a restart. By
+    /// default every process counts.
+    async fn arm_in_server(
+        &self,
+        order: ProbeOrder,
+        _pid_file: &Path,
+    ) -> Result<Probe, TransportError> {
+        self.arm(order).await
+    }
 }
 
 /// The probe ended before the awaited event.

@@ -74,7 +74,9 @@ pub struct LinePoints {
     functions: Arc<dyn Functions>,
     side: Option<SideOfLines>,
     /// The lines that were looked up, by the system's program.
-    found: Mutex<HashMap<(PathBuf, SourceLine), ProgramSites>>,
+    found: Arc<Mutex<HashMap<(PathBuf, SourceLine), ProgramSites>>>,
+    /// See [`Functions::in_server`].
+    pid_file: Option<PathBuf>,
 }
 
 impl LinePoints {
@@ -83,7 +85,8 @@ impl LinePoints {
         Self {
             functions,
             side,
-            found: Mutex::default(),
+            found: Arc::default(),
+            pid_file: None,
         }
     }
 
@@ -151,16 +154,26 @@ impl Functions for LinePoints {
             report_hits: 0,
             fire: Some(fire),
         };
-        match points::arm(node, order(self.sites(node, program, place).await?)).await {
+        let arm = |found| points::arm(node, order(found), self.pid_file.as_deref());
+        match arm(self.sites(node, program, place).await?).await {
             Err(PointError::Transport(TransportError::Refused { source, .. }))
                 if source.kind() == io::ErrorKind::StaleNetworkFileHandle
                     && self.side.is_none() =>
             {
                 // This node has another version of the program than the one in which the line was looked up.
-                points::arm(node, order(look_up(node, program, place).await?)).await
+                arm(look_up(node, program, place).await?).await
             }
             armed => armed,
         }
+    }
+
+    fn in_server(&self, pid_file: &Path) -> Option<Arc<dyn Functions>> {
+        Some(Arc::new(Self {
+            functions: self.functions.in_server(pid_file)?,
+            side: self.side.clone(),
+            found: Arc::clone(&self.found),
+            pid_file: Some(pid_file.to_owned()),
+        }))
     }
 }
 

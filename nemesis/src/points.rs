@@ -7,6 +7,7 @@
 use std::{
     collections::HashMap,
     io,
+    panic::AssertUnwindSafe,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -132,6 +133,12 @@ pub trait Functions: Send + Sync {
     ) -> Result<Probe, PointError> {
         Err(line_points::refusal(place, LineProblem::OutsideRun))
     }
+
+    /// Arms points that only the server of the supervised process with this `pid_file` hits. `None` if these cannot
+    /// tell the processes of a program apart.
+    fn in_server(&self, _pid_file: &Path) -> Option<Arc<dyn Functions>> {
+        None
+    }
 }
 
 #[async_trait]
@@ -146,12 +153,19 @@ impl Functions for Programs {
     ) -> Result<ArmedPoint, PointError> {
         self.arm_kept(node, program, function, fire, keep).await
     }
+
+    fn in_server(&self, pid_file: &Path) -> Option<Arc<dyn Functions>> {
+        Some(Arc::new(self.for_server(Some(pid_file))))
+    }
 }
 
 /// Programs that were read, by digest.
 #[derive(Debug, Default)]
 pub struct Programs {
-    known: Mutex<HashMap<String, Arc<Symbols>>>,
+    /// The wrapper keeps this type `UnwindSafe`, as it was released.
+    known: AssertUnwindSafe<Arc<Mutex<HashMap<String, Arc<Symbols>>>>>,
+    /// See [`Functions::in_server`].
+    pid_file: Option<PathBuf>,
 }
 
 impl PointError {
@@ -166,6 +180,14 @@ impl PointError {
 }
 
 impl Programs {
+    /// The same programs. With `pid_file`, only the server of that supervised process hits their points and traces.
+    pub fn for_server(&self, pid_file: Option<&Path>) -> Self {
+        Self {
+            known: AssertUnwindSafe(Arc::clone(&self.known)),
+            pid_file: pid_file.map(Path::to_owned),
+        }
+    }
+
     /// Reads a program of a node: a path, or a name that is looked for in the node's `PATH`.
     pub async fn read(&self, node: &Node, program: &Path) -> Result<ProgramFile, PointError> {
         let (path, sha256) = identify(node, program).await?;
@@ -224,7 +246,7 @@ impl Programs {
         };
         Ok(ArmedPoint {
             function: function.clone(),
-            probe: arm(node, order).await?,
+            probe: arm(node, order, self.pid_file.as_deref()).await?,
         })
     }
 
@@ -252,7 +274,7 @@ impl Programs {
         };
         Ok(ArmedTrace {
             functions,
-            probe: arm(node, order).await?,
+            probe: arm(node, order, self.pid_file.as_deref()).await?,
         })
     }
 }
@@ -264,14 +286,21 @@ fn site(function: &Function) -> Site {
     }
 }
 
-pub(crate) async fn arm(node: &Node, order: ProbeOrder) -> Result<Probe, PointError> {
+pub(crate) async fn arm(
+    node: &Node,
+    order: ProbeOrder,
+    pid_file: Option<&Path>,
+) -> Result<Probe, PointError> {
     let probes = node
         .transport
         .probes()
         .ok_or_else(|| PointError::NoProbes {
             node: node.name.to_string(),
         })?;
-    Ok(probes.arm(order).await?)
+    Ok(match pid_file {
+        Some(file) => probes.arm_in_server(order, file).await?,
+        None => probes.arm(order).await?,
+    })
 }
 
 /// The program's real path and digest.
@@ -310,11 +339,8 @@ async fn fetch(node: &Node, path: &Path) -> Result<Symbols, PointError> {
         return Ok(symbols);
     };
     // The program of a container image has its symbols in that image.
-    let root = if path.starts_with(image::ROOT) {
-        image::ROOT
-    } else {
-        ""
-    };
+    let mut roots = [image::ROOT, image::UNPACKED].into_iter();
+    let root = roots.find(|root| path.starts_with(root)).unwrap_or("");
     match download(node, Path::new(&format!("{root}{debug_path}"))).await {
         Ok(debug) => Ok(parse(bytes, Some(debug)).await.map_err(symbol)?.1),
         Err(PointError::Transport(TransportError::Refused { source, .. }))

@@ -42,6 +42,11 @@ pub const POWER_CUT_FLAG: &str = "/etc/harness-power-cuts";
 /// If a node has this file, each daemon gets its lines `NAME=VALUE` as variables. It is below `/usr`, so that an
 /// upgrade replaces it together with the programs.
 pub const DAEMON_VARIABLES_FILE: &str = "/usr/lib/harness/daemon-variables";
+/// A daemon that is started with this variable writes to a pipe, from which its supervisor copies to the log.
+pub const OUTPUT_PIPE_VARIABLE: &str = "HARNESS_OUTPUT_PIPE";
+/// The agent's command `find-server PID PROGRAM`, which prints the id of the server among a supervised process and its
+/// descendants.
+pub const FIND_SERVER: &str = "find-server";
 pub const HEAD_BYTES: usize = 9;
 pub const MAX_PAYLOAD_BYTES: usize = 1024 * 1024;
 /// Maximum data that a sender puts in one frame, so that streams interleave.

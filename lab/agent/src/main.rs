@@ -28,12 +28,14 @@ mod netem;
 mod node;
 mod on_socket;
 mod outbox;
+mod output;
 mod probe;
 mod process;
 mod random;
 mod realtime;
 mod reboot;
 mod serve;
+mod server;
 mod signal;
 mod stream;
 mod supervise;
@@ -43,7 +45,10 @@ mod workers;
 
 use std::process::ExitCode;
 
-use harness_core::frame::image::{ENTER, ENTRY_POINT, TOOL_PREFIX};
+use harness_core::frame::{
+    FIND_SERVER,
+    image::{ENTER, ENTRY_POINT, FIND, TOOL_PREFIX},
+};
 
 const EXIT_USAGE: u8 = 64;
 
@@ -66,6 +71,8 @@ fn main() -> ExitCode {
         Some(
             command @ (clock::SHIFT | clock::LOOK | clock::RESTORE | clock::CHECK | clock::TRIAL),
         ) => clock::main(command, rest),
+        Some(FIND_SERVER) => server::main(rest),
+        Some(FIND) => image::main_find(rest),
         Some(ENTER) => image::main_enter(rest),
         Some(ENTRY_POINT) => image::main_entry_point(rest),
         Some(tool) if tool.starts_with(TOOL_PREFIX) => {

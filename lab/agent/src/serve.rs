@@ -247,7 +247,10 @@ impl AgentServer {
             AgentRequest::Connect { target, timeout_ms } => {
                 connect::run(stream, target, Duration::from_millis(*timeout_ms));
             }
-            AgentRequest::Probe(request) => probe::run(stream, request),
+            AgentRequest::Probe(request) => probe::run(stream, request, None),
+            AgentRequest::ProbeServer { probe, pid_file } => {
+                probe::run(stream, probe, Some(pid_file));
+            }
             AgentRequest::Guard(request) => guard::run(stream, request),
             AgentRequest::Signal(request) => signal::run(stream, request),
             AgentRequest::Reboot => reboot::run(stream),

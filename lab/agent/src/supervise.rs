@@ -16,7 +16,8 @@
 //! - if exec fails, the caller gets the errno;
 //! - the supervisor shares no pipe, terminal or session with the agent, so it gets no SIGHUP and survives
 //!   the death of the agent or sshd;
-//! - `exit_file` is written atomically, and only after the program has exited;
+//! - `exit_file` is written atomically, and only after the program has exited and its output is in the log;
+//! - if the program is an init, `exit_file` has the signal that ended its child;
 //! - the supervisor adopts the program's orphans and lives until the last has ended, so its descendants are all
 //!   that the program started, however they detached.
 
@@ -32,25 +33,28 @@ use std::{
     },
     path::Path,
     process::{Child, Command, ExitCode, ExitStatus, Stdio},
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use harness_core::frame::{
-    DAEMON_VARIABLES_FILE,
+    DAEMON_VARIABLES_FILE, OUTPUT_PIPE_VARIABLE,
     message::{AgentFailure, End, SpawnRequest},
 };
 use rustix::{
     io::Errno,
     process::{
-        Resource, Rlimit, WaitOptions, getpid, getrlimit, set_child_subreaper, setrlimit, setsid,
-        wait,
+        Resource, Rlimit, WaitId, WaitIdOptions, WaitOptions, getpid, getrlimit,
+        set_child_subreaper, setrlimit, setsid, wait, waitid,
     },
 };
 use serde::Serialize;
 
 use crate::{
     node::{self, OWN_BINARY},
+    output::OutputPipe,
     process::ProcessStat,
+    server,
     stream::{AgentStream, failure},
 };
 
@@ -64,6 +68,9 @@ const START_LIMIT: Duration = Duration::from_secs(20);
 const ANSWER_LIMIT_BYTES: u64 = 64 * 1024;
 /// First file descriptor that is not one of the standard three.
 const FIRST_FREE_FD: i32 = 3;
+/// An init whose child was ended by a signal exits with this plus the signal's number.
+const SIGNAL_CODE_BASE: i32 = 128;
+const SIGNAL_MAX: i32 = 64;
 /// The byte that opens the gate.
 const GO: u8 = b'g';
 
@@ -158,15 +165,15 @@ pub fn main_supervisor(arguments: &[String]) -> ExitCode {
         }));
         return ExitCode::FAILURE;
     };
-    let child = match files.start() {
-        Ok(child) => child,
+    let (child, output) = match files.start() {
+        Ok(started) => started,
         Err(error) => {
             answer(&End::Failed(failure(&error)));
             return ExitCode::FAILURE;
         }
     };
     answer(&End::Spawned { pid: child.id() });
-    match detach_stdio().and_then(|()| files.watch(child.id())) {
+    match detach_stdio().and_then(|()| files.watch(child.id(), output.as_deref())) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
@@ -234,7 +241,7 @@ impl<'a> SuperviseArguments<'a> {
         }
     }
 
-    fn start(&self) -> io::Result<Child> {
+    fn start(&self) -> io::Result<(Child, Option<Arc<OutputPipe>>)> {
         for file in [self.pid_file, self.log_file, self.exit_file] {
             if let Some(folder) = file.parent() {
                 fs::create_dir_all(folder)?;
@@ -249,14 +256,19 @@ impl<'a> SuperviseArguments<'a> {
             .create(true)
             .append(true)
             .open(self.log_file)?;
+        let (pipe, output) = match std::env::var_os(OUTPUT_PIPE_VARIABLE) {
+            Some(_) => OutputPipe::to(log).map(|(pipe, end)| (Some(pipe), end))?,
+            None => (None, OwnedFd::from(log)),
+        };
         set_child_subreaper(Some(getpid()))?;
         let (gate, program_side) = UnixStream::pair()?;
         let mut child = Command::new(OWN_BINARY)
             .arg(PROGRAM)
             .args(self.argv)
+            .env_remove(OUTPUT_PIPE_VARIABLE)
             .stdin(Stdio::from(OwnedFd::from(program_side)))
-            .stdout(Stdio::from(log.try_clone()?))
-            .stderr(Stdio::from(log))
+            .stdout(Stdio::from(output.try_clone()?))
+            .stderr(Stdio::from(output))
             .spawn()?;
         let started = self.write_pid(child.id()).and_then(|()| open_gate(gate));
         if let Err(error) = started {
@@ -264,7 +276,7 @@ impl<'a> SuperviseArguments<'a> {
             let _ = child.wait();
             return Err(error);
         }
-        Ok(child)
+        Ok((child, pipe))
     }
 
     fn write_pid(&self, pid: u32) -> io::Result<()> {
@@ -274,20 +286,33 @@ impl<'a> SuperviseArguments<'a> {
     }
 
     /// Reaps the program and its orphans until none is left.
-    fn watch(&self, program: u32) -> io::Result<()> {
+    fn watch(&self, program: u32, output: Option<&OutputPipe>) -> io::Result<()> {
+        let flush = || output.map(OutputPipe::flush);
         let mut recorded = None;
         loop {
+            // A process has its name only until it is reaped.
+            let _ = waitid(WaitId::All, WaitIdOptions::EXITED | WaitIdOptions::NOWAIT);
+            let is_init = recorded.is_none() && server::is_init(program);
             match wait(WaitOptions::empty()) {
                 // An orphan may get the program's id later.
                 Ok(Some((pid, status)))
                     if recorded.is_none()
                         && pid.as_raw_nonzero().get().unsigned_abs() == program =>
                 {
-                    recorded =
-                        Some(self.record_exit(program, ExitStatus::from_raw(status.as_raw())));
+                    flush();
+                    let status = ExitStatus::from_raw(status.as_raw());
+                    let status = if is_init {
+                        status_of_child(status)
+                    } else {
+                        status
+                    };
+                    recorded = Some(self.record_exit(program, status));
                 }
                 Ok(_) | Err(Errno::INTR) => {}
-                Err(error) => return recorded.unwrap_or_else(|| Err(error.into())),
+                Err(error) => {
+                    flush();
+                    return recorded.unwrap_or_else(|| Err(error.into()));
+                }
             }
         }
     }
@@ -295,6 +320,14 @@ impl<'a> SuperviseArguments<'a> {
     fn record_exit(&self, pid: u32, status: ExitStatus) -> io::Result<()> {
         let record = ExitRecord::new(pid, status);
         write_atomically(self.exit_file, &(serde_json::to_string(&record)? + "\n"))
+    }
+}
+
+/// How the child of an init has ended, by the init's own status.
+fn status_of_child(of_init: ExitStatus) -> ExitStatus {
+    match of_init.code().map(|code| code - SIGNAL_CODE_BASE) {
+        Some(signal @ 1..=SIGNAL_MAX) => ExitStatus::from_raw(signal),
+        _ => of_init,
     }
 }
 

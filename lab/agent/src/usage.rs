@@ -14,7 +14,7 @@ use harness_core::frame::{
     usage::{ProcessUsage, UsageRequest},
 };
 
-use crate::{layer, stream::AgentStream};
+use crate::{layer, server, stream::AgentStream};
 
 /// The unit of `/proc/stat`.
 const TICK_NS: u64 = 10_000_000;
@@ -32,6 +32,7 @@ pub fn run(stream: &AgentStream, request: &UsageRequest) {
 fn measure(request: &UsageRequest) -> ProcessUsage {
     let mut usage = ProcessUsage::default();
     usage.stolen_ns = stolen_ns(&text_of("/proc/stat"));
+    usage.program = server::program_of(server::below_inits(request.pid));
     let mut waiting = vec![request.pid];
     while let Some(pid) = waiting.pop()
         && usage.queued_ns.len() < THREADS_MAX

@@ -14,7 +14,8 @@ use std::{
 };
 
 use harness_core::frame::{
-    CHUNK_BYTES, Decoder, Frame, FrameKind, MAGIC, MagicFinder, PROTOCOL_VERSION,
+    CHUNK_BYTES, Decoder, Frame, FrameKind, MAGIC, MagicFinder, OUTPUT_PIPE_VARIABLE,
+    PROTOCOL_VERSION,
     message::{AgentRequest, End, Ending, ExecEnd, ExecRequest, Greeting, Hello},
 };
 
@@ -459,4 +460,44 @@ fn the_supervisor_adopts_an_orphan_and_records_the_exit_before_it_ends() {
     let read = |file| fs::read_to_string(folder.path().join(file)).unwrap();
     assert_eq!(read("log"), format!("PPid:\t{}\n", supervisor.id()));
     assert!(read("exit").contains(r#""code":3"#), "{}", read("exit"));
+}
+
+/// Runs a command to its end under a supervisor that gives it a pipe.
+fn supervise_with_pipe(folder: &Path, command: &[&str]) {
+    let words = "supervise-inner --pid-file ./pid --log-file ./log --exit-file ./exit --";
+    let mut supervisor = Command::new(AGENT);
+    supervisor.args(words.split(' ')).args(command);
+    supervisor
+        .env(OUTPUT_PIPE_VARIABLE, "yes")
+        .current_dir(folder);
+    let output = supervisor.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn a_daemon_with_a_pipe_may_reopen_its_output_and_the_log_stays_whole() {
+    let folder = tempfile::tempdir().unwrap();
+    supervise_with_pipe(folder.path(), &["sh", "-c", "seq 400000; echo panic"]);
+    let restart = "echo starting >/dev/stderr; stat -Lc %a /dev/stdout";
+    supervise_with_pipe(folder.path(), &["sh", "-c", restart]);
+    let log = fs::read_to_string(folder.path().join("log")).unwrap();
+    assert_eq!(log.lines().count(), 400_003);
+    assert!(log.ends_with("400000\npanic\nstarting\n666\n"));
+}
+
+#[test]
+fn the_server_is_found_below_an_init_whose_exit_has_the_server_s_signal() {
+    let folder = tempfile::tempdir().unwrap();
+    // A shell of that name acts as an init does.
+    std::os::unix::fs::symlink("/bin/sh", folder.path().join("dumb-init")).unwrap();
+    let script =
+        r#"sleep 60 & echo $! >server; "$0" find-server $$ '' >found; kill -KILL $!; wait $!"#;
+    let read = |file| fs::read_to_string(folder.path().join(file)).unwrap();
+    supervise_with_pipe(folder.path(), &["./dumb-init", "-c", script, AGENT]);
+    assert_eq!(read("found"), read("server"));
+    assert!(read("exit").contains(r#""signal":9"#), "{}", read("exit"));
+
+    supervise_with_pipe(folder.path(), &["sh", "-c", script, AGENT]);
+    assert_ne!(read("found"), read("server"));
+    assert!(read("exit").contains(r#""code":137"#), "{}", read("exit"));
 }

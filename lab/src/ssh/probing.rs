@@ -2,7 +2,7 @@
 //!
 //! The task ends when the probe ends, is dropped or loses its link. Ending the stream removes the probes.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_core::frame::{
@@ -29,18 +29,41 @@ const MAX_LINE_BYTES: usize = 4096;
 #[async_trait]
 impl Probes for SshTransport {
     async fn arm(&self, order: ProbeOrder) -> Result<Probe, TransportError> {
+        self.open_probe(order, None).await
+    }
+
+    async fn arm_in_server(
+        &self,
+        order: ProbeOrder,
+        pid_file: &Path,
+    ) -> Result<Probe, TransportError> {
+        self.open_probe(order, Some(pid_file)).await
+    }
+}
+
+impl SshTransport {
+    async fn open_probe(
+        &self,
+        order: ProbeOrder,
+        pid_file: Option<&Path>,
+    ) -> Result<Probe, TransportError> {
         let what = format!("probe {}", order.path.display());
         let call = self.call(what, scaled(PROBE_TIMEOUT));
-        let request = ProbeRequest {
+        let probe = ProbeRequest {
             path: utf8(&call, &order.path)?,
             sites: order.sites,
             report_hits: order.report_hits,
             fire: order.fire,
             keep: order.keep,
         };
-        let handle = call
-            .open(&self.control, |_| AgentRequest::Probe(request.clone()))
-            .await?;
+        let request = match pid_file {
+            Some(file) => AgentRequest::ProbeServer {
+                probe,
+                pid_file: utf8(&call, file)?,
+            },
+            None => AgentRequest::Probe(probe),
+        };
+        let handle = call.open(&self.control, |_| request.clone()).await?;
         let mut lines = ReportDecoder::default();
         let first = call
             .finish(&handle, first_line(&call, &handle, &mut lines))

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! - Arming counts as injecting: a probe that may have fired is healed as if it had.
+//! - A start command may run the program for other ends, as an entry point does with `--help`. Only the server is hit.
 //! - A probe that was lost with its agent is armed again, but only if the process still runs, which
 //!   shows that it had not fired. The entry count then restarts, and the gap is part of the evidence.
 
@@ -296,6 +297,12 @@ struct CrashSite<'a> {
 }
 
 impl CrashSite<'_> {
+    /// `None` if a hit in another process is to count, or can be told apart only afterwards.
+    fn functions_in_server(&self) -> Option<Arc<dyn Functions>> {
+        let pid_file = self.program.pid_file().filter(|_| !self.kills_commands)?;
+        self.context.functions.in_server(&pid_file)
+    }
+
     /// Dropping the result disarms the probe.
     async fn arm(&self) -> Result<Probe, String> {
         let LaneContext {
@@ -310,8 +317,9 @@ impl CrashSite<'_> {
         };
         let function = &self.entry.name;
         let keep = cluster.guards.keep(self.fault.head.id);
+        let in_server = self.functions_in_server();
         let armed = arm(
-            &**functions,
+            &**in_server.as_ref().unwrap_or(functions),
             &self.fault.watched,
             self.node,
             self.entry,
@@ -459,7 +467,7 @@ impl CrashSite<'_> {
             ));
         }
         confirm(node, pid, signal(fault)).await?;
-        if !self.kills_commands {
+        if !self.kills_commands && self.functions_in_server().is_none() {
             self.check_is_system(pid).await?;
         }
         let place = match self.entry.file_operation() {

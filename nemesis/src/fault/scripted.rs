@@ -415,7 +415,7 @@ async fn script_env(
     let node = &nodes[at];
     let process = match &capabilities.program {
         Some(program) if kind.needs.system.contains(&Capability::Program) => program
-            .newest_process(node)
+            .server_process(node)
             .await
             .map_err(|error| chain(&error))?,
         _ => None,

@@ -1,6 +1,6 @@
 //! A power cut. The process is already killed when the script discards its unsynced writes.
 
-use harness_lab::doctor::KernelFeature;
+use harness_lab::{doctor::KernelFeature, image::product::files_changed_in_root};
 
 use super::shared::{
     layer::{self, FIND, LAYER, begin},
@@ -49,6 +49,18 @@ static SCRIPTS: Scripted = Scripted::new(layer::check, render);
 /// How many files the evidence lists by name.
 const LISTED_MAX: u32 = 12;
 
+/// Notes a file of a container image that the system has written to, if it has left its data folder alone.
+fn note_data_outside() -> String {
+    format!(
+        r#"started=${{folder%/*}}/pid
+if [ ! -s "$notes/lost" ] && [ -L "${{folder%/*}}/program" ] && [ -z "$(find "$folder" -type f -newer "$started" -print -quit)" ]; then
+  {} | head -n 1 >"$notes/outside"
+fi
+"#,
+        files_changed_in_root("\"$started\"")
+    )
+}
+
 fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
     let names = if options.word("names") == "lost" {
         " names"
@@ -75,17 +87,19 @@ fn render(options: &FaultOptions, _fault: u32, env: &ScriptEnv) -> Scripts {
          if (names) printf \"%d changes of names that were not synced are undone:%s\\n\", names, substr(undone, 2)\n\
          if (files || names) print \"POSIX allows this loss; whether ext4 has it, only power-cut shows\"\n\
          if (kept) printf \"kept were changes of which there were too many to be undone, %d times\\n\", kept }}' >\"$notes/done\"\n\
-         [ -s \"$notes/done\" ] || fail \"the layer answered: $said\"\ncat \"$notes/done\"\n",
+         [ -s \"$notes/done\" ] || fail \"the layer answered: $said\"\ncat \"$notes/done\"\n{note_outside}",
         begin = begin(env),
+        note_outside = note_data_outside(),
     );
-    let observe = "if [ -s \"$notes/done\" ]; then echo \"seen $(head -n 1 \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
+    let observe = "if [ -s \"$notes/outside\" ]; then echo \"unseen the system has written nothing to its data folder since it started, but to $(cat \"$notes/outside\"), which the fault does not reach; name that folder under data in the system's file\"\n\
+         elif [ -s \"$notes/done\" ]; then echo \"seen $(head -n 1 \"$notes/done\")\"; else echo 'unseen nothing was done'; fi\n".to_owned();
     let met = met::report(
         "[ -s \"$notes/lost\" ]",
         "changes that the system had not synced were lost",
         "the system had synced its writes, so this was only a kill; cut just after a write with the trigger @io=write:**/NAME",
     );
     let heal = format!(
-        "{FIND}echo 'the layer answers; lost data stays lost'\n{met}else echo 'the layer is gone'; fi\n"
+        "{FIND}echo 'the layer answers; lost data stays lost'\nif [ ! -s \"$notes/outside\" ]; then {met}fi\nelse echo 'the layer is gone'; fi\n"
     );
     Scripts {
         inject,

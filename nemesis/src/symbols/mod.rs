@@ -16,6 +16,7 @@
 //! Sources: ELF-64 object file format; Go's `runtime/symtab.go` and `debug/gosym`; GDB's manual on mini
 //! debug information.
 
+mod demangle;
 mod dwarf;
 mod elf;
 pub mod lines;
@@ -223,11 +224,14 @@ impl Symbols {
         debug_file_path(self.build_id()?)
     }
 
-    /// The functions whose names match, by name.
+    /// The functions whose names match, in the table or in the source of C++, by name.
     pub fn matching<'a>(&'a self, pattern: &'a Regex) -> impl Iterator<Item = &'a Function> {
-        self.functions
-            .iter()
-            .filter(|function| pattern.is_match(&function.name))
+        self.functions.iter().filter(|function| {
+            pattern.is_match(&function.name)
+                || function
+                    .source_name()
+                    .is_some_and(|name| pattern.is_match(&name))
+        })
     }
 
     /// Finds a function by name, or by `NAME@0xADDRESS` if the name is ambiguous.
@@ -250,6 +254,15 @@ impl Symbols {
                     .iter()
                     .filter(|function| major.replace(&function.name, "$1") == name),
             );
+        }
+        if named.is_empty() {
+            named.extend(self.functions.iter().filter(|function| {
+                function.has_source_name(wanted)
+                    && address.is_none_or(|address| function.address == address)
+            }));
+            // A constructor has several symbols at one address.
+            named.order_by_key(|function| function.address);
+            named.dedup_by_key(|function| function.address);
         }
         match named.as_slice() {
             [one] => Ok(one),

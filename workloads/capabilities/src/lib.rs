@@ -257,7 +257,13 @@ pub trait Program: Send + Sync {
     /// The pid most recently started on the node, even if it has exited.
     async fn newest_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError>;
 
-    /// The file that starts with that pid; `None` for `pid` beside the data folder.
+    /// The process that runs the program. It differs from the newest if that is an init or a script which waits for it.
+    async fn server_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
+        self.newest_process(node).await
+    }
+
+    /// The file that starts with the newest pid; `None` for `pid` beside the data folder. With such a file, a crash
+    /// point passes over other processes of the program.
     fn pid_file(&self) -> Option<PathBuf> {
         None
     }

@@ -148,7 +148,7 @@ async fn installed(work: &Work<'_>, node: &Node) -> Result<Option<(String, bool)
 async fn code(work: &Work<'_>, node: &Node) -> Result<Code, Completion> {
     let program = needed(work.capabilities.program.as_ref(), "find its process")?;
     let is_running = work.is_running(node).await?;
-    let pid = program.newest_process(node).await.map_err(cut_short)?;
+    let pid = program.server_process(node).await.map_err(cut_short)?;
     let (pid, path) = (pid.filter(|_| is_running), program.program());
     Code::read(node, pid, &path).await.map_err(cut_short)
 }

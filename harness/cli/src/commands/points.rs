@@ -9,11 +9,12 @@ use harness_engine::{
     lab::{elevate_to_read, failure as lab_failure, state},
     options::{default_system, parse_time},
 };
-use harness_lab::{Node, lab::Lab};
+use harness_lab::{Exec, Node, image::product::find_in_image, lab::Lab};
 use harness_nemesis::{
     points::{PointError, ProgramFile, Programs},
     symbols::Function,
 };
+use harness_workloads::systems::from_file;
 use regex::Regex;
 use serde_json::json;
 
@@ -45,8 +46,10 @@ pub fn points(args: PointsArgs) -> Result<Exit, Failure> {
                 origin,
                 ..
             } = function;
+            let in_source = function.source_name().map(|name| format!("  {name}"));
             terminal::print(&format!(
-                "{address:#012x} {size_bytes:>7}  {name}  {origin}"
+                "{address:#012x} {size_bytes:>7}  {name}  {origin}{}",
+                in_source.unwrap_or_default()
             ));
         }
         terminal::eprint(&format!(
@@ -146,7 +149,8 @@ where
         })?;
         lab.assert_ours(&node).await.map_err(Failure::harness_of)?;
         let programs = Programs::default();
-        let read = programs.read(&node, &program).await;
+        let path = program.path_on(&node).await?;
+        let read = programs.read(&node, &path).await;
         let read = read.map_err(|error| failure(&error))?;
         for problem in read.symbols.problems() {
             terminal::eprint(&format!("{}: {problem}", read.path.display()));
@@ -159,22 +163,56 @@ where
     Ok(Exit::Valid)
 }
 
-fn program(choice: &PointChoice) -> Result<PathBuf, Failure> {
+/// The program that the user has chosen.
+struct ChosenProgram {
+    /// On a node without a product's image.
+    path: PathBuf,
+    /// Its path or name within such an image.
+    in_image: String,
+    needs_image: bool,
+}
+
+impl ChosenProgram {
+    /// The image's program comes before one of the node's own.
+    async fn path_on(&self, node: &Node) -> Result<PathBuf, Failure> {
+        let found = node
+            .transport
+            .exec(Exec::shell(find_in_image(&self.in_image)))
+            .await;
+        let found = found.map_err(Failure::harness_of)?;
+        if found.status.success() {
+            return Ok(found.stdout_text().trim_end().into());
+        }
+        if self.needs_image {
+            return Err(Failure::usage(format!(
+                "{} has no image with {}; `harness system check` with the system's file puts its image on the nodes",
+                node.name, self.in_image
+            )));
+        }
+        Ok(self.path.clone())
+    }
+}
+
+fn program(choice: &PointChoice) -> Result<ChosenProgram, Failure> {
     if let Some(binary) = &choice.binary {
-        return Ok(binary.clone());
+        return Ok(ChosenProgram {
+            path: binary.clone(),
+            in_image: binary.display().to_string(),
+            needs_image: false,
+        });
     }
     let system = choice.system.as_deref().unwrap_or(default_system());
-    let capabilities = choice
-        .system_options
-        .configure(system)?
-        .configured
-        .on(&[])
-        .capabilities();
-    let program = capabilities.program.map(|system| system.program());
-    program.ok_or_else(|| {
+    let configured = choice.system_options.configure(system)?.configured;
+    let program = configured.on(&[]).capabilities().program.ok_or_else(|| {
         Failure::usage(format!(
             "system: {system} has no binary; --binary takes any path on the node"
         ))
+    })?;
+    let written = from_file::of_config(&configured.stored).map(|loaded| loaded.process.program);
+    Ok(ChosenProgram {
+        path: program.program(),
+        in_image: written.map_or_else(|| program.program().display().to_string(), str::to_owned),
+        needs_image: program.is_in_image(),
     })
 }
 

@@ -10,6 +10,7 @@
 //!   .harness/usr               where the node's /usr is mounted
 //!   .harness/root              a link to /, so that the node's path of a file in the root is valid within it too
 //!   .harness/settings.json     the ImageSettings
+//!   .harness/stop-signal       `NUMBER NAME` of the signal that asks the server to stop
 //!   .harness/mounts            lines `FOLDER TARGET`, which put the data folders into the image
 //! ```
 
@@ -23,7 +24,11 @@ pub const ROOT: &str = "/.harness/root";
 pub const OWN_FOLDER: &str = "/.harness";
 pub const SETTINGS_FILE: &str = "/.harness/settings.json";
 pub const MOUNTS_FILE: &str = "/.harness/mounts";
+pub const STOP_SIGNAL_FILE: &str = "/.harness/stop-signal";
 
+/// The agent's command `find-in-image PROGRAM`, which prints the node's path of a program of the unpacked image. The
+/// program is a path in the image, a name in its `PATH`, or [`ENTRY_POINT`].
+pub const FIND: &str = "find-in-image";
 /// The agent's command that runs a program in the root: `in-image [--user USER | --as-harness] PROGRAM ARGUMENT...`.
 pub const ENTER: &str = "in-image";
 /// With this flag, the program runs as root, and finds only the node's programs in its `PATH`.
@@ -59,6 +64,9 @@ pub struct ImageSettings {
     pub exposed_ports: BTreeMap<String, serde_json::Value>,
     #[serde(deserialize_with = "or_default")]
     pub labels: BTreeMap<String, String>,
+    /// By name or number. Empty means SIGTERM.
+    #[serde(deserialize_with = "or_default")]
+    pub stop_signal: String,
 }
 
 /// Docker writes `null` for what is not set.

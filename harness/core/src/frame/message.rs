@@ -86,6 +86,11 @@ pub enum AgentRequest {
     /// Watches functions of a program until the controller sends `Eof`; ends with [`End::Probed`]. See
     /// [`super::probe`].
     Probe(ProbeRequest),
+    /// The same, but only the server of a supervised process counts, also after a restart.
+    ProbeServer {
+        probe: ProbeRequest,
+        pid_file: String,
+    },
     /// Sets the heal scripts and renews the lease; ends with [`End::Guarded`]. See [`super::guard`].
     Guard(GuardRequest),
     /// Signals a process, optionally at a given time; ends with [`End::Signalled`]. See [`super::signal`].

@@ -12,8 +12,8 @@
 //! ```
 //!
 //! A probe counts and fires only in the node's own pid namespace, since containers of one image share the
-//! program's inode. Hits are counted across all processes and threads of the node. A probe is detached when
-//! its stream ends for any reason, unless [`Keep`] is set.
+//! program's inode. Hits are counted across all processes and threads of the node, unless the request
+//! names a server. A probe is detached when its stream ends for any reason, unless [`Keep`] is set.
 
 use serde::{Deserialize, Serialize};
 
@@ -145,7 +145,7 @@ pub struct ProbeHit {
 pub struct ProbeEnd {
     /// Hits of each site.
     pub hits: Vec<u64>,
-    /// Ignored hits in processes outside this node.
+    /// Ignored hits in processes outside this node, or other than the server that the request named.
     pub elsewhere: u64,
     /// Hits that were counted but not reported because the buffer was full.
     pub lost: u64,

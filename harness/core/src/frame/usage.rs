@@ -26,4 +26,7 @@ pub struct ProcessUsage {
     pub queued_ns: BTreeMap<u32, u64>,
     /// For each processor of the node, the time that the host of a virtual machine gave to others.
     pub stolen_ns: Vec<u64>,
+    /// The device and the inode of the program that the process runs, or if it is an init, that its child runs.
+    #[serde(default)]
+    pub program: Option<(u64, u64)>,
 }

@@ -257,7 +257,11 @@ impl<'a> Tracer<'a> {
     }
 
     async fn watch(&self, node: &Node, hits: u64) -> Result<Watch, SweepError> {
-        let (programs, functions) = (&self.context.programs, self.functions.clone());
+        // The entries are counted as a crash point will count them.
+        let pid_file = self.daemon.pid_file();
+        let pid_file = pid_file.filter(|_| !self.context.plan.is_done_by_commands());
+        let programs = self.context.programs.for_server(pid_file.as_deref());
+        let functions = self.functions.clone();
         Ok(programs.trace(node, &self.program, functions, hits).await?)
     }
 
@@ -304,7 +308,7 @@ impl<'a> Tracer<'a> {
         let leader = cell.leader(&context.plan).await.ok();
         let mut watches = Vec::new();
         for node in nodes {
-            let daemon_before = self.daemon.newest_process(node).await?;
+            let daemon_before = self.daemon.server_process(node).await?;
             watches.push((node, daemon_before, self.watch(node, REPORTED_HITS).await?));
         }
         let done = point::conduct(context, cell, name, None).await?;
@@ -356,7 +360,7 @@ impl<'a> Tracer<'a> {
         let end = watch.probe.disarm().await?;
         let offset = node.transport.clock_offset().await?;
         // The daemon may have restarted during the operation.
-        let mut daemons = vec![daemon_before, self.daemon.newest_process(node).await?];
+        let mut daemons = vec![daemon_before, self.daemon.server_process(node).await?];
         let progress = watch.probe.progress();
         if plan.is_done_by_commands() {
             daemons.extend(progress.hits.iter().map(|hit| Some(hit.pid)));

@@ -154,6 +154,7 @@ impl DaemonWatcher {
         self.measure(first_pid, false, &mut meter).await;
         let mut rounds_per_sample = FIRST_ROUNDS_PER_SAMPLE;
         let mut restarts = Restarts::default();
+        let mut sampled_program = None;
         for round in 0_u64.. {
             let stopped = timeout(INTERVAL, stop.reached(CancelLevel::Stop)).await;
             let is_last = stopped.is_ok();
@@ -161,10 +162,16 @@ impl DaemonWatcher {
             let pid = program.newest_process(&self.node).await.ok().flatten();
             let usage = self.measure(pid, is_sample_due, &mut meter).await;
             match usage.filter(|_| pid != restarts.given_up_pid) {
-                Some(usage) if has_ended(&usage) => {
+                Some((usage, _)) if has_ended(&usage) => {
                     self.handle_exit(&usage, &mut restarts, is_last).await;
                 }
-                Some(usage) if is_sample_due => self.add_sample(usage, &mut rounds_per_sample),
+                Some((usage, running)) if is_sample_due => {
+                    if running.is_some() && running != sampled_program {
+                        self.forget_samples(usage.pid);
+                        sampled_program = running;
+                    }
+                    self.add_sample(usage, &mut rounds_per_sample);
+                }
                 _ => {}
             }
             // The heal of a fault starts the daemon anew, and that start gets all restarts again.
@@ -179,6 +186,14 @@ impl DaemonWatcher {
 
     fn process_name(&self) -> Option<&str> {
         self.process.as_ref().map(|process| process.name())
+    }
+
+    /// For a process that has become another program, as the shell of an entry point becomes the server.
+    fn forget_samples(&self, pid: u32) {
+        let daemon = observed::with_process(&self.node.name, self.process_name());
+        if let Some(samples) = self.observed.locked().usage.get_mut(&daemon) {
+            while samples.pop_if(|sample| sample.pid == pid).is_some() {}
+        }
     }
 
     /// Doubles `rounds_per_sample` whenever the samples reach their limit.
@@ -219,13 +234,14 @@ impl DaemonWatcher {
         active.any(|fault| !fault.kind.needs.traffic && fault.nodes.contains(&name))
     }
 
-    /// Also records how long the process has waited for a processor. `None` if the node gave no answer.
+    /// Returns the usage with the device and inode of the program, or `None` if the node gave no answer. Also records
+    /// how long the process has waited for a processor.
     async fn measure(
         &self,
         pid: Option<u32>,
         with_data: bool,
         meter: &mut WaitMeter<'_>,
-    ) -> Option<Usage> {
+    ) -> Option<(Usage, Option<(u64, u64)>)> {
         let mut request = UsageRequest::default();
         request.pid = pid?;
         // The data folder is left alone during a fault, which may stall, fill or unmount it.
@@ -245,7 +261,7 @@ impl DaemonWatcher {
         usage.memory_kib = Some(measured.memory_kib);
         usage.descriptors = Some(measured.descriptors);
         usage.data_kib = measured.data_kib;
-        Some(usage)
+        Some((usage, measured.program))
     }
 
     fn should_run(&self) -> bool {

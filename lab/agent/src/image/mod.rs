@@ -10,16 +10,16 @@ mod account;
 use std::{
     convert::Infallible,
     env, fs, io,
-    os::unix::process::CommandExt,
-    path::Path,
+    os::{fd::AsFd, unix::process::CommandExt},
+    path::{Path, PathBuf},
     process::{Command, ExitCode},
 };
 
 use harness_core::frame::image::{
-    AS_HARNESS, ImageSettings, MOUNTS_FILE, OWN_FOLDER, ROOT, SETTINGS_FILE,
+    AS_HARNESS, ENTRY_POINT, ImageSettings, MOUNTS_FILE, OWN_FOLDER, ROOT, SETTINGS_FILE, UNPACKED,
 };
 use rustix::{
-    fs::CWD,
+    fs::{CWD, FileType, Mode, fchmod, fstat},
     mount::{
         MountPropagationFlags, MoveMountFlags, OpenTreeFlags, mount_bind_recursive, mount_change,
         move_mount, open_tree,
@@ -79,6 +79,7 @@ fn enter(arguments: &[String]) -> io::Result<Infallible> {
         .and_then(|()| env::set_current_dir(&folder))
         .map_err(during(format!("enter {}", folder.display())))?;
     let account = Account::find(user.unwrap_or(&settings.user))?;
+    share_output_pipes();
     account.assume().map_err(during("change the user"))?;
 
     let mut command = Command::new(program);
@@ -93,6 +94,53 @@ fn enter(arguments: &[String]) -> io::Result<Infallible> {
     Err(during(format!("start {program} in the image"))(
         command.exec(),
     ))
+}
+
+/// Lets the image's user open `/dev/stdout` and `/dev/stderr`, which are pipes of root's.
+fn share_output_pipes() {
+    for output in [io::stdout().as_fd(), io::stderr().as_fd()] {
+        if fstat(output).is_ok_and(|it| FileType::from_raw_mode(it.st_mode) == FileType::Fifo) {
+            // The open descriptor works without it.
+            let _ = fchmod(output, Mode::from_raw_mode(0o666));
+        }
+    }
+}
+
+pub fn main_find(arguments: &[String]) -> ExitCode {
+    match find(arguments.first().map_or(ENTRY_POINT, String::as_str)) {
+        Ok(path) => {
+            println!("{UNPACKED}{}", path.display());
+            ExitCode::SUCCESS
+        }
+        Err(error) => failed(Err(error)),
+    }
+}
+
+/// The real path of a program within the unpacked image.
+fn find(program: &str) -> io::Result<PathBuf> {
+    let settings = read_settings(UNPACKED)?;
+    chroot(UNPACKED).map_err(during("change the root"))?;
+    let command = settings.command(&[]);
+    let program = match command.first() {
+        Some(first) if program == ENTRY_POINT => first,
+        _ => program,
+    };
+    let mut variables = settings.env.iter().rev();
+    let folders = match program.contains('/') {
+        true => Some(settings.working_dir.as_str()),
+        false => variables.find_map(|variable| variable.strip_prefix("PATH=")),
+    };
+    let folders = folders.unwrap_or(DEFAULT_PATH).split(':');
+    folders
+        .filter_map(|folder| {
+            Path::new("/")
+                .join(folder)
+                .join(program)
+                .canonicalize()
+                .ok()
+        })
+        .find(|path| path.is_file())
+        .ok_or_else(|| io::Error::other(format!("the image has no {program}")))
 }
 
 fn read_settings(root: &str) -> io::Result<ImageSettings> {
@@ -178,6 +226,8 @@ pub fn main_tool(program: &str, arguments: &[String]) -> ExitCode {
     let libraries = format!("{OWN_FOLDER}/usr/lib/{}-linux-gnu", env::consts::ARCH);
     let error = Command::new(format!("{libraries}/{LOADER}"))
         .args(["--inhibit-cache", "--library-path", &libraries])
+        // One program may have several names and act by them, as `pgrep` and `pkill` do.
+        .args(["--argv0", arguments.first().map_or(program, String::as_str)])
         .arg(format!("{OWN_FOLDER}{program}"))
         .args(arguments.iter().skip(1))
         .exec();

@@ -17,7 +17,7 @@ use harness_core::{
 };
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{node, watch::glob::Glob};
+use crate::{node, server, watch::glob::Glob};
 
 /// The maximum number of distinct operations reported to one client.
 const REPORTS_MAX: usize = 4096;
@@ -29,7 +29,7 @@ pub struct Watcher {
     /// The match that fires, from 1. With 0 none does, and each process's first operation of each name is reported.
     nth: u64,
     signal: Option<ProbeSignal>,
-    /// If given, only the process that this file names counts.
+    /// If given, only the server of the process that this file names counts.
     pid_file: Option<String>,
     matches: u64,
     reported: HashSet<(String, u32)>,
@@ -72,7 +72,7 @@ impl Watcher {
         if self
             .pid_file
             .as_deref()
-            .is_some_and(|path| pid_in(path) != Some(pid))
+            .is_some_and(|path| server::of_pid_file(path) != Some(pid))
         {
             return None;
         }
@@ -131,15 +131,6 @@ fn send(pid: u32, signal: ProbeSignal) -> i32 {
     sent.map_or(libc::ESRCH, |sent| {
         sent.err().map_or(0, |errno| errno.raw_os_error())
     })
-}
-
-fn pid_in(path: &str) -> Option<u32> {
-    std::fs::read_to_string(path)
-        .ok()?
-        .split_whitespace()
-        .next()?
-        .parse()
-        .ok()
 }
 
 /// `None` for the kernel's own writeback, and for a thread that has ended.

@@ -21,6 +21,7 @@ use super::program::EVENT_BYTES;
 /// Commands of bpf(2).
 const MAP_CREATE: c_long = 0;
 const MAP_LOOKUP_ELEM: c_long = 1;
+const MAP_UPDATE_ELEM: c_long = 2;
 const PROG_LOAD: c_long = 5;
 const LINK_CREATE: c_long = 28;
 
@@ -196,6 +197,20 @@ impl BpfCounters {
         };
         bpf(MAP_LOOKUP_ELEM, &mut attr)?;
         Ok(value)
+    }
+
+    pub fn write(&self, index: u32, value: u64) -> io::Result<()> {
+        let mut attr = MapElement {
+            map: number(&self.0),
+            key: address(&index),
+            value: address(&value),
+            ..MapElement::default()
+        };
+        bpf(MAP_UPDATE_ELEM, &mut attr).map(drop)
+    }
+
+    pub fn try_clone(&self) -> io::Result<Self> {
+        self.0.try_clone().map(Self)
     }
 }
 

@@ -9,6 +9,7 @@
 //! - a permission error names the capabilities to grant.
 
 mod attach;
+mod follow;
 pub mod kept;
 mod kernel;
 mod program;
@@ -43,9 +44,10 @@ use crate::{
 };
 
 use attach::attach;
+use follow::ServerFollower;
 use kept::{HandoverOutcome, HandoverSocket, KeptProbe, KeptProbeState};
 use kernel::{BpfCounters, Ring};
-use program::{BpfEvent, BpfProgramSpec};
+use program::{BpfEvent, BpfProgramSpec, server_slot};
 
 /// Maximum reports queued for the controller. Further ones stay in the ring.
 const MAX_WAITING: usize = 4096;
@@ -54,12 +56,13 @@ const TIME_OFFSETS: &str = "/proc/self/timens_offsets";
 /// A kernel-internal errno that libc does not define.
 const ENOTSUPP: i32 = 524;
 
-/// Arms the probes and streams their hits until the controller closes the stream or disconnects.
-pub fn run(stream: &AgentStream, request: &ProbeRequest) {
+/// Arms the probes and streams their hits until the controller closes the stream or disconnects. With `pid_file`,
+/// only the server of that supervised process counts.
+pub fn run(stream: &AgentStream, request: &ProbeRequest, pid_file: Option<&str>) {
     let kept = request.keep.as_ref().and_then(kept::take_over);
     let armed = match kept {
-        Some(given) => Armed::resume(given, request),
-        None => Armed::new(request),
+        Some(given) => Armed::resume(given, request, pid_file),
+        None => Armed::new(request, pid_file),
     };
     match armed {
         Ok(armed) => match armed.serve(stream) {
@@ -104,6 +107,7 @@ struct Armed {
     probes: Vec<OwnedFd>,
     ring: Ring,
     counters: BpfCounters,
+    _follower: Option<ServerFollower>,
     sites: u32,
     signalled: bool,
     report: ProbeArmed,
@@ -123,14 +127,20 @@ const KEEP_POLL: Duration = Duration::from_millis(200);
 
 impl Armed {
     /// Resumes a probe that another agent kept.
-    fn resume(given: KeptProbe, request: &ProbeRequest) -> Result<Self, AgentFailure> {
+    fn resume(
+        given: KeptProbe,
+        request: &ProbeRequest,
+        pid_file: Option<&str>,
+    ) -> Result<Self, AgentFailure> {
         let KeptProbe { descriptors, state } = given;
         let [probe, program, ring, counters] = descriptors;
         let ring = Ring::of(ring).map_err(|error| failure("take over the ring", &error))?;
+        let counters = BpfCounters::of(counters);
         let mut armed = Self {
             probes: vec![probe, program],
             ring,
-            counters: BpfCounters::of(counters),
+            _follower: follow_server(pid_file, &counters, 1)?,
+            counters,
             sites: 1,
             signalled: state.signalled,
             report: ProbeArmed {
@@ -148,7 +158,7 @@ impl Armed {
         Ok(armed)
     }
 
-    fn new(request: &ProbeRequest) -> Result<Self, AgentFailure> {
+    fn new(request: &ProbeRequest, pid_file: Option<&str>) -> Result<Self, AgentFailure> {
         if !cfg!(target_arch = "x86_64") {
             return Err(refuse(Errno::NOTSUP, "probes are for x86-64 only".into()));
         }
@@ -163,8 +173,9 @@ impl Armed {
         }
         let file = check_file(request)?;
         let ring = Ring::new().map_err(|error| failure("create the ring buffer", &error))?;
-        let counters =
-            BpfCounters::new(sites + 3).map_err(|error| failure("create the counters", &error))?;
+        let counters = BpfCounters::new(server_slot(sites) + 1)
+            .map_err(|error| failure("create the counters", &error))?;
+        let follower = follow_server(pid_file, &counters, sites)?;
         let namespace =
             pid_namespace().map_err(|error| failure("identify the pid namespace", &error))?;
         let plan = BpfProgramSpec {
@@ -172,6 +183,7 @@ impl Armed {
             counters: counters.descriptor(),
             ring: ring.descriptor(),
             sites,
+            is_for_server: follower.is_some(),
             cookies: sites > 1,
             report_hits: request.report_hits,
             fire: request.fire,
@@ -184,6 +196,7 @@ impl Armed {
             probes: attached.held,
             ring,
             counters,
+            _follower: follower,
             sites,
             signalled: request.fire.is_some_and(|fire| fire.signal.is_some()),
             report: ProbeArmed {
@@ -375,6 +388,17 @@ impl Armed {
         stream.send(FrameKind::Data, &bytes);
         true
     }
+}
+
+fn follow_server(
+    pid_file: Option<&str>,
+    counters: &BpfCounters,
+    sites: u32,
+) -> Result<Option<ServerFollower>, AgentFailure> {
+    let started = pid_file.map(|file| ServerFollower::start(file, counters, server_slot(sites)));
+    started
+        .transpose()
+        .map_err(|error| failure("follow the server", &error))
 }
 
 /// Opens the handover socket if the probe is to be kept.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! not this pid namespace → elsewhere += 1, done
+//! not the wanted server  → elsewhere += 1, done
 //! hit = hits[site] += 1
 //! hit = nth             → send the signal unless another site has, report
 //! hit ≤ report_hits     → report
@@ -51,14 +52,22 @@ pub struct BpfProgramSpec {
     pub counters: i32,
     /// File descriptor of the ring.
     pub ring: i32,
-    /// How many sites there are. Their counters come first, then `elsewhere`, `lost`, and the sites that reached `nth`.
+    /// How many sites there are. Their counters come first, then `elsewhere`, `lost`, the sites that reached `nth`,
+    /// and the server's process id.
     pub sites: u32,
+    /// Whether only the server counts.
+    pub is_for_server: bool,
     /// Whether the site's number is the probe's cookie; otherwise there is just one.
     pub cookies: bool,
     /// How many of each site's first hits are reported.
     pub report_hits: u64,
     /// The action at the nth hit.
     pub fire: Option<Fire>,
+}
+
+/// The position of the server's process id, which is the last of the counters.
+pub fn server_slot(sites: u32) -> u32 {
+    sites + 3
 }
 
 /// One report as the program wrote it.
@@ -183,6 +192,10 @@ impl BpfAssembler {
         self.push(0x79, to, from, offset, 0);
     }
 
+    fn load_half(&mut self, to: u8, slot: i16) {
+        self.push(0x61, to, FRAME, slot, 0);
+    }
+
     fn store_wide(&mut self, slot: i16, from: u8) {
         self.push(0x7b, FRAME, from, slot, 0);
     }
@@ -265,6 +278,13 @@ pub fn assemble(plan: &BpfProgramSpec) -> Vec<[u8; 8]> {
     code.set(R4, 8);
     code.call(helper::GET_NS_CURRENT_PID_TGID);
     code.if_not_zero(R0, Label::Elsewhere);
+    if plan.is_for_server {
+        code.store_half_value(KEY, index(server_slot(plan.sites)));
+        code.look_up(plan.counters);
+        code.load_wide(R1, R0, 0);
+        code.load_half(R2, slot(AT_PID));
+        code.if_not_equal(R1, R2, Label::Elsewhere);
+    }
 
     if plan.cookies {
         code.copy(R1, CONTEXT);
@@ -350,6 +370,7 @@ mod tests {
                     counters: 5,
                     ring: 6,
                     sites: 3,
+                    is_for_server: signal.is_some(),
                     cookies,
                     report_hits: 1,
                     fire: signal.map(|signal| Fire {

@@ -1,16 +1,15 @@
 //! Reads an image from its registry, archive or folder, with skopeo.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 use harness_core::frame::image::ImageSettings;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
-use super::{DIGEST_PREFIX, LIMIT_BYTES, ProductImage, ProductImageError, is_digest, split_tag};
+use super::{
+    DIGEST_PREFIX, LIMIT_BYTES, ProductImage, ProductImageError, archive::Archive, is_digest,
+    login::Login, split_tag, tags,
+};
 use crate::host;
 
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(2 * 60);
@@ -49,17 +48,28 @@ pub(super) struct Origin<'a> {
     image: &'a ProductImage,
     /// With its transport, as in `docker://NAME`.
     reference: String,
+    login: Login,
+    /// Has the temporary files that `reference` may name.
+    _archive: Option<Archive>,
 }
 
 impl<'a> Origin<'a> {
     pub fn of(image: &'a ProductImage) -> Result<Self, ProductImageError> {
-        let origin = |reference| Self { image, reference };
+        let mut origin = Self {
+            image,
+            reference: String::new(),
+            login: Login::default(),
+            _archive: None,
+        };
         let name = &image.name;
         let Some(path) = image.path() else {
-            return Ok(origin(match image.digest() {
-                Some(digest) => format!("docker://{}@{digest}", split_tag(name).0),
+            let (repository, _) = split_tag(name);
+            origin.login = Login::find(repository);
+            origin.reference = match image.digest() {
+                Some(digest) => format!("docker://{repository}@{digest}"),
                 None => format!("docker://{name}"),
-            }));
+            };
+            return Ok(origin);
         };
         let found = path
             .metadata()
@@ -70,18 +80,59 @@ impl<'a> Origin<'a> {
             return Err(ProductImageError::Colon(path.to_owned()));
         }
         if found.is_dir() {
-            return Ok(origin(format!("oci:{name}")));
+            origin.reference = origin.in_folder(path)?;
+            return Ok(origin);
         }
         if found.len() > LIMIT_BYTES {
             return Err(ProductImageError::TooLarge(name.clone()));
         }
-        // `docker save` writes the first kind, and `podman save` either.
-        let of_docker = origin(format!("{DOCKER_ARCHIVE}{name}"));
-        let Err(error) = of_docker.inspect("--raw") else {
-            return Ok(of_docker);
+        let archive = Archive::open(path, name)?;
+        origin.reference = match &archive.docker_manifest {
+            Some(manifest) => match origin.in_docker_archive(&archive.plain, manifest) {
+                // Its OCI index may have other tags.
+                Err(error) if archive.has_oci_index => {
+                    origin.in_folder(&archive.unpack()?).or(Err(error))?
+                }
+                chosen => chosen?,
+            },
+            None => origin.in_folder(&archive.unpack()?)?,
         };
-        let of_oci = origin(format!("oci-archive:{name}"));
-        of_oci.inspect("--raw").map(|_| of_oci).or(Err(error))
+        origin._archive = Some(archive);
+        Ok(origin)
+    }
+
+    /// The position of the image among those of its archive or folder.
+    fn position_in(&self, listed: &[tags::Listed]) -> Result<usize, ProductImageError> {
+        let (_, tag) = split_tag(&self.image.name);
+        tags::choose(listed, tag).map_err(|cause| ProductImageError::Unreadable {
+            name: self.image.name.clone(),
+            cause,
+            remedy: "choose one with PATH:TAG, or save that image alone",
+        })
+    }
+
+    fn in_docker_archive(
+        &self,
+        archive: &Path,
+        manifest: &[u8],
+    ) -> Result<String, ProductImageError> {
+        let listed = tags::of_docker(manifest);
+        if listed.is_empty() {
+            return Err(self.unreadable("its manifest.json lists no image".to_owned()));
+        }
+        let position = self.position_in(&listed)?;
+        Ok(format!("{DOCKER_ARCHIVE}{}:@{position}", archive.display()))
+    }
+
+    fn in_folder(&self, folder: &Path) -> Result<String, ProductImageError> {
+        let listed = tags::of_oci(folder);
+        if listed.is_empty() {
+            return Err(self.unreadable("it has no index.json that lists an image".to_owned()));
+        }
+        Ok(match listed[self.position_in(&listed)?].names.first() {
+            Some(name) => format!("oci:{}:{name}", folder.display()),
+            None => format!("oci:{}", folder.display()),
+        })
     }
 
     /// That of its manifest, as `docker pull` prints it. Docker's archives have no manifest of that kind, so there it
@@ -140,13 +191,11 @@ impl<'a> Origin<'a> {
         timeout: Duration,
     ) -> Result<String, ProductImageError> {
         host::command("skopeo")?;
-        // A compressed archive is expanded to a temporary file, which this limit bounds too.
+        // A manifest may understate the size of a layer.
         let mut all = vec![format!("--fsize={LIMIT_BYTES}"), "skopeo".to_owned()];
         all.push(command.to_owned());
-        if self.image.path().is_none() {
-            let file = credentials_file();
-            all.extend(file.map(|file| format!("--{flag_prefix}authfile={}", file.display())));
-        }
+        let login = self.login.path();
+        all.extend(login.map(|file| format!("--{flag_prefix}authfile={file}")));
         if is_on_loopback(&self.image.name) {
             all.push(format!("--{flag_prefix}tls-verify=false"));
         }
@@ -167,13 +216,13 @@ impl<'a> Origin<'a> {
 
     fn unreadable(&self, cause: String) -> ProductImageError {
         let remedy = match self.image.path() {
-            Some(_) => {
-                "name an archive from `docker save` or an OCI folder, with one image; of several in a folder, choose one with FOLDER:TAG"
-            }
-            None => {
+            Some(_) => "name an archive from `docker save` or `podman save`, or an OCI folder",
+            None if self.login.problems.is_empty() => {
                 "check the name, and log in with `docker login` or `skopeo login`; for a file, begin with ./"
             }
+            None => "check the name, and log in with `skopeo login`, which needs no helper",
         };
+        let cause = [&[cause], &self.login.problems[..]].concat().join("; ");
         ProductImageError::Unreadable {
             name: self.image.name.clone(),
             cause,
@@ -199,21 +248,6 @@ fn is_on_loopback(name: &str) -> bool {
     let host = registry.split(':').next().unwrap_or_default();
     let address = host.parse::<std::net::Ipv4Addr>();
     host == "localhost" || registry.starts_with("[::1]") || address.is_ok_and(|it| it.is_loopback())
-}
-
-/// The user's file of credentials. Under sudo, skopeo would look only for root's.
-fn credentials_file() -> Option<PathBuf> {
-    let below = |variable, rest| Some(Path::new(&env::var_os(variable)?).join(rest));
-    let of_sudo = env::var("SUDO_UID").ok();
-    let candidates = [
-        env::var_os("REGISTRY_AUTH_FILE").map(PathBuf::from),
-        below("DOCKER_CONFIG", "config.json"),
-        below("XDG_RUNTIME_DIR", "containers/auth.json"),
-        of_sudo.map(|user| PathBuf::from(format!("/run/user/{user}/containers/auth.json"))),
-        below("HOME", ".config/containers/auth.json"),
-        below("HOME", ".docker/config.json"),
-    ];
-    candidates.into_iter().flatten().find(|file| file.is_file())
 }
 
 #[cfg(test)]

@@ -6,7 +6,11 @@
 //!
 //! Parsing reads nothing but the names of files, so a dry run reaches no registry. Pinning needs no root.
 
+mod archive;
 mod fetch;
+mod login;
+mod signal;
+mod tags;
 pub(super) mod unpack;
 
 use std::{
@@ -17,7 +21,7 @@ use std::{
 };
 
 use harness_core::{
-    frame::image::{AS_HARNESS, ENTER, ImageSettings, OWN_FOLDER, UNPACKED},
+    frame::image::{AS_HARNESS, ENTER, FIND, ImageSettings, OWN_FOLDER, ROOT, UNPACKED},
     sync::Lock,
 };
 use serde::{Deserialize, Serialize};
@@ -30,7 +34,8 @@ pub const LIMIT_BYTES: u64 = 4 << 30;
 const DIGEST_PREFIX: &str = "sha256:";
 const DIGEST_DIGITS: usize = 64;
 const SHOWN_DIGITS: usize = 8;
-const ARCHIVE_ENDINGS: [&str; 3] = [".tar", ".tar.gz", ".tgz"];
+const CAUSE_CHARS: usize = 300;
+const ARCHIVE_ENDINGS: [&str; 6] = [".tar", ".tar.gz", ".tgz", ".tar.xz", ".tar.zst", ".tar.bz2"];
 
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -204,6 +209,22 @@ pub fn in_image(user: Option<&str>, script: &str) -> String {
 /// The same for a script of the harness. It runs as root, and with the node's programs only.
 pub fn in_image_as_harness(script: &str) -> String {
     entering(AS_HARNESS, script)
+}
+
+/// A command for a node that prints its path of a program of the unpacked image, and fails if there is none.
+pub fn find_in_image(program: &str) -> String {
+    format!("{UNPACKED}{OWN_FOLDER}/agent {FIND} {}", quote(program))
+}
+
+/// A command for a node that lists the files of an image's root which may be data, and were changed after the file `mark`.
+/// That is a word of the shell. The volumes are not mounted where the command runs, so it does not list their files.
+pub fn files_changed_in_root(mark: &str) -> String {
+    // Kafka and RocksDB keep data in files such as `000012.log`.
+    format!(
+        r"(cd {ROOT} && find . -xdev \( -path ./.harness -o -path ./etc -o -path ./run -o -path ./var/run -o -path ./var/log \
+  -o -name logs -o -name .cache -o -name __pycache__ -o -name 'hsperfdata_*' \) -prune -o -type f -size +0 -newer {mark} \
+  ! -name '[!0-9]*.log' ! -name '*.pid' ! -name '*.lock' ! -name '.*history' -printf '/%P\n')"
+    )
 }
 
 #[cfg(test)]

@@ -18,12 +18,15 @@ use std::{
 
 use harness_core::{
     frame::image::{
-        ENTER, ENTRY_POINT, ImageSettings, OWN_FOLDER, SETTINGS_FILE, TOOL_PREFIX, UNPACKED,
+        ENTER, ENTRY_POINT, ImageSettings, OWN_FOLDER, SETTINGS_FILE, STOP_SIGNAL_FILE,
+        TOOL_PREFIX, UNPACKED,
     },
     text,
 };
 
-use super::{LIMIT_BYTES, ProductImage, ProductImageError, fetch::Origin, is_digest};
+use super::{
+    CAUSE_CHARS, LIMIT_BYTES, ProductImage, ProductImageError, fetch::Origin, is_digest, signal,
+};
 use crate::{
     agent_image, host,
     image::{ImageError, OwnBuild, finish, own},
@@ -31,13 +34,12 @@ use crate::{
 };
 
 /// Increment when the layout changes, or the agent's part in it.
-pub const LAYOUT_VERSION: u32 = 1;
+pub const LAYOUT_VERSION: u32 = 2;
 const STEP_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 /// Even an empty file takes about this much, so the limit on the size also bounds their number.
 const ENTRY_BYTES: u64 = 4096;
 const VERSION_LABEL: &str = "org.opencontainers.image.version";
 const VERSION_CHARS: usize = 40;
-const CAUSE_CHARS: usize = 300;
 
 /// Makes `rootfs` the image `base` with the product's image in it. The builds go into the latter. `stamp` differs for
 /// any two results.
@@ -212,6 +214,10 @@ fn write_own_folder(
         ("version", format!("{} {digest}", version(settings, digest))),
     ] {
         finish::write(&own, name, 0o644, &text)?;
+    }
+    if let Some((number, name)) = signal::parse(&settings.stop_signal) {
+        let file = STOP_SIGNAL_FILE.trim_start_matches('/');
+        finish::write(root, file, 0o644, &format!("{number} {name}"))?;
     }
     let text = serde_json::json!(settings).to_string();
     finish::write(root, SETTINGS_FILE.trim_start_matches('/'), 0o644, &text)?;

@@ -8,20 +8,21 @@ use harness_capabilities::{
 use harness_checkers::total_queue::EMPTY;
 use harness_config::options::Values;
 use harness_core::{sync::Lock, view::Member};
-use harness_lab::{Node, patience::scaled, remedy::chain};
+use harness_lab::{Node, image::product::files_changed_in_root, patience::scaled, remedy::chain};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Definition, FileSystem, Loaded, SCRIPT_TIMEOUT,
+    COPY_TIMEOUT, Definition, FileSystem, Loaded, SCRIPT_TIMEOUT,
     catalog::Settings,
+    command::excerpt,
     format::{IMAGE, PROCEDURES, ReaderDefinition},
     membership::FORM_TIMEOUT,
 };
 use crate::{
     client::{Completion, Invocation},
-    systems::{Configured, System, SystemError, save_restore::SaveRestore},
+    systems::{Configured, System, SystemError, save_restore::SaveRestore, supervised},
     workload::{Workload, WorkloadDescriptor, lock, unique_ids::GENERATE},
 };
 
@@ -520,7 +521,35 @@ impl FileSystem {
         ))
     }
 
+    /// Fails if a write changes a file in the root of an image. No fault of the disk reaches that, and a reboot loses it.
+    async fn require_data_in_data_folders(&self, members: &[Node]) -> Result<(), String> {
+        if !self.has_image() {
+            return Ok(());
+        }
+        let mark = self.path("before-write");
+        for node in members {
+            // The times of files advance in steps of some milliseconds.
+            let script = format!("touch {mark} && sleep 0.05");
+            let marked = supervised::script(node, "note the time", script, SCRIPT_TIMEOUT);
+            marked.await.map_err(text)?;
+        }
+        self.wait_until_formed(members).await.map_err(text)?;
+        for node in members {
+            let script = files_changed_in_root(&mark);
+            let changed = supervised::script(node, "look for its data", script, COPY_TIMEOUT);
+            if let Some(file) = changed.await.map_err(text)?.lines().next() {
+                return Err(format!(
+                    "a write changes {} on {}, which is in no volume, so no fault of the disk would reach it; name its folder under data, or if it is a log, name it under logs",
+                    excerpt(file),
+                    node.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
     async fn try_restore(&self, members: &[Node]) -> Tried {
+        self.require_data_in_data_folders(members).await?;
         for node in members {
             self.save(node, "system check").await.map_err(text)?;
         }

@@ -6,7 +6,12 @@
 //!
 //! For a system from packages, a function here leaves its script as it is, or returns an empty one.
 
-use harness_core::frame::image::{ENTRY_POINT, MOUNTS_FILE, OWN_FOLDER, ROOT, UNPACKED};
+use std::path::Path;
+
+use harness_capabilities::CapabilityError;
+use harness_core::frame::image::{
+    ENTRY_POINT, MOUNTS_FILE, OWN_FOLDER, ROOT, STOP_SIGNAL_FILE, UNPACKED,
+};
 use harness_lab::{
     Node,
     cores::FIND_NAMES,
@@ -15,6 +20,7 @@ use harness_lab::{
 };
 
 use super::{FileSystem, template};
+use crate::systems::supervised::read_if_exists;
 
 /// On the node, where the changes to the root are kept. It is in memory, because an overlay cannot write to another.
 const CHANGES: &str = "/.harness/changes";
@@ -34,6 +40,19 @@ impl FileSystem {
     /// The user of the server is that of all commands.
     fn user_in_image(&self) -> Option<&str> {
         self.definition.processes[0].user.as_deref()
+    }
+
+    /// The number and the name of the signal by which the running image wants to be stopped, if it names one.
+    pub(super) async fn own_stop_signal(
+        &self,
+        node: &Node,
+    ) -> Result<Option<(i32, String)>, CapabilityError> {
+        if !self.has_image() {
+            return Ok(None);
+        }
+        let text = read_if_exists(node, Path::new(&format!("{ROOT}{STOP_SIGNAL_FILE}"))).await?;
+        let words = text.as_deref().and_then(|text| text.split_once(' '));
+        Ok(words.and_then(|(number, name)| Some((number.parse().ok()?, name.to_owned()))))
     }
 
     /// The script for a node that runs a command of the file.
@@ -128,13 +147,15 @@ HARNESS_OWNER=$({owner}) && export HARNESS_OWNER && {furnish} </etc/hosts >&2 ||
             .map(|folder| quote(folder.trim_end_matches('/')));
         let mut script = format!(
             r#"set -e
-mkdir -p /etc && rm -f /etc/hosts && cat >/etc/hosts
+mkdir -p /etc && rm -f /etc/hosts /etc/hostname && cat >/etc/hosts && uname -n >/etc/hostname
 [ -e /tmp ] || mkdir -m 1777 /tmp
 : >{MOUNTS_FILE}
 {{ printf '%s\n' {folders}; cat {OWN_FOLDER}/volumes; }} | sed -n '\|^/.|p' | sort -u >{OWN_FOLDER}/folders
 while read -r folder; do mkdir -p "$folder"; done <{OWN_FOLDER}/folders
 while read -r folder; do
   kept={data}/volume$(printf %s "$folder" | tr -c 'A-Za-z0-9._' -)
+  # /data/a/b and /data/a-b get the same name.
+  while cut -d' ' -f1 {MOUNTS_FILE} | grep -qxF "$kept"; do kept=$kept-; done
   if [ ! -d "$kept" ]; then
     cp -a "$folder/." "$kept"
     [ "$HARNESS_OWNER" = 0:0 ] || chown "$HARNESS_OWNER" "$kept"

@@ -90,6 +90,8 @@ struct FileSystemInner {
     captured: Mutex<BTreeSet<(String, String)>>,
     /// The processes that a step has asked to stop, as node and pid.
     stopped: Mutex<BTreeSet<(String, u32)>>,
+    /// The processes that got their image's stop signal, as node, pid and signal.
+    signalled: Mutex<BTreeSet<(String, u32, i32)>>,
     /// The commands that ran, while `system check` wants them.
     transcript: Mutex<Option<Vec<check::Exchange>>>,
 }
@@ -121,6 +123,7 @@ impl FileSystem {
             patterns: Mutex::default(),
             captured: Mutex::default(),
             stopped: Mutex::default(),
+            signalled: Mutex::default(),
             transcript: Mutex::default(),
         }))
     }
@@ -254,6 +257,7 @@ impl System for FileSystem {
 
     async fn captured_values(&self, node: &Node) -> Vec<(String, String)> {
         self.remember_kept_captures(node).await;
+        self.remember_variables(node).await;
         self.captured.locked().iter().cloned().collect()
     }
 

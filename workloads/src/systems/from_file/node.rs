@@ -276,6 +276,14 @@ impl Program for FileSystem {
         self.first_on(node).newest_process(node).await
     }
 
+    async fn server_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
+        self.first_on(node).server_process(node).await
+    }
+
+    fn pid_file(&self) -> Option<PathBuf> {
+        self.process_at(0).pid_file()
+    }
+
     fn processes(&self) -> Vec<Arc<dyn NamedProcess>> {
         let named = self.all_processes().take(self.file.processes.len());
         named.map(|process| Arc::new(process) as _).collect()

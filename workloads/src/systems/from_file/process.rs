@@ -12,7 +12,11 @@ use async_trait::async_trait;
 use harness_capabilities::{
     CapabilityError, Kill, NamedProcess, Pause, ProcessEvidence, Program, Start, Stop,
 };
-use harness_core::{meta::ProcessExit, sync::Lock};
+use harness_core::{
+    frame::{FIND_SERVER, OUTPUT_PIPE_VARIABLE},
+    meta::ProcessExit,
+    sync::Lock,
+};
 use harness_lab::{Node, image::product::in_image, shell::quote};
 
 use super::{
@@ -29,8 +33,21 @@ use crate::systems::{
 pub(super) const START: &str = "start";
 /// With a pid, the line of the log after which that process writes.
 const STARTED: &str = "harness: started process";
-/// The code with which Java and shell scripts exit when they are asked to stop.
-const EXIT_AFTER_SIGTERM: i32 = 143;
+
+/// The variables that make the supervisor give a process a pipe for its output. So a command may open `/dev/stderr`.
+fn with_output_pipe() -> Vec<(String, String)> {
+    vec![(OUTPUT_PIPE_VARIABLE.to_owned(), "yes".to_owned())]
+}
+
+/// Does the same for the command in `"$@"`, in a start from the ledger, which has no supervisor.
+fn pipe_output_to(log: &Path) -> String {
+    format!(
+        r#"rm -f {log}.pipe && mkfifo -m 666 {log}.pipe || exit 1
+setsid cat {log}.pipe </dev/null >>{log} 2>&1 &
+set -- /bin/sh -c 'exec "$@" >"$0" 2>&1' {log}.pipe "$@""#,
+        log = log.display()
+    )
+}
 
 fn stands_by(why: &str) -> ProcessEvidence {
     ProcessEvidence {
@@ -207,7 +224,10 @@ elif [ -n "$program" ]; then ln -sfn "$program" $own; fi
     ) -> Result<(), CapabilityError> {
         let command = first.unwrap_or(&self.written.start);
         let argv = ["/bin/sh", "-c", &self.start_text(node, command, values)].map(str::to_owned);
-        let started = self.supervised.start(node, argv.into(), Vec::new()).await;
+        let started = self
+            .supervised
+            .start(node, argv.into(), with_output_pipe())
+            .await;
         let shown = template::replacing_shell(command, values);
         self.system
             .record(&self.field("start"), node, &shown, || match &started {
@@ -276,7 +296,7 @@ impl Start for FileProcess {
             return Ok(stands_by("it is in no cluster"));
         }
         let argv = vec!["/bin/sh".to_owned(), script];
-        match self.supervised.launch(node, argv, Vec::new()).await {
+        match self.supervised.launch(node, argv, with_output_pipe()).await {
             Err(_) if self.has_ended_by_design(node).await? => {
                 Ok(stands_by("its log says that it is no member"))
             }
@@ -286,8 +306,11 @@ impl Start for FileProcess {
 
     fn start_script(&self, _node: &Node) -> String {
         let (at, script) = (self.supervised, self.start_file());
-        let unless_standing_by = format!("[ -e {script} ] || {{ echo 'stands by'; exit 0; }}");
-        at.start_script(&[], &["/bin/sh".to_owned(), script], &unless_standing_by)
+        let prepare = format!(
+            "[ -e {script} ] || {{ echo 'stands by'; exit 0; }}\n{}",
+            pipe_output_to(&at.log_file())
+        );
+        at.start_script(&[], &["/bin/sh".to_owned(), script], &prepare)
     }
 
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
@@ -338,6 +361,24 @@ impl FileProcess {
         ))
     }
 
+    /// That is SIGTERM, unless an image names another.
+    async fn send_stop_signal(
+        &self,
+        node: &Node,
+        at_ns: Option<i64>,
+    ) -> Result<ProcessEvidence, CapabilityError> {
+        let process = self.supervised;
+        let Some((signal, name)) = self.system.own_stop_signal(node).await? else {
+            return process.stop(node, "SIGTERM", scripts::TERM, at_ns).await;
+        };
+        if let Some(pid) = process.running(node).await? {
+            let signalled = (node.name.to_string(), pid, signal);
+            self.system.signalled.locked().insert(signalled);
+        }
+        let command = format!("kill -{signal} \"$pid\"");
+        process.stop(node, &name, &command, at_ns).await
+    }
+
     async fn request_stop(
         &self,
         node: &Node,
@@ -347,7 +388,7 @@ impl FileProcess {
         let (Some(command), Some(pid)) =
             (&self.written.stop, process.running_by_files(node).await?)
         else {
-            return process.stop(node, "SIGTERM", scripts::TERM, at_ns).await;
+            return self.send_stop_signal(node, at_ns).await;
         };
         let mut values = system.values(node);
         values.insert("pid".to_owned(), pid.to_string());
@@ -403,6 +444,19 @@ impl Program for FileProcess {
         self.supervised.newest(node).await
     }
 
+    async fn server_process(&self, node: &Node) -> Result<Option<u32>, CapabilityError> {
+        let Some(started) = self.newest_process(node).await? else {
+            return Ok(None);
+        };
+        // The shell's parent is the agent.
+        let script = format!(
+            r#""/proc/$PPID/exe" {FIND_SERVER} {started} "$(command -v {})""#,
+            quote(&self.program().to_string_lossy())
+        );
+        let found = supervised::script(node, "find its server", script, SCRIPT_TIMEOUT).await?;
+        Ok(Some(found.trim().parse().unwrap_or(started)))
+    }
+
     fn pid_file(&self) -> Option<PathBuf> {
         Some(self.supervised.pid_file())
     }
@@ -422,10 +476,14 @@ impl NamedProcess for FileProcess {
         let mut exits = self.supervised.read_exits(node).await?;
         let by_design = self.ended_by_design(node).await?;
         let stopped = self.system.stopped.locked();
+        let signalled = self.system.signalled.locked();
         for exit in &mut exits {
             let was_stopped = stopped.contains(&(node.name.to_string(), exit.pid));
-            exit.expected = (exit.code.is_some() && by_design.contains(&exit.pid))
-                || (exit.code == Some(EXIT_AFTER_SIGTERM) && was_stopped);
+            let was_sent = |signal| signalled.contains(&(node.name.to_string(), exit.pid, signal));
+            // Programs answer a request to stop with any code, such as 1 or 143. A crash signal or a core is a crash all the same.
+            exit.expected = was_stopped
+                || exit.signal.is_some_and(was_sent)
+                || (exit.code.is_some() && by_design.contains(&exit.pid));
         }
         Ok(exits)
     }
@@ -437,6 +495,19 @@ mod tests {
 
     use super::*;
     use crate::systems::from_file::of_config;
+
+    #[test]
+    fn a_start_from_the_ledger_may_reopen_its_output_and_the_log_stays_whole() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        std::fs::write(&log, "panic\n").unwrap();
+        let script = pipe_output_to(&log) + "\n\"$@\"; wait";
+        let daemon = ["sh", "-c", "echo starting >/dev/stderr"];
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", &script, "sh"]).args(daemon);
+        assert!(shell.status().unwrap().success());
+        assert_eq!(std::fs::read_to_string(log).unwrap(), "panic\nstarting\n");
+    }
 
     #[test]
     fn etcd_is_excused_only_for_the_errors_of_a_joiner_and_for_its_removal() {

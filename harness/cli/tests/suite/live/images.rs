@@ -1,9 +1,10 @@
 //! Products from container images. The images are made here, from the programs that the lab's nodes have.
 
+mod entry_point;
 mod registry;
 
 use std::{
-    fs,
+    env, fs,
     path::PathBuf,
     process::{Command, Output},
 };
@@ -66,6 +67,8 @@ impl Project {
         command.current_dir(self.0.path());
         command.env("HARNESS_RESULTS", self.0.path());
         command.env("REGISTRY_AUTH_FILE", self.path("auth.json"));
+        let path = format!("{}:{}", self.0.path().display(), env::var("PATH").unwrap());
+        command.env("HOME", self.0.path()).env("PATH", path);
         command.args(arguments.split(' ')).output().unwrap()
     }
 
@@ -83,11 +86,11 @@ fn etcd_from_an_image_is_defragmented_and_upgraded_and_its_core_has_a_backtrace(
     project.shell(
         "echo second >>root/usr/bin/etcd && tar -cf newer.tar -C root usr/bin/etcd
          cp -r image second && umoci raw add-layer --image second:1 newer.tar
-         skopeo copy --quiet oci:second:1 docker-archive:second.tar",
+         skopeo copy --quiet oci:second:1 docker-archive:second.tar && gzip -1 second.tar",
     );
     let scenario = r#"
 title: etcd from an image
-options: {system: etcd, workload: membership, initial: 3, upgrade-to: ./second.tar}
+options: {system: etcd, workload: membership, initial: 3, upgrade-to: ./second.tar.gz}
 steps:
   - shell: in-image sh -c 'echo $(id -u) $GOTRACEBACK; test ! -e /bin/sh'
     via: n1
@@ -129,8 +132,14 @@ fn a_registry_needs_its_password_and_no_run_keeps_that() {
     expect_code(&refused, 254);
     assert!(stderr(&refused).contains("docker login"));
 
-    let file = json!({"auths": {address.to_string(): {"auth": registry::CREDENTIALS}}});
-    fs::write(project.path("auth.json"), file.to_string()).unwrap();
+    // As Docker does with a keyring, a helper keeps the login in the home folder.
+    fs::write(project.path("auth.json"), r#"{"auths": {}}"#).unwrap();
+    let login = json!({"Username": "tester", "Secret": "open-sesame"});
+    project.shell(&format!(
+        r#"mkdir .docker && echo '{{"credsStore": "home"}}' >.docker/config.json && echo '{login}' >login
+        printf '#!/bin/sh\ngrep -qx {address} && cat "$HOME/login"\n' >docker-credential-home
+        chmod +x docker-credential-home"#
+    ));
     expect_code(&project.harness(&new), 0);
     let draft = fs::read_to_string(project.path("mine.yaml")).unwrap();
     for line in [r#"program: "/usr/bin/etcd""#, "ports: [2380]", "/etcd-data"] {

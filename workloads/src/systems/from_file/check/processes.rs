@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use harness_capabilities::{Kill, Start, Stop};
+use harness_core::frame::FIND_SERVER;
 use harness_lab::{Node, patience::scaled, shell::quote};
 use tokio::time::{Instant, sleep};
 
@@ -45,6 +46,10 @@ impl FileProcess {
         };
         let pid = self.supervised.running(node).await.map_err(text)?;
         let pid = pid.ok_or("the process has ended; keep it in the foreground")?;
+        // Without a program, the agent looks only below an init.
+        let script = format!(r#""/proc/$PPID/exe" {FIND_SERVER} {pid} ''"#);
+        let below_init = supervised::script(node, "find its server", script, SCRIPT_TIMEOUT).await;
+        let pid = below_init.map_err(text)?.trim().parse().unwrap_or(pid);
         let (program, role) = (
             &self.written.program,
             if self.written.name.is_empty() {

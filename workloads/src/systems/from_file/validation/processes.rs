@@ -72,17 +72,21 @@ impl Validation<'_> {
                 process.stop.as_deref().unwrap_or_default(),
                 &with_pid,
             )?;
-            let is_user = |user: &String| {
-                user.starts_with(|first| first != '-')
-                    && user
+            let is_name = |name: &str| {
+                name.starts_with(|first| first != '-')
+                    && name
                         .chars()
                         .all(|letter| letter.is_ascii_alphanumeric() || "_-.".contains(letter))
             };
-            self.require(
-                process.user.iter().all(is_user),
-                &field("user"),
-                "is no user's name; write one that the packages create",
-            )?;
+            let (parts, problem) = match self.further.image {
+                Some(_) => (
+                    2,
+                    "is no user of the image; write USER or USER:GROUP, each as a name or a number",
+                ),
+                None => (1, "is no user's name; write one that the packages create"),
+            };
+            let is_user = |user: &String| user.splitn(parts, ':').all(is_name);
+            self.require(process.user.iter().all(is_user), &field("user"), problem)?;
             self.logs(&field("logs"), &process.logs)?;
             self.config(&field("config-once"), &process.config_once)?;
         }
