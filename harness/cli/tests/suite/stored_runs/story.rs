@@ -112,3 +112,15 @@ fn an_exit_soon_after_a_start_is_told_with_the_kill_before_it_although_another_f
         assert!(story.contains(words), "{words}: {story}");
     }
 }
+
+#[test]
+fn a_daemon_that_does_not_start_again_is_told_with_its_own_error() {
+    for text in outputs(&unpacked("failed-start.tar.gz")) {
+        for words in [
+            "n2 did not come back: Error: unmarshall info.yaml",
+            "n2 exits with code 1, and does not run again.",
+        ] {
+            assert!(text.contains(words), "{words}: {text}");
+        }
+    }
+}
