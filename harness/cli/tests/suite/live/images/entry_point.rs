@@ -6,21 +6,23 @@ use super::*;
 const MAKE_ENTRY_POINT: &str = r#"
 mkdir -p more/usr/bin && cp /bin/dash more/usr/bin/dumb-init
 cat >more/init <<'END'
-trap 'kill -INT $!' INT
+trap 'kill -TERM $!' USR1
 /.harness/bin/sh /entry "$@" &
 wait $!
 code=$?
-[ $code = 130 ] || exit $code
+[ $code = 138 ] || exit $code
 wait $!
 END
 cat >more/entry <<'END'
 echo "entry point on $(cat /etc/hostname), with $DB_PASSWORD" >/dev/stderr
 etcd --version >/dev/null || echo 'the first call failed'
+# A start counts only if the process lives for a moment.
+sleep 0.5
 exec etcd "$@"
 END
 chmod -R a+rX more && tar -cf more.tar --owner=0 --group=0 -C more .
 umoci raw add-layer --image image:1 more.tar
-umoci config --image image:1 --config.entrypoint dumb-init --config.entrypoint /init --config.stopsignal SIGINT \
+umoci config --image image:1 --config.entrypoint dumb-init --config.entrypoint /init --config.stopsignal SIGUSR1 \
   --config.env DB_PASSWORD=Zq-of-the-image-77 --config.volume /data/a/b --config.volume /data/a-b
 "#;
 /// Its data is in no volume.
@@ -65,14 +67,14 @@ fn faults_reach_the_server_under_an_init_and_data_outside_the_volumes_is_found()
     // This gives the project etcd's client.
     expect_code(&project.harness("system new mine --from=etcd"), 0);
     fs::write(project.path("mine.yaml"), SYSTEM).unwrap();
-    let output = project.scenario(SCENARIO, "");
+    let output = project.scenario(SCENARIO, "--image=./image");
     let printed = stdout(&output) + &stderr(&output);
     assert!(printed.contains("not reproduced"), "{printed}");
     assert!(printed.contains("but to /tmp/etcd/"), "{printed}");
 
     let read = |file| fs::read_to_string(project.0.latest().join(file)).unwrap();
     let (ledger, log) = (read("ledger.jsonl"), read("logs/n1/mine.log"));
-    assert!(ledger.contains("gone after SIGINT"), "{ledger}");
+    assert!(ledger.contains("gone after SIGUSR1"), "{ledger}");
     let init = &project.0.json("meta.json")["nodes"][0]["exits"][0]["pid"];
     assert!(ledger.contains("clock functions of process"), "{ledger}");
     assert!(!ledger.contains(&format!("clock functions of process {init} ")));
