@@ -49,18 +49,42 @@ pub(super) fn unanswered(error: &RestError) -> ChangeError {
     }
 }
 
-/// The answer as JSON, or the error in it.
+/// The answer as JSON, or the error in it. The wait for an operation sends the status 200 before it waits, so only the
+/// body shows whether it has failed.
 pub(super) fn decode(status: StatusCode, body: &[u8]) -> Result<Value, ChangeError> {
     let answer: Value = serde_json::from_slice(body)
         .map_err(|error| unanswered(&RestError::Malformed(error.to_string())))?;
-    let message = answer["error"].as_str().unwrap_or_default();
-    if status.is_client_error() {
-        return Err(ChangeError::Refused(op_error(REFUSED, message)));
+    if status.is_success() && answer["type"] != "error" {
+        return Ok(answer);
     }
-    if !status.is_success() {
-        return Err(ChangeError::Indeterminate(op_error(FAILED, message)));
+    let message = match answer["error"].as_str() {
+        Some(text) if !text.is_empty() => text.to_owned(),
+        _ => format!("the daemon answered {status} with an error that has no text"),
+    };
+    Err(match status.is_client_error() {
+        true => ChangeError::Refused(op_error(REFUSED, message)),
+        false => ChangeError::Indeterminate(op_error(FAILED, message)),
+    })
+}
+
+/// The outcome of an operation, from the answer to the wait for it. Older releases answer with the failed operation,
+/// and newer ones with its error alone.
+fn outcome_of_operation(waited: Result<Value, ChangeError>) -> Result<(), ChangeError> {
+    let operation = waited.map_err(|error| match error {
+        // The operation is unknown by now, as after the restart of its member.
+        ChangeError::Refused(error) if error.kind == REFUSED => {
+            ChangeError::Indeterminate(op_error(FAILED, error.message))
+        }
+        error => partly_done(error),
+    })?;
+    if operation["status_code"] == SUCCESS {
+        return Ok(());
     }
-    Ok(answer)
+    let message = match operation["err"].as_str() {
+        Some(text) if !text.is_empty() => text.to_owned(),
+        _ => format!("the operation has the status {}", operation["status"]),
+    };
+    Err(ChangeError::Indeterminate(op_error(FAILED, message)))
 }
 
 impl<F: Flavor> Api<'_, F> {
@@ -109,18 +133,52 @@ impl<F: Flavor> Api<'_, F> {
         else {
             return Ok(());
         };
-        let operation = self.get(&format!("/1.0/operations/{id}/wait")).await;
-        let operation = operation.map_err(|error| match error {
-            // The operation is unknown by now, as after the restart of its member.
-            ChangeError::Refused(error) if error.kind == REFUSED => {
-                ChangeError::Indeterminate(op_error(FAILED, error.message))
-            }
-            error => partly_done(error),
-        })?;
-        if operation["status_code"] == SUCCESS {
-            return Ok(());
+        outcome_of_operation(self.get(&format!("/1.0/operations/{id}/wait")).await)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn waited(status: u16, body: &str) -> Result<(), ChangeError> {
+        let answer = decode(StatusCode::from_u16(status).unwrap(), body.as_bytes());
+        outcome_of_operation(answer.map(|mut answer| answer["metadata"].take()))
+    }
+
+    #[test]
+    fn a_failed_operation_has_its_error_in_each_form_of_the_answer() {
+        let success = r#"{"type":"sync","metadata":{"status":"Success","status_code":200}}"#;
+        assert_eq!(waited(200, success), Ok(()));
+        for (status, body, expected) in [
+            (
+                200,
+                r#"{"type":"error","error_code":500,"error":"Failed to run: forkstart","metadata":null}"#,
+                "Failed to run: forkstart",
+            ),
+            (
+                200,
+                r#"{"type":"error","error_code":409,"error":"It exists already","metadata":null}"#,
+                "It exists already",
+            ),
+            (
+                200,
+                r#"{"type":"sync","metadata":{"status":"Failure","status_code":400,"err":"No space"}}"#,
+                "No space",
+            ),
+            (
+                200,
+                r#"{"type":"sync","metadata":{"status":"Cancelled","status_code":401,"err":""}}"#,
+                "the operation has the status \"Cancelled\"",
+            ),
+            (
+                404,
+                r#"{"type":"error","error_code":404,"error":"Operation not found"}"#,
+                "Operation not found",
+            ),
+        ] {
+            let error = ChangeError::Indeterminate(op_error(FAILED, expected));
+            assert_eq!(waited(status, body), Err(error));
         }
-        let message = operation["err"].as_str().unwrap_or_default();
-        Err(ChangeError::Indeterminate(op_error(FAILED, message)))
     }
 }
