@@ -124,7 +124,7 @@ known:
       6fd8b3d9: "lxd removed-is-out: still-inside"
     needs:
       operations: [{ f: [remove, retry-remove], value: { force: true } }]
-      log: Deleting member from cluster.* force=1 name={member}
+      log: Deleting member from cluster.* force=(1|true) name={member}
       any-node: true
       within: 60s
 
@@ -159,7 +159,7 @@ known:
     version: incus 7.0 and later
     needs:
       operations: [{ f: join, outcome: info }]
-      log: Deleting member from cluster.* force=1 name={member}
+      log: Deleting member from cluster.* force=(1|true) name={member}
       any-node: true
       missing-from: truststore
 

@@ -96,6 +96,12 @@
     logs: [[n1, 1, 'msg="Deleting member from cluster" force=1 name=n4']]
   new: [["true", "false"], [name=n4, name=n2]]
 - run: |
+    version: lxd 6.9
+    witnesses: [[removed-is-out, still-inside, 16, 16, {member: n4}, [0]]]
+    operations: [[remove, {member: n4, force: true}, 0, 1, null]]
+    logs: [[n1, 1, 'msg="Deleting member from cluster" force=true name=n4']]
+  new: [[force=true, force=false], [name=n4, name=n2]]
+- run: |
     version: incus 7.0.2
     witnesses: [[three-source-agreement, half-a-member, 3, 60, {member: n4, listed_in: [truststore], missing_from: [truststore, raft], change: join}, [0]]]
     operations: [[join, {member: n4}, 1, 2, Failed to save cluster certificate]]
