@@ -33,6 +33,7 @@ pub(super) type Body = BoxBody<Bytes, io::Error>;
 #[serde(default)]
 struct Envelope {
     error: String,
+    error_code: u16,
     operation: String,
     metadata: Value,
 }
@@ -296,10 +297,18 @@ fn full(bytes: &[u8]) -> Body {
 fn envelope(name: &str, status: StatusCode, bytes: &[u8]) -> Result<Envelope, ServerError> {
     let parsed: Result<Envelope, _> = serde_json::from_slice(bytes);
     if status.is_success() {
-        return parsed.map_err(|error| ServerError::BadResponse {
+        let envelope = parsed.map_err(|error| ServerError::BadResponse {
             call: name.to_owned(),
             detail: error.to_string(),
-        });
+        })?;
+        // The wait for an operation sends its status before it waits, and the operation's error afterwards.
+        if envelope.error_code != 0 {
+            return Err(ServerError::Operation {
+                call: name.to_owned(),
+                detail: envelope.error,
+            });
+        }
+        return Ok(envelope);
     }
     Err(ServerError::Refused {
         call: name.to_owned(),
@@ -314,4 +323,16 @@ fn envelope(name: &str, status: StatusCode, bytes: &[u8]) -> Result<Envelope, Se
 /// The body of a change of an instance's state.
 pub(super) fn state_change(action: &str) -> Value {
     json!({ "action": action, "timeout": 30, "force": true })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_that_follows_the_status_200_is_that_of_the_operation() {
+        let body = br#"{"type":"error","error_code":500,"error":"No space","metadata":null}"#;
+        let error = envelope("GET wait", StatusCode::OK, body).unwrap_err();
+        assert!(matches!(error, ServerError::Operation { detail, .. } if detail == "No space"));
+    }
 }
