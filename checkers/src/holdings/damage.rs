@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use harness_core::holdings::{Audit, HoldingsSource, MemberStatus, ObjectKind, Sighting};
 
-use super::expected::{ExpectedObject, ObjectId};
+use super::expected::{AllowedContents, ExpectedObject, ObjectId};
 
 /// What is wrong with an object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Damage {
     Lost,
     Unexpected,
@@ -21,6 +21,7 @@ pub(super) enum Damage {
     Misplaced,
     LeftBehind,
     Blocked,
+    Unusable,
 }
 
 impl Damage {
@@ -39,7 +40,13 @@ impl Damage {
             Self::Misplaced => ("misplaced", "is outside its cluster group"),
             Self::LeftBehind => ("left-behind", "leaves a row or a folder behind"),
             Self::Blocked => ("blocked", "is refused a valid request for good"),
+            Self::Unusable => ("unusable", "cannot be used"),
         }
+    }
+
+    /// Whether the object itself is whole, so that this explains no failure of a request.
+    pub fn is_about_place(self) -> bool {
+        matches!(self, Self::NotEvacuated | Self::Misplaced)
     }
 }
 
@@ -51,6 +58,24 @@ fn require(holds: bool, damage: Damage, expectation: impl FnOnce() -> String) ->
         true => Ok(()),
         false => Err((damage, expectation())),
     }
+}
+
+fn allows(allowed: &AllowedContents, contents: Option<&String>) -> bool {
+    let allowed = allowed.as_ref();
+    allowed.is_none_or(|all| contents.is_some_and(|contents| all.contains(contents)))
+}
+
+/// Whether a folder has all files of its object.
+fn has_files(folder: &Sighting, allowed: &AllowedContents) -> bool {
+    !folder.is_hollow && !folder.is_corrupt && allows(allowed, folder.contents.as_ref())
+}
+
+/// Whether a row or a folder has the snapshot, with all its files if they were read.
+fn has_snapshot(stored: &Sighting, name: &str, allowed: &AllowedContents) -> bool {
+    let contents = stored.snapshot_contents.get(name);
+    stored.snapshots.contains(name)
+        && !stored.corrupt_snapshots.contains(name)
+        && (contents.is_none() || allows(allowed, contents))
 }
 
 /// One object in one audit.
@@ -75,19 +100,19 @@ impl<'a> Comparison<'a> {
         self.own(self.audit.listed().unwrap_or_default())
     }
 
-    fn group_of(&self, entry: &'a Sighting) -> Option<&'a String> {
+    pub fn group_of(&self, entry: &'a Sighting) -> Option<&'a String> {
         entry.group.as_ref().or(self.expected.group.as_ref())
     }
 
-    /// What one member's API alone can show.
-    pub fn inspect_listing(&self) -> Inspection {
+    /// Whether one member's API lists it as often as it should.
+    pub fn inspect_existence(&self) -> Inspection {
         let (expected, listed) = (self.expected, self.listed());
-        let Some(entry) = listed.first() else {
+        if listed.is_empty() {
             let must_exist = expected.exists == Some(true);
             return require(!must_exist, Damage::Lost, || {
                 "No request has deleted it.".into()
             });
-        };
+        }
         require(expected.exists != Some(false), Damage::Unexpected, || {
             "It was deleted, or its creation was refused.".into()
         })?;
@@ -97,7 +122,14 @@ impl<'a> Comparison<'a> {
             listed.len() == 1 || may_have_copy,
             Damage::ListedTwice,
             || "It must be listed once.".into(),
-        )?;
+        )
+    }
+
+    pub fn inspect_name_and_member(&self) -> Inspection {
+        let (expected, listed) = (self.expected, self.listed());
+        let Some(entry) = listed.first() else {
+            return Ok(());
+        };
         require(
             expected.names.contains(&entry.name),
             Damage::WrongState,
@@ -109,7 +141,13 @@ impl<'a> Comparison<'a> {
                 "It must be on {}.",
                 either(expected.members.iter().flatten())
             )
-        })?;
+        })
+    }
+
+    pub fn inspect_group(&self) -> Inspection {
+        let Some(entry) = self.listed().first().copied() else {
+            return Ok(());
+        };
         let member = entry.member.as_ref().and_then(|it| self.audit.member(it));
         match (self.group_of(entry), member) {
             (Some(group), Some(member)) => {
@@ -124,32 +162,44 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// An instance may stay on an evacuated member only stopped, and only if no member could take it. After a fault,
-    /// the product may have thought so of a member that is online now.
-    pub fn inspect_evacuation(&self, evacuated: &str, had_faults: bool) -> Inspection {
-        let listed = self.listed();
-        let Some(entry) = listed
-            .iter()
-            .find(|it| it.member.as_deref() == Some(evacuated))
-        else {
+    fn entry_on(&self, member: &str) -> Option<&'a Sighting> {
+        let mut listed = self.listed().into_iter();
+        listed.find(|entry| entry.member.as_deref() == Some(member))
+    }
+
+    pub fn inspect_stopped_on(&self, evacuated: &str) -> Inspection {
+        let entry = self.entry_on(evacuated);
+        let is_running = entry.is_some_and(|entry| entry.is_running == Some(true));
+        require(!is_running, Damage::NotEvacuated, || {
+            format!("Nothing may run on {evacuated}.")
+        })
+    }
+
+    /// An instance may stay on an evacuated member only if no member could take it.
+    pub fn inspect_moved_off(
+        &self,
+        evacuated: &str,
+        was_available: impl Fn(&str) -> bool,
+    ) -> Inspection {
+        let Some(entry) = self.entry_on(evacuated) else {
             return Ok(());
         };
-        require(entry.is_running != Some(true), Damage::NotEvacuated, || {
-            format!("Nothing may run on {evacuated}.")
-        })?;
-        let mut online = self.audit.members.iter().filter(|member| {
-            let is_in_group = self
-                .group_of(entry)
-                .is_none_or(|it| member.groups.contains(it));
-            member.status == MemberStatus::Online && member.name != evacuated && is_in_group
-        });
-        match online.next() {
-            Some(member) if !had_faults => Err((
-                Damage::NotEvacuated,
-                format!("{} could take it.", member.name),
-            )),
-            _ => Ok(()),
+        let mut receivers = self.receivers(entry);
+        match receivers.find(|member| was_available(member)) {
+            Some(member) => Err((Damage::NotEvacuated, format!("{member} could take it."))),
+            None => Ok(()),
         }
+    }
+
+    /// The other members that are online, and in the instance's cluster group if it has one.
+    pub fn receivers(&self, entry: &'a Sighting) -> impl Iterator<Item = &'a str> + use<'a> {
+        let group = self.group_of(entry);
+        let receivers = self.audit.members.iter().filter(move |member| {
+            member.status == MemberStatus::Online
+                && entry.member.as_ref() != Some(&member.name)
+                && group.is_none_or(|group| member.groups.contains(group))
+        });
+        receivers.map(|member| member.name.as_str())
     }
 
     /// What only an audit of all sources can show. An object on a member that was not read is unavailable, not lost.
@@ -158,12 +208,29 @@ impl<'a> Comparison<'a> {
         match self.listed()[..] {
             [] => self.inspect_processes(None),
             [entry] if entry.member.iter().all(|it| self.audit.has_read(it)) => {
+                self.inspect_status()?;
                 self.inspect_storage(entry)?;
                 self.inspect_processes(Some(entry))
             }
             [_] => Ok(()),
             _ => self.inspect_copies(),
         }
+    }
+
+    /// An evacuated member stops its networks, so only the others count.
+    fn inspect_status(&self) -> Inspection {
+        let is_online = |node: &str| {
+            let member = self.audit.member(node);
+            member.is_some_and(|member| member.status == MemberStatus::Online)
+        };
+        let lists = self.audit.of(HoldingsSource::Api);
+        let lists = lists.filter(|list| is_online(&list.node));
+        let mut entries = lists.flat_map(|list| self.own(&list.objects));
+        let is_usable =
+            self.expected.exists.is_none() || entries.all(|entry| entry.bad_state.is_none());
+        require(is_usable, Damage::Unusable, || {
+            "It must be ready for use.".into()
+        })
     }
 
     fn inspect_agreement(&self) -> Inspection {
@@ -180,24 +247,37 @@ impl<'a> Comparison<'a> {
         })
     }
 
+    /// One of the volumes that an interrupted move has left must be whole.
     fn inspect_copies(&self) -> Inspection {
-        let mut copies = self.in_source(HoldingsSource::Disk).into_iter();
-        let is_kept = self.expected.contents.is_none()
-            || !self.audit.is_complete()
-            || copies.any(|copy| copy.contents == self.expected.contents);
-        require(is_kept, Damage::ContentsLost, || self.describe_contents())
+        if !self.audit.is_complete() {
+            return Ok(());
+        }
+        let listed = self.listed();
+        let mut copies = self.in_source(HoldingsSource::Disk);
+        copies.retain(|copy| listed.iter().any(|entry| entry.is_at(copy)));
+        self.inspect_files(&copies)
+    }
+
+    /// Whether these folders together have the object's files, and those of its snapshots.
+    fn inspect_files(&self, folders: &[&Sighting]) -> Inspection {
+        let allowed = &self.expected.contents;
+        let is_kept = allowed.is_none() || folders.iter().any(|it| has_files(it, allowed));
+        require(is_kept, Damage::ContentsLost, || self.describe_contents())?;
+        self.inspect_snapshots(folders)
     }
 
     fn inspect_storage(&self, entry: &Sighting) -> Inspection {
         let on_disks = self.in_source(HoldingsSource::Disk);
         match entry.kind {
-            ObjectKind::Instance | ObjectKind::Volume => self.inspect_own_storage(entry),
-            ObjectKind::Image => {
-                let is_kept = !on_disks.is_empty() || !self.audit.is_complete();
-                require(is_kept, Damage::NoStorage, || {
-                    "Some member must have its file.".into()
-                })
+            ObjectKind::Instance | ObjectKind::Volume => {
+                // Files that are nowhere are another damage than files that the product does not find.
+                if self.audit.is_complete() || self.expected.member().is_some() {
+                    self.inspect_files(&on_disks)?;
+                }
+                self.inspect_own_storage(entry)
             }
+            ObjectKind::Image => self.inspect_image(&on_disks),
+            ObjectKind::Profile | ObjectKind::Project => self.inspect_contents_in_api(),
             ObjectKind::Network => {
                 let mut members = self.audit.members.iter().filter(|member| {
                     member.status == MemberStatus::Online && self.audit.has_read(&member.name)
@@ -211,6 +291,37 @@ impl<'a> Comparison<'a> {
             }
             _ => Ok(()),
         }
+    }
+
+    fn inspect_image(&self, files: &[&Sighting]) -> Inspection {
+        let whole = || files.iter().filter(|file| !file.is_corrupt);
+        let is_kept = whole().next().is_some() || !self.audit.is_complete();
+        require(is_kept, Damage::NoStorage, || {
+            "Some member must have its file.".into()
+        })?;
+        for row in self.in_source(HoldingsSource::StorageRows) {
+            let member = row.member.as_deref().unwrap_or_default();
+            let is_judged =
+                self.audit.has_read(member) && !self.expected.lost_with.contains(member);
+            require(
+                !is_judged || whole().any(|file| file.is_at(row)),
+                Damage::NoStorage,
+                || format!("The database says that {member} has its file."),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Each member that was asked for the contents must return them.
+    fn inspect_contents_in_api(&self) -> Inspection {
+        let allowed = &self.expected.contents;
+        let is_right = |entry: &&Sighting| {
+            let contents = entry.contents.as_ref();
+            entry.read_error.is_none() && (contents.is_none() || allows(allowed, contents))
+        };
+        let entries = self.in_source(HoldingsSource::Api);
+        let is_kept = allowed.is_none() || entries.iter().all(is_right);
+        require(is_kept, Damage::ContentsLost, || self.describe_contents())
     }
 
     fn inspect_own_storage(&self, entry: &Sighting) -> Inspection {
@@ -231,41 +342,24 @@ impl<'a> Comparison<'a> {
                 found.ok_or((Damage::NoStorage, expectation.into()))?,
             ));
         }
-        if self.expected.contents.is_some() {
-            let is_right = |it: &Sighting| it.contents == self.expected.contents;
-            let mut on_disk = stored
-                .iter()
-                .filter(|(source, _)| *source == HoldingsSource::Disk);
-            let is_kept = on_disk.all(|(_, folder)| is_right(folder))
-                && entry.read_error.is_none()
-                && (entry.contents.is_none() || is_right(entry));
-            require(is_kept, Damage::ContentsLost, || self.describe_contents())?;
+        for (source, found) in stored {
+            match source {
+                HoldingsSource::Disk => self.inspect_files(&[found])?,
+                _ => self.inspect_snapshots(&[found])?,
+            }
         }
-        stored
-            .iter()
-            .try_for_each(|(_, it)| self.inspect_snapshots(it))
+        self.inspect_contents_in_api()
     }
 
-    fn inspect_snapshots(&self, stored: &Sighting) -> Inspection {
-        let allowed = &self.expected.snapshots;
-        for (name, _) in allowed.iter().filter(|(_, must)| **must) {
+    fn inspect_snapshots(&self, stored: &[&Sighting]) -> Inspection {
+        for (name, allowed) in self.expected.required_snapshots() {
             require(
-                stored.snapshots.contains(name),
+                stored.iter().any(|it| has_snapshot(it, name, allowed)),
                 Damage::ContentsLost,
-                || format!("It must have the snapshot {name}."),
+                || format!("It must have the snapshot {name}, with the files of that time."),
             )?;
         }
-        match stored
-            .snapshots
-            .iter()
-            .find(|it| !allowed.contains_key(*it))
-        {
-            Some(name) if self.expected.interrupted.is_none() => Err((
-                Damage::WrongState,
-                format!("It must not have the snapshot {name}."),
-            )),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     fn inspect_processes(&self, entry: Option<&Sighting>) -> Inspection {
@@ -280,8 +374,36 @@ impl<'a> Comparison<'a> {
         };
         require(is_as_listed, Damage::WrongContainer, || {
             "It must run once if the API says that it runs, and otherwise nowhere.".into()
-        })?;
-        let (Some(entry), Some(must_run)) = (entry, self.expected.is_running) else {
+        })
+    }
+
+    /// Whether it runs as its requests say, and has no snapshot that they do not allow.
+    pub fn inspect_state(&self) -> Inspection {
+        match self.listed()[..] {
+            [entry] if entry.member.iter().all(|it| self.audit.has_read(it)) => {
+                self.inspect_extra_snapshots(entry)?;
+                self.inspect_running(entry)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn inspect_extra_snapshots(&self, entry: &Sighting) -> Inspection {
+        use HoldingsSource::{Database, Disk, StorageRows};
+        let stored = [Database, Disk, StorageRows].map(|source| self.in_source(source));
+        let own = stored.iter().flatten().filter(|it| it.is_at(entry));
+        let mut names = own.flat_map(|it| &it.snapshots);
+        match names.find(|name| !self.expected.snapshots.contains_key(*name)) {
+            Some(name) if self.expected.interrupted.is_none() => Err((
+                Damage::WrongState,
+                format!("It must not have the snapshot {name}."),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn inspect_running(&self, entry: &Sighting) -> Inspection {
+        let (ObjectKind::Instance, Some(must_run)) = (entry.kind, self.expected.is_running) else {
             return Ok(());
         };
         let member = entry.member.as_ref().and_then(|it| self.audit.member(it));
@@ -316,8 +438,9 @@ impl<'a> Comparison<'a> {
     }
 
     fn describe_contents(&self) -> String {
-        let contents = self.expected.contents.as_deref().unwrap_or_default();
-        format!("Its file must read \"{contents}\".")
+        let allowed = self.expected.contents.iter().flatten();
+        let quoted = Vec::from_iter(allowed.map(|contents| format!("\"{contents}\"")));
+        format!("It must be whole, with the contents {}.", either(&quoted))
     }
 }
 

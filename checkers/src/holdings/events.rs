@@ -1,10 +1,12 @@
-//! Lists what in a run concerns the holdings: requests, readings, removals and faults.
+//! Lists what in a run concerns the holdings: requests, readings, changes of the members, faults and `shell` steps.
 
 use harness_core::{
     fault::FaultRecord,
     history::{Operation, Outcome},
-    holdings::{AUDIT, Audit, LIST, ProcedureResult, Request},
-    membership::{self, ChangeKind, member_of, procedure::ProcedureAttempt, refusal::NoAnswer},
+    holdings::{AUDIT, Audit, LIST, ProcedureResult, Request, USE},
+    membership::{
+        self, ChangeKind, member_of, procedure::ProcedureAttempt, refusal::NoAnswer, shell,
+    },
     operation::{ClusterChange, OperationKinds},
     order::OrderBy,
     verdict::CheckInput,
@@ -35,6 +37,10 @@ pub(super) enum Happening<'a> {
     Request(Request, &'a Operation),
     /// A plain removal of this member.
     Removal(String, &'a Operation),
+    /// This member has joined.
+    Join(String),
+    /// A scenario's command, which may have made any request.
+    Shell,
     /// This member's disk may be gone.
     Loss(String),
     /// The containers of this member may have ended.
@@ -42,6 +48,8 @@ pub(super) enum Happening<'a> {
     /// The instances in one member's API.
     Listing(Audit, &'a Operation),
     Audit(Audit, &'a Operation),
+    /// What the use of each object through each member has shown.
+    Use(Audit, &'a Operation),
 }
 
 /// In the order of their ends.
@@ -57,6 +65,13 @@ pub(super) fn events<'a>(input: &CheckInput<'a>) -> Vec<HoldingsEvent<'a>> {
         }));
     }
     events.extend(input.faults.iter().flat_map(of_fault));
+    for (start_ns, end_ns) in shell::steps_ns(input.meta) {
+        events.push(HoldingsEvent {
+            start_ns,
+            end_ns,
+            what: Happening::Shell,
+        });
+    }
     events.order_by_key(|event| event.end_ns);
     events
 }
@@ -67,12 +82,13 @@ fn of_operation<'a>(
     input: &CheckInput<'_>,
 ) -> Vec<Happening<'a>> {
     let is_ok = operation.outcome == Outcome::Ok;
-    if [AUDIT, LIST].contains(&&*operation.f) {
+    if [AUDIT, LIST, USE].contains(&&*operation.f) {
         let audit = Audit::deserialize(&*operation.output)
             .ok()
             .filter(|_| is_ok);
         return Vec::from_iter(audit.map(|audit| match &*operation.f {
             AUDIT => Happening::Audit(audit, operation),
+            USE => Happening::Use(audit, operation),
             _ => Happening::Listing(audit, operation),
         }));
     }
@@ -82,8 +98,12 @@ fn of_operation<'a>(
         all.extend(result.listing.map(|it| Happening::Listing(it, operation)));
         return all;
     }
-    if let Some((ChangeKind::Remove, _)) = membership::change(&operation.f) {
-        return Vec::from_iter(of_removal(operation));
+    match membership::change(&operation.f) {
+        Some((ChangeKind::Remove, _)) => return Vec::from_iter(of_removal(operation)),
+        Some((ChangeKind::Join, _)) if is_ok => {
+            return Vec::from_iter(member_of(operation).map(|it| Happening::Join(it.to_owned())));
+        }
+        _ => {}
     }
     let Some(attempt) = ProcedureAttempt::of(operation, kinds) else {
         return Vec::new();

@@ -2,10 +2,10 @@
 //!
 //! 1. An acknowledged request sets what it changes. A refused one changes nothing.
 //! 2. A request of unknown outcome allows both the old and the new state, for the rest of the run.
-//! 3. What may have been on a member that was wiped or forced out may be gone.
+//! 3. What may have been on a member that was wiped or forced out may be gone. An image may be gone only with all its copies.
 //!
 //! Clients send one request at a time for each object, and none during an evacuation. So the order in which the
-//! requests ended is the order of their effects.
+//! requests ended is the order of their effects. Only a scenario's procedures overlap: see [`Expectations::apply_overlapping`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +18,15 @@ use harness_core::{
 
 pub(super) type ObjectId = (ObjectKind, String);
 
+/// The object that a request makes or changes.
+pub(super) fn changed_object(request: &Request) -> ObjectId {
+    let object = match request.action {
+        Action::Copy => identity(request.given_name()),
+        _ => &request.object,
+    };
+    (request.kind, object.to_owned())
+}
+
 /// The member to which a restore brings an instance back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum Origin {
@@ -27,6 +36,19 @@ enum Origin {
     Unknown,
 }
 
+/// The contents that are allowed. `None` allows any, and none at all.
+pub(super) type AllowedContents = Option<BTreeSet<String>>;
+
+fn only(contents: Option<&String>) -> AllowedContents {
+    contents.map(|contents| BTreeSet::from([contents.clone()]))
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct ExpectedSnapshot {
+    pub must_exist: bool,
+    pub contents: AllowedContents,
+}
+
 /// The states that an object may have. A field that is `None` allows any value.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ExpectedObject<'a> {
@@ -34,19 +56,25 @@ pub(super) struct ExpectedObject<'a> {
     pub names: BTreeSet<String>,
     pub members: Option<BTreeSet<String>>,
     pub is_running: Option<bool>,
-    /// The snapshots that it may have, and whether it must have each.
-    pub snapshots: BTreeMap<String, bool>,
-    pub contents: Option<String>,
+    /// The snapshots that it may have.
+    pub snapshots: BTreeMap<String, ExpectedSnapshot>,
+    pub contents: AllowedContents,
     /// The cluster group in which it began, until a user moves it. Its entry cannot be trusted for this: Incus forgets
     /// the group of an instance that it puts outside.
     pub group: Option<String>,
     pub may_be_lost: bool,
+    /// The members that were lost while they may have had it.
+    pub lost_with: BTreeSet<String>,
+    /// When a `shell` step began that may have changed it, if no audit has seen it unchanged since.
+    pub shell_step_ns: Option<u64>,
     /// The last request that was acknowledged.
     pub acknowledged: Option<&'a Operation>,
     /// The first request of unknown outcome, with its action.
     pub interrupted: Option<(&'a Operation, Action)>,
     pub life: Vec<LifeStage>,
     origin: Origin,
+    /// The members that certainly have a copy of an image.
+    holders: BTreeSet<String>,
 }
 
 impl<'a> ExpectedObject<'a> {
@@ -93,13 +121,44 @@ impl<'a> ExpectedObject<'a> {
         }
     }
 
+    /// The name of each snapshot that it must have, with its contents.
+    pub fn required_snapshots(&self) -> impl Iterator<Item = (&String, &AllowedContents)> {
+        let required = self.snapshots.iter().filter(|(_, it)| it.must_exist);
+        required.map(|(name, snapshot)| (name, &snapshot.contents))
+    }
+
+    fn add_snapshot(&mut self, name: String, must_exist: bool) {
+        let snapshot = ExpectedSnapshot {
+            must_exist,
+            contents: self.contents.clone(),
+        };
+        self.snapshots.insert(name, snapshot);
+    }
+
+    /// A write does not go through the product, so it shows nothing else about the object. It may also come too late for
+    /// an interrupted move that goes on in the product, which cannot be so for a repair: the audit before it has waited.
+    fn write(&mut self, request: &Request, outcome: Outcome) {
+        let Some(allowed) = self.contents.as_mut().filter(|_| outcome != Outcome::Fail) else {
+            return;
+        };
+        if outcome == Outcome::Ok && (self.interrupted.is_none() || request.is_repair) {
+            allowed.clear();
+        }
+        allowed.extend(request.contents.clone());
+    }
+
+    /// Allows any member, now and after a restore.
+    fn forget_place(&mut self) {
+        (self.members, self.origin) = (None, Origin::Unknown);
+    }
+
     fn acknowledge(&mut self, request: &Request) {
         let name = request.given_name().to_owned();
         (self.exists, self.may_be_lost) = (Some(request.action != Action::Delete), false);
         match request.action {
             Action::Start | Action::Stop => self.is_running = Some(request.action == Action::Start),
             Action::Rename => self.names = BTreeSet::from([name]),
-            Action::Snapshot => drop(self.snapshots.insert(name, true)),
+            Action::Snapshot => self.add_snapshot(name, true),
             Action::DeleteSnapshot => drop(self.snapshots.remove(&name)),
             Action::Move => {
                 self.put_on(request.member.as_ref());
@@ -114,7 +173,7 @@ impl<'a> ExpectedObject<'a> {
         match request.action {
             Action::Start | Action::Stop => self.is_running = None,
             Action::Rename => drop(self.names.insert(name)),
-            Action::Snapshot | Action::DeleteSnapshot => drop(self.snapshots.insert(name, false)),
+            Action::Snapshot | Action::DeleteSnapshot => self.add_snapshot(name, false),
             Action::Move => {
                 self.may_also_be_on(request.member.as_ref());
                 self.group = None;
@@ -122,7 +181,9 @@ impl<'a> ExpectedObject<'a> {
             // The user wanted it gone, so it may be listed without its contents.
             Action::Delete => {
                 (self.exists, self.contents) = (None, None);
-                self.snapshots.values_mut().for_each(|must| *must = false);
+                for snapshot in self.snapshots.values_mut() {
+                    snapshot.must_exist = false;
+                }
             }
             _ => {}
         }
@@ -134,6 +195,8 @@ pub(super) struct Expectations<'a> {
     pub objects: BTreeMap<ObjectId, ExpectedObject<'a>>,
     /// The members that are certainly evacuated, with the request.
     pub evacuated: BTreeMap<String, &'a Operation>,
+    /// The members whose last evacuation or restore was acknowledged, but overlapped another procedure.
+    pub contested: BTreeSet<String>,
     /// For each member, its first evacuation or restore of unknown outcome.
     pub interrupted: BTreeMap<String, (&'a Operation, Action)>,
 }
@@ -141,14 +204,20 @@ pub(super) struct Expectations<'a> {
 impl<'a> Expectations<'a> {
     pub fn new(first: &FirstHoldings) -> Self {
         let expected = |object: &Sighting| {
+            let snapshot = |name: &String| {
+                let snapshot = ExpectedSnapshot {
+                    must_exist: true,
+                    contents: only(object.snapshot_contents.get(name)),
+                };
+                (name.clone(), snapshot)
+            };
             let mut expected = ExpectedObject {
                 exists: Some(true),
                 names: BTreeSet::from([object.name.clone()]),
                 is_running: object.is_running,
-                snapshots: BTreeMap::from_iter(
-                    object.snapshots.iter().map(|it| (it.clone(), true)),
-                ),
-                contents: object.contents.clone(),
+                snapshots: object.snapshots.iter().map(snapshot).collect(),
+                contents: only(object.contents.as_ref()),
+                holders: object.holders.clone(),
                 group: object.group.clone(),
                 ..ExpectedObject::default()
             };
@@ -176,6 +245,7 @@ impl<'a> Expectations<'a> {
             return;
         };
         match operation.outcome {
+            outcome if request.action == Action::Write => return object.write(request, outcome),
             Outcome::Fail => return,
             Outcome::Ok => {
                 object.acknowledge(request);
@@ -194,12 +264,39 @@ impl<'a> Expectations<'a> {
         }
     }
 
+    /// Applies an acknowledged procedure that overlapped another. The product may have done them in any order, and
+    /// instance by instance. So it is open where instances are, but not that they exist with their contents.
+    pub fn apply_overlapping(&mut self, request: &Request, operation: &'a Operation) {
+        if request.kind == ObjectKind::Member {
+            let member = &request.object;
+            self.evacuated.remove(member);
+            self.contested.insert(member.clone());
+            for instance in self.of_kind(ObjectKind::Instance) {
+                if instance.may_be_on(member) || instance.origin != Origin::NeverEvacuated {
+                    instance.forget_place();
+                    instance.acknowledged = Some(operation);
+                }
+            }
+            return;
+        }
+        let id = changed_object(request);
+        let was_deleted = self.objects.get(&id).map(|it| it.exists) == Some(Some(false));
+        if was_deleted && !matches!(request.action, Action::Create | Action::Copy) {
+            return;
+        }
+        self.apply(request, operation);
+        if let Some(object) = self.objects.get_mut(&id).filter(|_| request.has_target()) {
+            object.forget_place();
+        }
+    }
+
     fn add_object(&mut self, request: &Request, operation: &'a Operation) {
         let source = self.objects.get(&(request.kind, request.object.clone()));
         let contents = match request.action {
             Action::Copy => source.and_then(|source| source.contents.clone()),
-            _ => Some(holdings::first_contents(&request.object)),
+            _ => only(Some(&holdings::first_contents(&request.object))),
         };
+        let has_contents = !matches!(request.kind, ObjectKind::Image | ObjectKind::Network);
         let name = request.given_name();
         let id = (request.kind, identity(name).to_owned());
         let object = self.objects.entry(id).or_insert_with(|| ExpectedObject {
@@ -214,7 +311,8 @@ impl<'a> Expectations<'a> {
                     exists: Some(true),
                     names: BTreeSet::from([name.to_owned()]),
                     is_running: Some(false),
-                    contents: contents.filter(|_| request.kind.is_on_one_member()),
+                    contents: contents.filter(|_| has_contents),
+                    holders: request.holders.clone(),
                     acknowledged: Some(operation),
                     interrupted: object.interrupted,
                     life: std::mem::take(&mut object.life),
@@ -235,6 +333,9 @@ impl<'a> Expectations<'a> {
 
     fn apply_to_member(&mut self, request: &Request, operation: &'a Operation) {
         let member = &request.object;
+        if operation.outcome != Outcome::Fail {
+            self.contested.remove(member);
+        }
         match (operation.outcome, request.action) {
             (Outcome::Fail, _) => {}
             (Outcome::Info, action) => self.interrupt(member, action, operation),
@@ -297,8 +398,8 @@ impl<'a> Expectations<'a> {
         for instance in self.of_kind(ObjectKind::Instance) {
             let may_return = action == Action::Restore && instance.origin != Origin::NeverEvacuated;
             if instance.may_be_on(member) || may_return {
-                (instance.members, instance.is_running) = (None, None);
-                instance.origin = Origin::Unknown;
+                instance.forget_place();
+                instance.is_running = None;
                 instance.interrupted.get_or_insert((operation, action));
             }
         }
@@ -312,6 +413,10 @@ impl<'a> Expectations<'a> {
             false => self.interrupt(member, Action::Evacuate, operation),
         }
         self.evacuated.remove(member);
+        // The product first copies its images to other members, and the history does not say to which.
+        for image in self.of_kind(ObjectKind::Image) {
+            image.holders.remove(member);
+        }
         for volume in self.of_kind(ObjectKind::Volume) {
             if !volume.may_be_on(member) {
                 continue;
@@ -323,13 +428,33 @@ impl<'a> Expectations<'a> {
         }
     }
 
-    /// The member's disk may be gone. An image has copies on several members, but the history does not say on which.
+    /// The member's disk may be gone.
     pub fn lose(&mut self, member: &str) {
         self.evacuated.remove(member);
-        for kind in [ObjectKind::Instance, ObjectKind::Volume, ObjectKind::Image] {
-            for object in self.of_kind(kind) {
-                object.may_be_lost |= object.may_be_on(member);
+        for kind in [ObjectKind::Instance, ObjectKind::Volume] {
+            for object in self.of_kind(kind).filter(|it| it.may_be_on(member)) {
+                object.may_be_lost = true;
+                object.lost_with.insert(member.to_owned());
             }
+        }
+        for image in self.of_kind(ObjectKind::Image) {
+            image.holders.remove(member);
+            image.may_be_lost |= image.holders.is_empty();
+            image.lost_with.insert(member.to_owned());
+        }
+    }
+
+    /// A member that has joined has no rows from before its loss, so it must have each image that the database puts on it.
+    pub fn admit(&mut self, member: &str) {
+        for image in self.of_kind(ObjectKind::Image) {
+            image.lost_with.remove(member);
+        }
+    }
+
+    /// A command that began at this time may have made requests about any object.
+    pub fn allow_shell_step(&mut self, start_ns: u64) {
+        for object in self.objects.values_mut() {
+            object.shell_step_ns.get_or_insert(start_ns);
         }
     }
 

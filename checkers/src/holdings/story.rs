@@ -1,7 +1,7 @@
 //! Words a finding as a bug report: what was asked, which fault met it, what each source says, and what is refused.
 
 use harness_core::{
-    facts::WitnessFacts,
+    facts::{Clue, WitnessFacts},
     fault::FaultRecord,
     history::{Operation, Outcome},
     holdings::{Action, Audit, HoldingsSource, ObjectKind, Sighting},
@@ -25,6 +25,7 @@ pub(super) struct HoldingsFinding<'a> {
     pub reading: Option<(&'a Operation, String)>,
     /// The request that failed in the healed cluster.
     pub refused: Option<&'a Operation>,
+    pub clue: Option<Clue>,
 }
 
 impl HoldingsFinding<'_> {
@@ -86,6 +87,7 @@ impl HoldingsFinding<'_> {
         let witness = words::blame_last(kind, &self.title(), self.story(faults), &operations);
         let mut facts = WitnessFacts::default();
         facts.detail = Some(self.detail());
+        facts.clue = self.clue;
         facts.subject = Some(self.id.1.clone());
         (witness, facts)
     }
@@ -104,9 +106,12 @@ fn describe_request(request: &Operation) -> String {
     }
 }
 
-/// The product nests its errors, with the cause at the end. So the middle of a long one is left out.
 fn describe_error(operation: &Operation) -> String {
-    let message = operation.error.as_ref().map_or("", |error| &error.message);
+    quote_error(operation.error.as_ref().map_or("", |error| &error.message))
+}
+
+/// The product nests its errors, with the cause at the end. So the middle of a long one is left out.
+fn quote_error(message: &str) -> String {
     let message = match Vec::from_iter(message.split(": "))[..] {
         [asked, _, _, .., step, cause] => format!("{asked}: …: {step}: {cause}"),
         _ => message.to_owned(),
@@ -132,8 +137,14 @@ fn describe_fault(fault: &FaultRecord, request: &Operation) -> Option<String> {
     ))
 }
 
+/// `through n2, its use fails: "…"`
+pub(super) fn describe_failed_use(node: &str, error: &str) -> String {
+    format!("through {node}, its use fails with {}", quote_error(error))
+}
+
 /// `the API of n1, n2: i3 on n2, stopped; the database: i3 on n2; …`
 pub(super) fn describe_sources((kind, object): &ObjectId, audit: &Audit) -> String {
+    use HoldingsSource::{Database, Disk, Processes, StorageRows};
     let describe = |objects: &mut dyn Iterator<Item = &Sighting>| {
         let own = objects.filter(|it| it.is_of(*kind, object));
         let own = Vec::from_iter(own.map(describe_sighting));
@@ -154,18 +165,17 @@ pub(super) fn describe_sources((kind, object): &ObjectId, audit: &Audit) -> Stri
         format!("the API of {} lists {answer}", nodes.join(", "))
     };
     let mut parts = Vec::from_iter(answers.into_iter().map(of_api));
-    for (source, words, is_for_instances) in [
-        (HoldingsSource::Database, "the database has", false),
-        (
-            HoldingsSource::StorageRows,
-            "the table of storage volumes has",
-            true,
-        ),
-        (HoldingsSource::Disk, "the disks have", false),
-        (HoldingsSource::Processes, "the processes show", true),
-    ] {
-        let applies = !is_for_instances || *kind == ObjectKind::Instance;
-        if applies && audit.of(source).next().is_some() {
+    for source in [Database, StorageRows, Disk, Processes] {
+        let words = match (source, kind) {
+            (Database, _) => "the database has",
+            (StorageRows, ObjectKind::Instance) => "the table of storage volumes has",
+            (StorageRows, ObjectKind::Image) => "the table of copies has",
+            (Disk, ObjectKind::Pool | ObjectKind::Profile | ObjectKind::Project) => continue,
+            (Disk, _) => "the disks have",
+            (Processes, ObjectKind::Instance) => "the processes show",
+            _ => continue,
+        };
+        if audit.of(source).next().is_some() {
             parts.push(format!("{words} {}", describe(&mut audit.objects(source))));
         }
     }
@@ -173,12 +183,24 @@ pub(super) fn describe_sources((kind, object): &ObjectId, audit: &Audit) -> Stri
 }
 
 fn describe_sighting(sighting: &Sighting) -> String {
+    const CORRUPT: &str = "a missing or changed file";
     let mut details = Vec::new();
     let state = |is_running| if is_running { "running" } else { "stopped" };
     details.extend(sighting.is_running.map(|it| state(it).to_owned()));
     details.extend(sighting.is_hollow.then(|| "no root file system".to_owned()));
-    details.extend(sighting.snapshots.iter().map(|it| format!("snapshot {it}")));
+    details.extend(sighting.bad_state.clone());
+    details.extend((sighting.is_corrupt && !sighting.is_hollow).then(|| CORRUPT.to_owned()));
     details.extend(sighting.contents.iter().map(|it| format!("\"{it}\"")));
+    for name in &sighting.snapshots {
+        details.push(match sighting.snapshot_contents.get(name) {
+            Some(contents) if contents.is_empty() => format!("snapshot {name} without contents"),
+            _ if sighting.corrupt_snapshots.contains(name) => {
+                format!("snapshot {name} with {CORRUPT}")
+            }
+            Some(contents) => format!("snapshot {name} with \"{contents}\""),
+            None => format!("snapshot {name}"),
+        });
+    }
     details.extend(
         sighting
             .read_error

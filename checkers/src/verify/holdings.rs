@@ -156,7 +156,21 @@ impl<'a> Claim<'a> {
                 })
             }
             "left-behind" => !disks.iter().chain(&rows).all(is_listed),
+            "no-storage" if entry?.kind == ObjectKind::Image => {
+                let whole = || disks.iter().filter(|file| !file.is_corrupt);
+                whole().next().is_none() || rows.iter().any(|row| !whole().any(|it| it.is_at(row)))
+            }
             "no-storage" if entry?.member.is_none() => disks.len() < self.audit.members.len(),
+            "unusable" => {
+                let (entries, uses) = (HoldingsSource::Api, HoldingsSource::Use);
+                self.in_source(entries)
+                    .iter()
+                    .any(|it| it.bad_state.is_some())
+                    || self
+                        .in_source(uses)
+                        .iter()
+                        .any(|it| it.read_error.is_some())
+            }
             "no-storage" => {
                 !disks.iter().any(|it| is_listed(it) && !it.is_hollow)
                     || !rows.iter().any(is_listed)
@@ -182,25 +196,55 @@ impl<'a> Claim<'a> {
         })
     }
 
+    /// The contents of its last write or its creation, if that was acknowledged and it is no copy.
+    fn last_contents(&self) -> Option<String> {
+        let actions = [Action::Create, Action::Copy, Action::Write];
+        let mut requests = self.requests.iter();
+        if !requests.any(|(it, _)| actions.contains(&it.action)) {
+            return self.first.as_ref()?.contents.clone();
+        }
+        let last = self.last_acknowledged(&actions)?;
+        match last.action {
+            Action::Create => Some(first_contents(self.object)),
+            _ => last.contents.clone(),
+        }
+    }
+
     fn lacks_contents(&self, entry: &Sighting, disks: &[&Sighting]) -> Option<bool> {
-        let folder = disks.iter().find(|it| it.is_at(entry))?;
-        let is_copy = self
-            .requests
+        let last = self.last_contents();
+        let is_other =
+            |it: &Sighting| last.is_some() && it.contents.is_some() && it.contents != last;
+        let entries = self.in_source(HoldingsSource::Api);
+        if entries
             .iter()
-            .any(|(it, _)| it.action == Action::Copy);
-        let is_other = !is_copy && folder.contents != Some(first_contents(self.object));
-        let is_unreadable = entry.read_error.is_some() || folder.contents.is_none();
-        let first = self
-            .first
-            .iter()
-            .flat_map(|first| first.snapshots.iter().cloned());
-        let taken = self
-            .requests
-            .iter()
-            .filter(|(it, _)| it.action == Action::Snapshot);
-        let mut snapshots = first.chain(taken.map(|(it, _)| it.given_name().to_owned()));
-        let lacks_snapshot = snapshots.any(|name| !folder.snapshots.contains(&name));
-        (is_other || is_unreadable || lacks_snapshot).then_some(true)
+            .any(|it| it.read_error.is_some() || is_other(it))
+        {
+            return Some(true);
+        }
+        let Some(folder) = disks.iter().find(|it| it.is_at(entry)) else {
+            return disks.is_empty().then_some(true);
+        };
+        let is_damaged = folder.contents.is_none() || folder.is_corrupt || is_other(folder);
+        (is_damaged || self.lacks_snapshot(folder)).then_some(true)
+    }
+
+    fn lacks_snapshot(&self, folder: &Sighting) -> bool {
+        let first = self.first.iter().flat_map(|first| &first.snapshots);
+        let requests = self.requests.iter();
+        let taken = requests.filter(|(it, _)| it.action == Action::Snapshot);
+        let mut names = first
+            .map(String::as_str)
+            .chain(taken.map(|(it, _)| it.given_name()));
+        names.any(|name| {
+            let at_first = self
+                .first
+                .as_ref()
+                .and_then(|it| it.snapshot_contents.get(name));
+            let is_wrong = |own: &String| own.is_empty() || at_first.is_some_and(|it| it != own);
+            !folder.snapshots.contains(name)
+                || folder.corrupt_snapshots.contains(name)
+                || folder.snapshot_contents.get(name).is_some_and(is_wrong)
+        })
     }
 
     fn differs_from_requests(&self, entry: &Sighting) -> bool {

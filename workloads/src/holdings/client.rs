@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::{ChangeError, NOT_OFFERED};
-use harness_core::holdings::{AUDIT, FAILED, LIST, REFUSED, Request};
+use harness_core::holdings::{AUDIT, FAILED, LIST, REFUSED, Request, USE};
 use harness_lab::{Node, patience::scaled};
 use serde_json::json;
 use tokio::time::sleep;
@@ -18,8 +18,8 @@ use crate::{
 /// The share of an operation's deadline that the system gets, so that it times out before the interpreter.
 const SYSTEM_SHARE: f64 = 0.9;
 /// A user tries again before giving up, and the first failure may itself remove what was in the way.
-const REPAIR_TRIES: u32 = 3;
-const REPAIR_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const REPAIR_TRIES: u32 = 3;
+pub(crate) const REPAIR_PAUSE: Duration = Duration::from_secs(1);
 
 /// Thread `t` sends through node `t % nodes.len()`. An audit reads all of these nodes.
 pub fn clients(holdings: Option<Arc<dyn Holdings>>, nodes: &[Node]) -> Arc<dyn Clients> {
@@ -101,6 +101,7 @@ impl Client for HoldingsClient {
         let limit = invocation.deadline.mul_f64(SYSTEM_SHARE);
         let ended = match invocation.f {
             AUDIT => Ok(json!(self.holdings.audit(&self.nodes).await)),
+            USE => Ok(json!(self.holdings.use_all(&self.nodes, limit).await)),
             LIST => self
                 .holdings
                 .list(&self.via, limit)

@@ -1,7 +1,7 @@
 //! After the heal, audits the holdings and does what a user would do about each interrupted request.
 //!
 //! ```text
-//! audit ──► restore the members ──► audit ──► repeat the requests ──► audit ──► use each leftover's place ──► audit
+//! audit ──► restore the members ──► audit ──► repeat the requests ──► audit ──► use each leftover's place ──► audit ──► use all
 //! ```
 //!
 //! A stage is planned from the audit before it, and an audit is left out if nothing was sent since the last. Every
@@ -16,7 +16,8 @@ use harness_core::{
     event::{Event, EventType},
     generator::{Context, Generator, Next, Op, OpSpec},
     holdings::{
-        AUDIT, Action, Audit, HoldingsSource, MemberStatus, ObjectKind, Request, Sighting, identity,
+        AUDIT, Action, Audit, HoldingsSource, MemberStatus, ObjectKind, Request, Sighting, USE,
+        identity,
     },
 };
 use serde::Deserialize;
@@ -25,6 +26,8 @@ use super::Holdings;
 
 type Stage = fn(&Audit, &[Request]) -> Vec<Request>;
 
+const STAGES: [Stage; 3] = [restore_members, repeat_requests, use_leftovers];
+
 pub struct Repairs {
     /// The requests of the load whose outcome is unknown.
     unfinished: Vec<Request>,
@@ -32,7 +35,8 @@ pub struct Repairs {
     queue: VecDeque<Request>,
     /// The objects for which a repair has failed. They get no further request.
     given_up: BTreeSet<String>,
-    is_audit_due: bool,
+    /// The operation that follows the queue: [`AUDIT`], and last [`USE`].
+    reading: Option<&'static str>,
     is_in_flight: bool,
 }
 
@@ -40,10 +44,10 @@ impl Repairs {
     pub fn new(holdings: &Arc<dyn Holdings>) -> Self {
         Self {
             unfinished: holdings.unfinished(),
-            stages: VecDeque::from([restore_members as Stage, repeat_requests, use_leftovers]),
+            stages: VecDeque::from(STAGES),
             queue: VecDeque::new(),
             given_up: BTreeSet::new(),
-            is_audit_due: true,
+            reading: Some(AUDIT),
             is_in_flight: false,
         }
     }
@@ -55,11 +59,16 @@ impl Repairs {
             && let Some(stage) = self.stages.pop_front()
         {
             let mut requests = stage(audit, &self.unfinished);
+            let version = format!("repair {}", STAGES.len() - self.stages.len());
+            requests = [fresh_contents(audit, &requests, &version), requests].concat();
             requests.retain(|request| !self.given_up.contains(&request.object));
             requests.iter_mut().for_each(|it| it.is_repair = true);
             self.queue.extend(requests);
         }
-        self.is_audit_due = !self.queue.is_empty();
+        self.reading = match self.queue.is_empty() {
+            true => audit.is_complete().then_some(USE),
+            false => Some(AUDIT),
+        };
     }
 }
 
@@ -68,8 +77,10 @@ impl Generator for Repairs {
         match self.queue.front() {
             _ if self.is_in_flight => Next::Pending { until_ns: None },
             Some(request) => OpSpec::new(request.f(), request).now(context),
-            None if self.is_audit_due => OpSpec::new(AUDIT, ()).now(context),
-            None => Next::Done,
+            None => match self.reading {
+                Some(f) => OpSpec::new(f, ()).now(context),
+                None => Next::Done,
+            },
         }
     }
 
@@ -83,6 +94,7 @@ impl Generator for Repairs {
         }
         self.is_in_flight = false;
         match self.queue.pop_front() {
+            None if self.reading == Some(USE) => self.reading = None,
             None => self.plan(&Audit::deserialize(&event.value).unwrap_or_default()),
             Some(failed) if event.event_type != EventType::Ok => {
                 self.queue.retain(|later| later.object != failed.object);
@@ -91,6 +103,30 @@ impl Generator for Repairs {
             Some(_) => {}
         }
     }
+}
+
+/// Writes to each object that these requests may move. An older copy that the product takes for the object then shows.
+fn fresh_contents(audit: &Audit, requests: &[Request], version: &str) -> Vec<Request> {
+    let may_move = |entry: &Sighting| {
+        requests.iter().any(|request| match request.action {
+            Action::Evacuate | Action::Restore => entry.kind == ObjectKind::Instance,
+            Action::Move => entry.is_of(request.kind, &request.object),
+            _ => false,
+        })
+    };
+    let has_contents = |entry: &Sighting| {
+        let mut folders = audit.objects(HoldingsSource::Disk);
+        folders.any(|folder| folder.is_at(entry) && folder.contents.is_some())
+    };
+    let mut writes = Vec::new();
+    for entry in audit.listed().unwrap_or_default() {
+        let object = identity(&entry.name);
+        let is_listed_once = listed(audit, entry.kind, object).len() == 1;
+        if may_move(entry) && has_contents(entry) && is_listed_once {
+            writes.push(Request::write(entry.kind, object, version));
+        }
+    }
+    writes
 }
 
 /// The product refuses a request for the state that a member is stuck in. The opposite request is the way out.
@@ -245,6 +281,23 @@ mod tests {
         let deleted = audit(&[], &[("i1-as-1", "n1")]);
         let again = use_leftovers(&deleted, &[of_i1(Action::Delete)]);
         assert_eq!(words(again), "create i1-as-1 Some(\"n1\")");
+    }
+
+    #[test]
+    fn an_object_gets_new_contents_before_it_is_moved_unless_it_has_none() {
+        let instances = [("i1", "n1"), ("i2", "n1"), ("i3", "n1")];
+        let mut audit = audit(&instances, &instances);
+        for folder in &mut audit.readings[1].objects[..2] {
+            folder.contents = Some("old".to_owned());
+        }
+        let restore = Request::new(Action::Restore, ObjectKind::Member, "n2");
+        for (request, expected) in [
+            (of_i1(Action::Move), "write i1 None"),
+            (restore, "write i1 None, write i2 None"),
+            (of_i1(Action::Rename), ""),
+        ] {
+            assert_eq!(words(fresh_contents(&audit, &[request], "new")), expected);
+        }
     }
 
     #[test]

@@ -50,7 +50,9 @@ async fn perform(work: &Work<'_>, f: &str) -> ProcedureResult {
     let (Some(holdings), Some(request)) = (work.system.holdings(), request) else {
         return Err(not_allowed("the cluster holds no instances"));
     };
-    let sent = holdings.perform(member, &request, work.limit).await;
+    let sent = holdings
+        .perform_as_procedure(member, &request, work.limit)
+        .await;
     let sent = sent.map_err(|problem| match problem {
         ChangeError::Refused(error) if Refusal::of(Some(&error)) == Some(Refusal::NotFound) => {
             not_allowed(error.message)

@@ -9,7 +9,9 @@ use harness_core::{
     event::{Event, EventType},
     generator::{BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec},
     holdings::{
-        Action::{self, Copy, Create, Delete, DeleteSnapshot, Move, Rename, Snapshot, Start, Stop},
+        Action::{
+            self, Copy, Create, Delete, DeleteSnapshot, Move, Rename, Snapshot, Start, Stop, Write,
+        },
         LIST,
         ObjectKind::{self, Image, Instance, Network, Profile, Project, Volume},
         Request, later_name,
@@ -40,6 +42,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
         "delete-snapshot-instance",
         "move-instance",
         "delete-instance",
+        "write-instance",
         "create-volume",
         "rename-volume",
         "copy-volume",
@@ -47,6 +50,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
         "delete-snapshot-volume",
         "move-volume",
         "delete-volume",
+        "write-volume",
         "create-image",
         "delete-image",
         "create-profile",
@@ -81,6 +85,7 @@ const WEIGHTS: [(ObjectKind, &[(Action, u32)]); 6] = [
             (DeleteSnapshot, 3),
             (Move, 12),
             (Delete, 5),
+            (Write, 8),
         ],
     ),
     (
@@ -93,6 +98,7 @@ const WEIGHTS: [(ObjectKind, &[(Action, u32)]); 6] = [
             (DeleteSnapshot, 2),
             (Move, 3),
             (Delete, 2),
+            (Write, 2),
         ],
     ),
     (Image, &[(Create, 1), (Delete, 2)]),
@@ -160,6 +166,7 @@ impl KnownObject {
     fn allows(&self, action: Action) -> bool {
         match action {
             Stop => self.is_running,
+            Write => true,
             Snapshot => self.snapshots.len() < SNAPSHOTS_MAX,
             DeleteSnapshot => !self.snapshots.is_empty(),
             _ => !self.is_running,
@@ -227,6 +234,9 @@ impl RequestGenerator {
                 match action {
                     Rename => request.naming(later_name(&object.identity, self.count)),
                     Copy => request.naming(new_name),
+                    Write => {
+                        Request::write(kind, &object.identity, &format!("write {}", self.count))
+                    }
                     Snapshot => request.naming(format!("snapshot{}", self.count)),
                     DeleteSnapshot => request.naming(object.snapshots.choose(rng)?),
                     _ => request,

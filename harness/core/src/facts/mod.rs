@@ -64,6 +64,8 @@ impl WitnessFacts {
 pub enum Clue {
     /// A node's writes failed, and it has the entries that follow a snapshot, but not that snapshot.
     UnstoredSnapshot,
+    /// A member that cannot be evacuated has an instance whose cluster group has no other member that is online.
+    AloneInGroup,
 }
 
 /// Why a result is unknown. It chooses the remedy.

@@ -1,6 +1,6 @@
 //! What the sources of holdings showed at one time. Members are named by their nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -14,12 +14,14 @@ words! {
         Api = "api",
         /// The table of each kind of object in the replicated database.
         Database = "database",
-        /// The rows of that database for the storage of instances.
+        /// The rows of that database for the storage of instances, and for each member's copy of an image.
         StorageRows = "storage-rows",
         /// One member's folders, image files and bridges.
         Disk = "disk",
         /// The containers that run on one member.
         Processes = "processes",
+        /// The objects that were used through one member, each with its error if that failed.
+        Use = "use",
     }
 }
 
@@ -53,12 +55,27 @@ pub struct Sighting {
     /// Whether it is the folder of an instance, and has no root file system.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_hollow: bool,
-    /// The error with which the API answered a read of the contents.
+    /// The error with which the API answered a read of the contents, or another use of the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_error: Option<String>,
     /// The cluster group in which the product promises to keep the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// The product's word for a state in which the object cannot be used, such as `Errored`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bad_state: Option<String>,
+    /// Whether the file of an image, or a file that an instance has from its image, is missing or changed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_corrupt: bool,
+    /// The contents of each snapshot whose files were read. A snapshot without that file has an empty text.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub snapshot_contents: BTreeMap<String, String>,
+    /// The snapshots in which a file from the image is missing or changed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub corrupt_snapshots: BTreeSet<String>,
+    /// The members that have a copy of an image of the first holdings.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub holders: BTreeSet<String>,
 }
 
 impl Sighting {
@@ -73,6 +90,11 @@ impl Sighting {
             is_hollow: false,
             read_error: None,
             group: None,
+            bad_state: None,
+            is_corrupt: false,
+            snapshot_contents: BTreeMap::new(),
+            corrupt_snapshots: BTreeSet::new(),
+            holders: BTreeSet::new(),
         }
     }
 

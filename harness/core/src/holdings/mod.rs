@@ -7,6 +7,7 @@
 //! | `move-resident`, `evacuate`, … | a procedure's value | a [`ProcedureResult`] beside that value |
 //! | [`LIST`] | null | an [`Audit`] with the instances in one member's API |
 //! | [`AUDIT`] | null | an [`Audit`] of all sources |
+//! | [`USE`] | null | an [`Audit`] with one reading of [`HoldingsSource::Use`] for each member |
 //!
 //! An object keeps its identity when it is renamed, because each later name begins with the first: see [`identity`].
 
@@ -26,6 +27,7 @@ pub const CHECKER: &str = "holdings";
 pub const PHASE: &str = "audit";
 pub const LIST: &str = "list-instances";
 pub const AUDIT: &str = "audit-holdings";
+pub const USE: &str = "use-holdings";
 
 /// The kind of error for a request that the product has rejected before it began.
 pub const REFUSED: &str = "request-refused";
@@ -48,7 +50,7 @@ pub fn later_name(object: &str, nth: u64) -> String {
     format!("{object}{RENAMED}{nth}")
 }
 
-/// The contents by which a new instance or volume is recognised.
+/// The contents by which a new instance or volume is recognised, and the description of a new profile or project.
 pub fn first_contents(object: &str) -> String {
     format!("contents of {object}")
 }

@@ -1,8 +1,10 @@
 //! A request about one of a cluster's holdings, and how it is read from a history.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use super::{ProcedureResult, later_name, name_on, resident};
+use super::{ProcedureResult, first_contents, later_name, name_on, resident};
 use crate::{
     history::{Operation, Outcome},
     membership::member_of,
@@ -22,6 +24,7 @@ words! {
         Network = "network",
         /// The object of an evacuation or a restore.
         Member = "member",
+        Pool = "pool",
     }
 }
 
@@ -46,6 +49,8 @@ words! {
         Delete = "delete",
         Evacuate = "evacuate",
         Restore = "restore",
+        /// Replaces the contents of an instance or a volume.
+        Write = "write",
     }
 }
 
@@ -80,6 +85,12 @@ pub struct Request {
     /// Set after the heal, when the request must succeed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_repair: bool,
+    /// The contents that a write gives to the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<String>,
+    /// The members that had a copy of a new image just after the answer. Empty if that was not read.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub holders: BTreeSet<String>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -96,6 +107,16 @@ impl Request {
             member: None,
             pick: 0,
             is_repair: false,
+            contents: None,
+            holders: BTreeSet::new(),
+        }
+    }
+
+    /// A write of contents that the object never had, provided that no other write of it has this `version`.
+    pub fn write(kind: ObjectKind, object: &str, version: &str) -> Self {
+        Self {
+            contents: Some(format!("{}, {version}", first_contents(object))),
+            ..Self::new(Action::Write, kind, object)
         }
     }
 

@@ -28,6 +28,8 @@ pub(super) fn explains(cause: &WitnessWithFacts<'_>, breach: &Witness) -> bool {
         // These repeat a request that has failed, and report its last attempt.
         "membership-progress" | "procedures" => is_same_request || is_same_node,
         "availability" | "progress-after-heal" => true,
+        // An instance on the wrong member works, so it makes no request fail.
+        crate::holdings::CHECKER if cause.kind == "misplaced" => false,
         crate::holdings::CHECKER => is_earlier || is_same_request,
         "leader-is-voter" | "raft-rules" | "no-resurrection" | "identity-agreement" => is_earlier,
         other => listing_rank(other).is_some() && is_earlier,

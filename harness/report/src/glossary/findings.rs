@@ -34,6 +34,8 @@ findings! {
     "commit-order-cycle", ["weak-isolation"], "The reads force each of several transactions to commit before another, in a cycle.";
     "members-differ", ["final-reads"], "Members still returned different data after the last write and the settle time.";
     "not-recovered", ["availability"], "A node accepted no write within the recovery timeout after the last heal.";
+    "data-gone", ["availability"], "At the end, a member kept answering that acknowledged data does not exist.";
+    "data-unavailable", ["availability"], "At the end the members accepted writes, but none of them returned the acknowledged data.";
     "no-write", ["service"], "No write was acknowledged for longer than the system's bound, although a majority of the voters was connected and untouched.";
     "leader-changes", ["service"], "Leaders with a connected and untouched majority lost their lead more often in a minute than the system's bound.";
     "cut-off-leader", ["service"], "A leader without a majority answered its clients for longer than the system's bound.";
@@ -111,7 +113,8 @@ findings! {
     "lists-differ", ["holdings"], "The database and the API of the members do not list an object alike.";
     "wrong-state", ["holdings"], "An object has another name, member, state or snapshot than its requests allow.";
     "no-storage", ["holdings"], "An object is listed, but lacks its folder, its row of storage, its file or its bridge.";
-    "contents-lost", ["holdings"], "An instance or a volume lacks its file or a snapshot, or the API cannot read the file.";
+    "contents-lost", ["holdings"], "An object or a snapshot lacks its files or has outdated ones, or the API cannot read them.";
+    "unusable", ["holdings"], "An object is listed in a state of error, or a member fails to use it in the healed cluster.";
     "wrong-container", ["holdings"], "A container runs twice, runs although the API says that it does not, or the reverse.";
     "not-evacuated", ["holdings"], "An instance runs on an evacuated member, or stays there although another could take it.";
     "misplaced", ["holdings"], "An instance is on a member outside its cluster group.";

@@ -72,7 +72,7 @@ fn joins_and_removes_without_faults_are_judged() {
 }
 
 #[test]
-fn of_all_instances_only_the_one_that_lost_its_file_is_blamed() {
+fn of_all_objects_only_those_that_lost_files_are_blamed() {
     bring_up_trixie();
     let folder = Folder::new();
     let output = run(&folder, &[&format!("--scenario={INPUTS}/holdings.yaml")]);
@@ -84,7 +84,11 @@ fn of_all_instances_only_the_one_that_lost_its_file_is_blamed() {
     let errors = Vec::from_iter(errors.map(|note| &note["text"]));
     assert_eq!(
         errors,
-        ["The instance kept-n1 lacks its contents."],
+        [
+            "The instance kept-n1 lacks its contents.",
+            "The image base is listed without its storage.",
+            "The instance kept-n3 lacks its contents.",
+        ],
         "{holdings}"
     );
     let page = std::fs::read_to_string(folder.latest().join("report.html")).expect("a report");

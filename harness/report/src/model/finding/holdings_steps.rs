@@ -2,7 +2,7 @@
 
 use harness_core::{
     history::{Operation, Outcome},
-    holdings::{AUDIT, LIST, Request},
+    holdings::{AUDIT, LIST, Request, USE},
     operation::OperationKinds,
 };
 
@@ -11,6 +11,7 @@ pub(super) fn describe(operation: &Operation, kinds: &OperationKinds) -> Option<
     match &*operation.f {
         AUDIT => return Some("The harness reads the API, the database and the disks.".to_owned()),
         LIST => return Some("A client lists the instances.".to_owned()),
+        USE => return Some("The harness uses each object through each member.".to_owned()),
         _ => {}
     }
     let request = Request::of(operation, kinds)?;

@@ -11,8 +11,12 @@ pub(super) const BASE: &str = "base";
 /// The folders on which a container's file systems are mounted.
 const FOLDERS: [&str; 6] = ["", "dev/", "etc/", "proc/", "sbin/", "sys/"];
 const MODE: u32 = 0o755;
+/// The only file of the base image, within its root file system.
+pub(super) const INIT: &str = "sbin/init";
 
 pub(super) static BASE_FINGERPRINT: LazyLock<String> = LazyLock::new(|| fingerprint(BASE));
+pub(super) static INIT_DIGEST: LazyLock<String> =
+    LazyLock::new(|| format!("{:x}", Sha256::digest(harness_lab::agent_image())));
 
 /// The base image has the agent as its init, since that is a static program. The others are never started.
 pub(super) fn archive(name: &str) -> Vec<u8> {
@@ -50,7 +54,7 @@ fn build(name: &str) -> io::Result<Vec<u8>> {
     }
     if name == BASE {
         add(
-            "rootfs/sbin/init",
+            &format!("rootfs/{INIT}"),
             tar::EntryType::Regular,
             harness_lab::agent_image(),
         )?;

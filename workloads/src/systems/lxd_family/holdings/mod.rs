@@ -7,6 +7,7 @@
 //! | `resolve` | whether a request is valid now, and which member it takes |
 //! | `send` | the REST requests of each action |
 //! | `sources`, `disk.sh` | reading the API, the database, the disks and the processes |
+//! | `uses` | using each object through each member |
 
 mod api;
 mod image;
@@ -14,6 +15,7 @@ mod resolve;
 mod send;
 mod setup;
 mod sources;
+mod uses;
 
 use std::time::Duration;
 
@@ -122,6 +124,24 @@ impl<F: Flavor> Cluster<F> {
 }
 
 impl<F: Flavor> Api<'_, F> {
+    async fn perform_in_turn(
+        &self,
+        request: &Request,
+        access: Access,
+    ) -> Result<Request, ChangeError> {
+        // The request keeps half of its time, so that the wait does not make it time out.
+        let latest_start = self.until - self.left() / 2;
+        let _turn = self.cluster.requests.turn(access, latest_start).await?;
+        let rows = self.rows().await.map_err(|error| not_begun(&error))?;
+        let mut sent = self.perform(request, &rows).await?;
+        if (sent.action, sent.kind) == (Action::Create, ObjectKind::Image)
+            && let Ok(rows) = self.rows().await
+        {
+            sent.holders = rows.holders(&sent.object);
+        }
+        Ok(sent)
+    }
+
     async fn perform(&self, request: &Request, rows: &Rows) -> Result<Request, ChangeError> {
         let resolved = self.resolve(request, rows)?;
         let sending = self.send(&resolved, rows);
@@ -145,15 +165,24 @@ impl<F: Flavor> Holdings for Cluster<F> {
         request: &Request,
         limit: Duration,
     ) -> Result<Request, ChangeError> {
-        let api = self.api(via, limit);
         let access = match request.kind {
             ObjectKind::Member | ObjectKind::Network => Access::Alone,
             _ => Access::Shared,
         };
-        // The request keeps half of its time, so that the wait does not make it time out.
-        let _turn = self.requests.turn(access, api.until - limit / 2).await?;
-        let rows = api.rows().await.map_err(|error| not_begun(&error))?;
-        api.perform(request, &rows).await
+        self.api(via, limit).perform_in_turn(request, access).await
+    }
+
+    async fn perform_as_procedure(
+        &self,
+        via: &Node,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<Request, ChangeError> {
+        let access = match request.kind {
+            ObjectKind::Member => Access::Evacuation,
+            _ => Access::Procedure,
+        };
+        self.api(via, limit).perform_in_turn(request, access).await
     }
 
     async fn list(&self, via: &Node, limit: Duration) -> Result<Audit, ChangeError> {
@@ -169,6 +198,10 @@ impl<F: Flavor> Holdings for Cluster<F> {
 
     async fn audit(&self, members: &[Node]) -> Audit {
         self.read_all_sources(members).await
+    }
+
+    async fn use_all(&self, members: &[Node], limit: Duration) -> Audit {
+        self.use_through_each(members, limit).await
     }
 
     fn unfinished(&self) -> Vec<Request> {

@@ -2,7 +2,7 @@
 
 use harness_capabilities::{ChangeError, NOT_OFFERED};
 use harness_core::{
-    holdings::{self, Action, FAILED, MemberStatus, ObjectKind, Request, Sighting},
+    holdings::{self, Action, FAILED, MemberStatus, ObjectKind, REFUSED, Request, Sighting},
     membership::refusal::NoAnswer,
 };
 use harness_lab::{Exec, ExitStatus, Node, shell::quote};
@@ -19,7 +19,7 @@ use super::{
 use crate::{
     client::op_error,
     systems::{
-        lxd_family::{Flavor, commands::error_message, refusals},
+        lxd_family::{Flavor, commands::error_message, promises::TOO_FEW_VOTERS, refusals},
         procedures,
     },
 };
@@ -34,6 +34,7 @@ pub(super) fn collection(kind: ObjectKind) -> String {
     match kind {
         ObjectKind::Volume => format!("/1.0/storage-pools/{POOL}/volumes/custom"),
         ObjectKind::Member => "/1.0/cluster/members".to_owned(),
+        ObjectKind::Pool => "/1.0/storage-pools".to_owned(),
         kind => format!("/1.0/{kind}s"),
     }
 }
@@ -117,17 +118,36 @@ impl<F: Flavor> Api<'_, F> {
                 self.post(&path, &json!({"name": object.name, "migration": true}))
                     .await
             }
+            Action::Write => {
+                let contents = request.contents.as_deref().unwrap_or_default();
+                self.write_contents(object, contents).await
+            }
             Action::Delete => self.delete(&self.path(object, "")?).await,
             Action::Restore if rows.status(name) == Some(MemberStatus::Online) => {
-                self.set_member_state(request, Action::Evacuate).await?;
+                self.evacuate(request, rows).await?;
                 let restored = self.set_member_state(request, Action::Restore).await;
                 restored.map_err(partly_done)
             }
-            Action::Evacuate | Action::Restore => {
-                self.set_member_state(request, request.action).await
-            }
+            Action::Evacuate => self.evacuate(request, rows).await,
+            Action::Restore => self.set_member_state(request, Action::Restore).await,
             other => Err(ChangeError::Refused(op_error(NOT_OFFERED, other.as_str()))),
         }
+    }
+
+    /// LXD counts the voters before it changes anything, so that refusal is certain whatever its status.
+    async fn evacuate(&self, request: &Request, rows: &Rows) -> Result<(), ChangeError> {
+        let error = match self.set_member_state(request, Action::Evacuate).await {
+            Err(error) if error.cause().message.contains(TOO_FEW_VOTERS) => error.into_cause(),
+            other => return other,
+        };
+        let members = rows.members.iter();
+        let online = members.filter(|(_, status)| *status == MemberStatus::Online);
+        // Fewer than three members have a single voter, so a repair that evacuates it is no valid request.
+        let kind = match request.is_repair && online.count() < 3 {
+            true => NoAnswer::NotAllowed.as_str(),
+            false => REFUSED,
+        };
+        Err(ChangeError::Refused(op_error(kind, error.message)))
     }
 
     async fn set_member_state(&self, request: &Request, action: Action) -> Result<(), ChangeError> {
@@ -154,6 +174,9 @@ impl<F: Flavor> Api<'_, F> {
             ObjectKind::Instance => {
                 let source = json!({"type": "image", "fingerprint": *image::BASE_FINGERPRINT});
                 json!({"name": name, "profiles": [PROFILE], "source": source})
+            }
+            ObjectKind::Profile | ObjectKind::Project => {
+                json!({"name": name, "description": holdings::first_contents(&request.object)})
             }
             _ => json!({"name": name}),
         };
@@ -199,7 +222,7 @@ impl<F: Flavor> Api<'_, F> {
         written.await.map(drop)
     }
 
-    /// The copy has the contents, but no snapshots.
+    /// The copy has the contents, but no snapshots. The source may be a snapshot, named `OBJECT/SNAPSHOT`.
     async fn copy(&self, request: &Request, object: &Sighting) -> Result<(), ChangeError> {
         let name = request.given_name();
         let body = match object.kind {

@@ -2,7 +2,7 @@
 //!
 //! All of it is made while the cluster forms, so a saved cluster has it too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 use harness_capabilities::ChangeError;
@@ -59,7 +59,7 @@ impl<F: Flavor> Cluster<F> {
         let api = self.api(first, scaled(FORM_TIMEOUT));
         for (path, body) in [
             (
-                "/1.0/storage-pools".to_owned(),
+                collection(ObjectKind::Pool),
                 json!({"name": POOL, "driver": "dir"}),
             ),
             (collection(ObjectKind::Network), bridge(NETWORK)),
@@ -146,14 +146,20 @@ impl<F: Flavor> Cluster<F> {
             let entry = listed.iter().find(|entry| entry.is_at(resident));
             resident.group = entry.and_then(|entry| entry.group.clone());
         }
-        holdings
-            .objects
-            .push(Sighting::new(ObjectKind::Network, NETWORK, None));
-        holdings
-            .objects
-            .push(Sighting::new(ObjectKind::Image, image::BASE, None));
+        let mut base = Sighting::new(ObjectKind::Image, image::BASE, None);
+        base.holders = api.rows().await.map_err(setup_failed)?.holders(image::BASE);
+        holdings.objects.extend([
+            Sighting::new(ObjectKind::Network, NETWORK, None),
+            Sighting::new(ObjectKind::Pool, POOL, None),
+            base,
+        ]);
         Ok(holdings)
     }
+}
+
+/// Makes a resident differ from its snapshot, so that a product which mixes them up is seen.
+fn write_after_snapshot(resident: &str) -> Request {
+    Request::write(ObjectKind::Instance, resident, "after its snapshot")
 }
 
 fn residents(member: &Node, can_run: bool) -> [Sighting; 2] {
@@ -166,6 +172,9 @@ fn residents(member: &Node, can_run: bool) -> [Sighting; 2] {
     };
     let mut kept = instance(holdings::resident(member), false);
     kept.snapshots = BTreeSet::from([FIRST_SNAPSHOT.to_owned()]);
+    let in_snapshot = holdings::first_contents(&kept.name);
+    kept.snapshot_contents = BTreeMap::from([(FIRST_SNAPSHOT.to_owned(), in_snapshot)]);
+    kept.contents = write_after_snapshot(&kept.name).contents;
     [kept, instance(holdings::running_resident(member), can_run)]
 }
 
@@ -192,6 +201,7 @@ impl<F: Flavor> Api<'_, F> {
             .await?;
         self.request(&of(Action::Snapshot, &kept).naming(FIRST_SNAPSHOT))
             .await?;
+        self.request(&write_after_snapshot(&kept)).await?;
         self.request(&of(Action::Create, &running).on(Some(member)))
             .await?;
         let Some(group) = self.cluster.options.cluster_groups.of(self.via) else {

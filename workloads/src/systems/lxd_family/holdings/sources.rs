@@ -1,6 +1,6 @@
 //! Reads the holdings from each member's API, from the database, and from each member's disk and processes.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::join_all;
 use harness_capabilities::ChangeError;
@@ -32,6 +32,8 @@ const IDLE_LIMIT: Duration = Duration::from_secs(45);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const READ_LIMIT: Duration = Duration::from_secs(45);
 const CONTENTS_CHARS: usize = 200;
+/// The status of a network or a pool that works.
+const USABLE: &str = "Created";
 
 /// One statement, so that all tables are read at one time. Each row has a kind, a name, and a member or a state.
 /// A snapshot has the name `OBJECT/SNAPSHOT`. In `storage_volumes_all`, the type 0 is a container and 2 a custom volume.
@@ -42,6 +44,9 @@ const QUERY: &str = "SELECT 'member', name, CAST(state AS TEXT) FROM nodes \
     UNION ALL SELECT CASE v.type WHEN 0 THEN 'storage' ELSE 'volume' END, v.name, n.name \
         FROM storage_volumes_all v JOIN nodes n ON n.id = v.node_id WHERE v.type IN (0, 2) \
     UNION ALL SELECT 'image', value, '' FROM images_properties WHERE key = 'description' \
+    UNION ALL SELECT 'image-copy', p.value, n.name FROM images_nodes c JOIN nodes n ON n.id = c.node_id \
+        JOIN images_properties p ON p.image_id = c.image_id WHERE p.key = 'description' \
+    UNION ALL SELECT 'pool', name, '' FROM storage_pools \
     UNION ALL SELECT 'profile', name, '' FROM profiles \
     UNION ALL SELECT 'project', name, '' FROM projects \
     UNION ALL SELECT 'network', name, '' FROM networks";
@@ -52,7 +57,7 @@ pub(super) struct Rows {
     /// The full members, in the order of the lab. The database does not say which are offline.
     pub members: Vec<(String, MemberStatus)>,
     pub objects: Vec<Sighting>,
-    /// The row of each instance in the table of storage volumes.
+    /// The row of each instance in the table of storage volumes, and that of each member's copy of an image.
     storage: Vec<Sighting>,
 }
 
@@ -60,6 +65,13 @@ impl Rows {
     pub fn status(&self, member: &str) -> Option<MemberStatus> {
         let found = self.members.iter().find(|(name, _)| name == member);
         found.map(|(_, status)| *status)
+    }
+
+    /// The members that have a copy of this image.
+    pub fn holders(&self, image: &str) -> BTreeSet<String> {
+        let rows = self.storage.iter();
+        let copies = rows.filter(|row| row.is_of(ObjectKind::Image, image));
+        copies.filter_map(|copy| copy.member.clone()).collect()
     }
 }
 
@@ -122,6 +134,9 @@ impl<F: Flavor> Api<'_, F> {
                         .extend(status.map(|it| (self.node_name(name).to_owned(), it)));
                 }
                 Some(kind) => drop(add(&mut rows.objects, kind, name, member)),
+                None if kind == "image-copy" => {
+                    add(&mut rows.storage, ObjectKind::Image, name, member);
+                }
                 None => drop(add(&mut rows.storage, ObjectKind::Instance, name, member)),
             }
         }
@@ -185,9 +200,9 @@ impl<F: Flavor> Api<'_, F> {
     }
 
     async fn listed_objects(&self) -> Result<Vec<Sighting>, ChangeError> {
-        use ObjectKind::{Image, Network, Profile, Project, Volume};
+        use ObjectKind::{Image, Network, Pool, Profile, Project, Volume};
         let mut objects = self.instances().await?;
-        for kind in [Volume, Image, Profile, Project, Network] {
+        for kind in [Volume, Image, Profile, Project, Network, Pool] {
             // The list of networks also has the links of the machine.
             for entry in entries(&self.all(kind).await?)
                 .iter()
@@ -198,18 +213,24 @@ impl<F: Flavor> Api<'_, F> {
                     _ => text(&entry["name"]),
                 };
                 let member = (kind == Volume).then(|| self.node_name(text(&entry["location"])));
-                add(&mut objects, kind, name, member);
+                let object = add(&mut objects, kind, name, member);
+                match kind {
+                    Network | Pool if entry["status"] != USABLE => {
+                        object.bad_state = Some(text(&entry["status"]).to_owned());
+                    }
+                    Profile | Project => {
+                        object.contents = Some(text(&entry["description"]).to_owned());
+                    }
+                    _ => {}
+                }
             }
         }
         Ok(objects)
     }
 
-    /// Reads each instance's file as its user would. An error of the product is a fact about that instance.
-    async fn read_contents(
-        &self,
-        objects: &mut [Sighting],
-        members: &[Node],
-    ) -> Result<(), ChangeError> {
+    /// Also reads each instance's file, as its user would. An error of the product is a fact about that instance.
+    async fn objects_with_contents(&self, members: &[Node]) -> Result<Vec<Sighting>, ChangeError> {
+        let mut objects = self.listed_objects().await?;
         let is_read = |it: &&mut Sighting| {
             let mut names = members.iter().map(|node| node.name.as_str());
             it.kind == ObjectKind::Instance && names.any(|name| it.member.as_deref() == Some(name))
@@ -225,7 +246,7 @@ impl<F: Flavor> Api<'_, F> {
                 instance.read_error = decode(status, &body).err().map(message);
             }
         }
-        Ok(())
+        Ok(objects)
     }
 
     /// Whether this daemon has started its instances, sees `members` online, reaches them, and has no work left.
@@ -265,6 +286,8 @@ impl<F: Flavor> Api<'_, F> {
             &state,
             POOL,
             CONTENTS_FILE,
+            image::INIT,
+            &image::INIT_DIGEST,
         ]);
         let printed = procedures::run("reading the pool", node, script.timeout(self.left())).await;
         let read = printed
@@ -297,25 +320,33 @@ fn parse_node(printed: &str, node: &str, images: &[&str]) -> (Vec<Sighting>, Vec
         let [kind, name, contents] = line.splitn(3, '\t').collect::<Vec<_>>()[..] else {
             continue;
         };
-        if kind == "hollow" {
-            add(&mut stored, ObjectKind::Instance, name, Some(node)).is_hollow = true;
-            continue;
-        }
-        let Some(kind) = ObjectKind::from_word(kind) else {
-            running.push(Sighting::new(ObjectKind::Instance, name, Some(node)));
+        let mut images = fingerprints.iter();
+        let image = images.find(|(fingerprint, _)| fingerprint == name);
+        let name = image.map_or(name, |(_, name)| name);
+        let snapshot = name.split_once('/').map(|(_, it)| it.to_owned());
+        let object_kind = match kind {
+            "process" => {
+                running.push(Sighting::new(ObjectKind::Instance, name, Some(node)));
+                continue;
+            }
+            "hollow" | "corrupt" => Some(ObjectKind::Instance),
+            "corrupt-image" => Some(ObjectKind::Image),
+            _ => ObjectKind::from_word(kind),
+        };
+        let Some(object_kind) = object_kind else {
             continue;
         };
-        let image = fingerprints
-            .iter()
-            .find(|(fingerprint, _)| fingerprint == name);
-        let object = add(
-            &mut stored,
-            kind,
-            image.map_or(name, |(_, name)| name),
-            Some(node),
-        );
-        if !contents.is_empty() {
-            object.contents = Some(contents.to_owned());
+        let object = add(&mut stored, object_kind, name, Some(node));
+        match (kind, snapshot) {
+            ("hollow", _) => object.is_hollow = true,
+            ("corrupt", Some(snapshot)) => drop(object.corrupt_snapshots.insert(snapshot)),
+            ("corrupt" | "corrupt-image", None) => object.is_corrupt = true,
+            (_, Some(snapshot)) => {
+                object
+                    .snapshot_contents
+                    .insert(snapshot, contents.to_owned());
+            }
+            (_, None) => object.contents = (!contents.is_empty()).then(|| contents.to_owned()),
         }
     }
     (stored, running)
@@ -339,20 +370,17 @@ impl<F: Flavor> Cluster<F> {
 
     pub(super) async fn read_all_sources(&self, members: &[Node]) -> Audit {
         self.wait_until_idle(members).await;
-        let apis = Vec::from_iter(
-            members
-                .iter()
-                .map(|node| self.api(node, scaled(READ_LIMIT))),
-        );
-        let Some(first) = apis.first() else {
+        let api = |node| self.api(node, scaled(READ_LIMIT));
+        let Some((first, others)) = members.split_first() else {
             return Audit::default();
         };
-        let mut lists = join_all(apis.iter().map(Api::listed_objects)).await;
-        if let Some(Ok(objects)) = lists.first_mut()
-            && let Err(error) = first.read_contents(objects, members).await
-        {
-            lists[0] = Err(error);
-        }
+        // The first read of each instance starts a process in the product, which the reads of the others then use.
+        let mut lists = vec![api(first).objects_with_contents(members).await];
+        let others = others
+            .iter()
+            .map(|node| async move { api(node).objects_with_contents(members).await });
+        lists.extend(join_all(others).await);
+        let (first, apis) = (api(first), Vec::from_iter(members.iter().map(api)));
         let mut readings = Vec::new();
         for (node, list) in members.iter().zip(lists) {
             readings.push(SourceReading::new(
@@ -389,6 +417,8 @@ impl<F: Flavor> Cluster<F> {
 
 #[cfg(test)]
 mod tests {
+    use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
+
     use super::*;
 
     #[test]
@@ -403,5 +433,52 @@ mod tests {
         assert_eq!(stored[0].contents.as_deref(), Some("contents of i1"));
         assert!(stored[0].is_hollow && !stored[1].is_hollow);
         assert!(running.len() == 1 && running[0].is_at(&stored[0]));
+    }
+
+    #[test]
+    fn the_script_reads_each_snapshot_and_finds_changed_files() {
+        let state = tempfile::tempdir().unwrap();
+        let write = |path: &str, bytes: &[u8]| {
+            let path = state.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(&path, bytes).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        };
+        for (folder, init) in [
+            ("containers/good", harness_lab::agent_image()),
+            (
+                "containers-snapshots/good/whole",
+                harness_lab::agent_image(),
+            ),
+            ("containers/short", b"\x7fELF"),
+        ] {
+            let root = format!("storage-pools/{POOL}/{folder}/rootfs");
+            write(&format!("{root}/{}", image::INIT), init);
+            write(&format!("{root}/{CONTENTS_FILE}"), folder.as_bytes());
+        }
+        let empty = format!("storage-pools/{POOL}/containers-snapshots/good/empty");
+        fs::create_dir(state.path().join(empty)).unwrap();
+        for name in ["one", "two"] {
+            let path = format!("images/{}", image::fingerprint(name));
+            write(&path, &image::archive("one"));
+        }
+        let output = Command::new("sh")
+            .args(["-c", include_str!("disk.sh"), "disk"])
+            .arg(state.path())
+            .args([POOL, CONTENTS_FILE, image::INIT, &image::INIT_DIGEST])
+            .output()
+            .unwrap();
+        let printed = String::from_utf8(output.stdout).unwrap();
+        let (stored, _) = parse_node(&printed, "n1", &["one", "two"]);
+        let find = |name| stored.iter().find(|it| it.name == name).unwrap();
+        let are_corrupt = ["good", "short", "one", "two"].map(|name| find(name).is_corrupt);
+        assert_eq!(are_corrupt, [false, true, false, true]);
+        let good = find("good");
+        assert_eq!(good.snapshot_contents["empty"], "");
+        assert_eq!(
+            good.snapshot_contents["whole"],
+            "containers-snapshots/good/whole"
+        );
+        assert_eq!(good.corrupt_snapshots, ["empty".to_owned()].into());
     }
 }
