@@ -1,5 +1,6 @@
 # Failures that do not fail a campaign under --fail-on new. results/findings describes them, known-format.md the fields.
 # An entry names the cause that its defect needs, so the same symptom without that cause is new.
+# An entry for lost data also limits the loss, so that a greater one is new.
 # A link leads to an upstream description of the same state; its cause there may be another.
 
 # A match on a later release gets a warning: upstream may have fixed that defect, and brought it back.
@@ -60,10 +61,27 @@ known:
   - title: An Incus member exits at the end of a rolling upgrade
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
     needs: { log: "Failed to fix JSON columns: database is locked", operations: [&upgrade { f: upgrade, of: run }] }
+  # The wait for a quorum at the start comes before any transaction, so a daemon that gives up there is new.
+  - title: A daemon that loses the quorum while it starts exits
+    ids: { 9818c9e1: "incus crashes: process exited with code 1" }
+    needs: { log: "Failed to start the daemon.*Failed to begin transaction: .*(no available cowsql leader|context deadline exceeded)" }
   - title: &handover A leader that waits for an upgrade panics in a handover
     ids: { 30e7a55e: "incus logs: panic: runtime error: invalid memory address or nil pointer dereference" }
     needs: { log: 'Config\)\.MaxVoters', operations: [*upgrade] }
   - { title: *handover, words: "requests: upgrade fails", system: incus, needs: { log: 'Config\)\.MaxVoters', any-node: true } }
+  - title: A member panics at a change of a project that was made before it joined
+    words: Attempt to access unknown key
+    version: lxd 6.6 and later
+    last-seen: *swept
+    needs:
+      log: 'unknown key .{1,3}storage\.project\.[^ ]+\.(images|backups)_volume'
+      operations: [{ f: [join, canary-join, retry-join], of: run, outcome: ok }]
+  - title: A member panics if it is stopped while it waits for the database
+    words: "fatal panic: runtime error: invalid memory address"
+    version: lxd 6.9 and later
+    last-seen: *swept
+    log: Failed initializing global database
+    needs: { log: '^main\.getClusterMemberRolesAndEvacuatedMembers\(' }
   - title: &renamed A member that was renamed is still trusted after its removal
     ids:
       7b79bcb6: "incus three-source-agreement: member left in truststore after a remove"
@@ -84,6 +102,8 @@ known:
     link: https://github.com/canonical/lxd/issues/13524
     ids: { ee659cbf: "incus set-full: lost" }
     scenario: incus-edit-diverges
+    # The member is down for one write, and another may be under way.
+    needs: { at-most: { lost_count: 2 } }
   # A patch that is not applied would leave the address in the database.
   - title: *edited
     ids: { e930ed8f: "incus procedures: a member still has its old address" }
@@ -122,6 +142,7 @@ known:
     ids:
       a710223c: "incus removed-is-out: still-inside"
       6fd8b3d9: "lxd removed-is-out: still-inside"
+    last-seen: *swept
     needs:
       operations: [{ f: [remove, retry-remove], value: { force: true } }]
       log: Deleting member from cluster.* force=(1|true) name={member}
@@ -168,6 +189,7 @@ known:
     ids:
       d8d8bc78: "lxd no-resurrection: resurrected"
       4f1387d8: "incus no-resurrection: resurrected"
+    last-seen: *swept
     needs:
       operations: [{ f: remove, leader: true }]
       log: &unaccounted Unaccounted raft node.*Address:{address}
@@ -177,6 +199,7 @@ known:
       d3f41e7b: "lxd three-source-agreement: member left in raft after a remove"
       17f1b9fe: "incus three-source-agreement: member left in raft after a remove"
       92a00b64: "incus three-source-agreement: member left in raft after a remove, at cluster.Purge"
+    last-seen: *swept
     needs: { consequence: true, operations: [{ f: remove, leader: true }], log: *unaccounted }
   # If it joins again at once, no reading shows that it had left.
   - title: *again
@@ -262,19 +285,40 @@ known:
       f167ef0a: "lxd wrong-requests: invalid-token was accepted"
     version: lxd 5.0
   # An evacuation and a restore are made of moves.
-  - title: A move that is cut short blocks later moves of the instance
-    link: https://github.com/canonical/lxd/issues/17787
+  - title: &unmovable A move that is cut short blocks later moves of the instance
+    link: &17787 https://github.com/canonical/lxd/issues/17787
     words: is refused a valid request for good
     version: *family
     needs:
       operations:
         - { outcome: info }
-        - { error: "already exists on migration target storage|Volume exists in database but not on storage|exists on storage but not in database|^move .*entry already exists" }
+        - &in-the-way
+          error: "already exists on migration target storage|Volume exists in database but not on storage|exists on storage but not in database|^move .*entry already exists"
       fault: any
-  - title: A rename that is cut short separates the instance from its storage
+  - title: *unmovable
+    link: *17787
+    words: &stuck a member is refused a valid request for good
+    needs: { consequence: true, any-node: true, operations: [*in-the-way] }
+  # The checker has these words only if the instance's files and snapshots are whole on a disk.
+  - title: &stranded A rename that is cut short separates the instance from its storage
     words: "holdings: after an interrupted rename, an instance is listed without its storage"
     version: *family
     needs: { operations: [{ f: [rename-instance, rename-resident], outcome: info }], fault: any }
+  - title: *stranded
+    words: *stuck
+    needs: { consequence: true, any-node: true, operations: [{ error: Instance storage pool not found }] }
+  # A plain removal and a restore begin with an evacuation.
+  - title: An evacuation ignores the instance's cluster group
+    words: an instance is outside its cluster group
+    version: lxd 5.21.5 and later
+    last-seen: *swept
+    needs: { operations: [{ f: [evacuate, restore, remove, retry-remove, evacuate-member, restore-member] }] }
+  - title: A member cannot be evacuated if an instance's cluster group has no other member
+    link: https://github.com/lxc/incus/commit/7f07f5c97258be39923e921a18c12a74f8b10834
+    words: *stuck
+    version: incus 6.0 and later
+    last-seen: incus 6.0.4
+    needs: { clue: alone-in-group, operations: [{ error: Couldn't find a cluster member for }] }
   - title: A network whose creation is cut short blocks its name
     words: "holdings: after an interrupted create, a network is refused a valid request for good"
     version: *family
@@ -285,10 +329,14 @@ known:
   # dqlite
   - title: &truncation A follower's truncation of its log is lost during a snapshot
     link: https://github.com/canonical/raft/issues/372
-    ids:
-      b8c3824f: "dqlite set-full: lost"
-      9a610f07: "dqlite replica-divergence: diverged-table"
+    ids: { 9a610f07: "dqlite replica-divergence: diverged-table" }
     scenario: mallory-segment-truncate
+  # Each stale entry takes the place of one write, and a leader that is cut off appends only a few.
+  - title: *truncation
+    link: https://github.com/canonical/raft/issues/372
+    ids: { b8c3824f: "dqlite set-full: lost" }
+    scenario: mallory-segment-truncate
+    needs: { at-most: &few { lost_count: 20 } }
   - { title: *truncation, words: is past last snapshot, scenario: mallory-segment-truncate }
   # Incus has another raft, and so has a product from a file.
   - title: *truncation
@@ -297,8 +345,8 @@ known:
   - { title: *truncation, words: "raft-rules: malformed-log, segments overlap during a snapshot", version: *dqlite }
   - { title: *truncation, words: is past last snapshot, needs: { consequence: true, within: 15s } }
   - { title: *truncation, words: "replica-divergence: ", needs: &around { consequence: true, any-node: true, within: 15s } }
-  - { title: *truncation, words: "set-full: lost", needs: *around }
-  - { title: *truncation, words: "lost-writes: lost-write", needs: *around }
+  - { title: *truncation, words: "set-full: lost", needs: &displaced { consequence: true, any-node: true, within: 15s, at-most: *few } }
+  - { title: *truncation, words: "lost-writes: lost-write", needs: *displaced }
   # Once that follower leads, a node that lags copies its log.
   - { title: *truncation, words: "raft-rules: logs-differ, an older entry stays", needs: *around }
   # The checker says "after an I/O error" only if that left a segment open on the node.
@@ -307,8 +355,8 @@ known:
     version: *dqlite
   - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error", version: *dqlite }
   - { title: *unclosed, words: "replica-divergence: ", needs: *around }
-  - { title: *unclosed, words: "set-full: lost", needs: *around }
-  - { title: *unclosed, words: "lost-writes: lost-write", needs: *around }
+  - { title: *unclosed, words: "set-full: lost", needs: &rolled-back { consequence: true, any-node: true, within: 15s, since-first-fault: true } }
+  - { title: *unclosed, words: "lost-writes: lost-write", needs: *rolled-back }
   - title: *unclosed
     words: "availability: not-recovered"
     needs: &gap { consequence: true, log: unexpected closed segment }
@@ -339,6 +387,12 @@ known:
     version: libraft2 0.15
     needs: &failed-write { fault: io-error }
   - { title: *no-snapshot, words: "logs: heap", version: libraft2 0.15, needs: *failed-write }
+  # The place of the crash depends on what the freed memory held.
+  - title: A leader crashes after it has tried to hand over to a member that is cut off
+    link: https://github.com/canonical/raft/issues/396
+    words: "crashes: process died of SIGSEGV"
+    version: libraft2 0.15
+    needs: { operations: [{ f: remove, of: member, leader: true, within: 30s }], fault: partition }
   - title: A node that restarts never rolls back an uncommitted configuration
     link: https://github.com/canonical/raft/issues/250
     ids: &unlogged
@@ -364,12 +418,12 @@ known:
     version: libraft2 0.15
     needs: { fault: stall-io }
   - title: *unapplied
-    ids: &split
-      bddf46f6: "dqlite raft-rules: minority-election"
-      b8c3824f: "dqlite set-full: lost"
+    ids: &split { bddf46f6: "dqlite raft-rules: minority-election" }
     needs: *around
   - { title: *outdated, ids: *split, needs: *around }
-  - { title: *figure8, words: "set-full: lost", needs: *around }
+  - { title: *unapplied, ids: &lost { b8c3824f: "dqlite set-full: lost" }, needs: *rolled-back }
+  - { title: *outdated, ids: *lost, needs: *rolled-back }
+  - { title: *figure8, words: "set-full: lost", needs: *rolled-back }
   # Raft shuts down on the nodes that had committed the entry.
   - { title: *figure8, words: "availability: not-recovered", needs: { consequence: true, any-node: true, within: 2m } }
   - title: &unready A joiner that misses that it was added never becomes ready
@@ -571,6 +625,7 @@ known:
       log: &edges '\+(sdown master|switch-master|convert-to-slave)'
       any-node: true
       fault: any
+      since-first-fault: true
   # A sum does not show which adds it lacks, but the reads show when it came to lack them.
   - title: *failover
     link: *sentinel

@@ -116,7 +116,7 @@ impl KnownSignature {
 
     /// Whether the fields match that ask only about the signature, and not about its run.
     pub(super) fn names(&self, signature: &Signature) -> bool {
-        let is_its_id = |id: &String| id.eq_ignore_ascii_case(&signature.id);
+        let is_its_id = |id: &String| signature.has_id(id);
         let is_in_its_words = |words: &String| signature.words.contains(words);
         let is_its_system = |system: &String| *system == signature.system;
         (!self.has_ids() || self.all_ids().any(is_its_id))

@@ -23,6 +23,8 @@ const DEFAULT_WITHIN_NS: u64 = 15 * NS_PER_S;
 /// A product may go on reverting a failed operation for this long after it has answered. A fault in that time still
 /// counts as one during the operation.
 const REVERT_NS: u64 = 3 * NS_PER_S;
+/// A write that was under way or not yet replicated when a fault began can be this much older than the fault.
+const UNDER_WAY_NS: u64 = 2 * NS_PER_S;
 const ANY_FAULT: &str = "any";
 
 /// Every field that is given must be met.
@@ -57,6 +59,12 @@ pub(super) struct Needs {
     /// What the checker saw of the cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     clue: Option<Clue>,
+    /// Limits on the damage: the highest value of each of these figures of the checker.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    at_most: BTreeMap<String, u64>,
+    /// The damage spares what was done before the run's first fault.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    since_first_fault: bool,
 }
 
 impl Needs {
@@ -98,6 +106,7 @@ impl Needs {
         self.options_match(symptom)
             && self.member_matches(symptom)
             && self.clue_matches(symptom)
+            && self.damage_is_within_limits(symptom)
             && self.follows_defect(symptom, defects)
             && self.events_match(symptom)
             && self.step_was_taken(symptom)
@@ -127,6 +136,19 @@ impl Needs {
 
     fn clue_matches(&self, symptom: WitnessedSymptom<'_>) -> bool {
         self.clue.is_none() || self.clue == symptom.facts.clue
+    }
+
+    /// A figure that the checker lacks could have any value, so it is over its limit.
+    fn damage_is_within_limits(&self, symptom: WitnessedSymptom<'_>) -> bool {
+        let is_within = |(figure, limit): (&String, &u64)| {
+            let value = symptom.figures.get(figure).and_then(Value::as_u64);
+            value.is_some_and(|value| value <= *limit)
+        };
+        let latest_ns = symptom.witness.start_ns.saturating_add(UNDER_WAY_NS);
+        let is_earlier =
+            |fault: &FaultRecord| fault.observed_ns.is_some() && began_ns(fault) <= latest_ns;
+        self.at_most.iter().all(is_within)
+            && (!self.since_first_fault || symptom.run.faults.iter().any(is_earlier))
     }
 
     fn follows_defect(

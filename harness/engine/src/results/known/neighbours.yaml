@@ -1,6 +1,7 @@
 # Small runs with a known defect. Each pair under `new` replaces a text in the run, which keeps
 # the symptom and takes away the cause. Times are in seconds; node n4 has the address 10.0.0.4.
 # `also` has further versions on which the same holds, and `packages` has versions beside the system's own.
+# Each checker has the run's `figures`.
 #   witness: checker, kind, start, end, facts, operations     operation: f, value, start, end, error
 #   fault: kind, start, end, function                         log: node, time, text
 - run: |
@@ -135,7 +136,8 @@
       - [set-full, lost, 26, 50, {}, []]
       - [lost-writes, lost-write, 27, 28, {}, []]
       - [replica-divergence, diverged-table, 0, 0, {}, []]
-  new: [[" during a snapshot", ""], [libdqlite0, libcowsql0], ["- [raft-rules", "# "], ["lost, 26", "lost, 2"]]
+    figures: {lost_count: 1}
+  new: [["lost_count: 1", "lost_count: 68"], ["figures:", "#"], [" during a snapshot", ""], [libdqlite0, libcowsql0], ["- [raft-rules", "# "], ["lost, 26", "lost, 2"]]
 - run: |
     version: dqlite 1.18.7
     options: {roles-interval: 10m}
@@ -205,8 +207,9 @@
       - [raft-rules, malformed-log, 9, 15, {member: n4, detail: "malformed-log, after an I/O error"}, []]
       - [availability, not-recovered, 10, 35, {member: n4}, []]
       - [set-full, lost, 3, 21, {}, []]
+    faults: [[io-error, 3, 5, null]]
     logs: [[n4, 11, "Error: raft_start(): io: unexpected closed segment"]]
-  new: [[", after an I/O error", ", a gap"], [unexpected closed segment, no known leader], ["35, {member: n4", "35, {member: n1"]]
+  new: [["lost, 3", "lost, 0"], [", after an I/O error", ", a gap"], [unexpected closed segment, no known leader], ["35, {member: n4", "35, {member: n1"]]
 - run: |
     version: dqlite 1.18.7
     packages: {libdqlite0: 1.18.7-1}
@@ -218,3 +221,45 @@
     faults: [[lose-writes, 6, 12, null]]
     logs: [[n4, 19, "{not_a_dets_file,/data/quorum/rabbit@n4/meta.dets}"]]
   new: [[meta.dets, names.dets]]
+- also: [lxd 6.9]
+  run: |
+    version: incus 7.0.2
+    witnesses:
+      - [holdings, blocked, 1, 30, {detail: "after an interrupted move, an instance is refused a valid request for good"}, [0, 4]]
+      - [holdings, blocked, 20, 21, {detail: "a member is refused a valid request for good"}, [2]]
+    operations:
+      - [move-resident, {member: n4}, 1, 2, EOF]
+      - [restore-member, {}, 20, 21, "Volume exists in database but not on storage"]
+      - [move-instance, {}, 29, 30, "already exists on migration target storage"]
+    faults: [[kill, 1, 3, null]]
+  new:
+    - [Volume exists in database but not on storage, not a directory]
+    - [already exists on migration target storage, not a directory]
+    - ["an instance is refused a valid request for good", "an instance lacks its contents"]
+- run: |
+    version: incus 7.0.2
+    witnesses:
+      - [holdings, no-storage, 1, 10, {detail: "after an interrupted rename, an instance is listed without its storage"}, [0]]
+      - [holdings, blocked, 20, 21, {detail: "a member is refused a valid request for good"}, [2]]
+    operations: [[rename-resident, {member: n4}, 1, 2, EOF], [evacuate-member, {}, 20, 21, Instance storage pool not found]]
+    faults: [[kill, 1, 3, null]]
+  new: [[is listed without its storage, lacks its contents], [Instance storage pool not found, not a directory]]
+- also: [lxd 5.21.7]
+  run: |
+    version: lxd 6.9
+    witnesses:
+      - [holdings, misplaced, 1, 5, {detail: an instance is outside its cluster group}, [0]]
+    # [requests, failed, 10, 11, {}, []]
+    operations: [[evacuate, {member: n4}, 1, 5, null]]
+  new: [["[evacuate", "[create-instance"], ["# [requests", "  - [requests"]]
+- also: [incus 7.0.1]
+  run: |
+    version: incus 6.0.4
+    witnesses: [[holdings, blocked, 1, 9, {detail: a member is refused a valid request for good, clue: alone-in-group}, [0]]]
+    operations: [[evacuate-member, {}, 1, 9, "Couldn't find a cluster member for the instance"]]
+  new: [[", clue: alone-in-group", ""], [Couldn't find a cluster member, No space]]
+- run: |
+    version: incus 6.0.4
+    witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
+    logs: [[n4, 19, "Failed to start the daemon: Failed to begin transaction: no available cowsql leader server found"]]
+  new: [[Failed to begin transaction, Failed to initialize global database], [no available cowsql leader, malformed], ["n4, 19", "n4, 1"]]

@@ -79,6 +79,7 @@ impl ObservedRun {
             observed: self,
             entries,
             run: stored,
+            verdict,
             defects: BTreeMap::new(),
         };
         // A consequence may come before its defect in the verdict. So the first pass collects the defects, and the
@@ -118,6 +119,7 @@ struct CauseSearch<'a> {
     observed: &'a ObservedRun,
     entries: &'a [&'a KnownSignature],
     run: &'a LoadedRun,
+    verdict: &'a VerdictFile,
     /// The witnesses that showed a defect itself, by the title of its entry.
     defects: BTreeMap<Option<&'a str>, Vec<WitnessedSymptom<'a>>>,
 }
@@ -127,12 +129,17 @@ impl<'a> CauseSearch<'a> {
     /// may show a new defect.
     fn causes_of(&mut self, group: &'a Group<'a>) -> Vec<ShownCause> {
         let mut causes = Vec::new();
+        let mut results = self.verdict.results.iter();
+        let Some(result) = results.find(|result| result.checker == group.signature.checker) else {
+            return causes;
+        };
         let mut are_all_explained = true;
         for (witness, facts) in &group.own {
             let symptom = WitnessedSymptom {
                 run: self.run,
                 witness,
                 facts,
+                figures: &result.figures,
             };
             let mut is_explained = false;
             for &entry in self.entries {

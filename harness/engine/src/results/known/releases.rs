@@ -1,6 +1,6 @@
 //! Compares the versions of a run with those that an entry names.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use harness_core::meta::Meta;
 use harness_lab::image::Suite;
@@ -169,15 +169,17 @@ pub(super) struct NewerRelease {
 }
 
 impl NewerRelease {
-    /// If `last_seen` names a package several times, the first counts. A checkout is newer than any release.
+    /// The order of `last_seen` decides which package is named, and which release counts if it has several of one. A
+    /// checkout is newer than any release.
     pub fn find(last_seen: &[&str], versions: &[InstalledVersion]) -> Option<Self> {
         let is_checkout = versions.iter().any(InstalledVersion::is_checkout);
-        versions.iter().find_map(|version| {
-            let own = version.release()?;
-            let (text, last) = last_seen
+        let mut packages = BTreeSet::new();
+        last_seen.iter().find_map(|&text| {
+            let last = UpstreamRelease::parse(text).filter(|last| packages.insert(last.package))?;
+            let (version, own) = versions
                 .iter()
-                .filter_map(|text| Some((*text, UpstreamRelease::parse(text)?)))
-                .find(|(_, last)| last.package == own.package)?;
+                .filter_map(|version| Some((version, version.release()?)))
+                .find(|(_, own)| own.package == last.package)?;
             let own = if is_checkout {
                 None
             } else if own.numbers > last.numbers {

@@ -1,6 +1,6 @@
 //! A witness within its run: its member, its times, and what the run recorded around it.
 
-use std::ops::RangeInclusive;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use harness_core::{
     facts::WitnessFacts,
@@ -13,6 +13,7 @@ use harness_core::{
 use harness_report::number::NS_PER_S;
 use harness_run::load::{LoadedLog, LoadedRun};
 use regex::bytes::Regex;
+use serde_json::Value;
 
 /// Nanoseconds since the start of the run.
 pub(super) type Span = RangeInclusive<u64>;
@@ -36,6 +37,8 @@ pub(super) struct WitnessedSymptom<'a> {
     pub run: &'a LoadedRun,
     pub witness: &'a Witness,
     pub facts: &'a WitnessFacts,
+    /// Those of the checker that has the witness.
+    pub figures: &'a BTreeMap<String, Value>,
 }
 
 impl<'a> WitnessedSymptom<'a> {

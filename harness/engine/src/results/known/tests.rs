@@ -55,6 +55,9 @@ fn store(run: &Value, folder: &Path) {
             from_value(witness).unwrap(),
             from_value(row[4].clone()).unwrap(),
         );
+        for (name, value) in run["figures"].as_object().into_iter().flatten() {
+            result.set_figure(name, value);
+        }
         result
     });
     append(
@@ -269,6 +272,11 @@ known: [{words: SIGSEGV, title: One}, {words: SIGABRT, title: Two, last-seen: lx
             "SIGABRT",
             "lxd 5.0.2, source 0123abc",
             Some("but this is the build of a checkout"),
+        ),
+        (
+            "SIGABRT",
+            "libraft0 0.18.0-1, lxd 6.9, source 0123abc",
+            Some("last seen on lxd 6.9"),
         ),
         ("SIGBUS", "lxd 7.0", None),
     ] {
