@@ -34,7 +34,7 @@ known:
     words: *half
     version: [lxd 5.0 and later, incus 6.0.4]
     last-seen: *swept
-    needs: { operations: [{ f: join, error: ^Failed to join cluster }], only-in: [database, truststore] }
+    needs: { operations: [{ f: join, error: "^Failed (to join|joining) cluster" }], only-in: [database, truststore] }
   - title: &dialing A leader that dies while it connects raft to the joiner leaves it pending
     words: "three-source-agreement: member left pending in database+truststore+raft"
     version: &family [lxd 5.0 and later, incus 6.0 and later]
@@ -158,7 +158,7 @@ known:
     version: *family
     needs:
       operations:
-        - error: "cluster trust|initializ(e|ing) member|request(ing)? to add member|^Failed to join cluster: context deadline exceeded"
+        - error: "cluster trust|initializ(e|ing) member|request(ing)? to add member|^Failed (to join|joining) cluster: context deadline exceeded"
   - title: *trusted
     link: *18617
     words: "three-source-agreement: member left in truststore after a join"

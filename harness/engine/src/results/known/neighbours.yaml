@@ -263,3 +263,10 @@
     witnesses: [[crashes, exit, 20, 20, {exit_code: 1}, []]]
     logs: [[n4, 19, "Failed to start the daemon: Failed to begin transaction: no available cowsql leader server found"]]
   new: [[Failed to begin transaction, Failed to initialize global database], [no available cowsql leader, malformed], ["n4, 19", "n4, 1"]]
+- run: |
+    version: lxd 6.9
+    witnesses:
+      - [three-source-agreement, half-a-member, 2, 40, {member: n4, listed_in: [database, truststore]}, [0]]
+      - [no-pending, pending, 2, 40, {member: n4}, [0]]
+    operations: [[join, {member: n4}, 1, 3, "Failed joining cluster: Failed saving cluster certificate"]]
+  new: [[Failed joining cluster, timeout]]
