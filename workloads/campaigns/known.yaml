@@ -293,7 +293,7 @@ known:
       operations:
         - { outcome: info }
         - &in-the-way
-          error: "already exists on migration target storage|Volume exists in database but not on storage|exists on storage but not in database|^move .*entry already exists"
+          error: "already exists on migration target storage|exists in database .*but not on storage|exists on storage but not in database|^move .*entry already exists"
       fault: any
   - title: *unmovable
     link: *17787

@@ -229,11 +229,11 @@
       - [holdings, blocked, 20, 21, {detail: "a member is refused a valid request for good"}, [2]]
     operations:
       - [move-resident, {member: n4}, 1, 2, EOF]
-      - [restore-member, {}, 20, 21, "Volume exists in database but not on storage"]
+      - [restore-member, {}, 20, 21, 'Volume "i1" exists in database on member "n4" but not on storage']
       - [move-instance, {}, 29, 30, "already exists on migration target storage"]
     faults: [[kill, 1, 3, null]]
   new:
-    - [Volume exists in database but not on storage, not a directory]
+    - [but not on storage, and is not a directory]
     - [already exists on migration target storage, not a directory]
     - ["an instance is refused a valid request for good", "an instance lacks its contents"]
 - run: |
