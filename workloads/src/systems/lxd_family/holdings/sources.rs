@@ -450,7 +450,7 @@ mod tests {
                 "containers-snapshots/good/whole",
                 harness_lab::agent_image(),
             ),
-            ("containers/short", b"\x7fELF"),
+            ("containers/short", b"\x7fELF".as_slice()),
         ] {
             let root = format!("storage-pools/{POOL}/{folder}/rootfs");
             write(&format!("{root}/{}", image::INIT), init);
