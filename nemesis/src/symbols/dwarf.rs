@@ -21,7 +21,7 @@ use object::CompressionFormat;
 use super::{
     SymbolCandidate, SymbolOrigin,
     elf::Elf,
-    lines::{LineRow, joined_path},
+    lines::{LineProof, LineRow, joined_path},
 };
 
 /// A compressed section may claim any size.
@@ -70,6 +70,7 @@ pub(super) fn read(
                 line: row.line,
                 address: row.address,
                 function: function_at(&functions, row.address),
+                proof: LineProof::Sound,
             });
         }
     }

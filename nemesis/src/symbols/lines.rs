@@ -1,6 +1,7 @@
 //! Finds the instructions of lines of the source, in Go's table or in DWARF.
 //!
-//! A probe gets only an address at which the table begins a line, so it is always on an instruction's first byte.
+//! A probe gets an address at which the table begins a line, or one that decoding reaches from there. So it is always on
+//! an instruction's first byte.
 //! A line has several such sites if it was inlined, or if the compiler has split it. It has run if any of them has.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,18 @@ impl LineFormat {
     }
 }
 
+/// What a hit of a site says about its line, the weakest first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum LineProof {
+    /// The instruction may run without the line.
+    None,
+    /// It loads a constant or jumps. The compiler rarely does that for a line which is not reached.
+    Weak,
+    #[default]
+    Sound,
+}
+
 /// The code of one line in one program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -42,17 +55,20 @@ pub struct LineCode {
     pub sites: Vec<Site>,
     /// The functions in which the instructions lie.
     pub functions: BTreeSet<String>,
+    /// That of the weakest site. Sites that prove nothing are listed only if the line has no others.
+    pub proof: LineProof,
 }
 
 /// The lines with code, by the path that the table has for their file, and by their number.
 pub type LineTable = BTreeMap<String, BTreeMap<u32, LineCode>>;
 
-/// An address at which a table begins a line.
+/// The address of an instruction of a line.
 pub(super) struct LineRow<'a> {
     pub file: &'a str,
     pub line: u32,
     pub address: u64,
     pub function: Option<&'a str>,
+    pub proof: LineProof,
 }
 
 /// A program or library whose lines can be read.
@@ -101,8 +117,20 @@ impl<'a> CompiledProgram<'a> {
             return;
         }
         let lines = table.entry(row.file.to_owned()).or_default();
-        let code = lines.entry(row.line).or_default();
+        let code = lines.entry(row.line).or_insert_with(|| LineCode {
+            proof: row.proof,
+            ..LineCode::default()
+        });
         code.functions.extend(row.function.map(str::to_owned));
+        match (code.proof, row.proof) {
+            (LineProof::None, LineProof::None) => {}
+            (_, LineProof::None) => return,
+            (LineProof::None, better) => {
+                code.sites.clear();
+                code.proof = better;
+            }
+            (own, added) => code.proof = own.min(added),
+        }
         if let Some(site) = self.site_at(row.address)
             && !code.sites.contains(&site)
         {

@@ -20,6 +20,7 @@
 //!
 //! Source: `runtime/symtab.go`, `runtime/runtime2.go`, `cmd/link/internal/ld/pcln.go` of Go 1.18 to 1.26.
 
+mod instructions;
 pub(super) mod lines;
 
 use super::{MAX_NAME_BYTES, PADDING, SymbolCandidate, SymbolOrigin, elf::Elf};

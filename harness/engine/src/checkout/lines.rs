@@ -7,8 +7,11 @@
 //!
 //! Every changed line ends in exactly one place: among the lines with code, or in one of the counts that are kept apart.
 
+#[cfg(test)]
+mod accuracy;
 mod diff;
 mod hunks;
+mod matching;
 mod sorter;
 mod syntax;
 mod tables;

@@ -7,15 +7,12 @@ use std::{
     hash::Hash,
     ops::Range,
     path::{Path, PathBuf},
-    time::{Duration, Instant},
 };
 
-use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
+use super::matching::unchanged_lines;
 
 /// A larger file is data, and is not read.
 const MAX_FILE_BYTES: u64 = 8 << 20;
-/// After this time, the rest of a file is compared roughly, which can only call more lines changed.
-const DIFF_LIMIT: Duration = Duration::from_secs(2);
 /// Two files are one that was renamed if they share this much of their lines, as in git.
 const RENAMED_PERCENT: usize = 50;
 /// With more pairs of an added and a deleted file, only equal files count as renamed.
@@ -132,26 +129,23 @@ pub(super) struct LineDiff {
 
 impl LineDiff {
     pub fn new<Line: Ord + Hash>(base: &[Line], change: &[Line]) -> Self {
-        let deadline = Some(Instant::now() + DIFF_LIMIT);
-        let mut diff = Self::default();
-        // The library's own indices can be wrong on the side on which a step is empty, so only its lengths are used.
-        let (mut on_base, mut on_change) = (0, 0);
-        for step in capture_diff_slices_deadline(Algorithm::Patience, base, change, deadline) {
-            let (tag, old, new) = step.as_tag_tuple();
-            let (base, change) = (
-                on_base..on_base + old.len(),
-                on_change..on_change + new.len(),
-            );
-            (on_base, on_change) = (base.end, change.end);
-            match diff.hunks.last_mut() {
-                _ if tag == DiffTag::Equal => diff.unchanged.extend(change.zip(base)),
-                Some(last) if (last.base.end, last.change.end) == (base.start, change.start) => {
-                    (last.base.end, last.change.end) = (base.end, change.end);
-                }
-                _ => diff.hunks.push(Hunk { base, change }),
+        let unchanged = unchanged_lines(base, change);
+        let mut hunks = Vec::new();
+        let (mut next_of_change, mut next_of_base) = (0, 0);
+        for (on_change, on_base) in unchanged
+            .iter()
+            .copied()
+            .chain([(change.len(), base.len())])
+        {
+            if (on_change, on_base) != (next_of_change, next_of_base) {
+                hunks.push(Hunk {
+                    base: next_of_base..on_base,
+                    change: next_of_change..on_change,
+                });
             }
+            (next_of_change, next_of_base) = (on_change + 1, on_base + 1);
         }
-        diff
+        Self { hunks, unchanged }
     }
 
     /// A line that was altered counts once.

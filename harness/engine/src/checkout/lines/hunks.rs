@@ -72,6 +72,35 @@ impl<'a> BuiltText<'a> {
         None
     }
 
+    /// For a line whose own code is doubtful, the code of a line that runs exactly when it does.
+    pub fn code_in_place_of(&self, index: usize) -> Option<&'a BuiltLine> {
+        let lines = &self.text.lines;
+        let line = &lines[index];
+        self.code_of(index)
+            .filter(|code| code.is_doubtful && line.depth > 0)?;
+        let sound = |other| self.code_of(other).filter(|code| !code.is_doubtful);
+        if line.is_continuation {
+            let earlier = (line.top..index).rev().take(MAX_STATEMENT_LINES);
+            let mut of_statement = earlier.take_while(|other| lines[other + 1].is_continuation);
+            return of_statement.find_map(sound);
+        }
+        let later = (index + 1..lines.len()).take(MAX_STATEMENT_LINES);
+        let later = later.take_while(|other| self.leads_only_to_next(other - 1));
+        let earlier = (line.top..index).rev().take(MAX_STATEMENT_LINES);
+        let earlier = earlier.take_while(|other| self.leads_only_to_next(*other));
+        later.chain(earlier).find_map(sound)
+    }
+
+    /// Whether the program always goes on from this line to the next, and comes there in no other way.
+    fn leads_only_to_next(&self, index: usize) -> bool {
+        let [line, next, ..] = &self.text.lines[index..] else {
+            return false;
+        };
+        let is_in_one_block = [line.lowest_depth, next.depth, next.lowest_depth] == [line.depth; 3];
+        let is_whole = !(line.is_continuation || next.is_continuation || line.text.ends_with('}'));
+        is_in_one_block && is_whole && !(line.is_jump() || line.is_label() || next.is_label())
+    }
+
     /// The lines from `next` to the end of its function. Empty if `next` is not inside one.
     fn rest_of_function(&self, next: usize) -> impl Iterator<Item = usize> + use<'a> {
         let lines = &self.text.lines;

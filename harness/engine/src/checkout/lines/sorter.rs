@@ -172,6 +172,9 @@ impl<'a> LineSorter<'a> {
                 return Some(without_trigger(LineKind::Definition, code));
             }
         }
+        if let Some(code) = built.change.code_in_place_of(index) {
+            return Some(without_trigger(LineKind::Code, code.clone()));
+        }
         if let Some(code) = built.change.code_of(index) {
             let is_within_limit = self.targets.len() < MAX_LINES;
             let moved = is_within_limit.then(|| built.moved_from(index)).flatten();
@@ -210,6 +213,9 @@ impl<'a> LineSorter<'a> {
         let next = text.lines.get(hunk.change.start);
         let in_declaration = next.filter(|next| next.depth > 0 && hunk.change.is_empty());
         let (index, code, on_base) = match (built.beside_deletion(hunk), in_declaration) {
+            (Some(index), _) if built.change.code_in_place_of(index).is_some() => {
+                (index, built.change.code_in_place_of(index).cloned(), None)
+            }
             (Some(index), _) => {
                 let old = built.diff.on_base(index);
                 let on_base = old.and_then(|old| built.base.code_of(old));
@@ -252,7 +258,7 @@ impl<'a> LineSorter<'a> {
             }
             if programs.is_empty() && !target.code.functions.is_empty() {
                 self.lines.add_problem(
-                    "the kernel cannot probe the instructions of some lines, such as atomic ones (remedy: see whether the lines beside them ran)",
+                    "no probe can show whether some lines ran, such as atomic operations, or in Go a plain assignment that is alone in its block (remedy: see whether the lines beside them ran)",
                 );
             }
             let on_base = target.on_base.unwrap_or_default().programs;

@@ -9,7 +9,7 @@ use std::{
 use harness_lab::image::source::go_checkout;
 use harness_nemesis::{
     line_points::{CHECKOUT_FOLDER, ProgramSites},
-    symbols::lines::{CompiledProgram, LineFormat, LineTable},
+    symbols::lines::{CompiledProgram, LineFormat, LineProof, LineTable},
 };
 
 use super::diff::SourceTree;
@@ -20,9 +20,11 @@ const DEBUG_FOLDER: &str = "/usr/lib/debug/";
 /// The code of one line, in all programs of a build.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BuiltLine {
-    /// Empty if the kernel can probe none of its instructions.
+    /// Empty if it has no instruction that the kernel can probe, and that shows that the line has run.
     pub programs: Vec<ProgramSites>,
     pub functions: BTreeSet<String>,
+    /// Whether the sites of a program are no sound proof that the line has run.
+    pub is_doubtful: bool,
 }
 
 impl BuiltLine {
@@ -72,12 +74,19 @@ impl BuildTables {
         let formats = BTreeSet::from_iter(wanted.iter().map(|name| LineFormat::of_file(name)));
         let mut tables = Self::default();
         let mut formats_with_lines = BTreeSet::new();
-        let mut of_go_programs = BTreeMap::new();
+        let mut of_unrelated = BTreeMap::new();
         let programs = build.binaries.iter();
         for path in programs.filter(|path| !path.starts_with(DEBUG_FOLDER)) {
             let bytes = build.read(path).unwrap_or_default();
-            let Ok(program) = CompiledProgram::parse(&bytes) else {
-                continue;
+            let program = match CompiledProgram::parse(&bytes) {
+                Ok(program) => program,
+                Err(error) => {
+                    for format in formats.iter().copied() {
+                        let problem = || format!("{path}: {error}");
+                        of_unrelated.entry(format).or_insert_with(problem);
+                    }
+                    continue;
+                }
             };
             let debug_file = program.debug_file_path().and_then(|path| build.read(&path));
             for format in formats.iter().copied() {
@@ -97,14 +106,15 @@ impl BuildTables {
                     Err(error) => format!("{path}: {error}"),
                 };
                 if program.is_go() {
-                    of_go_programs.entry(format).or_insert(problem);
+                    of_unrelated.entry(format).or_insert(problem);
                 } else if format == LineFormat::Dwarf {
                     tables.problems.entry(format).or_insert(problem);
                 }
             }
         }
-        // A Go program may have nothing of the checkout, or none of its C. That matters only if no other one has.
-        for (format, problem) in of_go_programs {
+        // A Go program may have nothing of the checkout, or none of its C, and a file for another processor may be
+        // firmware. That matters only if no other program has the lines.
+        for (format, problem) in of_unrelated {
             if !formats_with_lines.contains(&format) {
                 tables.problems.entry(format).or_insert(problem);
             }
@@ -127,7 +137,8 @@ impl BuildTables {
             for (number, code) in lines {
                 let line = of_file.entry(number).or_default();
                 line.functions.extend(code.functions);
-                if !code.sites.is_empty() {
+                line.is_doubtful |= code.proof != LineProof::Sound;
+                if !code.sites.is_empty() && code.proof != LineProof::None {
                     line.programs.push(ProgramSites::new(program, code.sites));
                 }
             }

@@ -84,7 +84,10 @@ struct Compared {
 
 impl Compared {
     fn after(edit: &str) -> Self {
-        let sides = [BuiltSide::new(":"), BuiltSide::new(edit)];
+        Self::of(&[BuiltSide::new(":"), BuiltSide::new(edit)])
+    }
+
+    fn of(sides: &[BuiltSide; 2]) -> Self {
         let paths = sides.each_ref().map(|side| {
             let folder = side.folder.path();
             (folder.join("src"), folder.join("out"))
@@ -195,6 +198,23 @@ fn without_a_line_table_the_lines_are_not_watched_and_the_remedy_is_named() {
     assert_eq!(lines.count(LineState::NotWatched), 2);
     assert!(!lines.has_none_run());
     assert!(lines.problems[0].contains("with -g"), "{lines:?}");
+}
+
+#[test]
+fn the_lines_of_a_program_for_another_processor_are_not_watched() {
+    const MACHINE_AT: usize = 18;
+    const ARM64: u8 = 183;
+    let sides = [":", "sed -i s/large/huge/ db.c"].map(BuiltSide::new);
+    for side in &sides {
+        let library = side.folder.path().join(format!("out{LIBRARY}"));
+        let mut bytes = fs::read(&library).unwrap();
+        bytes[MACHINE_AT] = ARM64;
+        fs::write(library, bytes).unwrap();
+    }
+    let lines = Compared::of(&sides).lines;
+    assert_eq!(lines.count(LineState::NotWatched), 1);
+    assert_eq!(lines.apart.uncompiled, 0);
+    assert!(lines.problems[0].contains("only x86-64"), "{lines:?}");
 }
 
 #[test]
