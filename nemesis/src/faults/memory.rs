@@ -37,29 +37,40 @@ const CONTROLLER: Controller = Controller {
     v2: "memory.max",
 };
 
+/// Halves the limit. Pages from before the fault stay charged to the old group, so an idle process has almost none here.
+///
+/// Version 1 refuses a limit below what it cannot reclaim, where version 2 kills the process. So with version 2 the new
+/// limit is first tried as `memory.high`, which reclaims in the same way and never kills.
+const TIGHTEN: &str = r#"if [ $v = 1 ]; then file=memory.limit_in_bytes; else file=memory.max; fi
+half=$(($(cat "$ours/$file") / 2))
+if [ $v = 2 ]; then
+  echo $half >"$ours/memory.high" || exit 1
+  used=$(cat "$ours/memory.current")
+  echo max >"$ours/memory.high" || exit 1
+  [ "$used" -le $half ] || exit 0
+fi
+if { echo $half >"$ours/$file"; } 2>/dev/null; then echo ", lowered to $half bytes," >"$notes/lowered"; fi
+"#;
+
 fn render(options: &FaultOptions, fault: u32, env: &ScriptEnv) -> Scripts {
     let Controller { v1, v2, .. } = CONTROLLER;
     let limit = options.number("limit");
+    // Another fault may have made the group, and then it has pages already.
     let write = format!(
-        "if [ $v = 1 ]; then echo {limit} >\"$ours/{v1}\"; else echo {limit} >\"$ours/{v2}\"; fi || exit 1\n"
+        "if [ $v = 1 ]; then file={v1} usage=memory.usage_in_bytes; else file={v2} usage=memory.current; fi\n\
+         used=$(cat \"$ours/$usage\" 2>/dev/null)\n\
+         echo $((${{used:-0}} + {limit})) >\"$ours/$file\" || exit 1\n"
     );
     let count = "if [ $v = 1 ]; then cat \"$ours/memory.failcnt\"; else awk '$1 == \"max\" || $1 == \"oom\" { n += $2 } END { print n + 0 }' \"$ours/memory.events\"; fi";
     let seen = "if [ $v = 1 ]; then events=memory.oom_control; else events=memory.events; fi\n\
          oom=$(awk '$1 == \"oom_kill\" { print $2 }' \"$ours/$events\")\n\
          [ $hits -gt 0 ] && { echo \"seen the limit$lowered was met $hits times, ${oom:-0} processes killed for it\"; exit 0; }\n\
          echo 'unseen the limit was not met'\n";
-    // Pages from before the fault stay charged to the old group, so an idle process has almost none here.
-    // Version 1 refuses a limit below what it cannot reclaim.
-    let tighten = format!(
-        "if [ $v = 1 ]; then file={v1}; else file={v2}; fi\n\
-         half=$(($(cat \"$ours/$file\") / 2))\n\
-         if {{ echo $half >\"$ours/$file\"; }} 2>/dev/null; then echo \", lowered to $half bytes,\" >\"$notes/lowered\"; fi\n"
-    );
     let limit = CgroupLimit {
         write,
         count,
         seen,
-        tighten: (!options.given.contains_key("limit")).then_some(tighten),
+        tighten: (!options.given.contains_key("limit")).then(|| TIGHTEN.to_owned()),
         description: format!("{limit} bytes"),
     };
     cgroup::render(&CONTROLLER, &limit, fault, env)

@@ -15,6 +15,9 @@
 //! Under systemd, GROUP is the root instead, and the heal moves the process back to its unit. That unit is often
 //! the SSH server, which systemd would stop after an OOM kill in its group, and could not start in a divided one.
 //!
+//! The system may make groups of its own meanwhile, as LXD does for a container. The heal leaves those alone. So a group
+//! of ours stays, without a limit, if it has such a child, or if GROUP now gives a controller to one.
+//!
 //! Source: the kernel's "Control Group v2", sections "Top-down Constraint" and "No Internal Process Constraint".
 
 use crate::fault::script::{ScriptEnv, Scripts, process, read_notes};
@@ -56,12 +59,14 @@ const MOVE: &str = r#"move() {
 }
 "#;
 
-/// Defines `dissolve FROM TO`, which then removes the group. An OOM-killed process may linger briefly.
+/// Defines `dissolve FROM TO`, which then removes the group, or sets `$kept` if the group has children. An OOM-killed
+/// process may linger briefly.
 const DISSOLVE: &str = r#"dissolve() {
   tries=0
   while [ -d "$1" ] && ! rmdir "$1" 2>/dev/null; do
     tries=$((tries+1)); [ $tries -le 100 ] || fail "$1 does not go away"
     move "$1" "$2"
+    for child in "$1"/*/; do [ ! -d "$child" ] || { kept=yes; return; }; done
     [ $tries -lt 2 ] || sleep 0.05
   done
 }
@@ -154,7 +159,10 @@ back=$group
 [ ! -e "$notes/enabled" ] || while read -r level; do
   {{ echo -{name} >"$level/cgroup.subtree_control"; }} 2>/dev/null
 done <"$notes/enabled"
-[ -n "$in_use" ] || dissolve "$group/harness-others" "$group"
+# A group that gives a controller to its children can have no processes.
+if [ -z "$in_use" ] && [ -d "$group/harness-others" ]; then
+  if grep -q . "$group/cgroup.subtree_control"; then kept=yes; else dissolve "$group/harness-others" "$group"; fi
+fi
 "#
     )
 }
@@ -176,7 +184,7 @@ pub(crate) fn render(
         "{process}{MOVE}{LOCK}{find}group_of $pid\n[ -d \"$group\" ] || fail 'the group of the process is not seen here'\n\
          if [ $v = 1 ]; then ours=\"$group/harness-{fault}\"; else ours=\"$group/harness-limited\"; fi\n\
          echo \"$pid $start $v $group $ours\" >\"$notes/process\" || exit 1\n\
-         if [ $v = 1 ]; then mkdir \"$ours\"; else\n{enable}mkdir -p \"$ours\"; fi || exit 1\n\
+         if [ $v = 2 ]; then\n{enable}fi\nmkdir -p \"$ours\" || exit 1\n\
          {{ {count}; }} >\"$notes/before\"\n{write}\
          {{ echo $pid >\"$ours/cgroup.procs\"; }} 2>/dev/null || fail \"process $pid has ended, or cannot be moved to $ours\"\n\
          echo \"process $pid is in a control group of {description}\"\n",
@@ -195,12 +203,14 @@ pub(crate) fn render(
          lowered=$(cat \"$notes/lowered\" 2>/dev/null) before=$(cat \"$notes/before\") now=$({count})\nhits=$((${{now:-0}} - ${{before:-0}}))\n{seen}{tighten}"
     );
     let heal = format!(
-        "{notes}{MOVE}{DISSOLVE}{LOCK}in_use=\n\
+        "{notes}{MOVE}{DISSOLVE}{LOCK}in_use= kept=\n\
          if [ -n \"$ours\" ] && [ -d \"$ours\" ]; then result='its control group is gone'; else result='it has no control group'; fi\n\
-         if [ \"$v\" = 2 ]; then\n{restore}else dissolve \"$ours\" \"$group\"; fi\n\
+         if [ \"$v\" = 2 ]; then\n{restore}elif [ -d \"$ours\" ]; then echo -1 >\"$ours/{v1}\" || exit 1; dissolve \"$ours\" \"$group\"; fi\n\
+         [ -z \"$kept\" ] || result='its limit is lifted; a control group stays for those that the system has made meanwhile'\n\
          [ -z \"$in_use\" ] || result='its limit is lifted; another fault still uses the control group'\n\
          exec 9<&-\necho \"$result\"\n",
         restore = restore(controller),
+        v1 = controller.v1,
     );
     Scripts {
         inject,

@@ -160,7 +160,14 @@ impl Drop for Session {
             let _ = process.kill();
             let _ = process.wait();
         }
-        for child in ["harness-limited", "harness-others", ""] {
+        for child in [
+            INNER,
+            BESIDE,
+            "container",
+            "harness-limited",
+            "harness-others",
+            "",
+        ] {
             let _ = fs::remove_dir(self.group.join(child));
         }
         let _ = fs::remove_dir(&self.slice);
@@ -168,6 +175,9 @@ impl Drop for Session {
 }
 
 const LIMIT: &str = "limit=4MiB";
+/// Where a container's group may be: below that of the daemon which starts it, or at the top of the node's groups.
+const INNER: &str = "harness-limited/container";
+const BESIDE: &str = "container/init";
 
 #[test]
 #[ignore = "needs cgroup v2"]
@@ -264,6 +274,34 @@ fn an_ancestor_with_processes_is_named_and_the_heal_undoes_the_attempt() {
     assert_eq!(session.state(), before);
 }
 
+#[test]
+#[ignore = "needs cgroup v2"]
+fn a_container_that_starts_during_the_fault_keeps_its_group_and_loses_the_limit() {
+    for container in [INNER, BESIDE] {
+        let session = Session::new();
+        let (shell, group) = (&session.shell, &session.group);
+        let scripts = shell.scripts(&memory::FAULT, &[LIMIT], 1);
+        shell.run(&scripts.inject);
+        fs::create_dir_all(group.join(container)).unwrap();
+        let payload = session.bystander.id().to_string();
+        fs::write(group.join(container).join("cgroup.procs"), &payload).unwrap();
+        if container == BESIDE {
+            let controller = format!("+{}", read(group.join("cgroup.subtree_control")));
+            fs::write(group.join("container/cgroup.subtree_control"), controller).unwrap();
+        }
+        let healed = shell.run(&scripts.heal);
+        assert!(healed.starts_with("its limit is lifted"), "{healed}");
+        assert_eq!(session.members(container), payload);
+        assert!(!read(format!("/proc/{}/cgroup", shell.process.id())).contains("harness-limited"));
+        let limit = fs::read_to_string(group.join("harness-limited").join(session.limit_file));
+        assert_eq!(limit.as_deref().unwrap_or("max\n"), "max\n");
+
+        let next = shell.scripts(&memory::FAULT, &[LIMIT], 2);
+        shell.run(&next.inject);
+        shell.run(&next.heal);
+    }
+}
+
 /// A machine's root group as ordinary files, with the process in it.
 fn fake_tree(controllers: &str) -> (tempfile::TempDir, Shell) {
     let folder = tempfile::tempdir().unwrap();
@@ -281,6 +319,7 @@ fn fake_tree(controllers: &str) -> (tempfile::TempDir, Shell) {
             "root/harness-limited/memory.events",
             "high 0\nmax 2\noom_kill 0\n",
         ),
+        ("root/harness-limited/memory.current", "0\n"),
         (
             "root/harness-limited/cpu.stat",
             "nr_throttled 2\nthrottled_usec 0\n",
@@ -353,12 +392,30 @@ fn only_a_default_is_lowered_until_it_is_met() {
         assert_eq!(read(ours.join(limit_file)), limit, "{fault} {options:?}");
         observers.push(scripts.observe);
     }
-    // A limit below the group's usage kills without counting as `max`.
+    // A kill need not count as `max`.
     fs::write(ours.join("memory.events"), "max 2\noom 1\noom_kill 1\n").unwrap();
     assert_eq!(
         shell.run(&observers[2]),
         "seen the limit, lowered to 4096 bytes, was met 1 times, 1 processes killed for it\n"
     );
+}
+
+#[test]
+fn no_limit_of_memory_is_set_below_what_the_group_uses() {
+    let (folder, shell) = fake_tree("memory\n");
+    let ours = folder.path().join("root/harness-limited");
+    fs::write(ours.join("memory.current"), "3145728\n").unwrap();
+    let scripts = shell.scripts(&memory::FAULT, &[], 1);
+    shell.run(&scripts.inject);
+    assert_eq!(read(ours.join("memory.max")), "4194304");
+    for (used, limit) in [("3145728", "4194304"), ("300000", "524288")] {
+        fs::write(ours.join("memory.current"), used).unwrap();
+        for _ in 0..16 {
+            shell.run(&scripts.observe);
+        }
+        assert_eq!(read(ours.join("memory.max")), limit);
+        assert_eq!(read(ours.join("memory.high")), "max");
+    }
 }
 
 #[test]
