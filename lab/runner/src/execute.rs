@@ -29,6 +29,10 @@ const QUICK_LIMIT: &str = "20m";
 const FULL_LIMIT: &str = "90m";
 /// What `timeout` exits with.
 const EXIT_TIMED_OUT: i32 = 124;
+/// What a live test exits with if a race of the product may have spoiled it: `EX_TEMPFAIL` of sysexits.h.
+const EXIT_TRY_AGAIN: i32 = 75;
+/// How often such a test runs before it has failed.
+const TRIES: usize = 3;
 /// As `.cargo/config.toml` sets it for `cargo test`.
 const SEED: (&str, &str) = ("PROPTEST_RNG_SEED", "1");
 
@@ -39,6 +43,9 @@ pub struct TestOutcome {
     /// Includes the processes that it started, and its containers.
     pub processor_time: Duration,
     pub log: PathBuf,
+    /// The logs of the earlier tries.
+    pub spoiled: Vec<PathBuf>,
+    asks_for_another_try: bool,
 }
 
 pub struct TestExecutor {
@@ -73,6 +80,35 @@ impl TestExecutor {
     }
 
     pub fn run(&self, test: &Test) -> Result<TestOutcome> {
+        self.with_tries(&test.title(), || self.command_of(test))
+    }
+
+    fn with_tries(
+        &self,
+        title: &str,
+        command: impl Fn() -> Result<(Command, Vec<u8>)>,
+    ) -> Result<TestOutcome> {
+        let try_once = |title: &str| {
+            let (command, input) = command()?;
+            self.run_logged(title, command, &input)
+        };
+        let mut outcome = try_once(title)?;
+        for number in 2..=TRIES {
+            if !outcome.asks_for_another_try {
+                break;
+            }
+            let earlier = outcome;
+            outcome = try_once(&format!("{title} try {number}"))?;
+            outcome.took += earlier.took;
+            outcome.processor_time += earlier.processor_time;
+            outcome.spoiled = earlier.spoiled;
+            outcome.spoiled.push(earlier.log);
+        }
+        Ok(outcome)
+    }
+
+    /// The command of one try, in a new lab if it needs one, and its standard input.
+    fn command_of(&self, test: &Test) -> Result<(Command, Vec<u8>)> {
         let mut variables: Vec<(OsString, OsString)> = vec![(SEED.0.into(), SEED.1.into())];
         variables.extend(env::vars_os());
         variables.push(("CARGO_MANIFEST_DIR".into(), test.folder.clone().into()));
@@ -94,7 +130,7 @@ impl TestExecutor {
         };
         command.args(["timeout", "--foreground", "--kill-after=10s", limit]);
         command.args(&test.command).current_dir(&test.folder);
-        self.run_logged(&test.title(), command, &input)
+        Ok((command, input))
     }
 
     /// Returns the start of the command line, and what `sandbox` reads from its standard input.
@@ -169,6 +205,7 @@ impl TestExecutor {
         let failure = match status.code() {
             Some(0) => None,
             Some(EXIT_TIMED_OUT) => Some("timed out".to_owned()),
+            Some(EXIT_TRY_AGAIN) => Some(format!("spoiled in all {TRIES} tries")),
             _ => Some(status.to_string()),
         };
         Ok(TestOutcome {
@@ -176,6 +213,8 @@ impl TestExecutor {
             took: started.elapsed(),
             processor_time,
             log,
+            spoiled: Vec::new(),
+            asks_for_another_try: status.code() == Some(EXIT_TRY_AGAIN),
         })
     }
 }
@@ -190,4 +229,40 @@ fn processor_time_at_exit(child: &Child) -> Option<Duration> {
     let ticks: u64 = fields.filter_map(|it| it.parse::<u64>().ok()).sum();
     let ticks_per_s = rustix::param::clock_ticks_per_second();
     Some(Duration::from_millis(ticks * 1000 / ticks_per_s))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_spoiled_test_is_tried_again_and_not_for_ever() {
+        let logs = env::temp_dir().join(format!("harness-runner-{}", process::id()));
+        fs::create_dir_all(&logs).unwrap();
+        let executor = TestExecutor {
+            harness: PathBuf::new(),
+            logs: logs.clone(),
+            is_full: false,
+            labs_made: AtomicU32::new(0),
+        };
+        for (codes, has_passed, spoiled) in [
+            (&[0][..], true, 0),
+            (&[101], false, 0),
+            (&[75, 75, 0], true, 2),
+            (&[75, 101], false, 1),
+            (&[75, 75, 75], false, 2),
+        ] {
+            let tries = std::cell::Cell::new(0);
+            let exiting = || {
+                let code = codes[tries.replace(tries.get() + 1)];
+                let mut command = Command::new("sh");
+                command.args(["-c", &format!("exit {code}")]);
+                Ok((command, Vec::new()))
+            };
+            let outcome = executor.with_tries("test", exiting).unwrap();
+            assert_eq!(outcome.failure.is_none(), has_passed, "{codes:?}");
+            assert_eq!(outcome.spoiled.len(), spoiled, "{codes:?}");
+        }
+        fs::remove_dir_all(logs).unwrap();
+    }
 }

@@ -2,7 +2,8 @@
 //!
 //! Contract:
 //! - cargo says which tests exist, and none is named here;
-//! - a test runs once, in a process of its own, and its exit status is its result;
+//! - a test runs in a process of its own, and its exit status is its result;
+//! - it runs once, unless that status says that a race of the product may have spoiled it;
 //! - a test that does not run is counted as skipped, with the reason.
 
 mod discover;

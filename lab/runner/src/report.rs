@@ -128,6 +128,9 @@ impl TestReport {
 
     fn record(&self, title: String, outcome: &TestOutcome) {
         let mut tally = self.tally();
+        for log in &outcome.spoiled {
+            self.print(&format!("again   {title}, after {}", log.display()));
+        }
         if let Some(failure) = &outcome.failure {
             self.print(&format!("FAILED  {title}"));
             let heading = format!("{title} ({failure})");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    defects::assert_only_defects_of_the_product,
+    defects::{assert_only_defects_of_the_product, try_again},
     lab::{lines, on, run, try_on},
 };
 use crate::support::{Folder, checker, expect_code, harness, stdout};
@@ -46,8 +46,7 @@ fn a_joiner_killed_in_its_reverter_leaves_the_sources_in_disagreement() {
     expect_code(&output, 1);
     assert_only_defects_of_the_product(&folder, Some(1));
     if stdout(&output).contains(HANG_UP_PANIC) {
-        // The harness has found that instead: nothing starts the member again, and no join gets far.
-        return;
+        try_again(&folder, "a member has panicked, so no join got far");
     }
     let verdict = folder.json("verdict.json");
     for (name, expected) in [
@@ -97,7 +96,8 @@ fn a_joiner_that_is_killed_starts_again_without_the_bad_patch() {
         "--time-limit=6",
         "--seed=1",
     ];
-    run(&folder, &arguments);
+    let output = run(&folder, &arguments);
+    assert_only_defects_of_the_product(&folder, output.status.code());
     let verdict = folder.json("verdict.json");
     assert_eq!(checker(&verdict, "faults")["verdict"], "valid");
     let log = std::fs::read_to_string(folder.latest().join("logs/n4/microcluster.log")).unwrap();
@@ -170,9 +170,6 @@ reproduced: [checker: requests]
         ],
     );
     assert_only_defects_of_the_product(&folder, output.status.code());
-    if stdout(&output).contains(HANG_UP_PANIC) {
-        return;
-    }
     let history = lines(&folder, "history.jsonl");
     let is_tour =
         |event: &&serde_json::Value| event["f"].as_str().is_some_and(|f| f.starts_with("tour-"));
@@ -180,7 +177,11 @@ reproduced: [checker: requests]
         .iter()
         .filter(is_tour)
         .filter(|event| event["type"] == "ok");
-    assert_eq!(passed.count(), 12);
+    let passed = passed.count();
+    if passed < 12 && stdout(&output).contains(HANG_UP_PANIC) {
+        try_again(&folder, "a member has panicked during the tours");
+    }
+    assert_eq!(passed, 12);
 
     let log = folder.latest().join("logs/n2/microcluster.log");
     let text = std::fs::read_to_string(&log).unwrap();

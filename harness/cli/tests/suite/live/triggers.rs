@@ -2,7 +2,7 @@
 
 use harness_core::fault::{FaultRecord, decode, fold};
 
-use super::defects::assert_only_defects_of_the_product;
+use super::defects::assert_unexplained_only_by;
 use crate::support::{Folder, harness, stderr, stdout};
 
 /// One lane for each trigger, spaced so that they do not interfere.
@@ -85,7 +85,8 @@ fn each_trigger_fires_on_real_dqlite() {
     let code = output.status.code();
     let printed = format!("{}\n{}", stdout(&output), stderr(&output));
     assert!(matches!(code, Some(0..=2)), "{code:?}: {printed}");
-    assert_only_defects_of_the_product(&folder, code);
+    // One lane pauses a node that is down, which cannot be observed.
+    assert_unexplained_only_by(&folder, code, &["faults"]);
     let ledger = std::fs::read(folder.path().join("runs/latest/ledger.jsonl")).unwrap();
     let faults = fold(&decode(&ledger).unwrap());
     for (what, target) in [
