@@ -31,7 +31,13 @@ pub static ADDED: Registered<CheckerInfo> = Registered::new(Vec::new);
 
 /// The built-in checkers, then the added ones.
 pub fn all() -> impl Iterator<Item = &'static CheckerInfo> {
-    CHECKERS.iter().chain(ADDED.all().iter().copied())
+    built_in().chain(ADDED.all().iter().copied())
+}
+
+/// [`CHECKERS`], without any whose name the program has taken. It may be older than that checker.
+pub(crate) fn built_in() -> impl Iterator<Item = &'static CheckerInfo> {
+    let is_taken = |name| ADDED.all().iter().any(|added| added.name == name);
+    CHECKERS.iter().filter(move |info| !is_taken(info.name))
 }
 
 /// The names of all checkers, sorted, without aliases.
@@ -47,9 +53,7 @@ pub fn info(name: &str) -> Option<&'static CheckerInfo> {
 }
 
 fn find(name: &str) -> Option<(&'static CheckerInfo, &'static str)> {
-    // A program that is older than a built-in checker may have taken its name.
-    let mut added_first = ADDED.all().iter().copied().chain(CHECKERS);
-    added_first.find_map(|info| Some((info, info.result_names().find(|own| *own == name)?)))
+    all().find_map(|info| Some((info, info.result_names().find(|own| *own == name)?)))
 }
 
 /// Turns a name that a user typed into one that [`checker`] takes, and the model if the name implies one.

@@ -20,7 +20,7 @@ pub(crate) mod txn;
 use harness_core::verdict::{CheckInput, CheckResult, Severity, Unlimited, Verdict};
 use serde::Serialize;
 
-use crate::{CHECKERS, parallel, registry, verify::Verification, words};
+use crate::{parallel, registry, verify::Verification, words};
 use family::{Family, Judge, SimulatedRun};
 
 /// The results of one checker for one bug, over all seeds.
@@ -76,7 +76,9 @@ const REASONS: [&str; 9] = [
 
 /// The families of all checkers.
 pub fn families() -> Vec<Family> {
-    CHECKERS.iter().flat_map(|info| (info.planted)()).collect()
+    registry::built_in()
+        .flat_map(|info| (info.planted)())
+        .collect()
 }
 
 /// Checkers that judge no family.
@@ -84,9 +86,7 @@ pub fn untried() -> Vec<&'static str> {
     let families = families();
     let judges = || families.iter().flat_map(|family| &family.judges);
     let tried = |name| judges().any(|judge| judge.checker == name);
-    let untried = CHECKERS
-        .iter()
-        .filter(|info| !info.result_names().any(tried));
+    let untried = registry::built_in().filter(|info| !info.result_names().any(tried));
     untried.map(|info| info.name).collect()
 }
 

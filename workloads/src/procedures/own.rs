@@ -30,10 +30,15 @@ use crate::{
 };
 
 /// Whether a file may give a procedure this name. Several files may use the same one.
+///
+/// A file may be older than the procedures about holdings, so it may take their names and the short forms of those.
 pub(crate) fn is_free(name: &str) -> bool {
     match named(name) {
-        Some(known) => known.is_own,
-        None => !membership::has_meaning(name) && name.parse::<membership::NamedChange>().is_err(),
+        Some(known) => known.is_own || known.needs_holdings(),
+        None => {
+            !membership::has_meaning(name)
+                && membership::ChangeName::all().all(|change| change.as_str() != name)
+        }
     }
 }
 
@@ -67,7 +72,7 @@ fn add(descriptor: ProcedureDescriptor) {
     // Another thread must not add the name after the check.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.locked();
-    if named(descriptor.name).is_some() || !is_free(descriptor.name) {
+    if is_own(descriptor.name) || !is_free(descriptor.name) {
         return;
     }
     let descriptor: &ProcedureDescriptor = Box::leak(Box::new(descriptor));
