@@ -4,10 +4,7 @@
 //! its inputs from such a folder collects its [`StoredEffects`], and has them confirmed before it calls sudo or touches
 //! a node. What the user gave on the command line is not listed.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use harness_config::options::{Values, unquoted};
 use harness_core::{
@@ -15,7 +12,10 @@ use harness_core::{
     meta::record::RecordedConfig,
 };
 use harness_lab::{image::Suite, inventory};
-use harness_run::scenario::{Scenario, file::WrittenStep};
+use harness_run::{
+    files,
+    scenario::{Scenario, file::WrittenStep},
+};
 use harness_workloads::systems::{self, catalog, from_file};
 use serde_json::Value;
 
@@ -250,7 +250,7 @@ impl StoredEffects {
         if self.is_recorded_here {
             return;
         }
-        let read = fs::read(self.folder.join("ledger.jsonl")).map_err(|error| chain(&error));
+        let read = files::read(&self.folder.join("ledger.jsonl")).map_err(|error| chain(&error));
         let decoded = read.and_then(|bytes| {
             let lines = fault::decode(&bytes).map_err(|error| chain(&error))?;
             Ok((fault::fold(&lines), LedgerHeader::of(&bytes).config))

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use harness_config::options::Values;
 use harness_core::{campaign::comparison::Base, text::shell_word};
-use harness_lab::image::product::ProductImage;
+use harness_lab::image::product::{ProductImage, ProductImageError};
 use harness_workloads::systems::from_file::{self, format::IMAGE};
 
 use crate::{
@@ -21,8 +21,21 @@ const BASE_OPTION: &str = "base-image";
 
 /// The image that the value of `option` names. A relative path begins at the current folder.
 pub(crate) fn parse(option: &str, text: &str) -> Result<ProductImage, Failure> {
-    ProductImage::parse(text, Path::to_owned)
-        .map_err(|error| Failure::usage(format!("{option}: {error}")))
+    let image = ProductImage::parse(text, Path::to_owned)
+        .map_err(|error| Failure::usage(format!("{option}: {error}")))?;
+    require_file(option, &image)?;
+    Ok(image)
+}
+
+/// Refuses an archive or a folder that is not there, as pinning would. An image that is pinned may be in the cache.
+pub(crate) fn require_file(option: &str, image: &ProductImage) -> Result<(), Failure> {
+    match image.path() {
+        Some(path) if image.digest().is_none() && matches!(path.try_exists(), Ok(false)) => {
+            let missing = ProductImageError::Missing(path.to_owned());
+            Err(Failure::usage(format!("{option}: {missing}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn of_request(request: &RunRequest) -> Result<Option<ProductImage>, Failure> {

@@ -25,12 +25,13 @@ use harness_run::{
     scenario::script::Script,
     store::RunFolder,
 };
-use harness_workloads::systems::from_file;
+use harness_workloads::systems::from_file::{self, format::IMAGE};
 use harness_workloads::systems::sim;
 
 mod end;
 mod meta;
 pub mod offered;
+pub mod overlaps;
 mod portable;
 mod procedures;
 mod repeat;
@@ -104,6 +105,9 @@ fn lab_of(config: &RunConfig, lanes: &[Lane], in_pool: bool) -> Result<Option<La
             "source: the harness builds for its nodes, not for an image; build an image of the checkout, and give it with --image",
         ));
     }
+    if let Some(product) = from_file::image_of(&config.configured) {
+        image::require_file(IMAGE, &product)?;
+    }
     let spec = lab::spec_of_options(&config.values, config.configured.software, in_pool)?;
     lab::with_image_of(&config.configured, spec).map(Some)
 }
@@ -136,6 +140,29 @@ impl PreparedRun {
             known: Some(known),
             ..self
         }
+    }
+
+    /// This run after its checkout was built or its image was pinned, of which `request` names the result.
+    fn with_request(&self, request: &RunRequest) -> Result<Self, Failure> {
+        // No `..` here: a new field does not compile until it is either carried over or listed as made from the request.
+        let Self {
+            known,
+            seed,
+            request: _,
+            had_file: _,
+            checkout: _,
+            lines: _,
+            config: _,
+            faults: _,
+            scenario: _,
+            script: _,
+            lab: _,
+        } = self;
+        Ok(Self {
+            known: known.clone(),
+            seed: *seed,
+            ..Self::new(request)?
+        })
     }
 
     /// The checkout that the run would build first, if it has one.
@@ -211,6 +238,10 @@ impl PreparedRun {
         }
         run.check_procedures()?;
         let plan = run.plan(seed)?;
+        // A file of lanes may be the record of an earlier run, which must remain repeatable.
+        if run.faults.file().is_none() {
+            overlaps::refuse_certain(&plan)?;
+        }
         let capabilities = run.config.configured.on(&[]).capabilities();
         let of_steps = run.script.example_faults(seed, names.len());
         let has_machines = run
@@ -230,7 +261,7 @@ impl PreparedRun {
         Ok(run)
     }
 
-    pub(crate) fn node_names(&self) -> Vec<String> {
+    pub fn node_names(&self) -> Vec<String> {
         match &self.lab {
             None => sim::nodes(self.config.nodes.unwrap_or(SIMULATED_NODES))
                 .iter()
@@ -275,14 +306,16 @@ impl PreparedRun {
         if let Some(checkout) = &self.checkout {
             let results = &self.config.results;
             let built = CheckoutBuilder::with_results(results).build(checkout)?;
-            let mut run = Self::new(&built.request.with("results", results.to_string_lossy()))?;
-            run.seed = self.seed;
-            return run.execute_classified(repeat, on_end);
+            let request = built.request.with("results", results.to_string_lossy());
+            return self
+                .with_request(&request)?
+                .execute_classified(repeat, on_end);
         }
         if from_file::image_of(&self.config.configured).is_some_and(|it| it.digest().is_none()) {
-            let mut run = Self::new(&image::pinned(self.request.clone())?)?;
-            run.seed = self.seed;
-            return run.execute_classified(repeat, on_end);
+            let request = image::pinned(self.request.clone())?;
+            return self
+                .with_request(&request)?
+                .execute_classified(repeat, on_end);
         }
         // The lab's session knows only plain failures, so that of a run waits here until the session has ended.
         let mut failure_of_run = None;

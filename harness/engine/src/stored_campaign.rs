@@ -40,7 +40,7 @@ pub(crate) use self::{journal::read_journal, verdict::is_expected_of_a_search};
 pub(crate) use crate::paths::CAMPAIGN_PLAN as PLAN;
 use crate::{
     failure::{Failure, is_unwritable, unwritable},
-    paths::absolute,
+    paths::{SEARCH_STATE, absolute},
     results::{self, PAGE, known::KnownSignatures},
 };
 
@@ -71,7 +71,7 @@ fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Failure> {
 /// Reads a file of a campaign, unless a newer harness wrote it. `remedy` ends the error for a damaged file.
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path, remedy: &str) -> Result<T, Failure> {
     let bad = |why: String| Failure::usage(format!("{}: {why}; {remedy}", path.display()));
-    let bytes = fs::read(path).map_err(|error| bad(error.to_string()))?;
+    let bytes = files::read(path).map_err(|error| bad(error.to_string()))?;
     let text = decode(&bytes).map_err(|error| bad(error.reason))?;
     let value: serde_json::Value =
         serde_json::from_str(&text).map_err(|error| bad(error.to_string()))?;
@@ -158,6 +158,10 @@ impl StoredCampaign {
                 folder.join(PLAN).display()
             )));
         }
+        // It is read only after labs were opened and the plan was changed.
+        let search = folder.join(SEARCH_STATE);
+        files::refuse_endless(&search)
+            .map_err(|error| Failure::usage(format!("{}: {error}", search.display())))?;
         let copy = folder.join(KNOWN);
         let stored = plan.known.iter().chain([&copy]).find(|path| path.is_file());
         let known = known

@@ -98,7 +98,7 @@ pub fn tree(folder: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
 }
 
 /// Refuses a pipe or a device, whose opening or reading may never end. Any other problem is left to the reader.
-pub(crate) fn refuse_endless(path: &Path) -> io::Result<()> {
+pub fn refuse_endless(path: &Path) -> io::Result<()> {
     let kind = fs::metadata(path).map(|file| file.file_type());
     if kind.is_ok_and(|kind| kind.is_fifo() || kind.is_char_device()) {
         return Err(io::Error::new(
@@ -107,6 +107,18 @@ pub(crate) fn refuse_endless(path: &Path) -> io::Result<()> {
         ));
     }
     Ok(())
+}
+
+/// Reads a stored file. Unlike [`fs::read`], it refuses a pipe or a device.
+pub fn read(path: &Path) -> io::Result<Vec<u8>> {
+    refuse_endless(path)?;
+    fs::read(path)
+}
+
+/// As [`read`], for a file of UTF-8.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    refuse_endless(path)?;
+    fs::read_to_string(path)
 }
 
 /// The paths in a folder, sorted. Empty if it cannot be read.

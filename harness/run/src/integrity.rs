@@ -107,7 +107,11 @@ pub fn damage(run: &LoadedRun) -> Vec<Damage> {
         return found;
     }
     for (what, name, is_known) in [
-        ("system", &meta.system, systems::named(&meta.system).is_ok()),
+        (
+            "system",
+            &meta.system,
+            systems::stored(&meta.system, &meta.config).is_some(),
+        ),
         (
             "workload",
             &meta.workload,

@@ -278,7 +278,7 @@ fn load_history(
 
 /// Reads a ledger's fault records.
 pub fn load_faults(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<FaultRecord>, LoadError> {
-    let bytes = match fs::read(path) {
+    let bytes = match crate::files::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             remarks.push("ledger.jsonl is missing".to_owned());
             return Ok(Vec::new());
@@ -295,7 +295,7 @@ pub fn load_faults(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<FaultRe
 /// Only membership runs have views, so a missing file needs no remark. An empty one, left by a controller
 /// that was killed before writing the header, is not an error either.
 fn load_views(path: &Path, remarks: &mut Vec<String>) -> Result<Vec<View>, LoadError> {
-    let bytes = match fs::read(path) {
+    let bytes = match crate::files::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         bytes => bytes.map_err(failed("read", path))?,
     };

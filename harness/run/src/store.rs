@@ -512,7 +512,7 @@ impl RunFolder {
         name: &str,
     ) -> Result<Option<T>, StoreError> {
         let path = self.path(name);
-        match files::refuse_endless(&path).and_then(|()| fs::read(&path)) {
+        match files::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(failed("read", &path)(error)),
             Ok(bytes) => serde_json::from_slice(&bytes)

@@ -26,7 +26,7 @@ use harness_run::{load::LoadedRun, store::RunFolder};
 use serde_json::{Value, json};
 
 use super::faults::{PIPE_COLUMNS, row};
-use crate::{args::explain::ExplainArgs, terminal};
+use crate::{BISECT_SKIP, args::explain::ExplainArgs, terminal};
 
 /// Maximum number of names suggested for an unknown one.
 const SUGGESTION_LIMIT: usize = 6;
@@ -163,7 +163,7 @@ fn look_up<'a>(all: &'a [Topic], typed: &str) -> Result<Vec<&'a Topic>, Failure>
         return Ok(vec![term]);
     }
     if name.parse::<i64>().is_ok() {
-        let codes = EXITS.map(|(exit, ..)| exit.code().to_string()).join(", ");
+        let codes = Vec::from_iter(exit_codes().map(|topic| topic.name)).join(", ");
         return Err(Failure::usage(format!(
             "{name} is not one of the harness's own exit codes ({codes}); harness lab exec passes on that of its \
              command, or 124 after a timeout, and a shell reports 128 + N for a process killed by signal N"
@@ -249,9 +249,7 @@ pub(super) fn topics() -> Vec<Topic> {
             .with("witnesses", witnesses_of(invariant.name))
             .with("command", check(invariant.name))
     }));
-    all.extend(EXITS.iter().map(|(exit, meaning, next)| {
-        Topic::new("exit-code", exit.code(), meaning).with("next_step", *next)
-    }));
+    all.extend(exit_codes());
     all.extend(faults::FAULTS.all().iter().map(|fault| {
         Topic::new("fault", fault.name, fault.summary)
             .with("evidence", fault.evidence)
@@ -282,6 +280,19 @@ pub(super) fn topics() -> Vec<Topic> {
     let of_manual = glossary::MANUAL_TERMS.iter();
     all.extend(of_manual.map(|(name, meaning)| Topic::new("term", name, meaning)));
     all
+}
+
+fn exit_codes() -> impl Iterator<Item = Topic> {
+    let skipped = (
+        BISECT_SKIP,
+        "Only with --bisect: git should skip this commit. It does not build, its cluster does not form, or the result is unknown.",
+        "the output before it says which; without --bisect, the command exits with the code of that cause",
+    );
+    let mut all = Vec::from(EXITS.map(|(exit, meaning, next)| (exit.code(), meaning, next)));
+    all.push(skipped);
+    all.sort_unstable();
+    all.into_iter()
+        .map(|(code, meaning, next)| Topic::new("exit-code", code, meaning).with("next_step", next))
 }
 
 fn witnesses_of(checker: &str) -> String {

@@ -294,19 +294,25 @@ fn exec(name: &str, command: Vec<String>, timeout: &str) -> Result<Exit, Failure
     })
 }
 
+/// Removes the labs that a killed search, campaign or scenario has left. Returns whether any command had such labs.
+fn remove_abandoned_slots(state: &StateFolder, forget: bool) -> Result<bool, Failure> {
+    if slots::existing(state).is_empty() {
+        return Ok(false);
+    }
+    elevate::require_root("managing the labs' containers")?;
+    slots::remove_abandoned(state, forget)?;
+    if let in_use @ 1.. = slots::existing(state).len() {
+        terminal::eprint(&format!(
+            "left as they are: the labs of a command that is still running ({in_use})"
+        ));
+    }
+    Ok(true)
+}
+
 fn down(forget: bool) -> Result<Exit, Failure> {
     elevate_to_change()?;
     let state = state()?;
-    let had_slots = !slots::existing(&state).is_empty();
-    if had_slots {
-        elevate::require_root("managing the labs' containers")?;
-        slots::remove_abandoned(&state, forget)?;
-        if let in_use @ 1.. = slots::existing(&state).len() {
-            terminal::eprint(&format!(
-                "left as they are: the labs of a command that is still running ({in_use})"
-            ));
-        }
-    }
+    let had_slots = remove_abandoned_slots(&state, forget)?;
     let lock = lock(&state, "lab down")?;
     let nodes_stay =
         matches!(state.read_lab(), Ok(Some(record)) if !record.spec.traits().makes_nodes);
@@ -349,6 +355,11 @@ fn heal(
     }
     elevate_to_change()?;
     let state = state()?;
+    // No later command can use those labs, so their faults are removed with them.
+    let had_slots = remove_abandoned_slots(&state, false)?;
+    if had_slots && run.is_none() && matches!(state.read_lab(), Ok(None)) {
+        return Ok(Exit::Valid);
+    }
     let lock = lock(&state, "lab heal")?;
     block_on(async {
         let lab = Lab::load(&state).map_err(|error| failure(&error))?;

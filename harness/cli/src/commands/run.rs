@@ -7,11 +7,12 @@ use std::path::Path;
 
 use harness_core::exit::Exit;
 use harness_engine::{
-    failure::ClassifiedFailure,
+    failure::{ClassifiedFailure, Failure},
     lab,
     options::file,
+    request::RunRequest,
     results::{known::KnownSignatures, signatures},
-    run::{PreparedRun, RunEnd},
+    run::{PreparedRun, RunEnd, overlaps},
     tries::outcome_of,
 };
 use harness_run::{load::LoadedRun, scenario::outcome::StepLog};
@@ -25,7 +26,8 @@ use crate::{
 use total::CountedRun;
 
 pub fn run(args: RunArgs) -> Result<Exit, ClassifiedFailure> {
-    let mut prepared = PreparedRun::new(&args.request())?;
+    let request = args.request();
+    let mut prepared = PreparedRun::new(&request)?;
     let known = args
         .known
         .as_deref()
@@ -43,6 +45,8 @@ pub fn run(args: RunArgs) -> Result<Exit, ClassifiedFailure> {
         }
     }
     print_sources(&prepared);
+    warn_of_unused_flags(&request, &prepared);
+    warn_of_overlaps(&prepared)?;
     if args.dry_run {
         return Ok(dry::print(&prepared, args.json)?);
     }
@@ -90,6 +94,26 @@ fn print_sources(prepared: &PreparedRun) {
     if let Some(applied) = file::applied(&prepared.config.values) {
         terminal::eprint(&format!("configuration: {applied}"));
     }
+}
+
+/// The options that say how a checkout is built are left out of a run without one. In a file or a variable, they
+/// may be meant for other runs.
+fn warn_of_unused_flags(request: &RunRequest, prepared: &PreparedRun) {
+    for name in ["build-command", "build-packages"] {
+        let is_flag = request.options.contains_key(name) && !request.from_variables.contains(name);
+        if is_flag && prepared.config.values.get(name).is_none() {
+            terminal::eprint(&format!(
+                "warning: --{name} has no effect without a checkout; add --source DIR"
+            ));
+        }
+    }
+}
+
+fn warn_of_overlaps(prepared: &PreparedRun) -> Result<(), Failure> {
+    for warning in overlaps::warnings(&prepared.plan(prepared.seed)?) {
+        terminal::eprint(&format!("warning: {warning}"));
+    }
+    Ok(())
 }
 
 fn print_end(prepared: &PreparedRun, end: &RunEnd, as_json: bool) {

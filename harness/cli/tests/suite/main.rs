@@ -6,6 +6,7 @@ mod added_procedure;
 mod campaign;
 mod configuration;
 mod dry_labs;
+mod dry_runs;
 mod grammar;
 mod layout;
 #[cfg(feature = "live")]
@@ -13,6 +14,8 @@ mod live;
 mod membership;
 mod nightly;
 mod offline;
+mod own_names;
+mod pipes;
 mod printed;
 mod procedures;
 mod promise;

@@ -117,7 +117,7 @@ impl Series for Scheduler<'_> {
         if end.was_cut {
             return Ok(());
         }
-        let run = completed(run, &end, &self.recorder.campaign.plan);
+        let run = completed(run, &end);
         self.ended += 1;
         note_duration(&mut self.shortest_ms, &run);
         let heading = format!("[{}/{}]", self.ended, self.planned);

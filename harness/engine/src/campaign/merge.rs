@@ -8,7 +8,7 @@ use std::{
 
 use harness_core::campaign::{CampaignPlan, CampaignState, Shard};
 use harness_run::{
-    files::{FileOwner, make_folder},
+    files::{self, FileOwner, make_folder},
     load::LoadedRun,
     store::RunFolder,
 };
@@ -17,7 +17,7 @@ use super::Judgement;
 use crate::{
     explore,
     failure::{Failure, unwritable},
-    stored_campaign::{self, SOURCE, StoredCampaign, recorder::episode_command},
+    stored_campaign::{self, SOURCE, StoredCampaign, recorder::repeat_command},
 };
 
 /// Makes one campaign in `results` from the `named` shards, with a copy of each of their runs.
@@ -40,7 +40,7 @@ pub fn merge(
     let mut plan = merged_plan(first, &shards)?;
     judgement.apply(&mut plan, results)?;
     let mut merged = StoredCampaign::create(results, plan, first.known.clone())?;
-    if let Ok(source) = fs::read_to_string(first.folder.join(SOURCE)) {
+    if let Ok(source) = files::read_text(&first.folder.join(SOURCE)) {
         merged.write(SOURCE, &source)?;
     }
     for shard in &shards {
@@ -53,21 +53,21 @@ pub fn merge(
         merged.runs.extend(shard.runs.clone());
     }
     merged.observe_runs();
+    point_commands_at_copies(&mut merged);
     if merged.plan.exploration.is_some() {
-        point_commands_at_copies(&mut merged);
         explore::merge(&mut merged, &shards)?;
     }
     Ok(merged)
 }
 
-/// The command of an episode names files in its run, which was in a shard until now.
+/// The command of a run names files in its folder, which was in a shard until now.
 fn point_commands_at_copies(merged: &mut StoredCampaign) {
     let results = merged.results().to_owned();
     for run in merged.runs.values_mut() {
         if let Some(folder) = &run.folder
             && let Ok(copy) = LoadedRun::load_without_history(RunFolder::at(&results.join(folder)))
         {
-            run.command = episode_command(&copy);
+            run.command = repeat_command(&copy);
         }
     }
 }

@@ -145,7 +145,7 @@ fn cell_ledgers(state: &StateFolder) -> Vec<std::path::PathBuf> {
 pub fn unhealed_fault(state: &StateFolder) -> Result<Option<String>, Failure> {
     let active = state.active_ledger().map_err(Failure::harness_of)?;
     for path in active.into_iter().chain(cell_ledgers(state)) {
-        let bytes = match std::fs::read(&path) {
+        let bytes = match files::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
             Err(error) => return Ok(Some(format!("{}: {error}", path.display()))),
@@ -214,7 +214,7 @@ pub async fn before_sweep(state: &StateFolder, lab: &Lab) -> Result<(), Failure>
 
 /// Heals the open faults of a ledger. Also returns the connections that it recorded before the faults.
 async fn replay(path: &Path, lab: &Lab) -> Result<(HealReport, Vec<NodeConnection>), Failure> {
-    let bytes = match std::fs::read(path) {
+    let bytes = match files::read(path) {
         Ok(bytes) => bytes,
         // The run ended before it recorded a fault.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {

@@ -58,7 +58,7 @@ pub struct Catalog {
 impl Catalog {
     pub fn open(results: &Path) -> Self {
         let program = std::env::current_exe().ok().and_then(|path| stamp(&path));
-        let stored = fs::read(results.join(CACHE)).ok();
+        let stored = files::read(&results.join(CACHE)).ok();
         let cache = stored
             .and_then(|bytes| serde_json::from_slice::<RunCache>(&bytes).ok())
             .filter(|cache| cache.program == program);
@@ -142,7 +142,7 @@ impl Catalog {
 }
 
 fn read_campaign(summary_file: &Path, folder: &str) -> Option<IndexedCampaign> {
-    let bytes = fs::read(summary_file).ok()?;
+    let bytes = files::read(summary_file).ok()?;
     let summary = serde_json::from_slice(&bytes).ok()?;
     Some(IndexedCampaign::new(&summary, folder))
 }
@@ -198,7 +198,9 @@ fn known_defects(run: &LoadedRun, signatures: &[Signature]) -> BTreeMap<String, 
 
 fn has_our_index(folder: &Path) -> bool {
     let mut start = Vec::new();
-    let read = File::open(folder.join(PAGE))
+    let page = folder.join(PAGE);
+    let read = files::refuse_endless(&page)
+        .and_then(|()| File::open(&page))
         .and_then(|file| file.take(MARKER_WITHIN_BYTES).read_to_end(&mut start));
     read.is_ok() && String::from_utf8_lossy(&start).contains(MARKER)
 }

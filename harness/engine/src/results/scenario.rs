@@ -160,7 +160,7 @@ pub(super) fn name_skipped_phases(run: &LoadedRun, model: &mut Model) {
 
 /// The arguments of `run` with the name of a built-in scenario in place of its copy and of the options that it sets.
 pub fn without_files(run: &LoadedRun, arguments: Vec<String>) -> Vec<String> {
-    let copy = std::fs::read_to_string(run.folder.path(COPY)).ok();
+    let copy = harness_run::files::read_text(&run.folder.path(COPY)).ok();
     let Some((name, _)) = BUILT_IN
         .iter()
         .find(|(_, text)| Some(*text) == copy.as_deref())

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use harness_core::operation::ClusterChange;
 use harness_lab::{
-    image::{ImageStore, OwnBuild, Recipe, Suite, product::ProductImage},
+    image::{ImageStore, OwnBuild, Recipe, Suite},
     provider::{LabError, LabProgress},
 };
 use harness_workloads::{
@@ -149,9 +149,8 @@ impl PreparedRun {
             .or_else(|| system.version(&format!("{}@{name}", system.name)));
         let plain = before.with_own_builds(Vec::new());
         let image = if plain.product().is_some() && OwnBuild::read(name.as_ref()).is_err() {
-            plain.with_product(Some(
-                ProductImage::parse(name, Path::to_owned).map_err(Failure::usage_of)?,
-            ))
+            let product = crate::image::parse(BuildPaths::OPTION, name)?;
+            plain.with_product(Some(product))
         } else if let Ok(suite) = name.parse::<Suite>() {
             lab::moved(&plain, suite, software)?
         } else if let Some(version) = version {

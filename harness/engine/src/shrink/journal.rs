@@ -1,7 +1,7 @@
 //! The folder of a search, and `shrink.json` in it: every finished try, from which the search is resumed.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io,
     path::{Path, PathBuf},
 };
@@ -119,7 +119,7 @@ impl ShrinkJournal {
 }
 
 fn read(path: &Path, conditions: &Value) -> Result<Vec<ShrinkTry>, String> {
-    let bytes = match fs::read(path) {
+    let bytes = match files::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         bytes => bytes.map_err(|error| error.to_string())?,
     };

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Component, Path},
 };
 
@@ -10,6 +9,8 @@ use harness_core::{
     campaign::{CampaignPlan, CampaignRun},
     text::decode,
 };
+
+use harness_run::files;
 
 use super::MAX_EPISODES;
 use crate::failure::Failure;
@@ -23,8 +24,8 @@ pub(crate) fn read_journal(
     path: &Path,
     plan: &CampaignPlan,
 ) -> Result<BTreeMap<usize, CampaignRun>, Failure> {
-    let bytes =
-        fs::read(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
+    let bytes = files::read(path)
+        .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
     let text = decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
     let fits = |run: &CampaignRun| is_part_of(plan, run) && stays_within_results(run);
     let mut runs = BTreeMap::new();

@@ -1,26 +1,18 @@
 //! Records the runs of a campaign as they end, and keeps its page and its time.
 
 use std::{
-    collections::BTreeMap,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use harness_core::{
-    campaign::{CampaignPlan, CampaignRun},
-    exit::Exit,
-    length,
-    verdict::Verdict,
-    warning::Warning,
-};
+use harness_core::{campaign::CampaignRun, exit::Exit, length, verdict::Verdict, warning::Warning};
 use harness_report::campaign::text::duration;
 use harness_run::{load::LoadedRun, store::RunFolder};
 
-use super::{StoredCampaign, copy_verdict, requests};
+use super::{StoredCampaign, copy_verdict};
 use crate::{
     failure::Failure,
     observer,
-    paths::absolute,
     pool::{Finished, Labs},
     results::repeat::relocated,
     results::signatures::{Signature, command_line, without_defaults},
@@ -188,20 +180,13 @@ impl<'a> CampaignRecorder<'a> {
 }
 
 /// Completes the record of a run from how its process ended, and from its folder if it has one.
-pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> CampaignRun {
+pub fn completed(mut run: CampaignRun, end: &Finished) -> CampaignRun {
     run.duration_ms = length::ms(end.elapsed);
     if let Some(folder) = &end.folder
         && let Ok(stored) = LoadedRun::load_without_history(RunFolder::at(folder))
     {
         copy_verdict(&stored, &mut run);
-        run.command = if plan.exploration.is_some() {
-            episode_command(&stored)
-        } else {
-            let files =
-                requests::files(&plan.configurations[run.configuration], plan.lab.as_deref());
-            let arguments = with_original_files(stored.meta.repeat.clone(), &files);
-            command_line(&without_defaults(&stored.meta, &arguments))
-        };
+        run.command = repeat_command(&stored);
         run.folder = Some(within_results(folder).display().to_string());
     }
     // A witness stands even if the harness failed afterwards; no other verdict does.
@@ -212,8 +197,8 @@ pub fn completed(mut run: CampaignRun, end: &Finished, plan: &CampaignPlan) -> C
     run
 }
 
-/// An episode's scenario is only in the folder of its run, so its command takes the other files from there too.
-pub fn episode_command(stored: &LoadedRun) -> String {
+/// The command names the copies of files in the run's folder, so it works in any folder and in an export.
+pub fn repeat_command(stored: &LoadedRun) -> String {
     let arguments = relocated(&stored.meta, stored.folder.folder());
     command_line(&without_defaults(&stored.meta, &arguments))
 }
@@ -226,25 +211,6 @@ fn within_results(folder: &Path) -> PathBuf {
             .iter()
             .collect::<PathBuf>(),
     )
-}
-
-/// A run's own command names the copies in its folder. Paths from the current folder are shorter, and work in
-/// another checkout after the CI machine is gone.
-fn with_original_files(
-    mut arguments: Vec<String>,
-    files: &BTreeMap<String, String>,
-) -> Vec<String> {
-    let here = format!("{}/", absolute(Path::new(".")).display());
-    for (name, value) in files {
-        let flag = arguments
-            .iter()
-            .position(|it| it.strip_prefix("--") == Some(name.as_str()));
-        if let Some(argument) = flag.and_then(|at| arguments.get_mut(at + 1)) {
-            let (mark, path) = value.split_at(usize::from(value.starts_with('@')));
-            *argument = format!("{mark}{}", path.strip_prefix(&here).unwrap_or(path));
-        }
-    }
-    arguments
 }
 
 #[cfg(test)]

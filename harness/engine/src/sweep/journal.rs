@@ -1,7 +1,7 @@
 //! `sweep.jsonl`, the journal of a sweep. A point counts as finished once its line is synced.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{File, OpenOptions},
     io::{self, Write},
     path::{Path, PathBuf},
 };
@@ -9,6 +9,7 @@ use std::{
 use harness_core::sweep::{
     FORMAT_VERSION, JournalContents, PointResult, SweepHead, SweepLine, Trace,
 };
+use harness_run::files;
 use thiserror::Error;
 
 /// The journal's name in the folder of a sweep.
@@ -68,7 +69,7 @@ impl Journal {
     /// Fails if it is missing or malformed, or on an I/O error.
     pub fn resume(folder: &Path) -> Result<Self, JournalError> {
         let path = folder.join(NAME);
-        let bytes = fs::read(&path).map_err(failed("read", &path))?;
+        let bytes = files::read(&path).map_err(failed("read", &path))?;
         let broken = |detail: String| JournalError::Broken {
             path: path.clone(),
             detail,
@@ -143,6 +144,8 @@ impl Journal {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use harness_core::sweep::{CrashPoint, SweepFault, SweepOp, Victim};
 
     use super::*;

@@ -12,6 +12,10 @@ use harness_engine::{
         offered::{self, UnsupportedFaults},
     },
 };
+use harness_nemesis::{
+    plan::Lane,
+    targeting::{Target, Targets},
+};
 use serde_json::{Value, json};
 
 use crate::terminal;
@@ -26,6 +30,7 @@ pub fn in_pool(request: RunRequest, as_json: bool) -> Result<Exit, Failure> {
         ..request
     })?;
     super::print_sources(&run);
+    super::warn_of_overlaps(&run)?;
     print(&run, as_json)
 }
 
@@ -92,12 +97,13 @@ pub fn print(run: &PreparedRun, as_json: bool) -> Result<Exit, Failure> {
             fault.target
         ));
     }
+    let nodes = run.node_names();
     for lane in &run.faults.lanes {
         terminal::print(&format!(
             "{} {}: {}",
             lane.kind.name,
             lane.target,
-            lane.target.meaning(lane.kind.targets)
+            meaning_of_target(lane, &nodes)
         ));
     }
     for lacking in offers.not_offered {
@@ -110,6 +116,19 @@ pub fn print(run: &PreparedRun, as_json: bool) -> Result<Exit, Failure> {
         ));
     }
     Ok(Exit::Valid)
+}
+
+fn meaning_of_target(lane: &Lane, nodes: &[String]) -> String {
+    let Some(alias) = lane.target.alias(nodes) else {
+        return lane.target.meaning(lane.kind.targets).to_owned();
+    };
+    let effect = match (&lane.target, lane.kind.targets) {
+        (Target::Mute(_), _) => "; packets from it are dropped",
+        (Target::Deaf(_), _) => "; packets to it are dropped",
+        (_, Targets::Sides) => ", against all others",
+        _ => "",
+    };
+    format!("{}{effect}", alias.meaning())
 }
 
 /// Formats settings as `time-limit: 60s  (harness.yaml:2)`, with aligned origins.

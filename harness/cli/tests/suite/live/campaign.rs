@@ -48,9 +48,10 @@ fn labs_run_side_by_side_and_none_outlives_a_killed_campaign() {
         expect_code(&output.unwrap(), 0);
     };
     let runs = folder.path().join("results/runs/dqlite-bank-partition");
+    let runs_so_far = || fs::read_dir(&runs).map_or(0, Iterator::count);
     let kill_at_run = |which: &str, number: usize| {
         let mut child = campaign(which).stdout(Stdio::null()).spawn().unwrap();
-        while fs::read_dir(&runs).map_or(0, Iterator::count) < number {
+        while runs_so_far() < number {
             assert!(child.try_wait().unwrap().is_none());
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -65,7 +66,12 @@ fn labs_run_side_by_side_and_none_outlives_a_killed_campaign() {
     nightly("down");
     assert_eq!(bridges(), before);
 
-    kill_at_run("--resume=latest", 3);
+    kill_at_run("--resume=latest", runs_so_far() + 1);
+    assert_ne!(bridges(), before);
+    expect_code(&super::lab::lab(&["heal"]), 0);
+    assert_eq!(bridges(), before);
+
+    kill_at_run("--resume=latest", runs_so_far() + 1);
     let output = campaign("--resume=latest").output().unwrap();
     assert!(matches!(output.status.code(), Some(0 | 2)), "{output:?}");
     assert!(stderr(&output).contains("removed the lab that a killed command left"));

@@ -21,6 +21,7 @@ mod matrix;
 mod microcluster;
 mod named_processes;
 mod nodes;
+mod options;
 mod own_build;
 mod package;
 mod printed;

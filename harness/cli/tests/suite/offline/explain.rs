@@ -24,7 +24,7 @@ fn every_catalogue_is_explained() {
         .map(|topic| topic["name"].as_str().unwrap())
         .collect();
     let (anomalies, planted) = (txn::anomalies(), selftest::witness_kinds());
-    let mut names = BTreeSet::from(["0", "1", "2", "3", "130", "254", "255"]);
+    let mut names = BTreeSet::from(["0", "1", "2", "3", "125", "130", "254", "255"]);
     names.extend(INVARIANTS.iter().map(|invariant| invariant.name));
     names.extend(faults::FAULTS.all().iter().map(|fault| fault.name));
     names.extend(CHECKERS.iter().map(|info| info.name));
@@ -91,7 +91,7 @@ fn an_unknown_name_gets_a_suggestion() {
     for (typed, expected) in [
         ("no-gohst", "did you mean no-ghost"),
         ("atomic", "info-join-atomic, info-remove-atomic"),
-        ("137", "0, 1, 2, 3, 130, 254, 255"),
+        ("137", "0, 1, 2, 3, 125, 130, 254, 255"),
         ("xyzzy --json", "harness explain lists all names"),
     ] {
         let output = explain(typed);

@@ -51,6 +51,20 @@ fn those_with_relative_paths_work_beside_a_copy_of_the_results() {
 }
 
 #[test]
+fn those_of_a_campaign_name_no_file_by_a_relative_path() {
+    let mut desk = Desk::new();
+    let scenario = "{title: t, options: {system: sim, workload: set, plant: lost-write, rate: 500, time-limit: 1}, reproduced: [checker: set-full]}";
+    fs::write(desk.path("project/s.yaml"), scenario).unwrap();
+    fs::write(
+        desk.path("project/c.yaml"),
+        "{seeds: 1, matrix: {scenario: [s.yaml]}}",
+    )
+    .unwrap();
+    desk.collect("harness campaign c.yaml", 1);
+    desk.type_all("elsewhere", &["run"]);
+}
+
+#[test]
 fn those_of_errors() {
     let mut desk = Desk::new();
     let results = "--results '../my results'";

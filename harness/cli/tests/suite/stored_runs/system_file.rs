@@ -105,6 +105,27 @@ fn an_export_loses_its_secrets_and_keeps_what_a_replay_needs() {
 }
 
 #[test]
+fn the_system_of_a_killed_run_is_known_by_the_file_that_the_run_stored() {
+    let folder = folder_with_run();
+    let unknown = "which this harness does not know";
+    let checked = |change: &dyn Fn(&mut Value)| {
+        edit(&folder.at(GHOST).join("meta.json"), |meta| change(meta));
+        let mut check = crate::support::harness();
+        let output = check
+            .args(["check", "--dry-run"])
+            .arg(folder.at(GHOST))
+            .output()
+            .unwrap();
+        stdout(&output) + &stderr(&output)
+    };
+    // A run records its checkers only as it ends.
+    let text = checked(&|meta| meta["checkers"] = json!([]));
+    assert!(!text.contains(unknown), "{text}");
+    let text = checked(&|meta| meta["config"] = json!({}));
+    assert!(text.contains(unknown), "{text}");
+}
+
+#[test]
 fn summary_and_junit_have_no_secret() {
     let folder = folder_with_run();
     folder.command("report 0263", 0);

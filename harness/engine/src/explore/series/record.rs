@@ -57,7 +57,7 @@ impl Explorer<'_> {
         child: &ChildEnd,
     ) -> Result<(), Failure> {
         let end = &child.finished;
-        let run = completed(started, end, &self.recorder.campaign.plan);
+        let run = completed(started, end);
         let spent = self.state.spent.entry(trial.kind()).or_default();
         spent.add(1, run.duration_ms);
         let steering = &mut self.state.steering;
