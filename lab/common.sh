@@ -57,7 +57,7 @@ cargo_with_progress() {
 
 # The build that is shipped and measured.
 build_release() {
-  echo 'building the harness with all optimisations; that takes about a quarter of an hour on 2 cores' >&2
+  echo 'building the harness with all optimisations; that takes much longer than the build of the demo' >&2
   cargo_with_progress build --release --locked -p harness
 }
 

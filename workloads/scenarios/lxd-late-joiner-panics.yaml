@@ -24,3 +24,5 @@ skip: [finish, recover, settle, probes, final-reads]
 
 reproduced:
   - log: Attempt to access unknown key .*storage\.project\.p1\.
+false-alarm:
+  summary: None is known.

@@ -24,3 +24,5 @@ skip: [finish, recover, settle, probes, final-reads]
 
 reproduced:
   - log: main\.getClusterMemberRolesAndEvacuatedMembers
+false-alarm:
+  summary: None is known.

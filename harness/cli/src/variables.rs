@@ -14,7 +14,7 @@ use crate::args::Cli;
 
 const PREFIX: &str = "HARNESS_";
 /// Variables of the binary, tests and scripts that do not belong to an option.
-const OTHERS: [&str; 17] = [
+const OTHERS: [&str; 18] = [
     "HARNESS_ACCELERATOR",
     "HARNESS_CONFORMANCE",
     "HARNESS_CORPORA",
@@ -24,6 +24,7 @@ const OTHERS: [&str; 17] = [
     "HARNESS_GIT_COMMIT",
     "HARNESS_IMAGES",
     "HARNESS_LOG",
+    "HARNESS_OUTPUT_PIPE",
     "HARNESS_OWNER",
     "HARNESS_PACKAGES",
     "HARNESS_PROCESS",

@@ -32,8 +32,10 @@ pub static DESCRIPTOR: SystemDescriptor =
 pub type Lxd = lxd_family::Cluster<LxdFlavor>;
 pub type LxdOptions = lxd_family::Options<LxdFlavor>;
 
-/// `sqlite3` reads the daemon's databases. The daemon makes no bridge without dnsmasq.
-const PACKAGES: &[&str] = &["dnsmasq-base", "lxd", "lxd-client", "sqlite3"];
+/// `sqlite3` reads the daemon's databases.
+const PACKAGES: &[&str] = &["lxd", "lxd-client", "sqlite3"];
+/// The daemon makes no bridge without dnsmasq.
+const WITH_HOLDINGS: &[&str] = &["dnsmasq-base", "lxd", "lxd-client", "sqlite3"];
 /// The libraries that the daemon links to, the tools without which it refuses to start, and the folder on which
 /// liblxc mounts a container.
 const FOR_OWN_BUILD: &[&str] = &[
@@ -63,6 +65,15 @@ impl Flavor for LxdFlavor {
         for_own_build: &[(Suite::Forky, FOR_OWN_BUILD)],
         program: None,
     }];
+    const SOFTWARE_WITH_HOLDINGS: Option<&'static Software> = Some(&Software {
+        name: Self::NAME,
+        packages: &[
+            (Suite::Bookworm, WITH_HOLDINGS),
+            (Suite::Trixie, WITH_HOLDINGS),
+        ],
+        for_own_build: &[(Suite::Forky, FOR_OWN_BUILD)],
+        program: None,
+    });
     const GO_NEEDS: Option<GoNeeds> = Some(lxd_family::go_needs(&[
         "libacl1-dev",
         "libcap-dev",

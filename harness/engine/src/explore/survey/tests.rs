@@ -149,16 +149,16 @@ fn a_survey_includes_holdings_unless_the_option_is_given() {
 #[test]
 fn the_file_of_a_lab_limits_the_survey_only_if_it_names_its_nodes() {
     let folder = tempfile::tempdir().unwrap();
-    let count_with = |name: &str, text: &str| {
+    let has_largest = |name: &str, text: &str| {
         let file = folder.path().join(name);
         std::fs::write(&file, text).unwrap();
         let given = RunRequest::default().with("system", "dqlite");
         let given = given.with("lab", file.to_string_lossy());
-        names(&survey_with(&given, Exploration::default()).0).len()
+        let (survey, _) = survey_with(&given, Exploration::default());
+        names(&survey).contains(&"join-via-leader/5/all-up".to_owned())
     };
-    let all = names(&survey_of("dqlite").0).len();
-    assert_eq!(count_with("open.yaml", "provider: lxc"), all);
-    assert!(count_with("five.yaml", "{provider: lxc, nodes: 5}") < all);
+    assert!(has_largest("open.yaml", "provider: lxc"));
+    assert!(!has_largest("five.yaml", "{provider: lxc, nodes: 5}"));
 }
 
 #[test]
