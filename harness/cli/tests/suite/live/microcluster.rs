@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    defects::{assert_only_defects_of_the_product, try_again},
+    defects::{assert_only_defects_of_the_product, assert_unexplained_only_by, try_again},
     lab::{lines, on, run, try_on},
 };
 use crate::support::{Folder, checker, expect_code, harness, stdout};
@@ -97,7 +97,8 @@ fn a_joiner_that_is_killed_starts_again_without_the_bad_patch() {
         "--seed=1",
     ];
     let output = run(&folder, &arguments);
-    assert_only_defects_of_the_product(&folder, output.status.code());
+    // The only join is made to fail, which leaves `stats` unknown.
+    assert_unexplained_only_by(&folder, output.status.code(), &["stats"]);
     let verdict = folder.json("verdict.json");
     assert_eq!(checker(&verdict, "faults")["verdict"], "valid");
     let log = std::fs::read_to_string(folder.latest().join("logs/n4/microcluster.log")).unwrap();
