@@ -170,7 +170,8 @@ reproduced: [checker: requests]
             &scenario,
         ],
     );
-    assert_only_defects_of_the_product(&folder, output.status.code());
+    // The scenario skips the canary.
+    assert_unexplained_only_by(&folder, output.status.code(), &["membership-progress"]);
     let history = lines(&folder, "history.jsonl");
     let is_tour =
         |event: &&serde_json::Value| event["f"].as_str().is_some_and(|f| f.starts_with("tour-"));
