@@ -159,11 +159,13 @@ impl Functions for Programs {
     }
 }
 
+type SymbolsByDigest = HashMap<String, Arc<Symbols>>;
+
 /// Programs that were read, by digest.
 #[derive(Debug, Default)]
 pub struct Programs {
     /// The wrapper keeps this type `UnwindSafe`, as it was released.
-    known: AssertUnwindSafe<Arc<Mutex<HashMap<String, Arc<Symbols>>>>>,
+    known: AssertUnwindSafe<Arc<Mutex<SymbolsByDigest>>>,
     /// See [`Functions::in_server`].
     pid_file: Option<PathBuf>,
 }

@@ -238,9 +238,10 @@ fn details_of_audit(falsify: impl FnOnce(&mut Audit)) -> Vec<String> {
 
 #[test]
 fn files_that_a_rename_strands_differ_from_files_that_it_destroys() {
+    type Change = fn(&mut Sighting);
     let stranded = "after an interrupted rename, an instance is listed without its storage";
     let destroyed = "after an interrupted rename, an instance lacks its contents";
-    let changes: [(Option<fn(&mut Sighting)>, &str); 6] = [
+    let changes: [(Option<Change>, &str); 6] = [
         (Some(|_| {}), stranded),
         (Some(|it| it.name = "kept-as-1".to_owned()), stranded),
         (None, destroyed),
