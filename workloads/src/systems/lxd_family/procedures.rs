@@ -19,6 +19,8 @@ use crate::systems::{
 
 /// What `cluster edit` leaves in the state folder for the other members, in the releases of LXD that edit only one.
 const ARCHIVE: &str = "database/lxd_recovery_db.tar.gz";
+/// What the archive is renamed to once the others have it. LXD 6.9 does not start on a member that finds its own archive.
+const SENT_ARCHIVE: &str = "sent_recovery_db.tar.gz";
 
 #[async_trait]
 impl<F: Flavor> Procedures for Cluster<F> {
@@ -92,23 +94,25 @@ impl<F: Flavor> Procedures for Cluster<F> {
             let exec = Exec::shell(format!("{command} edit")).stdin(edited.as_str());
             run("cluster edit", node, exec.timeout(limit)).await
         };
-        let archive = self
-            .options
-            .state_folder
-            .join(ARCHIVE)
-            .display()
-            .to_string();
-        let has_archive = async || {
-            let test = Exec::shell(format!("! gzip -t {} || echo whole", quote(&archive)));
+        let [archive, sent] = [ARCHIVE, SENT_ARCHIVE]
+            .map(|name| self.options.state_folder.join(name).display().to_string());
+        let is_whole = async |path: &str| {
+            let test = Exec::shell(format!("! gzip -t {} || echo whole", quote(path)));
             let printed = run("gzip", source, test.timeout(limit)).await;
             printed.map(|printed| !printed.is_empty())
         };
         // An earlier attempt may have got that far, and such a release refuses a second edit.
-        if !(shown.contains(&new.to_string()) && has_archive().await?) {
+        let is_edited = shown.contains(&new.to_string());
+        if is_edited && !is_whole(&archive).await? && is_whole(&sent).await? {
+            return Ok(());
+        }
+        if !(is_edited && is_whole(&archive).await?) {
             edit(source, &shown).await?;
         }
-        if has_archive().await? {
+        if is_whole(&archive).await? {
             distribute(members, source, &archive, limit).await?;
+            let rename = format!("mv {} {} && sync {1}", quote(&archive), quote(&sent));
+            run("mv", source, Exec::shell(rename).timeout(limit)).await?;
         } else {
             for node in members.iter().filter(|node| node.name != source.name) {
                 edit(node, &show(node).await?).await?;
