@@ -64,7 +64,7 @@ build_release() {
 # The build of the tests, as far as the program needs it. Cargo gives the dependencies the features that they have in
 # the tests only if it also builds a test or an example, so this names the smallest example.
 build_quickly() {
-  echo 'building the harness; the first build takes about five minutes on 2 cores' >&2
+  echo 'building the harness; the first build takes about seven minutes on 2 cores' >&2
   cargo_with_progress build --workspace --all-features --locked --bin harness --example probe
 }
 
