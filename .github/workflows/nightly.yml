@@ -1,6 +1,6 @@
 # Runs workloads/campaigns/nightly.yaml on LXD containers, in shards. It fails for new signatures, not known ones,
 # and if most runs are unknown.
-# The steps are the scripts in .github/nightly; workloads/campaigns/nightly.md describes them.
+# The steps are the scripts in .github/nightly; harness/manual/known-defects.md describes them.
 name: nightly
 on:
   schedule:

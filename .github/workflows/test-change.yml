@@ -1,5 +1,5 @@
 # For a product's own repository: explores its checkout, and fails for what the change introduced.
-# The steps are the scripts in .github/change; harness/ci.md describes them. Inputs reach them as variables only.
+# The steps are the scripts in .github/change; harness/manual/branch.md describes them. Inputs reach them as variables only.
 name: test a change
 on:
   workflow_call:

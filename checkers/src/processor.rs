@@ -3,6 +3,14 @@
 //! A bound on time counts only while the nodes had the processor. A process that sleeps does not wait, so a busy
 //! machine does not excuse a system that makes no attempt. A wait under the fault `cpu` was intended, and excuses
 //! nothing. A run without the file is judged by the clock alone.
+//!
+//! A cluster needs only a majority. So the wait that counts is the longest within the majority that waited least, or
+//! that of the node which a request went to, if it is longer.
+//!
+//! | a missed limit | is unknown instead of invalid if |
+//! | --- | --- |
+//! | a measured time | it is within the limit once the wait is subtracted |
+//! | a timeout | the nodes waited for more than half of it. The measured time is always just the limit there, so subtracting would let the shortest wait excuse every failure |
 
 use std::collections::{BTreeMap, BTreeSet};
 

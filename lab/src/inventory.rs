@@ -68,26 +68,43 @@ struct NodesField {
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Provider")]
 enum RawProvider {
+    /// Containers on this machine.
     Lxc,
+    /// Instances of an LXD or Incus server.
     Lxd,
+    /// Virtual machines on this machine.
     Qemu,
+    /// Machines that exist already.
     Ssh,
 }
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "Containers and virtual machines")]
 struct RawBuiltIn {
+    /// `lxc` or `qemu`.
     #[serde(rename = "provider")]
     _provider: RawProvider,
+    /// The number of nodes, from 1 to 16. They are named `n1`, `n2`, and so on. The default is 5.
     nodes: Option<usize>,
+    /// The Debian release. The default is `bookworm`, or else the first that has the system.
     suite: Option<Suite>,
+    /// The systems to install, each as `NAME` or `NAME@VERSION`. The default is `[dqlite]`.
     with: Option<BTreeSet<String>>,
+    /// Further Debian packages.
     #[serde(default)]
     packages: BTreeSet<String>,
+    /// The name of the bridge: a lower-case letter, then up to 10 lower-case letters and digits. The default is
+    /// `harness0`.
     bridge: Option<String>,
+    /// A private IPv4 subnet, /16 to /27. The controller gets its 1st address, and the nodes start at the 11th. The
+    /// default is `10.83.0.0/24`.
     subnet: Option<String>,
+    /// With `qemu`: the memory of each machine, from `256MiB` to `64GiB`. The default is `1GiB`.
     memory: Option<String>,
+    /// With `qemu`: the processors of each machine, from 1 to 16. The default is 1.
     cpus: Option<u32>,
     /// Older runs stored this in their copy. It is ignored, because their command names the same builds.
     #[serde(rename = "own_builds")]
@@ -106,8 +123,12 @@ impl JsonSchema for InventorySchema {
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let of = |providers: &[&str], fields: Schema| json_schema!({ "if": { "properties": { "provider": { "enum": providers } } }, "then": fields });
         json_schema!({
+            "description": "The nodes of a lab. The provider decides which further fields the file has. A relative path counts from the folder of the file.",
             "required": ["provider"],
-            "properties": { "provider": generator.subschema_for::<RawProvider>() },
+            "properties": { "provider": {
+                "description": "What supplies the nodes.",
+                "allOf": [generator.subschema_for::<RawProvider>()],
+            } },
             "allOf": [
                 of(&["lxc", "qemu"], generator.subschema_for::<RawBuiltIn>()),
                 of(&["lxd"], generator.subschema_for::<lxd::RawLxd>()),

@@ -72,7 +72,7 @@ pub fn name_dependent_faults(checks: &mut [Check]) {
 pub const SYNTAX: &str = r#"Syntax of --nemesis:
   FAULT[/OPTION=VALUE...][:TARGET][@TRIGGER],...   or @FILE   or none
   Each item is a lane with its own schedule, and lanes may overlap. In @FILE,
-  lanes can also start and end relative to each other (see nemesis/lanes.md).
+  lanes can also start and end relative to each other (manual/faults.md).
 
   partition,kill:leader           two lanes
   kill:follower                   one voter that is not the leader

@@ -1,4 +1,4 @@
-# The matrix and the timers of jepsen.dqlite's CI; ../jepsen-dqlite.md has the differences.
+# The matrix and the timers of jepsen.dqlite's CI; harness/manual/products/dqlite.md has the differences.
 known: known.yaml
 options:
   system: dqlite@app

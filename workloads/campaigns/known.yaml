@@ -1,4 +1,5 @@
-# Failures that do not fail a campaign under --fail-on new. results/findings describes them, known-format.md the fields.
+# Failures that do not fail a campaign under --fail-on new. results/findings describes the gravest.
+# harness/manual/reference/known-file.md has the fields.
 # An entry names the cause that its defect needs, so the same symptom without that cause is new.
 # An entry for lost data also limits the loss, so that a greater one is new.
 # A link leads to an upstream description of the same state; its cause there may be another.
@@ -65,6 +66,7 @@ known:
   - title: A daemon that loses the quorum while it starts exits
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
     needs: { log: "Failed to start the daemon.*Failed to begin transaction: .*(no available cowsql leader|context deadline exceeded)" }
+  # newRolesChanges reads a configuration that is not loaded yet.
   - title: &handover A leader that waits for an upgrade panics in a handover
     ids: { 30e7a55e: "incus logs: panic: runtime error: invalid memory address or nil pointer dereference" }
     needs: { log: 'Config\)\.MaxVoters', operations: [*upgrade] }
@@ -170,6 +172,7 @@ known:
     ids: { b6863ca4: "lxd identity-agreement: mixed-identity" }
     version: lxd 5.0
     needs: { options: { fail-by: name-clash } }
+  # hasMemberStateChanged sees the same list of members at both heartbeats.
   - title: A member keeps trusting one that joined and left between two heartbeats
     ids: { 139c1a50: "lxd three-source-agreement: member left in truststore after a remove" }
     version: lxd 5.0
@@ -240,6 +243,7 @@ known:
       e8560e39: "incus availability: not-recovered"
     needs: { consequence: true, any-node: true, log: Unaccounted raft node.*Role:voter, within: 60s }
 
+  # changeMemberRole waits for that node while it holds the lock of membership.
   - title: &hangs A removed leader that joins again at once stops all heartbeats
     ids:
       c1a9ea58: "lxd no-pending: member left pending in database"
@@ -267,6 +271,7 @@ known:
       b6863ca4: "lxd identity-agreement: mixed-identity"
     needs: { consequence: true, any-node: true, log: *minutes, within: 10m }
 
+  # clusterPutJoin does not pass that setting to the gateway.
   - title: &threshold A member that has joined ignores cluster.offline_threshold until it restarts
     ids: { 214dde9f: "lxd membership-progress: change-refused" }
     version: lxd 5.0
@@ -279,6 +284,7 @@ known:
     link: *18617
     ids: { f731081f: "lxd wrong-requests: taken-name changed the members" }
     version: lxd 5.0
+  # clusterPut refuses only an empty name, or one that begins like a group's.
   - title: LXD 5.0 takes any name for a member
     ids:
       e26ae7d7: "lxd wrong-requests: invalid-name was accepted"
@@ -367,6 +373,7 @@ known:
     words: "raft-rules: logs-differ"
     version: *dqlite
     needs: { clue: unstored-snapshot }
+  # replicationInstallSnapshot sets last_stored to 0, and installSnapshotCb leaves it so after an error.
   - title: A follower that cannot store a snapshot aborts at its next election
     ids: { 0b5ae23a: "dqlite logs: assertion `index > 0' failed in logTermOf" }
     needs: { log: 'save snapshot \d+: ' }
@@ -413,6 +420,7 @@ known:
     link: https://github.com/canonical/raft/issues/386
     ids: { "7cc6524e": "dqlite raft-rules: minority-election, with an outdated configuration" }
     version: libraft2 0.15
+  # appendFollowerCb does so in a node that stands for election.
   - title: &unapplied A candidate stores entries without applying their configurations
     ids: *unlogged
     version: libraft2 0.15
@@ -476,6 +484,7 @@ known:
     ids: &read { 874419b3: "dqlite linearizable: stale-read" }
     needs: { options: { reads: leader }, fault: partition, stalled: { write: 2s }, within: 7s }
   - { title: *stale, ids: *read, needs: { options: { reads: leader }, fault: [pause, freeze], within: 2s } }
+  # raft_remove makes an empty configuration, and configurationEncode asserts that there is a server.
   - title: &emptied The removal of the only member aborts it
     ids: { ccd15cf5: "dqlite wrong-requests: remove-last kept a member from serving" }
     needs: { log: &empty "configurationEncode: Assertion `c->n > 0' failed" }
@@ -491,11 +500,13 @@ known:
     words: "raft-rules: malformed-log"
     version: libdqlite0 1.11
     needs: { step: "wrong-request:.*(recover-running|second-daemon-isolated)" }
+  # A read of the write-ahead log counts only committed frames. Fixed in f9802d0e.
   - title: A large transaction cannot read its own pages after a checkpoint
     link: https://github.com/canonical/dqlite/commit/f9802d0e
     words: "requests: add fails"
     version: libdqlite0 1.11
     needs: { operations: [{ f: add, error: "^tour-large: SELECT .* code 522" }] }
+  # It copies from no page. Fixed in 7bcb2be4.
   - title: A read past the end of the database file kills the leader
     link: https://github.com/canonical/dqlite/commit/7bcb2be4
     words: process died of SIGSEGV
@@ -556,6 +567,7 @@ known:
   - title: A removal that meets a heartbeat answers 500
     ids: { 62674c10: "microcluster requests: remove fails" }
     needs: { operations: [{ error: No truststore entry found for node }], options: { hooks: null } }
+  # trustPost fails unless one other member takes the new entry.
   - title: A cluster of two refuses a joiner while its follower is down
     ids: { f5b725a4: "microcluster requests: join fails with a member down" }
     needs: { operations: [{ error: Failed adding truststore entry to any cluster node }] }
@@ -575,6 +587,7 @@ known:
     ids: { 3aaa3270: "microcluster crashes: process exited with code 1" }
     last-seen: microcluster v2.2.4
     needs: { log: "joining cluster: Updated 0 rows instead of 1", operations: [{ f: remove, of: member }] }
+  # DqliteDB.Open gives up if its first transaction fails.
   - title: A daemon that loses the leader while it starts exits
     ids:
       3aaa3270: "microcluster crashes: process exited with code 1"

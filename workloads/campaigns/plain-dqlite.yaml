@@ -1,4 +1,4 @@
-# What `harness explore` is compared with in results/search.md: its kinds of faults as lanes, with its load and timers.
+# A baseline for `harness explore`: its kinds of faults as lanes, with its load and timers.
 budget: { time: 15m }
 seeds: 100
 known: known.yaml

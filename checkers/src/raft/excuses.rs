@@ -1,4 +1,7 @@
 //! The times in which something other than raft may have changed a node's folder.
+//!
+//! Those are a wipe or a damaged file until its heal, the last second before a power cut unless a client got its write
+//! acknowledged, and all that precedes a recovery or a `shell` step that rewrote a folder.
 
 use harness_core::{
     fault::FaultRecord,

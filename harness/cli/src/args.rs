@@ -113,6 +113,11 @@ impl Cli {
 
     /// Parses the arguments of this process. A request for help is returned as an error.
     pub fn read() -> Result<Self, clap::Error> {
+        // Only help and errors show the layout, which takes longer to make than a small history takes to check.
+        Self::try_parse().or_else(|_| Self::read_with_layout())
+    }
+
+    fn read_with_layout() -> Result<Self, clap::Error> {
         let mut command = Self::grouped().mut_subcommands(hide_foreign);
         // clap cannot hide variables from the short help alone.
         let help = std::env::args_os().find(|word| word == "-h" || word == "--help");
@@ -584,6 +589,9 @@ pub struct CompletionsArgs {
 pub struct ManualArgs {
     /// Output folder; must exist
     pub folder: PathBuf,
+    /// Write the reference of the manual as Markdown: commands, exit codes, faults, checkers, terms and files
+    #[arg(long)]
+    pub markdown: bool,
 }
 
 fn format(text: &str) -> Result<Format, String> {

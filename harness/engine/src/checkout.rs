@@ -1,4 +1,4 @@
-//! `--source` and `--base`: a checkout as the system under test. `lab/source.md` is the manual.
+//! `--source` and `--base`: a checkout as the system under test. `harness/manual/branch.md` is the manual.
 //!
 //! ```text
 //! RunRequest ── Checkout::resolve ──► Checkout ── CheckoutBuilder::build ──► BuiltCheckout

@@ -1,4 +1,4 @@
-//! An exploration: a campaign whose runs are chosen while it goes on. `workloads/explore.md` is the manual.
+//! An exploration: a campaign whose runs are chosen while it goes on. `harness/manual/search.md` is the manual.
 //!
 //! ```text
 //! vocabulary ──► draw ──► episode ──► run ──► feedback ──► knowledge ──► draw …
@@ -10,8 +10,8 @@
 //! Besides episodes, there are plays and runs of lanes, which `draw_play` draws without feedback. `trial` divides the
 //! time among these three kinds of runs, and `series` is the loop that hands them to the labs.
 //!
-//! 1. The search knows no defect. Functions, log lines, files and states come from its own runs. Known signatures only
-//!    decide which findings are not shrunk.
+//! 1. The drawn runs know no defect. Functions, log lines, files and states come from the search's own runs, and known
+//!    signatures only decide which findings are not shrunk. The survey differs: much of it follows missed regressions.
 //! 2. An episode does only what an operator may do, and is an ordinary run with all checkers.
 //! 3. An exploration has the folder, the shards and the page of a campaign. The rest of its state is in [`STATE`].
 //!
@@ -73,7 +73,7 @@ pub(crate) const TRIES: &str = paths::EXPLORATION_TRIES;
 fn open(plan: &CampaignPlan) -> Result<(Exploration, Vocabulary), Failure> {
     let (Some(exploration), [configuration]) = (&plan.exploration, &plan.configurations[..]) else {
         return Err(Failure::usage(format!(
-            "{} is no exploration; resume it with harness campaign --resume",
+            "{} is no search; resume it with harness campaign --resume",
             plan.id
         )));
     };

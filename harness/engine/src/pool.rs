@@ -43,7 +43,7 @@ pub use series::Series;
 use slots::Claim;
 
 pub const MAX_JOBS: usize = 64;
-/// A membership run mostly waits for timers; `results/figures.md` has its measured cost.
+/// A membership run mostly waits for timers, so a processor can serve several.
 const LABS_PER_TWO_PROCESSORS: usize = 5;
 /// The most that the measured load may allow. Beyond it, the bursts of several runs would often meet.
 const LABS_PER_PROCESSOR_MAX: usize = 12;

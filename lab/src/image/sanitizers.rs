@@ -1,4 +1,4 @@
-//! Makes a build with sanitizers run on the nodes. `lab/sanitizers.md` is the manual.
+//! Makes a build with sanitizers run on the nodes. `harness/manual/branch.md` is the manual.
 //!
 //! - The nodes have no compiler, and so no runtime library of a sanitizer. The build of a checkout therefore gets a
 //!   copy of each such library that its programs need.

@@ -43,30 +43,53 @@ const FINGERPRINT_DIGITS: usize = 64;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "Instances of a server")]
 pub(super) struct RawLxd {
+    /// `lxd`, also for an Incus server.
     #[serde(rename = "provider")]
     _provider: RawProvider,
+    /// The number of nodes, from 1 to 16. They are named `n1`, `n2`, and so on. The default is 5.
     nodes: Option<usize>,
+    /// The Debian release. The default is `bookworm`, or else the first that has the system.
     suite: Option<Suite>,
+    /// The systems to install, each as `NAME` or `NAME@VERSION`. The default is `[dqlite]`.
     with: Option<BTreeSet<String>>,
+    /// Further Debian packages.
     packages: Option<BTreeSet<String>>,
+    /// For virtual machines: an image on the server that has cloud-init, SSH and the system.
     image: Option<String>,
+    /// The kind of instances. The default is `container`.
     instance: Option<Instance>,
+    /// The server: an address, or the path of a socket. The default is the first local socket of LXD, its snap, or Incus.
     remote: Option<String>,
+    /// With an address: your client's certificate, which the server must trust.
     certificate: Option<PathBuf>,
+    /// With an address: the key of that certificate.
     key: Option<PathBuf>,
+    /// With an address: `certificate_fingerprint` from the server's `lxc info`.
     fingerprint: Option<String>,
+    /// An existing project. The default is `default`.
     project: Option<String>,
+    /// An existing storage pool. The default is `default`.
     pool: Option<String>,
+    /// The name of the bridge and of the profile, and the start of each instance's name. The default is `harnesslxd`.
     network: Option<String>,
+    /// Further keys of LXD for the bridge.
     #[serde(default)]
     network_config: BTreeMap<String, String>,
+    /// An existing network to use in place of a new bridge. If it spans a cluster, the nodes go to the servers of
+    /// `target` in turn.
     attach: Option<String>,
+    /// A private IPv4 subnet, /16 to /27. The default is `10.85.0.0/24`.
     subnet: Option<String>,
+    /// The servers of a cluster that may get nodes; the default is all. Without `attach`, all containers go to the
+    /// emptiest, and all virtual machines to the first.
     #[serde(default)]
     target: Vec<String>,
+    /// Further keys of LXD for each instance. `raw.lxc` and `user.harness-*` are reserved.
     #[serde(default)]
     config: BTreeMap<String, String>,
+    /// A jump host, if the controller has no route to the nodes.
     jump: Option<RawJump>,
     /// Older runs stored this in their copy. It is ignored, because their command names the same builds.
     #[serde(rename = "own_builds")]

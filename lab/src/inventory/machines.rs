@@ -37,38 +37,64 @@ pub const MAX_NAME_BYTES: usize = 32;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "Your own machines")]
 pub(super) struct RawMachines {
+    /// `ssh`.
     #[serde(rename = "provider")]
     _provider: RawProvider,
+    /// The login of the nodes that do not have their own.
     defaults: Option<RawDefaults>,
+    /// 1 to 16 machines.
     nodes: Vec<RawNode>,
 }
 
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "Defaults")]
 struct RawDefaults {
+    /// The port of SSH. The default is 22.
     port: Option<u16>,
+    /// The user to log in as. The default is `root`.
     user: Option<String>,
+    /// A file with a private key. A login needs `key` or `agent`.
     key: Option<PathBuf>,
+    /// If true, the ssh-agent has the key. A key with a passphrase needs this.
     agent: Option<bool>,
+    /// Whether to become root with `sudo -n`. The default is true, unless the user is `root`.
     sudo: Option<bool>,
+    /// A jump host: `ops@192.0.2.1:22`, its fields, or `none`.
     jump: Option<RawJump>,
+    /// A file of known hosts. A login needs `known_hosts` or `host_key`.
     known_hosts: Option<PathBuf>,
 }
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "Node")]
 struct RawNode {
+    /// A lower-case letter, then up to 31 lower-case letters, digits and dashes.
     name: String,
+    /// The IP address or host name by which the other nodes reach it. With another `name` or `address`, the file
+    /// describes another lab.
     address: HostText,
+    /// The address by which the controller reaches it, if that differs. It can have the login too, as in
+    /// `ops@node2:2222`.
     host: Option<HostText>,
+    /// The port of SSH. The default is 22.
     port: Option<u16>,
+    /// The user to log in as. The default is `root`.
     user: Option<String>,
+    /// A file with a private key. A login needs `key` or `agent`.
     key: Option<PathBuf>,
+    /// If true, the ssh-agent has the key. A key with a passphrase needs this.
     agent: Option<bool>,
+    /// Whether to become root with `sudo -n`. The default is true, unless the user is `root`.
     sudo: Option<bool>,
+    /// A jump host: `ops@192.0.2.1:22`, its fields, or `none`.
     jump: Option<RawJump>,
+    /// The node's public host key.
     host_key: Option<String>,
+    /// A file of known hosts. A login needs `known_hosts` or `host_key`.
     known_hosts: Option<PathBuf>,
 }
 
@@ -81,15 +107,25 @@ pub(super) enum RawJump {
     Over(RawHop),
 }
 
+/// It inherits the node's user, key and `known_hosts`. Do not use a node, because a partition would cut the harness's own
+/// connection.
 #[derive(Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "Jump host")]
 pub(super) struct RawHop {
+    /// Its address.
     host: HostText,
+    /// The port of SSH. The default is 22.
     port: Option<u16>,
+    /// The user to log in as. The default is `root`.
     user: Option<String>,
+    /// A file with a private key. A login needs `key` or `agent`.
     key: Option<PathBuf>,
+    /// If true, the ssh-agent has the key. A key with a passphrase needs this.
     agent: Option<bool>,
+    /// Its public host key.
     host_key: Option<String>,
+    /// A file of known hosts. A login needs `known_hosts` or `host_key`.
     known_hosts: Option<PathBuf>,
 }
 

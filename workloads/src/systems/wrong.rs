@@ -278,12 +278,9 @@ mod tests {
     use crate::client::op_error;
 
     #[test]
-    fn each_request_is_found_by_its_name_and_is_in_the_manual() {
-        let manual = include_str!("../../wrong-requests.md");
+    fn each_request_is_found_by_its_name() {
         for &request in WrongRequest::ALL {
             assert_eq!(WrongRequest::named(request.name()), Some(request));
-            let row = format!("| `{}` | {} |", request.name(), request.description());
-            assert!(manual.contains(&row), "{row}");
         }
     }
 

@@ -75,16 +75,13 @@ const TEXTS: [(&str, &str); 6] = [
     ),
     (
         "fail_on",
-        "Which signatures give exit code 1 [default: any, or as the exploration was started]",
+        "Which signatures give exit code 1 [default: any, or as the search was started]",
     ),
     (
         "history",
-        "Signatures of earlier explorations and campaigns; this one's are added [default: campaigns/history.json in the results]",
+        "Signatures of earlier searches and campaigns; this one's are added [default: campaigns/history.json in the results]",
     ),
-    (
-        "results",
-        "Folder in whose campaigns/ the exploration is stored",
-    ),
+    ("results", "Folder in whose campaigns/ the search is stored"),
 ];
 
 const EXAMPLES: &str = "\
@@ -112,8 +109,8 @@ pub struct ExploreArgs {
     /// Time budget of each shard, without builds and images; it includes the time before --resume [default: 30m]
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
-    /// Continue an exploration: its folder, its id or "latest"
-    #[arg(long, value_name = "EXPLORATION", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
+    /// Continue a search: its folder, its id or "latest"
+    #[arg(long, value_name = "SEARCH", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
     pub resume: Option<PathBuf>,
     /// Try each failure on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
@@ -127,7 +124,7 @@ pub struct ExploreArgs {
     /// For `git bisect run`: exit with 125, which skips the commit, if --source does not build or the result is unknown
     #[arg(long)]
     pub bisect: bool,
-    /// How episodes are chosen
+    /// How the runs are chosen
     #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
     pub strategy: StrategyChoice,
     /// The faults to use, the most wanted first, as in harness run but without triggers. A fault with a target, such
@@ -138,7 +135,7 @@ pub struct ExploreArgs {
     /// Now --nemesis
     #[arg(long, older(), value_delimiter = ',', value_name = "LIST")]
     pub faults: Vec<String>,
-    /// Search only in episodes of this change: join, failed-join, remove, or a procedure such as recover [default:
+    /// Search only around this change: join, failed-join, remove, or a procedure such as recover [default:
     /// all that the system offers]
     #[arg(of_run())]
     pub only: Option<String>,
@@ -155,7 +152,7 @@ pub struct ExploreArgs {
     pub model: Option<String>,
     #[arg(of_run())]
     pub checker_options: Option<String>,
-    /// Start from the episodes that earlier explorations kept in this file, and write it at the end
+    /// Start from what earlier searches have stored in this file, and write it at the end
     #[arg(long, value_name = "FILE")]
     pub kept: Option<PathBuf>,
     /// Kinds of runs [default: the survey, and then the others; no survey with --nemesis; episodes with --only]
@@ -176,10 +173,10 @@ pub struct ExploreArgs {
     /// Runs at once, each in its own lab [default: as many as the measured load allows, from 1 to 12 per processor]
     #[arg(long, short, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_JOBS as u64))]
     pub jobs: Option<usize>,
-    /// Be the I-th of N explorations that `harness campaign merge` joins
+    /// Be the I-th of N searches that `harness campaign merge` joins
     #[arg(long, value_name = "I/N")]
     pub shard: Option<Shard>,
-    /// Print the options, the faults and the first episodes, and exit
+    /// Print the options, the faults and the first runs, and exit
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -194,7 +191,7 @@ pub struct ExploreArgs {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum StrategyChoice {
-    /// Vary the episodes that reached something new
+    /// Vary the runs that reached something new
     Guided,
     /// Draw each anew, without feedback
     Random,

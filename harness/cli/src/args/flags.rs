@@ -127,7 +127,7 @@ fn flag(option: &OptionSpec) -> Arg {
     }
 }
 
-pub(super) fn placeholder(option: &OptionSpec) -> &'static str {
+pub fn placeholder(option: &OptionSpec) -> &'static str {
     match option.value {
         Type::Text(name)
         | Type::Count(name)
@@ -140,7 +140,12 @@ pub(super) fn placeholder(option: &OptionSpec) -> &'static str {
     }
 }
 
-fn help(option: &OptionSpec) -> String {
+/// Whether a flag is an option of some system or workload.
+pub fn belongs_to_choice(flag: &Arg) -> bool {
+    matches!(flag.get_help_heading(), Some(OF_SYSTEM | OF_WORKLOAD))
+}
+
+pub fn help(option: &OptionSpec) -> String {
     match option.default {
         Some(default) => format!("{} [default: {default}]", option.help),
         None => option.help.to_owned(),

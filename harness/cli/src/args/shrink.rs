@@ -15,7 +15,7 @@ pub struct ShrinkArgs {
     /// How sure to be, in percent, that each part of the result is needed
     #[arg(long, value_name = "PERCENT", default_value = "95", value_parser = percent)]
     pub confidence: f64,
-    /// Reject a candidate after this many misses, even below that confidence
+    /// Reject a smaller run after this many misses, even below that confidence
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub max_tries: u16,
     /// Repeat the result at least this often, on newly formed clusters

@@ -19,7 +19,7 @@ Try a fixed list of an operator's requests, as a quick test
 
 The survey makes each request on clusters of one to five members, through the leader and through a follower: with all \
 members up, with one down, and after all were restarted. It lists how each situation ended, and writes each failure as \
-a scenario. An exploration begins with the same survey.";
+a scenario. A search begins with the same survey.";
 
 const HEADINGS: [Heading; 5] = [
     (

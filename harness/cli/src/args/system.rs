@@ -1,6 +1,7 @@
 //! Arguments of `harness system`.
 
 use clap::{Args, Subcommand, ValueEnum};
+use harness_engine::schema;
 
 use super::{LabFlags, flags::SystemOptions};
 
@@ -27,6 +28,7 @@ pub enum SystemCommand {
     Check(Box<SystemCheckArgs>),
     /// Print the JSON Schema of a kind of YAML file, for editors
     Schema {
+        /// The kind of file
         #[arg(value_enum, default_value_t = FileKind::System)]
         kind: FileKind,
     },
@@ -55,4 +57,17 @@ pub enum FileKind {
     Scenario,
     Campaign,
     Lab,
+    Known,
+}
+
+impl FileKind {
+    pub fn schema(self) -> serde_json::Value {
+        match self {
+            Self::System => schema::system(),
+            Self::Scenario => schema::scenario(),
+            Self::Campaign => schema::campaign(),
+            Self::Lab => schema::lab(),
+            Self::Known => schema::known(),
+        }
+    }
 }

@@ -301,7 +301,7 @@ fn conclude(campaign: &StoredCampaign, output: &CampaignOutput) -> Result<Exit, 
         terminal::print(&format!("  page    {folder}/{PAGE}"));
         if let Some(lab) = lab_of_findings(&campaign.plan) {
             terminal::print(&format!(
-                "  lab     add --lab {} to try a finding where it was found",
+                "  lab     add --lab {} to try a failure where it was found",
                 path_word(lab)
             ));
         }

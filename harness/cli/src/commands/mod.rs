@@ -17,6 +17,7 @@ mod faults;
 mod issue;
 mod lab;
 mod list;
+mod manual;
 mod points;
 mod prune;
 mod redact;
@@ -33,7 +34,7 @@ mod system;
 mod trace_op;
 
 use harness_core::exit::Exit;
-use harness_engine::failure::{ClassifiedFailure, Failure};
+use harness_engine::failure::ClassifiedFailure;
 
 use crate::args::{Cli, Command};
 
@@ -71,14 +72,7 @@ pub fn dispatch(cli: Cli) -> Result<Exit, ClassifiedFailure> {
         Command::Generate(args) => convert::generate(args),
         Command::Convert(args) => convert::convert(args),
         Command::Completions(args) => Ok(completions::completions(&args)),
-        Command::Manual(args) => clap_mangen::generate_to(Cli::grouped(), &args.folder)
-            .map(|()| Exit::Valid)
-            .map_err(|error| {
-                Failure::usage(format!(
-                    "{}: {error}; name a folder that exists and can be written to",
-                    args.folder.display()
-                ))
-            }),
+        Command::Manual(args) => manual::manual(&args),
     };
     Ok(ended?)
 }

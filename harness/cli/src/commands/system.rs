@@ -4,14 +4,12 @@ use std::{collections::BTreeSet, path::Path};
 
 use harness_config::options::{OptionOrigin, unquoted};
 use harness_core::exit::Exit;
-use harness_engine::{
-    failure::Failure, lab, results::signatures::command_line, schema, system_file,
-};
+use harness_engine::{failure::Failure, lab, results::signatures::command_line, system_file};
 use harness_workloads::systems::from_file::check::{Exchange, Part};
 use serde_json::json;
 
 use crate::{
-    args::system::{FileKind, SystemArgs, SystemCheckArgs, SystemCommand},
+    args::system::{SystemArgs, SystemCheckArgs, SystemCommand},
     terminal,
 };
 
@@ -32,15 +30,7 @@ pub fn system(args: SystemArgs) -> Result<Exit, Failure> {
             ));
         }
         SystemCommand::Check(args) => return check(&args),
-        SystemCommand::Schema { kind } => {
-            let schema = match kind {
-                FileKind::System => schema::system(),
-                FileKind::Scenario => schema::scenario(),
-                FileKind::Campaign => schema::campaign(),
-                FileKind::Lab => schema::lab(),
-            };
-            terminal::print_lines(&format!("{schema:#}"));
-        }
+        SystemCommand::Schema { kind } => terminal::print_lines(&format!("{:#}", kind.schema())),
     }
     Ok(Exit::Valid)
 }

@@ -1,4 +1,4 @@
-//! Checks the dependency table in `harness/development.md` against `cargo metadata`. Dev-dependencies are exempt.
+//! Checks the order of the crates in `harness/README.md` against `cargo metadata`. Dev-dependencies are exempt.
 //! Also checks the order of the engine's modules, and that no test file is left out of its program, and that only one module sees the JSON of a run's record.
 
 use std::{

@@ -11,6 +11,7 @@ mod grammar;
 mod layout;
 #[cfg(feature = "live")]
 mod live;
+mod manual;
 mod membership;
 mod nightly;
 mod offline;

@@ -250,10 +250,11 @@ fn doctor_runs_as_root_for_an_ordinary_user() {
 
 /// Each `--system` and suite in the manual's table of tested releases.
 fn tested_releases() -> Vec<(String, &'static str)> {
-    let page = std::fs::read_to_string(top().join("workloads/systems.md")).expect("the page");
+    let page =
+        std::fs::read_to_string(top().join("harness/manual/first-run.md")).expect("the page");
     let (_, section) = page
-        .split_once("## Tested releases\n\n")
-        .expect("the section");
+        .split_once("| `--system` | bookworm | trixie | forky |\n")
+        .expect("the table");
     let mut releases = Vec::new();
     for row in section.lines().take_while(|line| line.starts_with('|')) {
         let cells = Vec::from_iter(row.split('|').skip(1).map(str::trim));

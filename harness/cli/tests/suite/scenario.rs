@@ -80,7 +80,7 @@ fn built_in_scenarios_are_described_and_valid_on_every_suite() {
 
 #[test]
 fn the_example_of_the_manual_is_valid_in_any_encoding() {
-    let manual = include_str!("../../../../workloads/scenarios/writing.md");
+    let manual = include_str!("../../../manual/scenarios.md");
     let example = manual
         .split("```")
         .nth(1)

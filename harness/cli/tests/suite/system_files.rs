@@ -318,7 +318,7 @@ fn new_writes_a_well_formed_system_and_replaces_nothing() {
 
 #[test]
 fn the_published_schemas_are_those_of_the_binary() {
-    for kind in ["system", "scenario", "campaign", "lab"] {
+    for kind in ["system", "scenario", "campaign", "lab", "known"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../schemas/{kind}.json"));
         let printed = stdout(&within(&Folder::new(), &["system", "schema", kind]));
         assert!(

@@ -1,4 +1,4 @@
-//! The lines that a change has touched, and how many runs reached each. `lab/changed-lines.md` is the manual.
+//! The lines that a change has touched, and how many runs reached each. `harness/manual/branch.md` is the manual.
 
 use std::fmt;
 

@@ -36,7 +36,7 @@ impl RunKind {
             Self::Episodes => "episode",
             Self::Plays => "play",
             Self::Lanes => "lane run",
-            Self::Survey => "walk",
+            Self::Survey => "survey run",
         }
     }
 }
@@ -110,15 +110,15 @@ impl Curve {
 }
 
 impl ExplorationResult {
-    /// For example `reached 120 states of membership, 80 functions; 31 episodes kept`.
+    /// For example `reached 120 states of membership, 80 functions; 31 runs kept to build on`.
     pub fn reached(&self) -> String {
         let totals: Vec<String> = self
             .curves
             .iter()
             .map(|curve| format!("{} {}", count(curve.total() as u64), curve.name))
             .collect();
-        let kept = counted(self.kept as u64, "episode");
-        format!("reached {}; {kept} kept", totals.join(", "))
+        let kept = counted(self.kept as u64, "run");
+        format!("reached {}; {kept} kept to build on", totals.join(", "))
     }
 }
 

@@ -1,5 +1,5 @@
 //! A cluster's holdings: the instances, volumes, images, profiles, projects and networks that its members hold.
-//! `workloads/instances.md` is the manual.
+//! `harness/manual/products/lxd.md` is the manual.
 //!
 //! | f | value invoked | value when ok |
 //! | --- | --- | --- |

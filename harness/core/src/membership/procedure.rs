@@ -1,4 +1,4 @@
-//! An operator's changes besides joins and removes. `workloads/procedures.md` is the manual.
+//! An operator's changes besides joins and removes. `harness/manual/workloads.md` is the manual.
 //!
 //! | f | `member` | `others` | `to` |
 //! | --- | --- | --- | --- |

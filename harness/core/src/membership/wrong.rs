@@ -1,4 +1,4 @@
-//! An operator's wrong requests in a history. `workloads/wrong-requests.md` is the manual.
+//! An operator's wrong requests in a history. `harness/manual/workloads.md` is the manual.
 //!
 //! All are operations of the one procedure [`WRONG_REQUEST`]. An operation is `ok` once its request was sent, whatever
 //! the product answered. Its value is then a [`WrongRecord`], which has all that the judgement needs. An operation

@@ -1,4 +1,4 @@
-//! Reads a campaign's file, and expands its matrix into configurations. `workloads/campaigns/README.md` has the
+//! Reads a campaign's file, and expands its matrix into configurations. `harness/manual/reference/campaign-file.md` has the
 //! format.
 
 mod exclude;

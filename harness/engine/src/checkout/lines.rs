@@ -1,4 +1,4 @@
-//! Finds the lines that a change has touched, and their instructions in its build. `lab/changed-lines.md` is the manual.
+//! Finds the lines that a change has touched, and their instructions in its build. `harness/manual/branch.md` is the manual.
 //!
 //! ```text
 //! files of both sides ── diff ──► hunks ──┐

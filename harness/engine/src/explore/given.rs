@@ -38,7 +38,7 @@ pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
     let changes = Vec::from_iter(vocabulary.changes_of(FIRST_LEADER));
     if let Some(kind) = given.kind_without_subject(&changes) {
         return Err(refusal(format!(
-            "no change of this exploration has the node that {kind} targets; write {kind}:leader, or leave the target out"
+            "no change of this search has the node that {kind} targets; write {kind}:leader, or leave the target out"
         )));
     }
     for (_, lane) in &given.with_target {

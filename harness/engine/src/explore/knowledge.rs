@@ -1,6 +1,9 @@
 //! What an exploration has learnt: what its runs reached, which triggers exist, and which episodes are worth varying.
 //!
 //! Every collection has a limit, so the size of the knowledge does not depend on the number of runs.
+//!
+//! A new state of membership does not make an episode worth varying. Nearly every episode of microcluster reaches one,
+//! so that signal would select nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

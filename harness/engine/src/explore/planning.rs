@@ -47,7 +47,7 @@ pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<Campaign
     let system = prepared.config.system;
     let Some(lab) = &prepared.lab else {
         return Err(Failure::usage(
-            "system: an exploration injects faults, which a simulation does not take; choose another --system",
+            "system: a search injects faults, which a simulation does not take; choose another --system",
         ));
     };
     let keeps_timeout =

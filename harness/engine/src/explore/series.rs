@@ -265,7 +265,7 @@ impl ClassifiedSeries for Explorer<'_> {
     fn status(&self, running: &[&ExplorerTask]) -> String {
         let reached = &self.state.knowledge.reached;
         format!(
-            "explore: {} runs, {} running; {} states, {} functions; {} findings",
+            "explore: {} runs, {} running; {} states, {} functions; {} failures",
             self.ended_runs(),
             running.len(),
             reached.states.len(),

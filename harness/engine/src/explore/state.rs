@@ -81,7 +81,7 @@ impl SearchState {
         state.knowledge.format_version = FORMAT_VERSION;
         if state.knowledge.system != system {
             return Err(Failure::usage(format!(
-                "{} has the episodes of {:?}, not of {system}; name another file with --kept",
+                "{} is from a search of {:?}, not of {system}; name another file with --kept",
                 path.display(),
                 state.knowledge.system
             )));

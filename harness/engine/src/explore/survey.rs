@@ -1,5 +1,5 @@
 //! The survey: a fixed list of an operator's situations, which an exploration tries before it draws anything.
-//! `workloads/survey.md` is the manual.
+//! `harness/manual/search.md` is the manual.
 //!
 //! ```text
 //! list ──► walk ──► steps ──► run ──► outcome ──► progress ──► report

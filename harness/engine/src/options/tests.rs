@@ -119,7 +119,7 @@ fn unknown_fields_of_the_file_are_named() {
 /// The help of `--lxd-options` refers to that list.
 #[test]
 fn the_manual_lists_every_field_of_lxds_options() {
-    let manual = include_str!("../../../../workloads/lxd.md");
+    let manual = include_str!("../../../manual/products/lxd.md");
     let fields = lxd::LxdOptions::default().stored();
     for field in fields.as_object().unwrap().keys() {
         assert!(manual.contains(&format!("`{field}`")), "{field}");

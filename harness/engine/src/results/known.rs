@@ -1,4 +1,5 @@
-//! The file of known signatures, and which runs its entries apply to. `workloads/campaigns/known-format.md` has the format.
+//! The file of known signatures, and which runs its entries apply to.
+//! The comments on the fields become the descriptions in its JSON Schema, and so the manual's reference.
 //!
 //! Matching has two steps. A stored run is first examined for what the entries ask, which gives a small `ObservedRun`.
 //! An entry is then compared only with that. A campaign keeps it for each run, so the answer survives `prune` and a copy
@@ -31,6 +32,7 @@ use harness_core::{
     verdict::VerdictFile, warning::Warning,
 };
 use harness_run::{load::LoadedRun, store::RunFolder};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::signatures::{Signature, of_run};
@@ -48,12 +50,16 @@ const NEWER_RELEASE: &str = "known-on-newer-release";
 /// Each pattern may be searched for in all logs of a run, so their number bounds the time of a match.
 const MAX_LOG_PATTERNS: usize = 1_000;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// Failures that do not fail a command under `--fail-on new`. A pattern in this file is a regular expression that may
+/// match anywhere in its text. One that matches every text is refused.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KnownSignatures {
-    /// The newest release of each package on which the defects were seen.
+    /// The newest release of each package on which the defects were seen, such as `[lxd 6.9]`. On a later release or a
+    /// checkout, a matching failure is still known, but the harness points it out.
     #[serde(default, rename = "last-seen", skip_serializing_if = "Option::is_none")]
     last_seen: Option<Alternatives>,
+    /// The entries.
     #[serde(default)]
     known: Vec<KnownSignature>,
     /// About entries that seem mistyped.

@@ -3,7 +3,7 @@
 //! Encoders differ in which characters they escape: Python's `quote` leaves a slash, and curl writes a plus for a space.
 //! So each character of a value is matched by itself, in any of its spellings.
 
-/// What ends an excerpt.
+/// A message that quotes only the start of a text ends with this.
 const ELLIPSIS: &[u8] = "…".as_bytes();
 /// An excerpt that has so much of a value is removed too.
 pub const START_BYTES: usize = 4;

@@ -1,4 +1,4 @@
-//! A scenario file as it is written. `workloads/scenarios/reference.md` describes every field.
+//! A scenario file as it is written. The comments become the descriptions in its JSON Schema, and so the manual's reference.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use serde_json::Value;
 /// Declares a YAML mapping whose fields may all be left out, and are not written when empty.
 macro_rules! mapping {
     ($(#[$doc:meta])* $name:ident { $($(#[$meta:meta])* $field:ident: $type:ty,)* }) => {
-        $(#[$doc])*
         #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+        $(#[$doc])*
         #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
         pub struct $name {
             $($(#[$meta])* #[serde(skip_serializing_if = "is_default")] pub $field: $type,)*
@@ -24,150 +24,254 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 mapping! {
+    /// A failure as a file. It needs a `title`, and either `reproduced` or a step with `assert`. It may have 10,000 steps
+    /// and 16 MiB of text, with `repeat` unrolled and constants inserted. All variants together may have 200,000 steps,
+    /// conditions, lanes and constants.
     ScenarioFile {
+        /// The failure, in one line.
         title: String,
+        /// For the reader: where the failure is described.
         link: String,
+        /// For the reader: what happens.
         summary: String,
+        /// For the reader: what a user sees.
         symptoms: String,
+        /// For the reader: the cause.
         root_cause: String,
+        /// For the reader: the faults that it needs.
         fault_type: String,
-        /// What the clients do, in words. `options` selects the workload.
+        /// For the reader: what the clients do. `options` selects the workload.
         workload: String,
+        /// For the reader: the versions that have the failure.
         versions: Versions,
-        /// Options of `harness run`, as in `harness.yaml`.
+        /// Options of `harness run`. A path is looked for in the current folder, and then beside this file. `lab` may
+        /// name only a lab of the provider `lxc` or `qemu`.
         options: BTreeMap<String, Value>,
-        /// Text that steps insert with `$NAME`.
+        /// Texts that steps insert with `$NAME`.
         constants: BTreeMap<String, String>,
+        /// What differs on one suite, by its name. Use it where a function has another name in another release.
         suites: BTreeMap<String, SuiteOverrides>,
-        /// As in a file of lanes.
+        /// Faults that run beside the steps, as in a file of lanes. An option `nemesis` other than `none` replaces them.
         lanes: Vec<Value>,
-        /// Without steps, the load is that of an ordinary run.
+        /// What happens during the load, in order. The load ends with the last step, or at `time-limit`, whose default is
+        /// then 10 minutes. Without steps, the load is that of an ordinary run.
         steps: Vec<WrittenStep>,
+        /// Phases after the heal to leave out. A checker that needs a skipped phase cannot judge.
         skip: Vec<FinalPhase>,
-        /// One of these must hold.
+        /// The failure was seen if one of these conditions holds.
         reproduced: Vec<Condition>,
+        /// A state that looks like the failure, and has another cause.
         false_alarm: FalseAlarm,
+        /// Up to 1,000 other forms of the scenario, which are run as `NAME:VARIANT`.
         variants: Vec<Variant>,
     }
 }
 
 mapping! {
     Versions {
+        /// The versions that are said to have it.
         affected: String,
+        /// The version or commit with the fix.
         fixed: String,
+        /// The versions on which this file has reproduced it.
         seen_here: Vec<String>,
     }
 }
 
 mapping! {
     /// What differs on one Debian suite.
+    #[schemars(title = "Suite")]
     SuiteOverrides {
+        /// Options that replace the file's.
         options: BTreeMap<String, Value>,
+        /// Constants that replace the file's.
         constants: BTreeMap<String, String>,
     }
 }
 
 mapping! {
-    /// Another way to the same failure. Options and constants are merged; other fields replace the file's.
+    /// Another way to the same failure.
     Variant {
+        /// Its name.
         name: String,
+        /// For the reader: how it differs.
         summary: String,
+        /// Options that are merged with the file's.
         options: BTreeMap<String, Value>,
+        /// Constants that are merged with the file's.
         constants: BTreeMap<String, String>,
+        /// Steps in place of the file's.
         steps: Option<Vec<WrittenStep>>,
+        /// Skipped phases in place of the file's.
         skip: Option<Vec<FinalPhase>>,
+        /// Conditions in place of the file's.
         reproduced: Option<Vec<Condition>>,
+        /// A false alarm in place of the file's.
         false_alarm: Option<FalseAlarm>,
     }
 }
 
 mapping! {
+    #[schemars(title = "False alarm")]
     FalseAlarm {
+        /// What that state is.
         summary: String,
-        /// If one of these holds, the try does not count.
+        /// If one of these conditions holds, the try does not count.
         when: Vec<Condition>,
     }
 }
 
 mapping! {
-    /// One action, from `phase` to `repeat`, with its details.
+    /// One action, with its details. Write a node as `n3`, as `leader` where a field says so, or as a `$NAME` from
+    /// `pick`. Join several with `+`, as in `n4+n5`.
+    #[schemars(title = "Step")]
     WrittenStep {
+        /// Action: gives the following steps a heading in the report.
         phase: Option<String>,
+        /// Action: waits for a time such as `2s`, or one that the seed draws from a range such as `0ms..200ms`. `wait:
+        /// settled` waits until each member accepts a write, each source lists exactly the members, and the cluster has
+        /// all its voters. It fails after the settle time, but not before 30 s. While a member is down, add `via: not
+        /// NODE`.
         wait: Option<String>,
+        /// Action: gives a node the name in `as`. Except for `leader`, it passes over nodes that have a name, unless the
+        /// step has `force`. If a pick with `expect: any` finds none, the name keeps its node, and a new name gets the
+        /// first member.
         pick: Option<Pick>,
+        /// Action: joins these nodes at once. `via` names the member that issues the tokens.
         join: Option<String>,
+        /// Action: removes this member, or the `leader`. `via: itself` sends the request to that member.
         remove: Option<String>,
+        /// Action: upgrades these members at once.
         upgrade: Option<String>,
+        /// Action: kills these members and deletes their data, even if they are the majority.
         lose: Option<String>,
+        /// Action: wipes this member, and joins it again while it is still listed.
         rebuild: Option<String>,
+        /// Action: makes this member a cluster of its own. The others are left as they are, so `lose` or kill them first.
         recover: Option<String>,
+        /// Action: moves this member to a new address.
         readdress: Option<String>,
+        /// Action: renames this member.
         rename: Option<String>,
+        /// Action: replaces the cluster's certificate through this member.
         rotate_certificate: Option<String>,
-        /// `NAME:NODE`, for a procedure that has no field of its own.
+        /// Action: performs any other procedure, as `NAME:NODE`. `wrong-request:n2` sends all wrong requests that fit,
+        /// and `wrong-request:n2:join-member+restart` sends the named ones; `restart` kills the member and starts it
+        /// again.
         procedure: Option<String>,
+        /// Action, on dqlite: asks the leader to give this member the `role`.
         assign: Option<String>,
+        /// Action: sends one `add` or `read` through `via`, in the workloads `set` and `membership`. Systems with SQL
+        /// also take `vacuum`, `ballast`, `held-add` and the tours of SQL.
         send: Option<String>,
+        /// Action: `off` pauses the data operations, and waits for those in flight. `on` resumes them.
         load: Option<String>,
+        /// Action: transfers the leadership to this member. It ends `fail` if the member has no vote.
         transfer: Option<String>,
+        /// Action: injects an item of `--nemesis`. If it has a trigger, the step only sets that, and the fault comes
+        /// later. The target `leader` waits 3 s for a leader, and then hits any voter; `pick` waits longer.
         fault: Option<String>,
+        /// Action: heals the fault of this name, or `all`.
         heal: Option<String>,
+        /// Action: waits until the fault of this name has taken effect, or until the background step of this name has
+        /// ended.
         r#await: Option<String>,
+        /// Action: waits until this holds.
         check: Option<ClusterCheck>,
+        /// Action: waits until a source shows a member in a state, such as `raft:n4:absent`. The states are those of the
+        /// trigger `@view=`.
         view: Option<String>,
+        /// Action: runs this command as root, on each node of `via` in turn. Exit code 0 is `ok`. It has `$HARNESS_NODE`,
+        /// `$HARNESS_ADDRESS`, `$HARNESS_DATA` and the product's own variables, such as `$LXD_DIR`. If it changes who is
+        /// a member, the verdict on membership is unknown.
         shell: Option<String>,
+        /// Action: performs `steps` so many times.
         repeat: Option<usize>,
 
+        /// With `repeat`: the steps to repeat.
         steps: Vec<WrittenStep>,
+        /// A name for the step, the fault or the picked node, for later steps and for conditions.
         r#as: Option<String>,
+        /// The nodes to ask; the default is the members. `pick`, `check` and `wait: settled` also take `not NODES`.
         via: Option<String>,
+        /// With `join`: makes the join fail in this way, as `--fail-by` does.
         fail_by: Option<String>,
+        /// With `upgrade`: one of the releases in the option `upgrade-to`. The default is the first.
         to: Option<String>,
+        /// With `rotate-certificate`: the new certificate expires after this time.
         valid_for: Option<String>,
+        /// With `remove`: removes by force. With `pick`: also takes a node that has a name.
         force: bool,
+        /// With `remove`, on dqlite: does not hand over the member's role first.
         direct: bool,
+        /// With `assign`: `voter`, `stand-by` or `spare`.
         #[schemars(with = "Option<String>", extend("enum" = ["voter", "stand-by", "spare"]))]
         role: Option<Role>,
+        /// With `fault`: how long it lasts. Without this, it lasts until a step heals it, or until the last step.
         duration: Option<String>,
+        /// The step's deadline. The default is the operation's own, or else `30s`.
         within: Option<String>,
+        /// If true, the next step starts without waiting for this one.
         background: bool,
+        /// With `fault`: if true, the try counts even if the fault never takes effect.
         optional: bool,
+        /// The outcome that the step should have; the default is `ok`. Another one stops the steps, and the try could not
+        /// tell.
         expect: Option<Expected>,
+        /// Like `expect`, but another outcome is the failure that the scenario looks for.
         assert: Option<Expected>,
+        /// A regular expression that the step's answer, error or output must also match.
         matches: Option<String>,
     }
 }
 
 mapping! {
-    /// One test of a stored try, from `invariant` to `not`, with its details.
+    /// One test of a try, with its details. If a condition is undecided, the try could not tell.
     Condition {
+        /// Holds if this invariant is invalid.
         invariant: Option<String>,
+        /// Holds if this checker is invalid.
         checker: Option<String>,
+        /// Holds if the run has a signature whose id starts with these digits. It is undecided if the run lacks that and
+        /// any checker is unknown; `all: [checker: NAME, signature: ID]` depends on one checker only.
         signature: Option<String>,
+        /// Holds if the run has this verdict.
         verdict: Option<String>,
+        /// Holds if the log of some node matches this regular expression.
         log: Option<String>,
+        /// Holds if the step of this name ended with `outcome`. Inside `repeat`, once is enough.
         step: Option<String>,
+        /// Holds if all of these conditions hold.
         all: Vec<Condition>,
+        /// Holds if at least one of these conditions holds.
         any: Vec<Condition>,
+        /// Holds if this condition does not.
         not: Option<Box<Condition>>,
 
-        /// The kind of one of the checker's witnesses.
+        /// With `checker` or `invariant`: the kind of anomaly, such as `lost`. `core-dump` is undecided on a machine that
+        /// keeps no core dumps.
         witness: Option<String>,
+        /// With `step`: its outcome.
         outcome: Option<Expected>,
+        /// With `checker`, `invariant` or `step`: a regular expression for its text.
         matches: Option<String>,
     }
 }
 
-/// A phase after healing that a scenario can do without.
+/// A phase after the heal that a scenario can do without.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Phase")]
 pub enum FinalPhase {
-    /// Finishing the procedures that were begun.
+    /// Completes the procedures that the steps have begun.
     Finish,
+    /// Waits until every running member accepts a write.
     Recover,
+    /// Waits until the cluster is at rest.
     Settle,
-    /// Also skips the settling after the probes.
+    /// Joins and removes the last node, repairs the members whose last change has an unknown outcome, and waits again.
     Probes,
+    /// Reads all data, and audits the holdings.
     FinalReads,
 }
 
@@ -175,33 +279,42 @@ pub enum FinalPhase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Pick {
+    /// The leader.
     Leader,
     /// A voter that does not lead.
     Follower,
+    /// A member without a vote.
     NonVoter,
+    /// Any member.
     Member,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Check")]
 pub enum ClusterCheck {
     /// The members name a leader, which names itself.
     Leader,
     /// A member accepts a write.
     Write,
-    /// A majority of the voters runs.
+    /// A majority of the voters runs. This does not notice partitions between them.
     Quorum,
 }
 
 /// The outcomes of a step that are accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Outcome")]
 pub enum Expected {
+    /// The step took effect.
     Ok,
+    /// It certainly had no effect.
     Fail,
+    /// It may have had an effect.
     Info,
     /// `fail` or `info`.
     Error,
+    /// Any outcome.
     Any,
 }
 

@@ -43,7 +43,7 @@ const SAVE_AGAIN: &str = "write the archive anew with `docker save` or `podman s
 /// Dropping it removes its temporary files.
 #[derive(Debug)]
 pub(super) struct Archive {
-    /// For messages.
+    /// What an error calls the archive.
     name: String,
     temporary: TempDir,
     /// The archive without compression.

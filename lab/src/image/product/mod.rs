@@ -1,4 +1,4 @@
-//! A product's own container image, which goes into an image of the nodes. `workloads/systems/images.md` is the manual.
+//! A product's own container image, which goes into an image of the nodes. `harness/manual/own-product.md` is the manual.
 //!
 //! ```text
 //! text ── parse ──► ProductImage ── pinned ──► with its digest ── unpack::install ──► in the nodes' image

@@ -90,7 +90,7 @@ fn a_server_that_is_set_up_wrongly_gets_another_answer() {
 
 #[test]
 fn each_tour_is_in_the_manual() {
-    let manual = include_str!("../../../sql.md");
+    let manual = include_str!("../../../../harness/manual/products/dqlite.md");
     for tour in &TOURS {
         assert!(
             manual.contains(&format!("| `{}` |", tour.send_name())),

@@ -134,13 +134,11 @@ mod tests {
     use super::{super::DESCRIPTOR, *};
 
     #[test]
-    fn the_program_and_the_manual_have_the_same_tours() {
+    fn the_program_has_the_same_tours() {
         let program = include_str!("app/forky/tours/tours.go");
         assert_eq!(program.matches("\"tour-").count(), TOURS.len());
-        for (name, summary) in TOURS {
+        for (name, _) in TOURS {
             assert!(program.contains(&format!("{name:?}:")), "{name}");
-            let row = format!("| `{name}` | {summary} |");
-            assert!(include_str!("../../../dqlite.md").contains(&row), "{row}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! A system's file as it is written. The comments become the descriptions of its JSON Schema.
+//! A system's file as it is written. The comments become the descriptions in its JSON Schema, and so the manual's reference.
 
 use std::collections::BTreeMap;
 
@@ -15,144 +15,176 @@ pub use whole::{
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct SystemFile {
-    /// Lower-case letters, digits and dashes. Runs and signatures have this name.
+    /// The system's name in runs and signatures: up to 32 lower-case letters, digits and dashes.
     pub name: String,
-    /// A few words for --help and reports.
+    /// A few words for `--help` and reports.
     #[serde(default)]
     pub description: String,
-    /// Debian packages that the product, the commands and the readers need on a node.
+    /// The Debian packages that the product and the file's commands need on a node. On machines over SSH, install them
+    /// yourself.
     #[serde(default)]
     pub packages: Vec<String>,
-    /// The Debian suites that have those packages. The first is the default.
+    /// The Debian releases that have those packages. The first is the default. Without this field, all have them.
     #[serde(default)]
     pub suites: Vec<String>,
-    /// The server's executable, by path or through PATH. With image, the default is the program of its entry point.
+    /// The server's executable, as a path or a name in `PATH`. The harness reads its version and its functions. With
+    /// `image`, the default is the program of the entry point.
     #[serde(default)]
     pub program: String,
-    /// Its TCP ports. The first is the one at which members reach each other.
+    /// The server's TCP ports. The first is the one between members, on which nothing may listen after a kill.
     #[serde(default)]
     pub ports: Vec<u16>,
-    /// Files and folders in the folder that is named like this file. Commands find them in {files}.
+    /// Files and folders to copy to `{files}`. For `NAME.yaml`, they are in the folder `NAME` beside it. Text gets Unix
+    /// line ends. At most 1 MiB of text, and 64 MiB of binary files.
     #[serde(default)]
     pub files: Vec<String>,
-    /// Values with their defaults, which --set changes.
+    /// Values for the commands, with their defaults. `--set NAME=VALUE` changes one for a run; a comma that is followed
+    /// by `NAME=` is doubled in a value. For a product that embeds dqlite, the option `raft-folder`, a path within
+    /// `{data}`, turns the checker `raft-rules` on.
     #[serde(default)]
     pub options: BTreeMap<String, String>,
-    /// Options, captured values and files that exports, issues, summaries and uploads must not show.
+    /// What exports, issues, summaries and uploads must not show: names of options and of captured values, names of
+    /// variables in capitals, and paths as under `files`. Names such as `password` and `token` are secret without this.
     #[serde(default)]
     pub secrets: Vec<String>,
-    /// Values that have one item for each node.
+    /// Values that have one item for each node, by their names.
     #[serde(default)]
     pub lists: BTreeMap<String, List>,
-    /// Files that are written to {run} before each start, by name.
+    /// Files that are written to `{run}` before each start, as a map from name to text. Values are inserted without
+    /// quotes.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
-    /// Files that are written to {data} only if they are not there, for a program that rewrites them.
+    /// Files that are written to `{data}` only if they are not there, for a program that rewrites its own configuration.
     #[serde(default)]
     pub config_once: BTreeMap<String, String>,
-    /// Data folders at fixed paths. Each is deleted, and replaced by a link into {data}.
+    /// Data folders at fixed paths, for a program that cannot be told to use `{data}`. The harness deletes each, and
+    /// replaces it by a link into `{data}`. A path needs three parts, like `/var/lib/mydb`. With `image`, each is a
+    /// volume instead, at any path.
     #[serde(default)]
     pub data: Vec<String>,
-    /// Log files besides the program's output.
+    /// Log files to collect, besides the server's own output.
     #[serde(default)]
     pub logs: Vec<String>,
 
-    /// The command that runs the server in the foreground. With image, the default is entry-point.
+    /// The command that runs the server in the foreground. It is used again after each fault. With `image`, the default
+    /// is `entry-point`.
     #[serde(default)]
     pub start: String,
-    /// The user that runs it. The default is root, or the image's user.
+    /// The account that runs `start`, and owns `{data}` and `{run}`. The default is root. Other commands run as root,
+    /// except with `image`: there all run as this user, the default is the image's, and `USER:GROUP` and numbers work
+    /// too.
     pub user: Option<String>,
-    /// In place of program and start: several processes, in the order in which they start. The first is the server.
+    /// In place of `program`, `start`, `stop` and `config-once`: up to 16 processes. They start in this order, and stop
+    /// in the reverse order. The first is the server.
     #[serde(default)]
     pub processes: Vec<ProcessDefinition>,
-    /// A command that asks the process {pid} to end. The default sends SIGTERM.
+    /// A command that asks the process `{pid}` to end. It has 30 s. The default sends SIGTERM, or the image's
+    /// `STOPSIGNAL`.
     pub stop: Option<String>,
-    /// A command that removes state outside the data folders.
+    /// A command that removes state outside the data folders. A cluster that is restored from a copy does not get such
+    /// state back.
     pub wipe: Option<String>,
-    /// A command that succeeds if the cluster accepts a write through this node.
+    /// A command that exits with 0 only if the cluster accepts a write through this node.
     pub write: String,
 
-    /// Steps that form a cluster. Each is done for all initial members before the next.
+    /// Steps that form the first cluster. Each is done on all initial members before the next. The default only starts
+    /// them. Forming may take 60 s, and the longest `timeout` of its steps.
     pub form: Option<Vec<StepDefinition>>,
-    /// In place of form: steps that make the first node a cluster, which the others then join.
+    /// In place of `form`: steps that make the first node a cluster, which the others then join one by one.
     pub bootstrap: Option<Vec<StepDefinition>>,
-    /// Steps that add the node to the cluster of {via}.
+    /// Steps that add the node to the cluster of `{via}`. Without `join` and `remove`, the members are fixed.
     pub join: Option<Vec<StepDefinition>>,
-    /// Steps that remove the node.
+    /// Steps that remove the node. The harness then kills its server.
     pub remove: Option<Vec<StepDefinition>>,
-    /// Steps that remove a node that may be down. The default is remove.
+    /// Steps that remove a node that may be down. The default is `remove`.
     pub force_remove: Option<Vec<StepDefinition>>,
-    /// Without join: steps that bring back a member whose data is lost. {via} accepts writes. The default only starts it.
+    /// With fixed members: steps that bring a member back after a wipe. `{via}` accepts writes. The default only starts
+    /// it. `explore` and `system check` wipe a node only if the file has this field.
     pub rejoin: Option<Vec<StepDefinition>>,
-    /// Steps that make the node the leader, which is {via}.
+    /// Steps that make the node the leader. `{via}` is the current leader. The fault `leader-transfer` needs them.
     pub transfer: Option<Vec<StepDefinition>>,
 
-    /// An upgraded member may serve nothing until all are upgraded.
+    /// If true, an upgraded member may serve nothing until all members are upgraded.
     #[serde(default)]
     pub upgrade_waits: bool,
-    /// A wiped node may try to join while it is still listed.
+    /// If true, a wiped node may try the steps of `join` while it is still listed, which is the procedure `rebuild`.
     #[serde(default)]
     pub rebuild: bool,
-    /// Steps that restart the node as the only voter, after a majority was lost.
+    /// Steps that restart the node as the only voter, after a majority was lost. The harness then removes the others by
+    /// force.
     pub recover: Option<Vec<StepDefinition>>,
-    /// A command that prints the elements of the workload set which this node has, without a quorum.
+    /// A command that prints the elements of the workload `set` which this node has, without a quorum. Without it, a
+    /// write that is missing after `recover` makes the run unknown.
     pub local_data: Option<String>,
-    /// Steps that move the node to {new-address}. A start among them has that as {address}.
+    /// Steps that give the member `{id}` the address `{new-address}`. From their `start` on, that is `{address}`.
     pub readdress: Option<Vec<StepDefinition>>,
-    /// Steps that give the node the name {new-name}. A start among them has that as {node}.
+    /// Steps that give the member `{id}` the name `{new-name}`. From their `start` on, that is `{node}`.
     pub rename: Option<Vec<StepDefinition>>,
-    /// Steps that make {new-certificate} with {new-key} the cluster's certificate.
+    /// Steps that install `{new-certificate}` and `{new-key}`, both in PEM, as the cluster's certificate.
     pub rotate_certificate: Option<Vec<StepDefinition>>,
     /// A command that prints the cluster's certificate on this node, in PEM.
     pub certificate: Option<String>,
 
-    /// Where membership is stored. The first must show a change soon after it was made.
+    /// The places where the product stores its members. The first must show a change soon after it was made.
     #[serde(default)]
     pub sources: Vec<ReaderDefinition>,
-    /// The product's list of members, if it is never stale.
+    /// The product's own list of members. Give it only if that list is never stale, because its answers are checked like
+    /// reads.
     pub list: Option<ReaderDefinition>,
-    /// A command that prints the leader's name, address or id.
+    /// A command that prints the leader's name, address or id. The target `leader` needs it.
     pub leader: Option<String>,
-    /// How long sources may differ after a change or a fault. The default is 30s.
+    /// How long the sources may differ after a change or a fault. A run waits this long, twice. The default is `30s`.
     pub settle: Option<String>,
-    /// Bounds on its service during faults. The defaults are {no-write: 19s, leader-changes: 2, cut-off-leader: 9s}.
+    /// Bounds on the service during faults. The defaults are `{no-write: 19s, leader-changes: 2, cut-off-leader: 9s}`.
     #[serde(default)]
     pub service_bounds: BTreeMap<String, String>,
 
-    /// Log lines that only a broken program prints: a regular expression for each kind.
+    /// Log lines that only a broken program prints, as a map from a name to a regular expression.
     #[serde(default)]
     pub crashes: BTreeMap<String, String>,
-    /// The log line of a process that exits by design, as after its removal. A pattern for grep -E.
+    /// A pattern for `grep -E` that matches what a process logs only when it exits by design, as after its removal.
+    /// Otherwise any exit code but 0 is a crash.
     pub expected_exit: Option<String>,
-    /// The functions that a sweep tries, as a regular expression.
+    /// A regular expression for the functions that a sweep tries. Without it, a sweep needs `--match` or `--at files`.
     pub crash_points: Option<String>,
-    /// The program that does the operations of data workloads.
+    /// The program that performs the operations of data workloads. Without it, no data is written.
     pub client: Option<ClientProgram>,
-    /// The consistency model that the product promises, such as snapshot-isolation or linearizable.
+    /// The consistency model that the product promises, such as `snapshot-isolation` or `linearizable`.
     pub model: Option<String>,
-    /// Options by checker, such as {total-queue: {at_least_once: true}}.
+    /// Options by checker, such as `{total-queue: {at_least_once: true}}`. `{wrong-requests: {refuses: [join-member]}}`
+    /// names the wrong requests that the product must refuse, of `join-member`, `remove-stranger`,
+    /// `force-remove-stranger` and `remove-last`. Each runs the steps of its change, up to the first `start` or `stop`.
     #[serde(default)]
     pub checker_options: crate::promise::CheckerOptions,
 }
 
-/// Fields mean the same as those of a file with one process.
+/// One of several processes on a node. They share `{data}` and `{run}`.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 #[serde(rename = "Process")]
 pub struct ProcessDefinition {
-    /// As in kill/process=NAME.
+    /// Its name, as in `kill/process=NAME`.
     pub name: String,
-    /// The nodes that run it, by their position in the lab: 1-3, 4- or 1,5. The default is all.
+    /// The nodes that run it, by their positions in the lab: `1-3`, `4-` or `1,5`. The default is all. In a file with
+    /// `join`, every node must run the server.
     pub nodes: Option<String>,
+    /// Its executable. If an earlier process has the same, this one runs a copy, which needs mount namespaces on the
+    /// node.
     pub program: String,
+    /// The command that runs it in the foreground.
     pub start: String,
+    /// A command that asks the process `{pid}` to end.
     pub stop: Option<String>,
+    /// The account that runs it.
     pub user: Option<String>,
+    /// Its TCP ports.
     #[serde(default)]
     pub ports: Vec<u16>,
+    /// Its log files, besides its output.
     #[serde(default)]
     pub logs: Vec<String>,
+    /// Files that are written to `{data}` only if they are not there.
     #[serde(default)]
     pub config_once: BTreeMap<String, String>,
 }
@@ -160,57 +192,66 @@ pub struct ProcessDefinition {
 /// The released name of [`ProcessDefinition`].
 pub use self::ProcessDefinition as Process;
 
+/// A value with one item for each node, such as `10.83.0.11:7000,10.83.0.12:7000`.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct List {
+    /// The nodes that it has an item for.
     pub of: ListOf,
-    /// Only those that run this process.
+    /// Lists only the nodes that run this process.
     pub process: Option<String>,
-    /// An item, with {node}, {address} and {number}.
+    /// The text of an item, with `{node}`, `{address}` and `{number}`.
     pub each: String,
-    /// Between two items. The default is a comma.
+    /// The text between two items. The default is a comma.
     pub separator: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Nodes of a list")]
 pub enum ListOf {
     /// All nodes of the lab.
     Nodes,
-    /// The members, with those that are forming the cluster or joining it.
+    /// The members, with those that are forming the cluster or joining it. Only steps and `start` can use such a list.
     Members,
 }
 
-/// One of run, set, start and stop. Patterns are regular expressions over all that the command prints.
+/// One of `run`, `set`, `start` and `stop`. A pattern is a regular expression over all that the command prints, in which
+/// `^` and `$` match at each line. A join or removal is `ok` if all steps succeed, and the member `{via}` shows the
+/// change before and after a `write`. It is `fail` if each command that ran was `harmless` or `refused`, and otherwise
+/// `info`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[serde(rename = "Step")]
 pub struct StepDefinition {
-    /// A shell command.
+    /// Runs this shell command.
     pub run: Option<String>,
-    /// Values for later steps and for start.
+    /// Defines values for later steps, and for later commands about a node that was started with them. `client.run` does
+    /// not get them.
     pub set: BTreeMap<String, String>,
-    /// Starts the server. With run, that command replaces the file's start for this once.
+    /// Starts the server. With `run`, that command replaces the file's `start` for this once.
     pub start: bool,
-    /// Stops the server; in a removal, for good.
+    /// Stops the server. Only removals and procedures may do that, and a procedure must start it again.
     pub stop: bool,
     /// Starts or stops only this process. Any other step is done only for the nodes that run it.
     pub process: Option<String>,
 
+    /// Where the command runs. The default is `node`.
     pub at: At,
-    /// Values from the output: a pattern with one group for each.
+    /// Values to take from the output, as a map from a name to a pattern with one group.
     pub capture: BTreeMap<String, String>,
-    /// Output that counts as success, whatever the exit code is.
+    /// Output that counts as success, whatever the exit code is, such as "already a member".
     pub done: Option<String>,
-    /// Output after which the command is repeated.
+    /// The command is repeated while its output matches.
     pub retry: Option<String>,
     /// The command is repeated until its output matches.
     pub until: Option<String>,
-    /// Output that proves that the command had no effect.
+    /// Output which proves that the failed command had no effect.
     pub refused: Option<String>,
-    /// The command never changes whether the node is a member.
+    /// If true, the command never changes who is a member, so its failure leaves no doubt. An example is a request for a
+    /// token.
     pub harmless: bool,
-    /// Limit for the step with its repetitions. The default is what is left for the operation.
+    /// The limit for the step with its repetitions. The default is the operation's deadline.
     pub timeout: Option<String>,
 }
 
@@ -220,8 +261,9 @@ pub use self::StepDefinition as Step;
 /// Where a command runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Place of a command")]
 pub enum At {
-    /// On the node that it is about.
+    /// On the node that the command is about.
     #[default]
     Node,
     /// On the member that was asked for the change.
@@ -230,33 +272,40 @@ pub enum At {
     Leader,
 }
 
-/// A command that prints members. Without json or pattern: a JSON array of objects with name, address, id and role.
+/// A command that prints up to 1,000 members. Without `json` or `pattern`, the output is a JSON array of objects with the
+/// keys `name`, `address`, `id`, `role` or `fingerprint`. Each member needs a name or an address, or an id that another
+/// reading has shown beside one.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[serde(rename = "Reader")]
 pub struct ReaderDefinition {
-    /// The kind of store. The default is raft.
+    /// The kind of place. The default is `raft`.
     pub source: Option<SourceKind>,
-    /// Distinguishes several stores of one kind.
+    /// A word that distinguishes several sources of one kind.
     pub label: Option<String>,
+    /// The command. If it fails, or its output cannot be parsed, the source counts as not read, and never as empty. Let
+    /// it fail while a starting server still replays its log.
     pub run: String,
-    /// It is read on the nodes that run this process, and lists those. The default is the first.
+    /// The command runs on the nodes that run this process, and those are the members. The default is the server.
     pub process: Option<String>,
-    /// With leader, each node's reading is taken from the leader that it names.
+    /// With `leader`, the command for each node runs on the leader that this node names.
     #[serde(default)]
     pub at: At,
+    /// For output in JSON: where the members are.
     pub json: Option<JsonPaths>,
-    /// Matches once for each member, with groups called name, address, id, role or fingerprint.
+    /// For other output: a regular expression that matches once for each member, with groups named `name`, `address`,
+    /// `id`, `role` or `fingerprint`.
     pub pattern: Option<String>,
-    /// The meaning of each text that is read as a role; "" stands for none.
+    /// The meaning of each of the product's words for a role. `{"": voter}` makes every member a voter. Without this, the
+    /// invariants about roles do not apply.
     #[serde(default)]
     pub roles: BTreeMap<String, RoleWord>,
-    /// Ids are printed in hexadecimal.
+    /// If true, the ids in the output are hexadecimal.
     #[serde(default)]
     pub hex_ids: bool,
-    /// A pattern for output that says nothing about the members.
+    /// A pattern for output that says nothing about the members, such as "no leader".
     pub no_answer: Option<String>,
-    /// Read it in every tenth sample only.
+    /// If true, the command runs only at every tenth reading of the sources.
     #[serde(default)]
     pub costly: bool,
 }
@@ -264,20 +313,28 @@ pub struct ReaderDefinition {
 /// The released name of [`ReaderDefinition`].
 pub use self::ReaderDefinition as Reader;
 
-/// Paths such as a.b.0: to the array of members, and within a member.
+/// A path has the form `a.b.0`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
+#[schemars(title = "Paths into JSON")]
 pub struct JsonPaths {
+    /// The path to the array of members.
     pub members: String,
+    /// The path to the name, within one member.
     pub name: Option<String>,
+    /// The path to its address.
     pub address: Option<String>,
+    /// The path to its id.
     pub id: Option<String>,
+    /// The path to its role.
     pub role: Option<String>,
+    /// The path to the fingerprint of its certificate.
     pub fingerprint: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Kind of source")]
 pub enum SourceKind {
     /// The configuration of the consensus protocol.
     Raft,
@@ -291,7 +348,9 @@ pub enum SourceKind {
 
 #[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Role")]
 pub enum RoleWord {
+    /// Receives the log, and votes.
     Voter,
     /// Receives the log, and does not vote.
     StandBy,
@@ -303,24 +362,30 @@ pub enum RoleWord {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "Client")]
 pub struct ClientProgram {
-    /// The command that starts it for the node {node} at {address}.
+    /// The command that starts a client for the node `{node}` at `{address}`.
     pub run: String,
-    /// The data workloads that it knows. With set, the workload membership also writes data.
+    /// The data workloads that it can perform. The workload `membership` uses one of them for its data.
     pub workloads: Vec<String>,
+    /// Where it runs. The default is `controller`.
     #[serde(default)]
     pub at: ClientAt,
-    /// Its reads return every write that was acknowledged before. A stale read of set or counter is then invalid, not a warning.
+    /// If true, a read returns every write that was acknowledged before. A stale read of `set` or `counter` is then
+    /// invalid, and not a warning.
     #[serde(default, rename = "fresh-reads")]
     pub fresh_reads: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, serde::Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Place of a client")]
 pub enum ClientAt {
-    /// Where the harness runs, so that partitions between nodes do not cut it off.
+    /// On the machine of the harness, as the user who called `sudo`, so that partitions between nodes do not cut it off.
+    /// `-v` shows its standard error.
     #[default]
     Controller,
-    /// On the node of its worker.
+    /// On the node that it talks to, so its interpreter must be among `packages`. Its standard error goes to
+    /// `/srv/harness/NAME/client.log`.
     Node,
 }

@@ -1,4 +1,4 @@
-//! A system that a YAML file describes by shell commands. `workloads/systems/README.md` is the manual.
+//! A system that a YAML file describes by shell commands. `harness/manual/own-product.md` is the manual.
 //!
 //! Contract:
 //! - a failed command is `info`, unless the file proves that nothing took effect;

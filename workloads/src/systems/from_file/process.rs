@@ -89,7 +89,7 @@ pub(super) struct FileProcess {
 }
 
 impl FileProcess {
-    /// For messages.
+    /// What an error calls this process.
     pub fn noun(&self) -> &'static str {
         if self.name().is_empty() {
             "process"

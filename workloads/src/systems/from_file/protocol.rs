@@ -1,4 +1,4 @@
-//! The protocol of a client program: one JSON object a line. `workloads/systems/client.md` specifies it.
+//! The protocol of a client program: one JSON object a line. `harness/manual/client.md` specifies it.
 //!
 //! A client that hangs, dies or prints anything but the answer makes the operation `info`, after which it is dropped,
 //! which kills it with all that it started.

@@ -58,7 +58,7 @@ pub(crate) const fn options<F: Flavor>() -> [OptionSpec; 9] {
         OptionSpec::new(
             F::OPTIONS_FLAG,
             Type::File,
-            "The daemon's paths, programs, environment and additions to its preseeds, from a YAML file (its fields: workloads/lxd.md) [default: Debian's]",
+            "The daemon's paths, programs, environment and additions to its preseeds, from a YAML file (its fields: manual/products/lxd.md) [default: Debian's]",
         ),
         OptionSpec::new(
             "offline-threshold",

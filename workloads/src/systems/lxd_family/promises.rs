@@ -11,7 +11,7 @@ use hyper::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{Cluster, Flavor};
+use super::{Cluster, Flavor, refusals::TOO_FEW_VOTERS};
 use crate::{
     sql,
     systems::rest_daemon::{POLL_INTERVAL, rest::RestError},
@@ -19,11 +19,6 @@ use crate::{
 
 /// A join starts a daemon, makes its certificates and waits for a heartbeat, which takes half a minute on a busy machine.
 const BOUND: Duration = Duration::from_secs(45);
-
-/// The requests that evacuate a member, or begin with that.
-const WITH_EVACUATION: [&str; 3] = ["evacuate", "restore", "remove"];
-/// LXD 6.9 takes the vote of an evacuated member, and refuses an evacuation after which the others have no quorum.
-pub(super) const TOO_FEW_VOTERS: &str = "Insufficient online voters to maintain quorum";
 
 pub(super) fn group_name(number: u64) -> String {
     format!("group-{number}")
@@ -44,7 +39,7 @@ impl<F: Flavor> Cluster<F> {
         rules
             // A member that has instances, images or volumes must be emptied first.
             .or_refused(DocumentedRefusal::of(&[]).with_kind("not-empty"))
-            .or_refused(DocumentedRefusal::of(&WITH_EVACUATION).with_message(TOO_FEW_VOTERS))
+            .or_refused(DocumentedRefusal::of(&[]).with_kind(TOO_FEW_VOTERS))
     }
 
     pub(super) async fn create_groups(

@@ -13,6 +13,7 @@
 
 use harness_capabilities::ChangeError;
 use harness_core::event::ANSWERED_ERROR;
+use harness_core::holdings;
 use harness_core::membership::refusal::{NoAnswer, Refusal};
 use harness_lab::{ExitStatus, Output, TransportError};
 
@@ -191,6 +192,29 @@ fn classify(table: &[RefusalRule], output: &Output) -> Result<(), ChangeError> {
     }
 }
 
+/// The kind of an evacuation that LXD rightly refuses. LXD 6.9 takes the vote of an evacuated member.
+pub(super) const TOO_FEW_VOTERS: &str = "too-few-voters";
+/// So many members that are not evacuated have three voters, which can spare one.
+const MEMBERS_WITH_SPARE_VOTER: usize = 3;
+
+/// Classifies the error of an evacuation. `members` counts those that are not evacuated.
+///
+/// LXD counts the voters before it changes anything, so that refusal is certain whatever its status.
+pub(super) fn evacuation(error: ChangeError, members: usize, is_repair: bool) -> ChangeError {
+    let message = &error.cause().message;
+    if !message.contains("Insufficient online voters to maintain quorum") {
+        return error;
+    }
+    let kind = if members >= MEMBERS_WITH_SPARE_VOTER {
+        holdings::REFUSED
+    } else if is_repair {
+        NoAnswer::NotAllowed.as_str()
+    } else {
+        TOO_FEW_VOTERS
+    };
+    ChangeError::Refused(op_error(kind, error.into_cause().message))
+}
+
 /// Classifies the result of `lxd init --preseed`.
 pub fn join(output: &Output) -> Result<(), ChangeError> {
     classify(&JOIN, output)
@@ -316,5 +340,17 @@ mod tests {
                 .map(|(word, refused)| (word.as_str(), *refused));
             assert_eq!(got, *expected, "{status:?} {stderr}");
         }
+    }
+
+    #[test]
+    fn an_evacuation_may_be_refused_for_its_voters_only_if_they_are_few() {
+        let kind = |message: &str, members| {
+            let error = ChangeError::Indeterminate(op_error(ANSWERED_ERROR, message));
+            evacuation(error, members, false).into_cause().kind
+        };
+        let too_few = "Insufficient online voters to maintain quorum";
+        assert_eq!(kind(too_few, 2), TOO_FEW_VOTERS);
+        assert_eq!(kind(too_few, 3), holdings::REFUSED);
+        assert_eq!(kind("Failed migrating instance", 2), ANSWERED_ERROR);
     }
 }

@@ -160,7 +160,7 @@ const OPTIONS: &[OptionSpec] = &[
     OptionSpec::new(
         FILE,
         Type::File,
-        "A product's own daemon, from a YAML file (its fields: workloads/microcluster.md) [default: the built-in microd]",
+        "A product's own daemon, from a YAML file (its fields: manual/products/microcluster.md) [default: the built-in microd]",
     ),
     storage::SIZE_OPTION,
     storage::LAYER_OPTION,

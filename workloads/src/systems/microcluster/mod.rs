@@ -2,7 +2,7 @@
 //!
 //! The daemon is `microd` (Go, in `daemon/`) or any product that embeds the library. The harness uses only
 //! the library's REST interface on the control socket, which is the same in all of them.
-//! `workloads/microcluster.md` is the manual.
+//! `harness/manual/products/microcluster.md` is the manual.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! What `workloads/microcluster.md` describes, on real daemons.
+//! What `harness/manual/products/microcluster.md` describes, on real daemons.
 
 use std::collections::BTreeMap;
 

@@ -47,6 +47,8 @@ fn the_package_has_program_completions_and_manual_pages() {
     ] {
         assert!(notices.contains(part), "{part}");
     }
+    let pages = crate::manual::links::reachable_pages(&root.join("usr/share/doc/harness"));
+    assert!(pages.len() > 50, "{pages:?}");
     let manual = root.join("usr/share/man/man1");
     for page in ["harness", "harness-run", "harness-lab-up", "harness-sweep"] {
         let text = output(Command::new("zcat").arg(manual.join(format!("{page}.1.gz"))));

@@ -40,6 +40,39 @@ fn a_loss_is_told_from_a_late_element_and_from_a_stale_read() {
     expect("with: [dqlite]", "system check", PLANTED, cases);
 }
 
+/// Like NATS 2.10.22, this server answers SIGTERM with the exit code 1.
+const EXITS_WITH_ONE: &str = r#"
+name: planted
+program: sh
+start: echo $$ >{run}/pid; trap 'exit 1' TERM; sleep 600 & wait
+write: "true"
+settle: 2s
+options: {bug: none}
+files: [client.py]
+client: {run: "python3 -IS {files}/client.py", workloads: [counter]}
+procedures:
+  asked:
+    steps: [stop: true, start: true]
+    evidence: {run: echo done, shows: done}
+  unasked:
+    steps: [run: "kill $(cat {run}/pid); sleep 1"]
+    evidence: {run: echo done, shows: done}
+"#;
+
+#[test]
+fn an_exit_code_is_no_crash_only_if_a_step_has_stopped_the_server() {
+    let files = Folder::new();
+    let system = files.path().join("planted.yaml");
+    fs::write(&system, EXITS_WITH_ONE).unwrap();
+    fs::create_dir(files.path().join("planted")).unwrap();
+    let client = include_str!("planted/client.py");
+    fs::write(files.path().join("planted/client.py"), client).unwrap();
+    let cases = "--only=asked | 0 | valid
+        --only=unasked | 1 | exited with code 1";
+    let command = "run --results=. --seed=1 --system";
+    expect("with: [dqlite]", command, system.to_str().unwrap(), cases);
+}
+
 #[test]
 #[ignore = "needs --full"]
 fn rabbitmq_loses_messages_only_without_confirms() {

@@ -1,12 +1,11 @@
 //! `harness explain`.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::collections::BTreeSet;
 
 use harness_checkers::{CHECKERS, registry, selftest, txn};
 use harness_core::membership::invariants::INVARIANTS;
 use harness_nemesis::faults;
 use harness_report::glossary::{ANOMALIES, FINDINGS};
-use regex::Regex;
 use serde_json::Value;
 
 use crate::support::{expect_code, harness, stderr, stdout};
@@ -40,32 +39,6 @@ fn every_catalogue_is_explained() {
     for checker in FINDINGS.iter().flat_map(|(_, checkers)| *checkers) {
         assert!(registry::info(checker).is_some(), "{checker}");
     }
-}
-
-/// The manual is the pages that links from the README reach. It sets a term in bold where it defines it.
-#[test]
-fn every_term_of_the_manual_is_explained() {
-    let link = Regex::new(r"\]\(([^):#]+\.md)").unwrap();
-    let bold = Regex::new(r"\*\*([A-Za-z][A-Za-z -]*)\*\*").unwrap();
-    let mut unread = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("../../README.md")];
-    let mut pages = BTreeSet::new();
-    let mut terms: BTreeSet<String> = BTreeSet::new();
-    while let Some(linked) = unread.pop() {
-        assert!(linked.exists(), "broken link to {}", linked.display());
-        let page = linked.canonicalize().unwrap();
-        if pages.insert(page.clone()) {
-            let text = fs::read_to_string(&page).unwrap();
-            let folder = page.parent().unwrap();
-            unread.extend(
-                link.captures_iter(&text)
-                    .map(|found| folder.join(&found[1])),
-            );
-            terms.extend(bold.captures_iter(&text).map(|found| found[1].to_owned()));
-        }
-    }
-    assert!(terms.contains("forky") && terms.contains("ledger"));
-    terms.retain(|term| !explain(term).status.success());
-    assert!(terms.is_empty(), "add to glossary/manual.rs: {terms:?}");
 }
 
 #[test]

@@ -11,7 +11,9 @@ use super::extract::{self, PrintedCommand};
 use crate::support::{Folder, expect_code, stderr, stdout};
 
 /// These need no lab, so they are typed as they are.
-const READING: [&str; 9] = [
+const READING: [&str; 11] = [
+    "convert",
+    "system schema",
     "check",
     "show",
     "list",
@@ -22,7 +24,10 @@ const READING: [&str; 9] = [
     "explain",
     "campaign report",
 ];
-const WITH_DRY_RUN: [&str; 7] = [
+const WITH_DRY_RUN: [&str; 10] = [
+    "campaign",
+    "prune",
+    "scenario matrix",
     "run",
     "replay",
     "scenario run",
@@ -71,6 +76,10 @@ impl Desk {
         let text = stdout(&output) + &stderr(&output);
         self.commands.extend(extract::in_text(&text));
         text
+    }
+
+    pub fn add(&mut self, commands: impl IntoIterator<Item = PrintedCommand>) {
+        self.commands.extend(commands);
     }
 
     /// Collects the commands of the pages and summaries in a folder, and returns how many files had one.
@@ -137,7 +146,10 @@ fn without_lab(command: &PrintedCommand) -> String {
     } else if READING.contains(&name) || arguments.contains("--dry-run") {
         command.line()
     } else if WITH_DRY_RUN.contains(&name) {
-        format!("{} --dry-run", command.line())
+        match command.line().split_once(" -- ") {
+            Some((own, of_run)) => format!("{own} --dry-run -- {of_run}"),
+            None => format!("{} --dry-run", command.line()),
+        }
     } else if name == "shrink" {
         // It has no dry run, and opens its run as `replay` does.
         format!("{flags_only} >/dev/null\nharness replay {arguments} --dry-run")

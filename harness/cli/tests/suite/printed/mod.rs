@@ -3,7 +3,7 @@
 //! The commands are taken from the real output, so a new message is tested without a change here.
 
 pub mod desk;
-mod extract;
+pub mod extract;
 
 use std::{
     fs,

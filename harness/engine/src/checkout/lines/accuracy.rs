@@ -1,7 +1,7 @@
 //! Compares the lines that would be reported as run with what `go build -cover` and gcov count on the same input.
 //!
 //! All lines of a small program count as changed. `trace.c` stands in for the probes, so that no root is needed.
-//! `lab/changed-lines.md` has the figures that these tests print.
+//! `harness/manual/evidence.md` has the figures that these tests print.
 
 use std::{collections::BTreeMap, process::Command};
 

@@ -14,7 +14,7 @@ const MAX_PIECE_LINES: usize = 10_000;
 /// The index of a line in the change, and on the base.
 type LinePair = (usize, usize);
 
-/// Both indices ascend.
+/// The lines that both versions of a file have, as pairs of indices that ascend in both.
 pub(super) fn unchanged_lines<Line: Ord + Hash>(base: &[Line], change: &[Line]) -> Vec<LinePair> {
     let cuts = match base.len() + change.len() <= MAX_PIECE_LINES {
         true => Vec::new(),

@@ -1,4 +1,4 @@
-//! Runs the real scheduler and the real decision on simulated tries. The table of `lab/comparison.md` comes from here.
+//! Runs the real scheduler and the real decision on simulated tries. The table of `harness/manual/evidence.md` comes from here.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -294,10 +294,10 @@ fn row_of_power(percent: u32) -> String {
 
 #[test]
 fn the_manual_states_the_power_of_the_comparison() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../lab/comparison.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../manual/evidence.md");
     let table = String::from_iter([100, 50, 30, 20].map(row_of_power));
     assert!(
         fs::read_to_string(page).unwrap().contains(&table),
-        "copy these rows into lab/comparison.md:\n{table}"
+        "copy these rows into harness/manual/evidence.md:\n{table}"
     );
 }

@@ -40,12 +40,12 @@ impl GivenChange {
         let name = match change.name {
             name @ (ChangeName::Form | ChangeName::Restart) => {
                 return refused(format!(
-                    "an exploration changes the members of a running cluster, and a {name} does not; use harness sweep --only {name}"
+                    "a search changes the members of a running cluster, and a {name} does not; use harness sweep --only {name}"
                 ));
             }
             name if change.node.is_some() => {
                 return refused(format!(
-                    "an exploration chooses the nodes of a change itself; write {name}"
+                    "a search chooses the nodes of a change itself; write {name}"
                 ));
             }
             ChangeName::Join if fail_by.is_some() => ChangeName::FailedJoin,
@@ -65,7 +65,7 @@ impl GivenChange {
         let fail_by = fail_by.and_then(FailBy::from_word);
         if fail_by == Some(FailBy::UnreachableMember) {
             return Err(Failure::usage(
-                "fail-by: a join with an unreachable member may wait for minutes, which an exploration would take for a hang; use --only join --nemesis partition",
+                "fail-by: a join with an unreachable member may wait for minutes, which a search would take for a hang; use --only join --nemesis partition",
             ));
         }
         Ok(Some(Self { name, fail_by }))

@@ -89,7 +89,7 @@ impl GivenTarget {
             (Target::Random, _) => Self::Any,
             (_, Some(NodeAlias::Issuer)) => {
                 return Err(refusal(format!(
-                    "any member may issue a token in an exploration, so {lane} has no node; write {}:follower, or sweep the join",
+                    "any member may issue a token in a search, so {lane} has no node; write {}:follower, or sweep the join",
                     lane.kind
                 )));
             }
@@ -152,7 +152,7 @@ impl GivenFaults {
             let canary = all_nodes.get(nodes.len());
             if let Some(canary) = canary.filter(|name| lane.target.single_name() == Some(name)) {
                 return Err(refusal(format!(
-                    "{canary} is the canary, which no fault of an exploration touches; name one of {}",
+                    "{canary} is the canary, which no fault of a search touches; name one of {}",
                     nodes.join(", ")
                 )));
             }
@@ -339,18 +339,18 @@ pub fn can_have_crash_point(target: Victim) -> bool {
 fn parse_item(item: &str) -> Result<Lane, Failure> {
     if item.starts_with('@') {
         return Err(refusal(
-            "an exploration makes its own schedules, so it reads no file of lanes; name the faults, as in kill:leader,partition",
+            "a search makes its own schedules, so it reads no file of lanes; name the faults, as in kill:leader,partition",
         ));
     }
     let lanes = plan::parse_for_change(item).map_err(|error| refusal(chain(&error)))?;
     let Ok([mut lane]) = <[Lane; 1]>::try_from(lanes) else {
         return Err(refusal(
-            "an exploration searches with faults; name some, or use harness run for a run without faults",
+            "a search needs faults; name some, or use harness run for a run without faults",
         ));
     };
     if lane.trigger.take().is_some() {
         return Err(refusal(format!(
-            "an exploration chooses the triggers itself; write {lane} in place of {item}"
+            "a search chooses the triggers itself; write {lane} in place of {item}"
         )));
     }
     Ok(lane)

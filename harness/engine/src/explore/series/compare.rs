@@ -143,7 +143,7 @@ impl Explorer<'_> {
             ids.join(" ")
         };
         let title = trial.scenario(&self.vocabulary).unwrap_or_default().title;
-        observer::note(&format!("variant  {title}: {outcome}"));
+        observer::note(&format!("altered  {title}: {outcome}"));
         self.add_failures_of_try(trial, &ended, &child.finished);
     }
 

@@ -120,7 +120,7 @@ impl SurveyReport {
     /// The report in an exploration's folder. `None` if the exploration has made no survey.
     pub fn read(folder: &Path) -> Result<Option<Self>, Failure> {
         let path = folder.join(FILE);
-        let read = || read_json(&path, "delete it, and resume the exploration");
+        let read = || read_json(&path, "delete it, and resume the search");
         path.is_file().then(read).transpose()
     }
 

@@ -141,7 +141,7 @@ impl<'a> Discovery<'a> {
         let needed = MIN_NODES + usize::from(has_changes);
         if nodes.len() < needed {
             return Err(Failure::usage(format!(
-                "nodes: an exploration needs at least {needed}, and the lab has {}; give it more",
+                "nodes: a search needs at least {needed}, and the lab has {}; give it more",
                 nodes.len()
             )));
         }
@@ -347,7 +347,7 @@ impl<'a> Discovery<'a> {
     fn refuse_fault(&self, kind: &str) -> Result<(), Failure> {
         if self.has_changes && fault_of(kind).is_some_and(|fault| fault.changes_membership) {
             return Err(Failure::usage(format!(
-                "nemesis: {kind} changes the membership, as the exploration does itself; leave it out"
+                "nemesis: {kind} changes the membership, as the search does itself; leave it out"
             )));
         }
         // The refusal quotes the fault, so the fault is first tried as it was typed.

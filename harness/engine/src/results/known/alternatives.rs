@@ -7,8 +7,9 @@ use serde::{
     de::{self, SeqAccess, Visitor},
 };
 
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct Alternatives(Vec<String>);
+#[derive(Clone, Debug, PartialEq, Serialize, schemars::JsonSchema)]
+#[schemars(inline)]
+pub(super) struct Alternatives(#[schemars(with = "serde_json::Value")] Vec<String>);
 
 /// The texts of a field, without the spaces around them.
 pub(super) fn items(field: &Option<Alternatives>) -> impl Iterator<Item = &str> {

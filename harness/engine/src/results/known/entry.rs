@@ -6,6 +6,7 @@ use harness_core::{signature::ID_DIGITS, suggest::nearest};
 use harness_report::text;
 use harness_run::scenario::{pattern, unknown};
 use harness_workloads::systems;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -16,31 +17,40 @@ use super::{
 };
 use crate::{options::scenario::BUILT_IN, results::signatures::Signature};
 
-/// Applies to a signature of a run if every field that is given matches.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// An entry applies to a signature of a run if each of its fields matches. It needs `id`, `ids` or `words`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
+#[schemars(title = "Entry")]
 pub struct KnownSignature {
+    /// The signature's id, with all 8 digits. The id of a crash without a cause matches the crashes with any cause.
     id: Option<String>,
-    /// Several ids, each with what it stands for.
+    /// Several ids, of which one must match. Each has a text that says what it stands for.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     ids: BTreeMap<String, String>,
-    /// A part of the signature's words.
+    /// A part of the words that the harness prints after the id, such as `member left pending`.
     words: Option<String>,
+    /// The run tests this system, which is named without a version.
     system: Option<String>,
+    /// The run is a try of this scenario, or of one of a list: a built-in name, `NAME:VARIANT`, or a file's name without
+    /// its folder.
     #[serde(skip_serializing_if = "Option::is_none")]
     scenario: Option<Alternatives>,
+    /// The run has this suite or version, or one of a list. Write a package as under "Versions" on a campaign's page:
+    /// `lxd 5.2` matches 5.2.1 but not 5.21, and `lxd 5.2 and later` matches both.
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<Alternatives>,
     /// Replaces the file's `last-seen` for the packages that it names.
     #[serde(rename = "last-seen", skip_serializing_if = "Option::is_none")]
     pub(super) last_seen: Option<Alternatives>,
-    /// A regular expression for a log of any node.
+    /// A pattern for a line in the log of any node, at any time. At most 1,000 entries may have one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) log: Option<String>,
+    /// What must have happened for the failure to be this defect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) needs: Option<Needs>,
+    /// The defect's name in reports. Entries with the same title describe one defect.
     pub title: Option<String>,
-    /// An `http` or `https` address, so it is safe as the target of a link.
+    /// Where the defect is described. It starts with `https://` or `http://`, so it is safe as the target of a link.
     pub link: Option<String>,
 }
 

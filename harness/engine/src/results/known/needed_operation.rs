@@ -8,6 +8,7 @@ use harness_core::{
     membership::member_of,
 };
 use harness_run::scenario::pattern;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -16,25 +17,33 @@ use super::{
     symptom::{Span, WitnessedSymptom, end_ns, widened},
 };
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
+#[schemars(title = "Operation")]
 pub(super) struct NeededOperation {
+    /// The operation's name, such as `join`, or a list of names.
     f: Option<Alternatives>,
+    /// Where to look for it. The default is `witness`.
     of: OperationScope,
+    /// `ok`, `fail` or `info`.
+    #[schemars(with = "Option<String>")]
     outcome: Option<Outcome>,
-    /// A regular expression for its error message.
+    /// A pattern for its error message.
     pub error: Option<String>,
-    /// Fields that the value of its invocation has.
+    /// Keys that its argument has, with their values.
     value: BTreeMap<String, Value>,
-    /// The member that it is about led raft.
+    /// If true, the member that it joins or removes was raft's leader at the time.
     leader: bool,
-    /// How long before the witness it may have ended. Without this, any time will do.
+    /// With `of: member` or `of: run`, the operation ended at most this long before the witness. With `of: witness`, the
+    /// entry's `log` must match within this time of each such operation. Use that for lost writes, whose witness spans
+    /// most of the run, and names the first and the last lost write.
     pub within: Option<String>,
 }
 
 /// Where to look for the operation.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(title = "Scope of an operation")]
 enum OperationScope {
     /// Among the operations of the witness.
     #[default]

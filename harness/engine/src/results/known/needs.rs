@@ -9,6 +9,7 @@ use harness_core::{
 use harness_nemesis::faults;
 use harness_report::number::NS_PER_S;
 use harness_run::scenario::{outcome::StepLog, pattern};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -27,42 +28,52 @@ const REVERT_NS: u64 = 3 * NS_PER_S;
 const UNDER_WAY_NS: u64 = 2 * NS_PER_S;
 const ANY_FAULT: &str = "any";
 
-/// Every field that is given must be met.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// The cause of a defect. Each witness of a signature must have the cause of some entry, or the signature is new.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Needs {
-    /// Kinds of faults, or `any`.
+    /// A fault of this kind took effect. It can be a list of kinds, or `any`. With `operations`, the fault was in force
+    /// during the first of them. Otherwise it began or was healed just before the failure.
     fault: Option<Alternatives>,
-    /// A regular expression for the function at which that fault was injected.
+    /// That fault was injected at a function whose name matches this pattern.
     at: Option<String>,
-    /// Options of the run.
+    /// The run has these options, such as `{reads: leader}`.
     options: BTreeMap<String, Value>,
-    /// A regular expression for an earlier step of the scenario.
+    /// An earlier step of the run's scenario matches this pattern.
     step: Option<String>,
+    /// For each item, the run has a matching operation.
     operations: Vec<NeededOperation>,
-    /// For how long no operation of each name ended ok, just before the failure.
+    /// Just before the failure, no operation of a name succeeded for a time: `{write: 2s}`.
     stalled: BTreeMap<String, String>,
-    /// A regular expression for a line near the witness. `{member}` and `{address}` stand for the witness's member.
+    /// One of the witness's nodes logged a line that matches this pattern, near the time of the witness. `{member}` and
+    /// `{address}` stand for the member that the witness is about.
     pub log: Option<String>,
-    /// The only sources that may list the member.
+    /// At least one of these sources lists the member, and no other does: `[database, truststore]`.
+    #[schemars(with = "Vec<String>")]
     only_in: Vec<Source>,
-    /// A source that lacks the member on some node.
+    /// This source lacks the member on some node.
+    #[schemars(with = "Option<String>")]
     missing_from: Option<Source>,
-    /// The failure follows one that another entry with the same title explains.
+    /// If true, the run also shows the defect of another entry with the same `title`, about the same member, and no later
+    /// than this failure. In an entry without `log`, `within` allows that defect to be noticed so much later.
     pub consequence: bool,
+    /// How close in time "near" and "just before" are. The default is `15s`.
     within: Option<String>,
-    /// Lets `log` and `consequence` match on other nodes than those of the witness.
+    /// If true, `log` may match on any node, and `consequence` may follow a failure of any member.
     any_node: bool,
-    /// The member founded the cluster. It is not written if false, so that earlier releases can read the needs.
+    /// If true, the witness is about the node that founded the cluster.
+    // It is not written if false, so that earlier releases can read the needs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     first_member: bool,
-    /// What the checker saw of the cause.
+    /// The checker saw this sign of a cause: `unstored-snapshot` or `alone-in-group`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
     clue: Option<Clue>,
-    /// Limits on the damage: the highest value of each of these figures of the checker.
+    /// The checker's figures in `verdict.json` do not exceed these values, such as `{lost_count: 20}` for `set-full` and
+    /// `lost-writes`. If the checker lacks a figure, the entry does not apply.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     at_most: BTreeMap<String, u64>,
-    /// The damage spares what was done before the run's first fault.
+    /// If true, the witness begins after the run's first fault, or at most 2 s before it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     since_first_fault: bool,
 }

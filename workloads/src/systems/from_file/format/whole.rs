@@ -16,7 +16,9 @@ use super::{StepDefinition, SystemFile};
 pub const IMAGE: &str = "image";
 pub const PROCEDURES: &str = "procedures";
 
-/// A clustered product, as commands.
+/// A clustered product, as shell commands. A file needs `name` and `write`; `program` and `start`, or else `processes` or
+/// `image`; and `join` or `client`. It may have 10,000 steps, 1,000 items in each other list, and 16 MiB of commands with
+/// their values inserted.
 #[derive(Debug, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -30,9 +32,12 @@ pub struct WholeFile {
 #[derive(Debug, Default, JsonSchema)]
 #[non_exhaustive]
 pub struct FurtherFields {
-    /// The product's container image: a name in a registry, an archive from `docker save`, or an OCI folder.
+    /// The product's container image, in place of `packages`: a name in a registry, an archive from `docker save`, or an
+    /// OCI folder. The file's commands then run in its root.
     pub image: Option<String>,
-    /// An operator's actions that only this product has, by their names in --changes and --only.
+    /// Up to 64 procedures that only this product has, by their names for `--changes` and `--only`. A name is written
+    /// like the system's, and cannot be that of one of the harness's operations, or of its procedures other than those
+    /// about instances.
     #[serde(default)]
     pub procedures: BTreeMap<String, ProcedureDefinition>,
 }
@@ -42,19 +47,22 @@ pub struct FurtherFields {
 #[serde(deny_unknown_fields, rename = "Procedure")]
 #[non_exhaustive]
 pub struct ProcedureDefinition {
-    /// A few words for --help.
+    /// A few words for `--help`.
     #[serde(default)]
     pub description: String,
+    /// The steps, on one member. `{via}` is another member.
     pub steps: Vec<StepDefinition>,
+    /// How the product shows that the steps took effect.
     pub evidence: EvidenceDefinition,
 }
 
-/// How the product shows that the steps took effect.
+/// A command that is repeated on the member for up to 10 s, until it shows the effect.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename = "Evidence")]
 #[non_exhaustive]
 pub struct EvidenceDefinition {
-    /// A command for the member. It must exit with 0, whether or not it finds the effect.
+    /// The command, with the values that the steps have captured. It must exit with 0, whether or not it finds the
+    /// effect.
     pub run: String,
     /// A pattern that its output matches only if the effect is there.
     pub shows: String,

@@ -2,7 +2,7 @@
 
 use harness_capabilities::{ChangeError, NOT_OFFERED};
 use harness_core::{
-    holdings::{self, Action, FAILED, MemberStatus, ObjectKind, REFUSED, Request, Sighting},
+    holdings::{self, Action, FAILED, MemberStatus, ObjectKind, Request, Sighting},
     membership::refusal::NoAnswer,
 };
 use harness_lab::{Exec, ExitStatus, Node, shell::quote};
@@ -19,7 +19,7 @@ use super::{
 use crate::{
     client::op_error,
     systems::{
-        lxd_family::{Flavor, commands::error_message, promises::TOO_FEW_VOTERS, refusals},
+        lxd_family::{Flavor, commands::error_message, refusals},
         procedures,
     },
 };
@@ -134,20 +134,11 @@ impl<F: Flavor> Api<'_, F> {
         }
     }
 
-    /// LXD counts the voters before it changes anything, so that refusal is certain whatever its status.
     async fn evacuate(&self, request: &Request, rows: &Rows) -> Result<(), ChangeError> {
-        let error = match self.set_member_state(request, Action::Evacuate).await {
-            Err(error) if error.cause().message.contains(TOO_FEW_VOTERS) => error.into_cause(),
-            other => return other,
-        };
         let members = rows.members.iter();
         let online = members.filter(|(_, status)| *status == MemberStatus::Online);
-        // Fewer than three members have a single voter, so a repair that evacuates it is no valid request.
-        let kind = match request.is_repair && online.count() < 3 {
-            true => NoAnswer::NotAllowed.as_str(),
-            false => REFUSED,
-        };
-        Err(ChangeError::Refused(op_error(kind, error.message)))
+        let evacuated = self.set_member_state(request, Action::Evacuate).await;
+        evacuated.map_err(|error| refusals::evacuation(error, online.count(), request.is_repair))
     }
 
     async fn set_member_state(&self, request: &Request, action: Action) -> Result<(), ChangeError> {

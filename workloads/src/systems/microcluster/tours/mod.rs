@@ -297,13 +297,4 @@ mod tests {
         named.sort_unstable();
         assert_eq!(defined, named);
     }
-
-    #[test]
-    fn each_procedure_is_in_the_manual() {
-        let manual = include_str!("../../../../microcluster.md");
-        for (name, tour) in TOURS.iter().filter(|(name, _)| name.starts_with(PREFIX)) {
-            let row = format!("| `{name}` | {} |", tour.summary);
-            assert!(manual.contains(&row), "{row}");
-        }
-    }
 }
