@@ -98,6 +98,25 @@ fn reads_around_loss<'a>(
     Some([first.read, last.read])
 }
 
+/// The acknowledged add with which the sum first exceeded `sum`. A later read of `sum` lacks that add or an earlier one,
+/// so the loss reaches back at least so far. `None` if the counter can also fall.
+fn first_add_beyond(operations: &[Operation], sum: i64) -> Option<&Operation> {
+    let (mut acknowledged, mut first) = (0_i128, None);
+    for operation in operations {
+        match update_of(operation) {
+            Some(Update::By(amount)) if amount < 0 => return None,
+            Some(Update::By(amount)) if operation.outcome == Outcome::Ok => {
+                acknowledged += i128::from(amount);
+            }
+            _ => {}
+        }
+        if acknowledged > i128::from(sum) {
+            first.get_or_insert(operation);
+        }
+    }
+    first
+}
+
 #[derive(Clone, Copy, Default)]
 struct Bounds {
     low: i128,
@@ -277,7 +296,7 @@ fn check_one(input: &CheckInput<'_>, budget: &dyn Budget, allows_stale: bool) ->
     let (verdict, summary) = verdict_of(&history, &wrong, &last_reads);
     let mut result = CheckResult::new(CHECKER.name, verdict, summary);
     result.looked_at = history.reads as u64 + history.acknowledged_adds;
-    add_witnesses(&mut result, &wrong);
+    add_witnesses(&mut result, &wrong, &input.history.operations);
     if !wrong.stale.is_empty() {
         note_stale_reads(&mut result, &last_reads);
     }
@@ -352,7 +371,10 @@ fn verdict_of(
     (Verdict::Valid, summary)
 }
 
-fn add_witnesses(result: &mut CheckResult, wrong: &WrongReads<'_>) {
+fn add_witnesses(result: &mut CheckResult, wrong: &WrongReads<'_>, operations: &[Operation]) {
+    let lacking = wrong.losses.iter().chain(&wrong.stale);
+    let lowest = lacking.map(|read| read.seen).min();
+    let oldest_lost = lowest.and_then(|sum| first_add_beyond(operations, sum));
     for loss in &wrong.losses {
         let mut story = story_of(loss);
         let mut shown = vec![loss.read];
@@ -364,6 +386,13 @@ fn add_witnesses(result: &mut CheckResult, wrong: &WrongReads<'_>) {
             );
             shown = vec![first, last, loss.read];
             shown.dedup_by_key(|read| read.index);
+        }
+        if let Some(add) = oldest_lost {
+            story += &format!(
+                " The lowest read lacks an add from {} or earlier.",
+                words::seconds(add.invoked_ns)
+            );
+            shown.insert(0, add);
         }
         let title = "The counter has lost acknowledged adds.";
         words::add_anomaly(result, "lost", title, story, &shown);

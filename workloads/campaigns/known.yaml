@@ -639,12 +639,12 @@ known:
       any-node: true
       fault: any
       since-first-fault: true
-  # A sum does not show which adds it lacks, but the reads show when it came to lack them.
+  # A sum does not show which adds it lacks, but the reads show when it came to lack them, and how old a sum it fell back to.
   - title: *failover
     link: *sentinel
     ids: { 031ab78d: "valkey counter: lost" }
     log: *promoted
-    needs: { operations: [{ f: read, within: 8s }], log: *edges, any-node: true, fault: any }
+    needs: { operations: [{ f: read, within: 8s }], log: *edges, any-node: true, fault: any, since-first-fault: true }
   - title: A RabbitMQ node does not start after a crash and a power cut
     ids: { 59eabf18: "rabbitmq crashes: process exited with code 1" }
     needs: { log: 'not_a_dets_file.*/meta\.dets', fault: [power-cut, lose-writes], within: 10m }

@@ -58,17 +58,30 @@ fn each_stretch_of_lost_elements_has_a_witness_with_its_first_and_last_add() {
     );
 }
 
-#[test]
-fn a_counters_witness_has_the_reads_between_which_it_lost_adds() {
+/// The witnesses of a counter that gets an add and a read each second. `next_sum` gets the second and the last sum.
+fn witnessed_counter(next_sum: fn(u64, u64) -> u64) -> Vec<Vec<u64>> {
     let (mut operations, mut sum) = (Vec::new(), 0);
     for second in 0..60 {
-        sum += u64::from(!(10..=20).contains(&second));
+        sum = next_sum(second, sum);
         operations.push((second, "add", "1".to_owned()));
         operations.push((second, "read", sum.to_string()));
     }
     operations.push((FINAL_READ_S, "read", sum.to_string()));
+    witnessed("counter", json!({"linearizable": false}), &operations)
+}
+
+#[test]
+fn a_counters_witness_has_the_reads_between_which_it_lost_adds() {
     assert_eq!(
-        witnessed("counter", json!({"linearizable": false}), &operations),
-        [[10, 19, FINAL_READ_S]]
+        witnessed_counter(|second, sum| sum + u64::from(!(10..=20).contains(&second))),
+        [[10, 10, 19, FINAL_READ_S]]
+    );
+}
+
+#[test]
+fn the_witness_of_a_counter_that_was_destroyed_begins_with_its_first_add() {
+    assert_eq!(
+        witnessed_counter(|second, sum| if second == 30 { 0 } else { sum + 1 }),
+        [[0, 30, FINAL_READ_S]]
     );
 }

@@ -398,7 +398,8 @@ impl StoredTry<'_> {
                 (Truth::Undecided, format!("{name}: {summary}"))
             }
             Verdict::Unknown => (Truth::Undecided, format!("{name} is unknown: {summary}")),
-            verdict => (Truth::False, format!("{name} is {}", verdict.as_str())),
+            Verdict::NotApplicable => (Truth::False, format!("{name} does not apply: {summary}")),
+            Verdict::Valid => (Truth::False, format!("{name} is valid")),
         }
     }
 

@@ -163,6 +163,14 @@
     # The loss began long before the failover, or went on long after it.
     - ["1, 21, 21", "1, 3, 3"]
     - ["2, 33, 33", "2, 55, 55"]
+- run: |
+    version: valkey 8.1.1
+    witnesses: [[counter, lost, 20, 59, {}, [0, 2]]]
+    operations: [[read, null, 25, 25, null], [read, null, 33, 33, null]]
+    faults: [[partition, 21, 31, null]]
+    logs: [[n2, 23, "+sdown master harness"], [n2, 24, "+promoted-slave slave 10.0.0.3:6379"], [n1, 33, "+switch-master harness"]]
+  # The failover has also destroyed the sum from before the fault.
+  new: [["lost, 20", "lost, 1"]]
 - also: [microcluster v2.2.1, microcluster v2.2.4]
   run: |
     version: microcluster v3.1.0
