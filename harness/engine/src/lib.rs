@@ -24,8 +24,9 @@
 //! | subject | modules |
 //! | --- | --- |
 //! | what all others use | `failure`, `observer`, `paths`, `builds`, `changed_lines`, `paired`, `elevate`, `secrets` |
-//! | what a run is to do | `lab`, `options`, `request`, `image`, `schema`, `system_file`, `checkout` |
-//! | one run | `results`, `run`, `effects`, `registry` |
+//! | what a run is to do | `lab`, `options`, `request`, `image`, `checkout` |
+//! | stored results, and the formats of files | `results`, `schema`, `system_file` |
+//! | one run | `run`, `effects`, `registry` |
 //! | many runs | `pool`, `recorded`, `tries`, `matrix`, `shrink`, `sweep` |
 //! | campaigns | `stored_campaign`, `explore`, `campaign`, `export` |
 //! | released functions that the engine itself no longer calls | `source` |
