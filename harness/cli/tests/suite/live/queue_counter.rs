@@ -44,7 +44,7 @@ fn a_loss_is_told_from_a_late_element_and_from_a_stale_read() {
 const EXITS_WITH_ONE: &str = r#"
 name: planted
 program: sh
-start: echo $$ >{run}/pid; trap 'exit 1' TERM; sleep 600 & wait
+start: echo $$ >{run}/pid; exec sh -c "trap 'exit 1' TERM; sleep 600 & wait"
 write: "true"
 settle: 2s
 options: {bug: none}
