@@ -236,17 +236,27 @@ impl<F: Flavor> Api<'_, F> {
             it.kind == ObjectKind::Instance && names.any(|name| it.member.as_deref() == Some(name))
         };
         for instance in objects.iter_mut().filter(is_read) {
-            let all = collection(ObjectKind::Instance);
-            let path = format!("{all}/{}/files?path=/{CONTENTS_FILE}", instance.name);
-            let (status, body) = self.exchange(&Method::GET, &path, &[]).await?;
-            if status.is_success() {
-                let contents = String::from_utf8_lossy(&body);
-                instance.contents = Some(contents.chars().take(CONTENTS_CHARS).collect());
-            } else {
-                instance.read_error = decode(status, &body).err().map(message);
-            }
+            self.read_contents(instance).await?;
         }
         Ok(objects)
+    }
+
+    /// The process that serves an instance's files exits when it has been idle, and resets a read that arrives just
+    /// then (`main_forkfile.go`). The next read starts a new one.
+    async fn read_contents(&self, instance: &mut Sighting) -> Result<(), ChangeError> {
+        let all = collection(ObjectKind::Instance);
+        let path = format!("{all}/{}/files?path=/{CONTENTS_FILE}", instance.name);
+        let (mut status, mut body) = self.exchange(&Method::GET, &path, &[]).await?;
+        if status.is_server_error() {
+            (status, body) = self.exchange(&Method::GET, &path, &[]).await?;
+        }
+        if status.is_success() {
+            let contents = String::from_utf8_lossy(&body);
+            instance.contents = Some(contents.chars().take(CONTENTS_CHARS).collect());
+        } else {
+            instance.read_error = decode(status, &body).err().map(message);
+        }
+        Ok(())
     }
 
     /// Whether this daemon has started its instances, sees `members` online, reaches them, and has no work left.
