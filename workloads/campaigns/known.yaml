@@ -546,7 +546,9 @@ known:
   - title: *row
     ids: *joined
     version: *v2
-    needs: { operations: [{ f: [remove, retry-remove], of: member, outcome: info, error: *busy }] }
+    needs: &busy-removal { operations: [{ f: [remove, retry-remove], of: member, outcome: info, error: *busy }] }
+  # Each crash point that cuts the join short gives another id.
+  - { title: *row, system: microcluster, words: "member left in raft after a join, at ", version: *v2, needs: *busy-removal }
   # The revert of a failed join is a removal too.
   - title: *row
     ids: *joined

@@ -68,7 +68,7 @@ impl Need {
             ),
             Self::CgroupV2 => (
                 has_v2_controller(),
-                "cgroup v2 has neither the controller memory nor hugetlb here",
+                "cgroup v2 can give a new group neither the controller memory nor hugetlb here",
             ),
             Self::Root | Self::Network | Self::IdleMachine => return None,
         };
@@ -81,14 +81,19 @@ fn is_on_path(program: &str) -> bool {
     env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }
 
-/// A container on a host with cgroup v1 has no controller in its v2 hierarchy.
+/// A container on a host with cgroup v1 has no controller in its v2 hierarchy. And only the machine's root group, which
+/// has no `cgroup.type`, can pass a controller on while it has processes.
 fn has_v2_controller() -> bool {
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
     let v2 = mounts.lines().find(|line| line.contains(" cgroup2 "));
-    let offered = v2
-        .and_then(|line| line.split(' ').nth(1))
-        .and_then(|mount| fs::read_to_string(format!("{mount}/cgroup.controllers")).ok());
-    let offered = offered.unwrap_or_default();
+    let Some(mount) = v2.and_then(|line| line.split(' ').nth(1)) else {
+        return false;
+    };
+    let read = |name: &str| fs::read_to_string(format!("{mount}/{name}")).unwrap_or_default();
+    if !read("cgroup.type").is_empty() && !read("cgroup.procs").is_empty() {
+        return false;
+    }
+    let offered = read("cgroup.controllers");
     let mut controllers = offered.split_whitespace();
     controllers.any(|name| ["memory", "hugetlb"].contains(&name))
 }
