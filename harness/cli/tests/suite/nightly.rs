@@ -4,24 +4,16 @@
 use std::{
     fs,
     os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
-    path::{Path, PathBuf},
+    path::Path,
     process::Command,
 };
 
-use crate::support::{Folder, expect_code, harness, stderr, stdout};
+use crate::support::{Folder, expect_code, harness, read, stderr, stdout, top};
 use harness_lab::{inventory, provider::ProviderKind};
 use serde_json::Value;
 
 const NOBODY: u32 = 65534;
 const NEED_ROOT: [&str; 3] = ["/install", "/doctor", "/down"];
-
-fn top() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
-
-fn read(path: &Path) -> String {
-    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
 
 fn copy(from: &Path, to: &Path) {
     if from.exists() {

@@ -4,13 +4,13 @@ use std::{fs, io::Write as _};
 
 use regex::Regex;
 
-use super::{read, top, written_pages};
+use super::written_pages;
 use crate::{
     printed::{
         desk::Desk,
         extract::{self, PrintedCommand},
     },
-    support::expect_code,
+    support::{expect_code, read, top},
 };
 
 /// What a reader has before the manual's own files: a failed run, a campaign, a checkout and a build.

@@ -8,8 +8,8 @@ use std::{
 
 use regex::Regex;
 
-use super::{pages_in, read, top, written_pages};
-use crate::support::stdout;
+use super::{pages_in, written_pages};
+use crate::support::{read, stdout, top};
 
 /// The anchors of a page's headings, as GitHub and mdBook make them.
 fn anchors(page: &Path) -> BTreeSet<String> {

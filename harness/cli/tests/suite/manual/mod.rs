@@ -12,15 +12,7 @@ use std::{
 use harness_report::glossary::{MANUAL_TERMS, TERMS};
 use regex::Regex;
 
-use crate::support::{Folder, expect_code, harness};
-
-fn top() -> PathBuf {
-    fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).unwrap()
-}
-
-fn read(page: &Path) -> String {
-    fs::read_to_string(page).unwrap_or_else(|error| panic!("{}: {error}", page.display()))
-}
+use crate::support::{Folder, expect_code, harness, read, top};
 
 fn pages_in(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap();
@@ -76,6 +68,7 @@ fn each_term_is_defined_once_and_is_explained() {
             let term = forms.into_iter().find(|term| is_known(term));
             let term = term.unwrap_or_else(|| panic!("add {written} to glossary/manual.rs"));
             assert!(defined.insert(term.to_owned()), "{term} is defined twice");
+            expect_code(&harness().args(["explain", term]).output().unwrap(), 0);
         }
     }
     let unused = &of_guide - &defined;
