@@ -1,27 +1,30 @@
-//! Lists the files of `systems`, so that adding a built-in system is adding its files.
+//! Lists the files of `systems` and `checks`, so that adding a built-in system or check is adding its files.
 
 use std::{fs, io, path::Path};
 
-const FOLDER: &str = "systems";
+const SYSTEMS: &str = "systems";
+const CHECKS: &str = "checks";
+
+/// The names of what is in a folder, in order and without hidden ones. A missing folder is empty.
+fn names_in(folder: &str) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(folder).into_iter().flatten() {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    names.retain(|name| !name.starts_with('.'));
+    names.sort();
+    Ok(names)
+}
 
 /// The YAML files, and the files of the folders beside them.
-fn files() -> io::Result<Vec<String>> {
+fn files_of_systems() -> io::Result<Vec<String>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(FOLDER)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        let Some(system) = name
-            .strip_suffix(".yaml")
-            .filter(|name| !name.starts_with('.'))
-        else {
+    for name in names_in(SYSTEMS)? {
+        let Some(system) = name.strip_suffix(".yaml") else {
             continue;
         };
-        for entry in fs::read_dir(Path::new(FOLDER).join(system))
-            .into_iter()
-            .flatten()
-        {
-            let entry = entry?;
-            let file = entry.file_name().to_string_lossy().into_owned();
-            if entry.file_type()?.is_file() && !file.starts_with('.') {
+        for file in names_in(&format!("{SYSTEMS}/{system}"))? {
+            if Path::new(SYSTEMS).join(system).join(&file).is_file() {
                 files.push(format!("{system}/{file}"));
             }
         }
@@ -31,14 +34,32 @@ fn files() -> io::Result<Vec<String>> {
     Ok(files)
 }
 
-fn main() -> io::Result<()> {
-    println!("cargo:rerun-if-changed={FOLDER}");
-    let entries = files()?.into_iter().map(|file| {
-        format!("({file:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{FOLDER}/\", {file:?}))),\n")
+/// The common checks, and those of each system.
+fn files_of_checks() -> io::Result<Vec<String>> {
+    let of_systems = names_in(SYSTEMS)?.into_iter();
+    let of_systems = of_systems.map(|system| format!("{SYSTEMS}/{system}/{CHECKS}"));
+    let mut files = Vec::new();
+    for folder in [CHECKS.to_owned()].into_iter().chain(of_systems) {
+        let mut names = names_in(&folder)?;
+        names.retain(|name| name.ends_with(".yaml"));
+        files.extend(names.iter().map(|name| format!("{folder}/{name}")));
+    }
+    Ok(files)
+}
+
+/// Writes a table of these files in the folder `top`, each with its contents.
+fn write_table(table: &str, top: &str, files: &[String]) -> io::Result<()> {
+    let entries = files.iter().map(|file| {
+        format!("({file:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{top}/\", {file:?}))),\n")
     });
     let out = std::env::var_os("OUT_DIR").unwrap_or_default();
-    fs::write(
-        Path::new(&out).join("systems.rs"),
-        format!("&[{}]", String::from_iter(entries)),
-    )
+    let text = format!("&[{}]", String::from_iter(entries));
+    fs::write(Path::new(&out).join(table), text)
+}
+
+fn main() -> io::Result<()> {
+    println!("cargo:rerun-if-changed={SYSTEMS}");
+    println!("cargo:rerun-if-changed={CHECKS}");
+    write_table("systems.rs", SYSTEMS, &files_of_systems()?)?;
+    write_table("checks.rs", ".", &files_of_checks()?)
 }

@@ -319,12 +319,18 @@ known:
     version: lxd 5.21.5 and later
     last-seen: *swept
     needs: { operations: [{ f: [evacuate, restore, remove, retry-remove, evacuate-member, restore-member] }] }
-  - title: A member cannot be evacuated if an instance's cluster group has no other member
+  - title: &alone-in-group A member cannot be evacuated if an instance's cluster group has no other member
     link: https://github.com/lxc/incus/commit/7f07f5c97258be39923e921a18c12a74f8b10834
     words: *stuck
     version: incus 6.0 and later
     last-seen: incus 6.0.4
     needs: { clue: alone-in-group, operations: [{ error: Couldn't find a cluster member for }] }
+  - title: *alone-in-group
+    link: https://github.com/lxc/incus/commit/7f07f5c97258be39923e921a18c12a74f8b10834
+    words: "requests: restore fails"
+    version: incus 6.0
+    last-seen: incus 6.0.4
+    needs: { operations: [{ f: restore, error: Couldn't find a cluster member for }] }
   - title: A network whose creation is cut short blocks its name
     words: "holdings: after an interrupted create, a network is refused a valid request for good"
     version: *family

@@ -1,5 +1,7 @@
 //! Systems under test, and the workloads that run on them.
 
+#[doc(hidden)]
+pub mod check;
 pub mod client;
 pub mod holdings;
 pub mod judges;
@@ -7,6 +9,8 @@ pub mod membership;
 pub mod procedures;
 pub mod promise;
 pub mod replicas;
+#[doc(hidden)]
+pub mod scenario;
 pub mod sql;
 pub mod systems;
 pub mod workload;

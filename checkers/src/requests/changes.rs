@@ -160,7 +160,8 @@ fn report(
     tally: &mut Tally,
 ) {
     let account = describe(change);
-    if let Some(waited) = starvation(run, change) {
+    let span_ns = (change.start_ns, change.end_ns);
+    if let Some(waited) = starvation(run, &change.member, span_ns, |node| change.removes(node)) {
         let sign = waited.describe();
         let text = format!("{account} It was not judged, because {sign}.");
         return tally.starved.push(text);
@@ -217,10 +218,14 @@ fn describe(change: &ChangeRequest<'_>) -> String {
 /// The wait for a processor that may have made the change fail: a long one of the nodes that it needs, or a shorter
 /// one of a leader that then lost its lead. A product's own short timeouts expire on such a machine. A leader that keeps
 /// its lead excuses no error: it does most of the work, and so waits longest on any busy machine.
-fn starvation(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> Option<WaitedTime> {
-    let (start_ns, end_ns) = (change.start_ns, change.end_ns);
+pub(super) fn starvation(
+    run: &RunFacts<'_>,
+    member: &str,
+    (start_ns, end_ns): (u64, u64),
+    is_removed: impl Fn(&str) -> bool,
+) -> Option<WaitedTime> {
     let of_majority = run.waits.of_request(None, start_ns, end_ns);
-    let of_member = run.waits.of_node(&change.member, start_ns, end_ns);
+    let of_member = run.waits.of_node(member, start_ns, end_ns);
     let mut needed = of_majority.into_iter().chain(of_member);
     if let Some(waited) = needed.find(|waited| waited.is_starved()) {
         return Some(waited);
@@ -230,7 +235,7 @@ fn starvation(run: &RunFacts<'_>, change: &ChangeRequest<'_>) -> Option<WaitedTi
     let length_ns = until_ns - from_ns;
     // A leader that is removed gives up its lead on purpose.
     let deposed = run.conditions.lost_leads(from_ns, until_ns);
-    let deposed = deposed.filter(|leader| !change.removes(leader));
+    let deposed = deposed.filter(|leader| !is_removed(leader));
     let mut waits = deposed.filter_map(|leader| run.waits.of_node(leader, from_ns, until_ns));
     waits.find(|waited| length_ns - waited.counted_ns() > length_ns / BUSY_LEADER_PARTS)
 }

@@ -11,6 +11,7 @@
 //! | `request` | lists the changes of the cluster, from the history and the scenario's steps |
 //! | `conditions` | says when the cluster could serve, and which members it had |
 //! | `changes` | judges joins, removals, roles, transfers and procedures |
+//! | `assertions` | judges the assertion of a check that has failed |
 //! | `hooks` | judges the hooks of joins and removals |
 //! | `effects` | judges whether joins and removals have reached every member when they succeed |
 //! | `starts` | judges the starts of daemons |
@@ -20,6 +21,7 @@
 //! The checker knows no names of procedures or data operations. It asks `OperationKinds`, so it also judges the
 //! requests of a workload that a program adds.
 
+mod assertions;
 mod changes;
 mod conditions;
 mod data;
@@ -232,6 +234,7 @@ impl Checker for RequestChecker {
         };
         let mut tally = Tally::default();
         changes::judge(&run, &changes, &mut tally);
+        assertions::judge(&run, &mut tally);
         hooks::judge(&run, &changes, &mut tally);
         effects::judge(&run, &changes, &mut tally);
         starts::judge(&run, &mut tally);

@@ -41,6 +41,8 @@ pub(crate) fn witness(
         (START_EXITED, []) => return verify_exit(input, witness),
         (STOP_HUNG, []) if exceeds_bound => return verify_hung_stop(input, witness),
         (START_UNREADY, []) => exceeds_bound && has_silent_source(input, witness),
+        // A check may have faults of its own.
+        (FAILED, []) if is_failed_assertion(input, witness) => return Verification::of(true, ""),
         (FAILED, [operation]) => has_failed(operation),
         (FAILED, []) => step_end(input, witness).is_some_and(|end| end != RoleRequestEnd::Done),
         (HOOK_SKIPPED, [_]) => lacks_hook(&rules, input, witness, facts),
@@ -111,6 +113,11 @@ fn has_stale_view(
         is_listed != (*operation.f == *JOIN)
     };
     operation.outcome == Outcome::Ok && views.any(|view| view.members().is_some_and(is_stale))
+}
+
+fn is_failed_assertion(input: &CheckInput<'_>, witness: &Witness) -> bool {
+    let failed = Measurements::of(input.meta).step_facts.failed_assertion;
+    failed.is_some_and(|it| (it.start_ns, it.end_ns) == (witness.start_ns, witness.end_ns))
 }
 
 fn step_end(input: &CheckInput<'_>, witness: &Witness) -> Option<RoleRequestEnd> {

@@ -23,7 +23,7 @@ use harness_lab::{
     image::{Suite, source::CheckoutSnapshot},
     inventory,
 };
-use harness_workloads::systems;
+use harness_workloads::{check, systems};
 
 pub use self::build::CheckoutBuilder;
 use self::settings::{BuildChoice, BuildSettings};
@@ -32,6 +32,7 @@ use crate::{
     builds::BuildPaths,
     failure::{Failure, chain},
     options::{
+        declared::CHECKS,
         default_system,
         file::{self, NO_FILE},
     },
@@ -149,6 +150,9 @@ pub(crate) fn resolve(request: &RunRequest) -> Result<ResolvedRequest, Failure> 
             settings = merged.build_settings()?;
         }
     }
+    if let Some(settings) = &settings {
+        merged = merged.with_checks_of(&settings.folder)?;
+    }
     let MergedRequest { request, options } = merged;
     let checkout = settings.map(|settings| Checkout {
         settings,
@@ -176,6 +180,18 @@ impl MergedRequest {
     /// Sets the suite or the system. The other options may change too, because a scenario has some for each suite.
     fn with(self, option: &str, value: &str) -> Result<Self, Failure> {
         Self::new(self.request.with(option, value))
+    }
+
+    /// Puts the checkout's folder of checks, if it has one, before those that the options name.
+    fn with_checks_of(self, checkout: &Path) -> Result<Self, Failure> {
+        let own = checkout.join(check::FOLDER);
+        let given = BuildPaths::parse(self.options.values.text(CHECKS).unwrap_or_default());
+        if !own.is_dir() {
+            return Ok(self);
+        }
+        let others = given.into_iter().filter(|folder| *folder != own);
+        let all = BuildPaths::from_iter([own.clone()].into_iter().chain(others));
+        self.with(CHECKS, &all.to_string())
     }
 
     fn build_settings(&self) -> Result<Option<BuildSettings>, Failure> {

@@ -12,10 +12,8 @@ use harness_core::{
     meta::record::RecordedConfig,
 };
 use harness_lab::{image::Suite, inventory};
-use harness_run::{
-    files,
-    scenario::{Scenario, file::WrittenStep},
-};
+use harness_run::{files, scenario::Scenario};
+use harness_workloads::scenario::WrittenStep;
 use harness_workloads::systems::{self, catalog, from_file};
 use serde_json::Value;
 
@@ -140,7 +138,7 @@ impl StoredEffects {
     }
 
     fn add_scenario(&mut self, scenario: &Scenario) {
-        let (file, variant) = (&scenario.file, scenario.variant());
+        let (file, variant) = (scenario.written(), scenario.written_variant());
         let steps = variant.and_then(|variant| variant.steps.as_ref());
         if !self.add_steps(steps.unwrap_or(&file.steps)) {
             return;
@@ -161,6 +159,12 @@ impl StoredEffects {
                 let nodes = step.via.as_deref().unwrap_or_default();
                 self.add(format!("runs on {nodes}: {}", command.trim_end()));
                 uses_constants |= command.contains('$');
+            }
+            if let Some(request) = &step.ask {
+                let body = step.body.as_ref().map(|body| format!(" with {body}"));
+                let text = format!("{}{}", request.trim_end(), body.unwrap_or_default());
+                uses_constants |= text.contains('$');
+                self.add(format!("asks the product, as its administrator: {text}"));
             }
             uses_constants |= self.add_steps(&step.steps);
         }

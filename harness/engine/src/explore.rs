@@ -5,7 +5,7 @@
 //!                                      └────► finding ──► replay, shrink ──► scenario
 //! ```
 //!
-//! It begins with the `survey`, a fixed list of situations, which also shows the first points.
+//! It begins with the `survey`, the situations of all checks, which also shows the first points.
 //!
 //! Besides episodes, there are plays and runs of lanes, which `draw_play` draws without feedback. `trial` divides the
 //! time among these three kinds of runs, and `series` is the loop that hands them to the labs.
@@ -44,7 +44,6 @@ mod site;
 #[cfg(test)]
 mod special_tests;
 mod state;
-mod steering;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -56,7 +55,9 @@ pub use feedback::states;
 pub use planning::{default_jobs, default_overtime, plan};
 pub(crate) use series::execute;
 pub use series::execute_with_overtime;
+pub(crate) use survey::validate_steps;
 pub use survey::{SurveyReport, is_alone as is_survey};
+pub(crate) use vocabulary::survey_settings;
 
 use self::{state::SearchState, survey::Survey, vocabulary::Vocabulary};
 pub use crate::stored_campaign::MAX_EPISODES;
@@ -93,7 +94,7 @@ pub fn outline(plan: &CampaignPlan) -> Result<[(&'static str, Vec<String>); 3], 
     let faults = kinds.flat_map(|kind| vocabulary.given_faults.describe(&kind));
     let survey = Survey::of(plan, &vocabulary);
     let mut first_tried: Vec<String> = survey.situations().map(|it| it.name()).collect();
-    if !survey::is_alone(&exploration) {
+    if !survey::is_alone(&exploration) && vocabulary.only_situations.is_empty() {
         let episodes = survey.episodes_not_shown(&vocabulary).into_iter();
         first_tried.extend(episodes.map(|episode| episode.describe(&vocabulary.nodes)));
     }

@@ -29,8 +29,11 @@
 //! | one run | `run`, `effects`, `registry` |
 //! | many runs | `pool`, `recorded`, `tries`, `matrix`, `shrink`, `sweep` |
 //! | campaigns | `stored_campaign`, `explore`, `campaign`, `export` |
+//! | one check on a cluster that stays up | `ask` |
 //! | released functions that the engine itself no longer calls | `source` |
 
+#[doc(hidden)]
+pub mod ask;
 pub mod builds;
 pub mod campaign;
 mod changed_lines;

@@ -17,7 +17,7 @@ use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_run::conduct::SingleStart;
 use harness_workloads::{
-    systems::{Configured, SystemDescriptor, from_file},
+    systems::{Configured, SystemDescriptor, from_file, offer::SystemOffer},
     workload::{
         self, Workload, WorkloadDescriptor,
         membership::{self, ChangeName, NamedChange, data},
@@ -53,6 +53,9 @@ pub(crate) const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(50);
 pub struct RunConfig {
     pub system: &'static SystemDescriptor,
     pub configured: Configured,
+    pub(crate) offer: Arc<SystemOffer>,
+    /// The user's folders of checks, in the order in which they replace each other's.
+    pub(crate) check_folders: Vec<PathBuf>,
     pub workload: Arc<dyn Workload>,
     pub nemesis: String,
     pub nodes: Option<usize>,
@@ -84,12 +87,14 @@ impl RunConfig {
         values.set_default("system", default_system());
         values.set_default("check-memory", CHECK_MEMORY_MIB);
         let system = system::find_system(values.text("system").unwrap_or_default())?;
+        let check_folders = system::register_checks(system, &values)?;
         let workload = configure_workload(system, &mut values)?;
         let configured = system::configure(system, &mut values)?;
+        let offer = Arc::new(configured.offer());
         if system.simulated {
             refuse_lab(&mut values)?;
         }
-        if values.switch("saved-cluster") && configured.on(&[]).save_restore().is_none() {
+        if values.switch("saved-cluster") && !offer.can_restore {
             return Err(Failure::usage(format!(
                 "saved-cluster: a cluster of {} cannot be saved and restored; leave it out",
                 system.name
@@ -98,7 +103,7 @@ impl RunConfig {
         change::require_checker_of_holdings(&values)?;
         let has_sql = sql::has_sql(&configured, &workload);
         sql::validate(&values, has_sql)?;
-        let mut initial_meta = initial_meta(system, &configured, &*workload, &values)?;
+        let mut initial_meta = initial_meta(system, &configured, &offer, &*workload, &values)?;
         RunSettings::update(&mut initial_meta, |settings| {
             // The SQL of an added workload may be meant to fail.
             let mut built_in = workload::BUILT_IN.iter();
@@ -115,6 +120,8 @@ impl RunConfig {
             initial_meta,
             system,
             configured,
+            offer,
+            check_folders,
             skipped_operations: skipped_operations(text("skip-operations"), &*workload)?,
             workload,
             nemesis: text("nemesis").to_owned(),
@@ -222,10 +229,7 @@ impl RunConfig {
 
     /// Whether a series of runs is faster from a saved cluster.
     pub fn gains_by_restoring(&self) -> bool {
-        self.configured
-            .on(&[])
-            .save_restore()
-            .is_some_and(|copies| copies.saves_time())
+        self.offer.gains_by_restoring
     }
 
     /// With `--saved-cluster`, the settings that the saved cluster must have.
@@ -357,6 +361,7 @@ fn offered_workload(
 fn initial_meta(
     system: &SystemDescriptor,
     configured: &Configured,
+    offer: &SystemOffer,
     workload: &dyn Workload,
     values: &Values,
 ) -> Result<Meta, OptionError> {
@@ -367,16 +372,15 @@ fn initial_meta(
         workload: workload.name().to_owned(),
         ..Meta::with_options(workload.options())
     };
-    let made = configured.on(&[]);
-    let bounds = service_bounds(configured, values)?;
+    let bounds = service_bounds(offer, values)?;
     RunSettings::update(&mut meta, |settings| {
         settings.checks_lost_writes = true;
         if !system.simulated {
             settings.service_bounds = Some(bounds.into());
-            settings.request_rules = Some(made.request_rules());
+            settings.request_rules = Some(offer.request_rules.clone());
         }
     });
-    if workload.membership().is_some() && !made.has_clients() && data::chosen(workload).is_none() {
+    if workload.membership().is_some() && !offer.has_clients && data::chosen(workload).is_none() {
         MembershipSettings::update(&mut meta, |settings| settings.is_without_data = true);
     }
     let own_procedures = change::own_procedures(workload, values)?;
@@ -389,13 +393,13 @@ fn initial_meta(
     let mut promise = of_file.unwrap_or_default();
     promise.fresh_reads = promise
         .fresh_reads
-        .or(made.has_fresh_reads().then_some(true));
+        .or(offer.has_fresh_reads.then_some(true));
     promise.record(values, &system.offered_workloads(), &mut meta)?;
     Ok(meta)
 }
 
-fn service_bounds(configured: &Configured, values: &Values) -> Result<ServiceBounds, OptionError> {
-    let mut bounds = configured.on(&[]).service_bounds();
+fn service_bounds(offer: &SystemOffer, values: &Values) -> Result<ServiceBounds, OptionError> {
+    let mut bounds = offer.service_bounds;
     bounds.strict = values.switch("strict-service");
     for bound in values
         .text("service-bounds")

@@ -188,7 +188,9 @@ impl PreparedRun {
             scenario.as_ref().map(|named| &named.scenario),
         ) {
             (Some(lanes), _) => RequestedFaults::of_text(lanes)?,
-            (_, Some(scenario)) if config.nemesis == "none" && !scenario.file.lanes.is_empty() => {
+            (_, Some(scenario))
+                if config.nemesis == "none" && !scenario.written().lanes.is_empty() =>
+            {
                 RequestedFaults::of_scenario(&scenario.document)?
             }
             _ => RequestedFaults::of_config(&config)?,
@@ -242,20 +244,20 @@ impl PreparedRun {
         if run.faults.file().is_none() {
             overlaps::refuse_certain(&plan)?;
         }
-        let capabilities = run.config.configured.on(&[]).capabilities();
+        let capabilities = &run.config.offer.capabilities;
         let of_steps = run.script.example_faults(seed, names.len());
         let has_machines = run
             .lab
             .as_ref()
             .is_some_and(|lab| lab.traits().has_machines);
         for planned in plan.faults.iter().chain(&of_steps) {
-            check_capabilities(&capabilities, planned)
+            check_capabilities(capabilities, planned)
                 .and_then(|()| planned.kind.check_machines(has_machines))
                 .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
         }
         for planned in &plan.faults {
             planned
-                .check_roles(&capabilities, &names)
+                .check_roles(capabilities, &names)
                 .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
         }
         Ok(run)

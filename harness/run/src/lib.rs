@@ -18,6 +18,7 @@ pub mod live;
 pub mod load;
 pub mod map;
 pub mod node_files;
+mod released;
 pub mod running;
 pub mod sampler;
 pub mod saved;

@@ -5,6 +5,7 @@
 //! depend on the compiler.
 
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -27,6 +28,8 @@ pub(super) const BUILD_FLAGS: [&str; 4] = [
     "-ldflags=-w",
     "-gcflags=all=-dwarf=false",
 ];
+/// Compiles the tests of a package, and does not run them.
+pub(super) const BUILD_TESTS: [&str; 3] = ["test", "-c", "-vet=off"];
 pub(super) const CGO_VARIABLES: [&str; 2] = ["CGO_ENABLED=1", "CGO_LDFLAGS_ALLOW=-Wl,-z,now"];
 
 /// A program whose source is embedded in the harness. It is installed in the image's `/usr/local/bin`.
@@ -37,7 +40,8 @@ pub struct GoProgram {
     pub toolchain: &'static str,
     /// Build tags, separated by commas.
     pub tags: &'static str,
-    /// Names and contents, with `go.mod` and `go.sum`. `SUITE/NAME` is the file `NAME` of that suite only.
+    /// Names and contents, with `go.mod` and `go.sum`. `SUITE/NAME` is the file `NAME` of that suite only. The tests
+    /// of a package `FOLDER` are installed too, as the program `NAME-FOLDER`.
     pub files: &'static [(&'static str, &'static str)],
 }
 
@@ -132,11 +136,39 @@ impl GoProgram {
     }
 
     /// `rootfs` must be absolute.
-    pub(super) fn build(&self, go: &Path, source: &Path, rootfs: &Path) -> Result<(), HostError> {
+    pub(super) fn build(
+        &self,
+        go: &Path,
+        source: &Path,
+        rootfs: &Path,
+        suite: Suite,
+    ) -> Result<(), HostError> {
         let output = format!("-o={}/usr/local/bin/{}", rootfs.display(), self.name);
         let tags = format!("-tags={}", self.tags);
         let arguments = [&["build", &tags, &output][..], &BUILD_FLAGS].concat();
-        run(go, source, &cgo_variables(rootfs), &arguments).map(drop)
+        run(go, source, &cgo_variables(rootfs), &arguments)?;
+        for package in self.test_packages(suite) {
+            let (output, folder) = (format!("{output}-{package}"), format!("./{package}"));
+            let arguments = [
+                &BUILD_TESTS[..],
+                &[&tags, &output],
+                &BUILD_FLAGS,
+                &[&folder],
+            ]
+            .concat();
+            run(go, source, &cgo_variables(rootfs), &arguments)?;
+        }
+        Ok(())
+    }
+
+    /// The folders that have tests.
+    pub(super) fn test_packages(&self, suite: Suite) -> BTreeSet<&str> {
+        let tests = self
+            .files_of(suite)
+            .filter(|(path, _)| path.ends_with("_test.go"));
+        tests
+            .filter_map(|(path, _)| Some(path.split_once('/')?.0))
+            .collect()
     }
 }
 

@@ -27,9 +27,9 @@ const VERSION_FILE: &str = "library-version";
 /// Where the checkout is, seen from the program, in the container and outside it.
 const CHECKOUT: &str = "../src";
 
-/// The build tag that leaves out a program's optional files. A checkout that changes the interface which only those files
-/// use can then still be tested.
-const MINIMAL_TAG: &str = "minimal";
+/// Stands in for the tests of a package that do not compile with a checkout, whose program can then still be tested.
+const STUB_OF_TESTS: &str =
+    "#!/bin/sh\\necho these tests do not compile with this checkout; exit 1\\n";
 
 struct Requirement {
     module: &'static str,
@@ -275,11 +275,16 @@ impl GoProgram {
         let folder = rootfs.join("usr/local/src").join(self.name);
         self.write_source(&folder, suite)?;
         let Some(version) = self.file(VERSION_FILE) else {
-            return Ok(self.build(&go::download_toolchain(self.toolchain)?, &folder, rootfs)?);
+            return Ok(self.build(
+                &go::download_toolchain(self.toolchain)?,
+                &folder,
+                rootfs,
+                suite,
+            )?);
         };
         let built = self
             .resolve(&folder, suite, None)
-            .and_then(|go| Ok(self.build(&go, &folder, rootfs)?));
+            .and_then(|go| Ok(self.build(&go, &folder, rootfs, suite)?));
         built.map_err(|error| match error {
             ImageError::Tool(source @ HostError::Failed { .. }) => ImageError::Version {
                 program: self.name,
@@ -313,23 +318,24 @@ impl GoProgram {
         let modules = go::run(&go, folder, &[], &["env", "GOMODCACHE"])?
             .trim()
             .to_owned();
-        let build = |tags: &str| {
+        let go_command = |verb: &str, program: &str| {
             format!(
-                "GOMODCACHE=/modules GOPROXY=off GOTOOLCHAIN=local GOGC=400 {} /modules/{} build {} {} -tags={tags} -o /out/usr/local/bin/{}",
+                "GOMODCACHE=/modules GOPROXY=off GOTOOLCHAIN=local GOGC=400 {} /modules/{} {verb} {} {} -tags={} -o {program}",
                 CGO_VARIABLES.join(" "),
                 go.strip_prefix(&modules).unwrap_or(&go).display(),
                 BUILD_FLAGS.join(" "),
                 go_checkout::race_flag(),
-                self.name
+                self.tags
             )
         };
-        let mut command = format!("cd /program; {}", build(self.tags));
-        let constraint = format!("//go:build !{MINIMAL_TAG}");
-        if self
-            .files_of(suite)
-            .any(|(_, source)| source.starts_with(&constraint))
-        {
-            command += &format!(" || {}", build(&format!("{},{MINIMAL_TAG}", self.tags)));
+        let program = format!("/out/usr/local/bin/{}", self.name);
+        let mut command = format!("cd /program; {}", go_command("build", &program));
+        for package in self.test_packages(suite) {
+            let tests = format!("{program}-{package}");
+            let build = go_command(&go::BUILD_TESTS.join(" "), &tests);
+            command += &format!(
+                " && {{ {build} ./{package} || {{ printf '{STUB_OF_TESTS}' >{tests}; chmod +x {tests}; }}; }}"
+            );
         }
         Ok((command, modules))
     }

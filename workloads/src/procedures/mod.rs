@@ -17,8 +17,9 @@ use harness_core::{
 use serde_json::Value;
 
 use crate::{
+    check::tour,
     client::Completion,
-    systems::{System, procedures::Procedures},
+    systems::{System, offer, procedures::Procedures},
     workload::membership::MembershipParameters,
 };
 
@@ -122,6 +123,10 @@ impl ProcedureDescriptor {
 
     /// Why a system does not offer it; `None` if it does.
     pub fn obstacle(&self, system: &dyn System) -> Option<String> {
+        if let Some(tour) = tour::registered(system.name(), self.name) {
+            let lacking = offer::lacking(system, &tour.check.needs);
+            return lacking.map(|word| format!("it needs {word}"));
+        }
         if self.is_own && !steps_of(system).has_own(self.name) {
             return Some("it is another system's own procedure".to_owned());
         }

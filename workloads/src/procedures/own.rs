@@ -1,4 +1,5 @@
-//! A product's own procedures, such as a compaction. Its system's file or descriptor declares them.
+//! A product's own procedures, such as a compaction. Its system's file or descriptor declares them, and each
+//! [tour](crate::check::tour) is one.
 //!
 //! They change neither the members nor the data, so they also work beside a data workload, whose members are fixed.
 //! A process knows their names once it has chosen such a system.
@@ -9,7 +10,6 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_capabilities::ChangeError;
 use harness_core::{
     membership::{
         procedure::{EVIDENCE, NAMES, ProcedureValue},
@@ -23,7 +23,8 @@ use serde_json::json;
 
 use super::{PROCEDURES, ProcedureDescriptor, ProcedureResult, Work, named, steps_of};
 use crate::{
-    client::{Client, Clients, Completion, Invocation, OpenError, op_error},
+    check::tour,
+    client::{Client, Clients, Completion, Invocation, OpenError},
     membership::client::{failed, parsed, refused},
     systems::System,
     workload::membership,
@@ -47,18 +48,12 @@ pub(crate) fn register(name: &'static str, summary: &'static str) {
     add(descriptor(name, summary));
 }
 
-/// As [`register`], for a procedure that compares answers, which a fault would only spoil. It needs two members.
+/// As [`register`], for a procedure that a search draws only if `--only` names it.
 pub(crate) fn register_for_survey(name: &'static str, summary: &'static str) {
     add(ProcedureDescriptor {
         is_for_survey: true,
-        members_min: 2,
         ..descriptor(name, summary)
     });
-}
-
-pub(crate) fn needs_other_member() -> ChangeError {
-    let error = op_error(NoAnswer::NotAllowed.as_str(), "it needs a second member");
-    ChangeError::Refused(error)
 }
 
 fn descriptor(name: &'static str, summary: &'static str) -> ProcedureDescriptor {
@@ -93,8 +88,14 @@ async fn perform(
     members: &[Node],
     limit: Duration,
 ) -> ProcedureResult {
-    let steps = steps_of(system);
-    let evidence = steps.perform_own(name, member, members, limit).await;
+    let evidence = match tour::registered(system.name(), name) {
+        Some(tour) => tour.perform(system, member, members).await.map(Some),
+        None => {
+            steps_of(system)
+                .perform_own(name, member, members, limit)
+                .await
+        }
+    };
     let mut done = json!(ProcedureValue::of(member.name.as_str()));
     done[EVIDENCE] = json!(evidence.map_err(failed)?);
     Ok(done)

@@ -35,7 +35,6 @@ use super::{
     paced::PacedConnector,
     sender::Sender,
     session::{SqlError, SqlSession, SqlStream},
-    tour::{Tour, TourError},
     variety::{Ballast, SqlVariety, Turn, Turns},
 };
 use crate::{
@@ -47,8 +46,6 @@ use crate::{
 pub const DATABASE: &str = "harness";
 /// The error kind of a statement that the leader refuses for a reason other than its lead or a lock.
 pub(super) const REJECTED: &str = "rejected";
-/// The error kind of an optional tour that gets another answer. No checker objects to it.
-const UNSUPPORTED: &str = "unsupported";
 /// Retries of a busy transaction within one operation.
 pub const BUSY_RETRIES: u32 = 30;
 pub const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -243,7 +240,7 @@ fn error_kind(error: &ClientError) -> &'static str {
     }
 }
 
-fn op_error(error: &ClientError) -> OpError {
+pub(super) fn op_error(error: &ClientError) -> OpError {
     let mut message = error.to_string();
     let mut source = std::error::Error::source(error);
     while let Some(cause) = source {
@@ -261,19 +258,6 @@ fn extra_error(error: ExtraError) -> OpError {
             OpError::new(ImpossibleAnswer::WrongResult.kind(), difference)
         }
     }
-}
-
-fn tour_error(tour: &Tour, TourError { statement, cause }: TourError) -> OpError {
-    let is_answer = matches!(
-        cause,
-        ExtraError::WrongResult(_) | ExtraError::Wire(ClientError::Rejected { .. })
-    );
-    let OpError { mut kind, message } = extra_error(cause);
-    if tour.is_optional() && is_answer && kind != ImpossibleAnswer::Corrupt.kind() {
-        kind = UNSUPPORTED.to_owned();
-    }
-    let name = tour.send_name();
-    OpError::new(kind, format!("{name}: {statement}: {message}"))
 }
 
 /// `fail` needs proof; see the module's table.
@@ -378,23 +362,6 @@ impl SqlClient {
         sent.map_err(extra_error)
     }
 
-    /// Only a scenario's step makes a tour, and each step is a process of its own. So the database is new.
-    ///
-    /// A neighbour with a similar name has a table of the name that most tours create, so that confusing the two shows.
-    async fn make_tour(&mut self, tour: &Tour, deadline: Deadline) -> Result<(), OpError> {
-        let database = format!("{DATABASE}-tour-{}", self.process);
-        let neighbour = format!("{database}-neighbour");
-        let mut neighbour = self.open_on_leader(&neighbour, deadline).await?.connection;
-        let created = neighbour.exec_sql("CREATE TABLE t (id)", &[], deadline);
-        created.await.map_err(|error| op_error(&error))?;
-        let mut connections = Vec::new();
-        for _ in 0..tour.connection_count() {
-            connections.push(self.open_on_leader(&database, deadline).await?.connection);
-        }
-        let made = tour.make(&mut connections, deadline).await;
-        made.map_err(|error| tour_error(tour, error))
-    }
-
     /// The pauses differ between the clients, so that they do not meet again.
     fn pause_before(&self, retry: u32) -> tokio::time::Sleep {
         let pause_ms = 1 + self
@@ -442,10 +409,15 @@ impl Client for SqlClient {
         if let Err(error) = self.send_extra(turn, deadline).await {
             return Completion::Fail(error);
         }
-        if let Some(tour) = turn.tour
-            && let Err(error) = self.make_tour(tour, deadline).await
-        {
-            return Completion::Fail(error);
+        if let Some(tour) = turn.tour {
+            // Only a scenario's step makes a tour, and each step is a process of its own. So the database is new.
+            let (connector, route) = (Arc::clone(&self.connector), (&self.node, &self.nodes[..]));
+            if let Err(error) = tour
+                .make(connector, route, self.process, invocation.deadline)
+                .await
+            {
+                return Completion::Fail(error);
+            }
         }
         if invocation.f == ONLY_EXTRA {
             return Completion::Ok(serde_json::Value::Null);

@@ -7,6 +7,8 @@ mod client;
 mod extras;
 pub(crate) mod impossible;
 mod paced;
+#[doc(hidden)]
+pub mod question;
 mod sender;
 pub mod session;
 #[cfg(test)]

@@ -30,7 +30,11 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::{
-    client::Clients, holdings::Holdings, replicas::ReplicatedDatabase, workload::Workload,
+    check::{interface::Interface, tour},
+    client::Clients,
+    holdings::Holdings,
+    replicas::ReplicatedDatabase,
+    workload::Workload,
 };
 
 pub mod alterations;
@@ -46,6 +50,8 @@ mod kept_connections;
 pub mod leftovers;
 pub mod lxd_family;
 mod node_queries;
+#[doc(hidden)]
+pub mod offer;
 pub mod procedures;
 pub mod raft_disk;
 pub mod rest_daemon;
@@ -84,10 +90,8 @@ static BUILT_IN: &[&SystemDescriptor] = &[
 ];
 
 /// What registers the own procedures of a system in that list. Its descriptor is released, and has no field for it.
-static OWN_PROCEDURES: &[(&SystemDescriptor, fn())] = &[
-    (&dqlite::DESCRIPTOR, dqlite::register_procedures),
-    (&microcluster::DESCRIPTOR, microcluster::register_procedures),
-];
+static OWN_PROCEDURES: &[(&SystemDescriptor, fn())] =
+    &[(&microcluster::DESCRIPTOR, microcluster::register_procedures)];
 
 fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
     BUILT_IN.iter().copied().chain(from_file::built_in())
@@ -99,21 +103,27 @@ pub fn given(value: &str) -> Result<&'static SystemDescriptor, OptionError> {
         true => &from_file::load(value)?.descriptor,
         false => named(value)?,
     };
-    // Options may name the system's own procedures, and are read before the system is configured.
+    register_procedures(system);
+    Ok(system)
+}
+
+/// Options may name the system's own procedures, and are read before the system is configured.
+fn register_procedures(system: &SystemDescriptor) {
     from_file::of(system).inspect(|loaded| loaded.register_procedures());
     for (owner, register) in OWN_PROCEDURES {
         if owner.name == system.name {
             register();
         }
     }
-    Ok(system)
+    tour::register(system, &[]).expect("a test reads the built-in checks");
 }
 
 /// The system of a stored run or ledger, whose `config` has the system's file if it came from one.
 pub fn stored(name: &str, config: &Value) -> Option<&'static SystemDescriptor> {
-    let loaded = from_file::of_config(config).inspect(|loaded| loaded.register_procedures());
-    let of_file = loaded.map(|loaded| &loaded.descriptor);
-    of_file.or_else(|| named(name).ok())
+    let of_file = from_file::of_config(config).map(|loaded| &loaded.descriptor);
+    let system = of_file.or_else(|| named(name).ok())?;
+    register_procedures(system);
+    Some(system)
 }
 
 /// The system that `NAME` or `NAME@VERSION` means.
@@ -365,6 +375,12 @@ pub trait System: Send + Sync {
 
     /// Where its HTTP API listens on this node, for a workload that brings its own client. `None` if it has no such API.
     fn api_address(&self, _node: &Node) -> Option<Address> {
+        None
+    }
+
+    /// How checks ask its members, if that takes more than plain HTTP.
+    #[doc(hidden)]
+    fn interface(&self) -> Option<Arc<dyn Interface>> {
         None
     }
 

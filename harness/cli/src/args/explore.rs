@@ -12,6 +12,7 @@ use super::{
     consent::ConsentArgs,
     flags::SystemOptions,
     headings::{Heading, with_headings, with_texts},
+    shared::ChecksFlag,
 };
 
 const ABOUT: &str = "\
@@ -26,6 +27,7 @@ const HEADINGS: [Heading; 7] = [
         "What to search",
         &[
             "system",
+            "checks",
             "nemesis",
             "only",
             "fail_by",
@@ -110,7 +112,7 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue a search: its folder, its id or "latest"
-    #[arg(long, value_name = "SEARCH", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
+    #[arg(long, value_name = "SEARCH", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "checks", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
     pub resume: Option<PathBuf>,
     /// Try each failure on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
@@ -135,7 +137,7 @@ pub struct ExploreArgs {
     /// Now --nemesis
     #[arg(long, older(), value_delimiter = ',', value_name = "LIST")]
     pub faults: Vec<String>,
-    /// Search only around this change: join, failed-join, remove, or a procedure such as recover [default:
+    /// Search only around this change: join, failed-join, remove, a procedure such as recover, or a check [default:
     /// all that the system offers]
     #[arg(of_run())]
     pub only: Option<String>,
@@ -180,6 +182,8 @@ pub struct ExploreArgs {
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
+    pub checks: ChecksFlag,
+    #[command(flatten)]
     pub choice: LabFlags,
     #[command(flatten)]
     pub consent: ConsentArgs,
@@ -199,7 +203,7 @@ pub enum StrategyChoice {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum KindChoice {
-    /// The fixed list of an operator's situations
+    /// The situations of all checks
     Survey,
     /// Joins and removals, with faults at chosen points
     Episodes,

@@ -13,6 +13,7 @@ use harness_config::options::{OptionOrigin, OptionSpec, Type, Values, unquoted, 
 use harness_engine::{
     failure::Failure,
     options::{ChosenSystem, declared},
+    request::RunRequest,
 };
 use harness_workloads::{systems, workload};
 use serde_json::Value;
@@ -30,6 +31,14 @@ pub type SystemOptions = Flags<false>;
 impl SystemOptions {
     pub fn configure(&self, system: &str) -> Result<ChosenSystem, Failure> {
         ChosenSystem::new(system, &self.0)
+    }
+
+    /// Adds the options that `system` has, and refuses those of other systems.
+    pub fn add_to(&self, mut request: RunRequest, system: &str) -> Result<RunRequest, Failure> {
+        for option in self.configure(system)?.descriptor.options {
+            request = request.with_given(option.name, self.0.get(option.name).cloned());
+        }
+        Ok(request)
     }
 }
 

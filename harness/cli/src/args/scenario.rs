@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, value_parser};
-use harness_engine::tries::TryOptions;
+use harness_engine::{options::default_system, tries::TryOptions};
 
-use super::{ResultsFolder, SharedFlag};
+use super::{LabFlags, ResultsFolder, SharedFlag, flags::SystemOptions, shared::ChecksFlag};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -21,6 +21,14 @@ Examples:
   harness scenario run finding.yaml --source . --base main
 
 Exit codes: 1 reproduced, 0 not reproduced in any try, 2 could not tell";
+
+const EXAMPLES_OF_ASK: &str = "\
+Examples:
+  harness scenario ask tour-tokens --system microcluster
+  harness scenario ask revoked-token --system microcluster --source .
+  harness scenario ask harness-checks/revoked-token.yaml --system microcluster --record
+
+Exit codes: 0 every answer is as expected, 1 one is not, 2 a node could not be asked";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
@@ -49,6 +57,9 @@ pub enum ScenarioCommand {
     /// Try a scenario, and print how often it reproduced
     #[command(after_help = EXAMPLES_OF_RUN)]
     Run(ScenarioRunArgs),
+    /// Make the requests of one check on a cluster that stays up, and compare or record the answers
+    #[command(after_help = EXAMPLES_OF_ASK)]
+    Ask(Box<AskArgs>),
     /// Print how often each scenario reproduced on each suite; with --repeat, run the missing tries first
     #[command(mut_arg("suite", |flag| flag.help("Debian suites: a comma list of bookworm, trixie, forky [default: all]")))]
     Matrix(MatrixArgs),
@@ -82,6 +93,24 @@ pub struct ScenarioRunArgs {
     /// Options of `harness run` that override the file's; `harness scenario matrix` does not count such tries
     #[arg(last = true, value_name = "RUN-OPTIONS")]
     pub overrides: Vec<String>,
+}
+
+#[derive(Args, Debug)]
+pub struct AskArgs {
+    /// A check that has only the steps ask and shell, or its file
+    #[arg(value_name = "NAME|FILE")]
+    pub check: String,
+    #[arg(of_run_with_env(), default_value = default_system())]
+    pub system: String,
+    /// Write the answers into the check's file, where it has no expected answer or an outdated one
+    #[arg(long)]
+    pub record: bool,
+    #[command(flatten)]
+    pub checks: ChecksFlag,
+    #[command(flatten)]
+    pub choice: LabFlags,
+    #[command(flatten)]
+    pub system_options: SystemOptions,
 }
 
 #[derive(Args, Debug)]

@@ -1,12 +1,18 @@
 //! Flags that other commands share with `run`. The name and the placeholder come from the option's one declaration.
 
-use clap::{Arg, ArgGroup, Args};
-use harness_config::options::variable;
+use std::path::Path;
+
+use clap::{Arg, ArgGroup, Args, ValueHint};
+use harness_config::options::{Values, variable};
 use harness_engine::{
+    builds::BuildPaths,
+    campaign::absolute,
     failure::Failure,
     options::{declared, parse_time},
+    request::RunRequest,
     sweep::SweepChoice,
 };
+use harness_workloads::check;
 
 use super::flags;
 
@@ -46,11 +52,44 @@ impl SharedFlag for Arg {
     }
 }
 
+#[derive(Args, Debug, Default)]
+pub struct ChecksFlag {
+    #[arg(of_run_with_env(), value_hint = ValueHint::DirPath)]
+    checks: Vec<String>,
+}
+
+impl ChecksFlag {
+    const OPTION: &str = "checks";
+
+    /// The value of the option, after the folder of this checkout. `None` if there is no folder.
+    fn value(&self, checkout: Option<&str>) -> Option<String> {
+        let own = checkout.map(|top| Path::new(top).join(check::FOLDER));
+        let all = own
+            .filter(|it| it.is_dir())
+            .into_iter()
+            .chain(BuildPaths::parse_all(&self.checks));
+        let all = BuildPaths::from_iter(all.map(|folder| absolute(&folder)));
+        (!all.is_empty()).then(|| all.to_string())
+    }
+
+    /// A request finds the checks of its checkout by itself.
+    pub fn add_to(&self, request: RunRequest) -> RunRequest {
+        request.with_given(Self::OPTION, self.value(None))
+    }
+
+    /// For a command that makes no request from its flags.
+    pub fn add_to_values(&self, values: &mut Values, checkout: Option<&str>) {
+        if let Some(folders) = self.value(checkout) {
+            values.set(Self::OPTION, folders);
+        }
+    }
+}
+
 // The one change of `sweep` and `trace`. The variables of these options are set for runs, and are not read.
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("change").args(["only", "op"]))]
 pub struct ChangeFlags {
-    /// The change: join, failed-join, remove, form (a cluster's first start), restart, or a procedure such as recover.
+    /// The change: join, failed-join, remove, form (a cluster's first start), restart, a procedure such as recover, or a check.
     /// join:NODE takes the token from that member, and restart:NODE restarts that member
     #[arg(of_run())]
     only: Option<String>,
@@ -66,6 +105,8 @@ pub struct ChangeFlags {
     /// Deadline of the change [default: 45s]
     #[arg(of_run(), conflicts_with = "op_timeout")]
     change_timeout: Option<String>,
+    #[command(flatten)]
+    pub checks: ChecksFlag,
     /// Now --only
     #[arg(long, older(), value_name = "CHANGE")]
     pub op: Option<String>,

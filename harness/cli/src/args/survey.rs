@@ -12,12 +12,13 @@ use super::{
     explore::{ExploreArgs, KindChoice, StrategyChoice},
     flags::SystemOptions,
     headings::{Heading, with_headings, with_texts},
+    shared::ChecksFlag,
 };
 
 const ABOUT: &str = "\
-Try a fixed list of an operator's requests, as a quick test
+Try all checks, the built-in ones and your own, as a quick test
 
-The survey makes each request on clusters of one to five members, through the leader and through a follower: with all \
+The built-in checks make an operator's requests on clusters of one to five members, through the leader and through a follower: with all \
 members up, with one down, and after all were restarted. It lists how each situation ended, and writes each failure as \
 a scenario. A search begins with the same survey.";
 
@@ -26,6 +27,8 @@ const HEADINGS: [Heading; 5] = [
         "What to try",
         &[
             "system",
+            "checks",
+            "only",
             "change_timeout",
             "budget",
             "stop_at_first",
@@ -72,6 +75,7 @@ const EXAMPLES: &str = "\
 Examples:
   harness survey --system microcluster
   harness survey --system microcluster --source . --base main
+  harness survey --system microcluster --only tour-tokens
   harness survey --system ./mydb.yaml --dry-run
 
 To go on with a survey that was interrupted: harness explore --resume latest";
@@ -86,6 +90,9 @@ pub fn help(survey: Command) -> Command {
 pub struct SurveyArgs {
     #[arg(of_run_with_env(), default_value = default_system())]
     pub system: String,
+    /// Try only these checks, separated by commas, or this one situation
+    #[arg(of_run(), value_name = "CHECKS")]
+    pub only: Option<String>,
     /// Deadline of each join, remove and procedure [default: 75s; 60s on virtual machines]
     #[arg(of_run())]
     pub change_timeout: Option<String>,
@@ -113,6 +120,8 @@ pub struct SurveyArgs {
     /// Print the options and the situations, and exit
     #[arg(long)]
     pub dry_run: bool,
+    #[command(flatten)]
+    pub checks: ChecksFlag,
     #[command(flatten)]
     pub choice: LabFlags,
     #[command(flatten)]
@@ -143,7 +152,8 @@ impl SurveyArgs {
             strategy: StrategyChoice::Guided,
             nemesis: Vec::new(),
             faults: Vec::new(),
-            only: None,
+            only: self.only,
+            checks: self.checks,
             fail_by: None,
             upgrade_to: None,
             model: None,

@@ -24,6 +24,7 @@ const HEADINGS: [Heading; 6] = [
         &[
             "system",
             "only",
+            "checks",
             "fail_by",
             "upgrade_to",
             "initial",

@@ -17,6 +17,7 @@ const HEADINGS: [Heading; 4] = [
         "All nodes of a fresh cluster, during one change",
         &[
             "only",
+            "checks",
             "fail_by",
             "upgrade_to",
             "initial",

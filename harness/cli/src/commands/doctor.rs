@@ -19,7 +19,7 @@ pub fn doctor(args: DoctorArgs) -> Result<Exit, Failure> {
     let (bridge, subnet) = lab.network().unwrap_or((DEFAULT_BRIDGE, Subnet::default()));
     // Nodes that are made are checked without the system, so a bad HARNESS_SYSTEM must not hide the other findings.
     let (system, warning) = match args.system_options.configure(&args.system) {
-        Ok(system) => (system.configured.on(&[]).needs(), None),
+        Ok(system) => (system.configured.offer().needs, None),
         Err(failure) if !lab.traits().makes_nodes => return Err(failure),
         Err(failure) => (None, Some(unusable_system(failure))),
     };

@@ -72,7 +72,7 @@ pub fn explore(args: &ExploreArgs) -> Result<Exit, ClassifiedFailure> {
     };
     let chosen = RunRequest {
         in_pool: true,
-        ..args.choice.request(&args.system)
+        ..args.checks.add_to(args.choice.request(&args.system))
     };
     let checkout = Checkout::resolve(&chosen)?;
     let fitted = checkout.as_ref().map_or(&chosen, Checkout::request);
@@ -143,16 +143,12 @@ fn overtime(args: &ExploreArgs) -> Result<Option<Duration>, Failure> {
 }
 
 /// Adds the options of the system and of its runs to a request that has chosen the system and its lab.
-fn with_further_options(
-    mut request: RunRequest,
-    args: &ExploreArgs,
-) -> Result<RunRequest, Failure> {
-    let system = args
-        .system_options
-        .configure(request.options["system"].as_str().unwrap_or_default())?;
-    for option in system.descriptor.options {
-        request = request.with_given(option.name, args.system_options.0.get(option.name).cloned());
-    }
+fn with_further_options(request: RunRequest, args: &ExploreArgs) -> Result<RunRequest, Failure> {
+    let system = request.options["system"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
+    let request = args.system_options.add_to(request, &system)?;
     Ok(request
         .with_given("only", args.only.clone())
         .with_given("fail-by", args.fail_by.clone())

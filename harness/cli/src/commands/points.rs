@@ -203,7 +203,7 @@ fn program(choice: &PointChoice) -> Result<ChosenProgram, Failure> {
     }
     let system = choice.system.as_deref().unwrap_or(default_system());
     let configured = choice.system_options.configure(system)?.configured;
-    let program = configured.on(&[]).capabilities().program.ok_or_else(|| {
+    let program = configured.offer().capabilities.program.ok_or_else(|| {
         Failure::usage(format!(
             "system: {system} has no binary; --binary takes any path on the node"
         ))

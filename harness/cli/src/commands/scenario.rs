@@ -1,5 +1,6 @@
 //! `harness scenario`: lists, shows and tries known failures.
 
+mod ask;
 mod matrix;
 
 use std::collections::BTreeSet;
@@ -43,6 +44,7 @@ pub fn scenario(args: ScenarioArgs) -> Result<Exit, ClassifiedFailure> {
         ScenarioCommand::List { scenarios } => Ok(list(scenarios, args.json)?),
         ScenarioCommand::Show { scenario } => Ok(show(scenario, args.json)?),
         ScenarioCommand::Run(run) => try_scenario(run, args.json),
+        ScenarioCommand::Ask(asked) => ask::ask(asked, args.json),
         ScenarioCommand::Matrix(matrix) => matrix::matrix(matrix, args.json),
     }
 }
@@ -73,7 +75,7 @@ fn list(given: &[String], as_json: bool) -> Result<Exit, Failure> {
         .unwrap_or_default();
     let mut entries = Vec::new();
     for named in &all {
-        let (file, variant) = (&named.scenario.file, named.scenario.variant());
+        let (file, variant) = (named.scenario.written(), named.scenario.written_variant());
         if as_json {
             entries.push(json!({
                 "name": named.name(), "variant": variant.map(|variant| &variant.name), "title": file.title,
@@ -99,7 +101,7 @@ fn show(given: &str, as_json: bool) -> Result<Exit, Failure> {
         PreparedRun::new(&RunRequest::default().with("scenario", one.name()))?;
     }
     if as_json {
-        crate::json::print(json!({"name": named.name(), "file": *named.scenario.file}))
+        crate::json::print(json!({"name": named.name(), "file": named.scenario.written()}))
     } else {
         terminal::print_bytes(named.scenario.document.text().as_bytes())
     }

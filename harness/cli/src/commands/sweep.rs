@@ -60,6 +60,15 @@ pub fn sweep(mut args: SweepArgs) -> Result<Exit, Failure> {
 fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepRequest, Failure> {
     let system = |name: &str, with_layer: bool| {
         let mut values = args.system_options.0.clone();
+        args.change
+            .checks
+            .add_to_values(&mut values, args.choice.source.as_deref());
+        let stored = resumed
+            .iter()
+            .flat_map(|stored| stored.journal.head().system_arguments.as_chunks().0);
+        for [_, folders] in stored.filter(|[flag, _]| flag == "--checks") {
+            values.set_default("checks", folders.as_str());
+        }
         args.change.choice().add_implied_options(name, &mut values);
         if with_layer {
             values.remove(LAYER_OPTION.name);

@@ -25,6 +25,10 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
     args.change
         .choice()
         .add_implied_options(name, &mut args.choice.system_options.0);
+    args.change.checks.add_to_values(
+        &mut args.choice.system_options.0,
+        args.lab.source.as_deref(),
+    );
     let system = harness_engine::image::pinned_system(name, &args.choice.system_options.0)?
         .restorable("--only")?;
     let choice = SweepChoice {

@@ -103,16 +103,22 @@ const EXEMPT: &[(&str, &str)] = &[
     // LXD and Incus are providers of labs too.
     ("lab/src/", "lxd"),
     ("lab/src/provider/lxd/", "incus"),
+    ("harness/engine/src/", "LabSpec::Lxd"),
+    ("harness/engine/src/", "provider lxd"),
     // The released default of lab.yaml, and a released key of --json.
     ("lab/src/", "const DEFAULT_SYSTEM"),
     ("harness/engine/src/run/meta.rs", "\"lxd\": null"),
     // Nodes without a lab, for any simulation, and the label of a synthetic history.
-    ("harness/engine/src/run.rs", "sim::nodes("),
-    ("harness/engine/src/options/sql.rs", "sim::nodes("),
+    ("harness/engine/src/", "sim::nodes("),
+    ("harness/engine/src/", "sim}"),
+    ("harness/engine/src/", "systems::sim,"),
     ("harness/cli/src/commands/bench.rs", "system: \"sim\""),
+    // How programs take a password on their command line, whatever the system is.
+    ("harness/engine/src/secrets/find.rs", "r\""),
 ];
 
-/// A comparison needs the name as a string or a path into the system's module, so both are refused.
+/// A comparison needs the name as a string or a path into the system's module, so both are refused. The engine may not
+/// have the name at all: in no message, no command and no name of an item.
 #[test]
 fn no_code_outside_its_folder_names_a_system() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -125,11 +131,14 @@ fn no_code_outside_its_folder_names_a_system() {
     let mut found = Vec::new();
     for name in systems::SYSTEMS.all().iter().map(|system| system.name) {
         let spelt = Regex::new(&format!(r#""{name}["@]|(?-u:\b){name}::"#)).unwrap();
+        let mentioned = Regex::new(&format!("(?i)(^|[^a-z]){name}($|[^a-z])")).unwrap();
         for file in &files {
             let path = file.strip_prefix(&top).unwrap().to_str().unwrap();
             if path.starts_with(&format!("workloads/src/systems/{name}/")) {
                 continue;
             }
+            let is_of_engine = path.starts_with("harness/engine/");
+            let spelt = if is_of_engine { &mentioned } else { &spelt };
             let text = fs::read_to_string(file).unwrap();
             let code = test_module.split(&text).next().unwrap();
             for (line, number) in code.lines().map(str::trim).zip(1..) {

@@ -37,6 +37,10 @@ pub struct Base {
     /// then their short names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// A copy of the commit's own folder of checks, if it has one.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checks: Option<PathBuf>,
 }
 
 impl Base {
@@ -49,6 +53,7 @@ impl Base {
             lines: None,
             lines_file: None,
             image: None,
+            checks: None,
         }
     }
 }

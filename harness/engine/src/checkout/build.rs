@@ -16,7 +16,10 @@ use harness_lab::{
     provider::LabProgress,
 };
 use harness_run::files::{self, FileOwner};
-use harness_workloads::systems::{self, catalog};
+use harness_workloads::{
+    check::{self, Catalog},
+    systems::{self, catalog},
+};
 
 use super::{
     BaseCommit, BuiltCheckout, Checkout,
@@ -27,7 +30,7 @@ use super::{
 use crate::{
     builds::BuildPaths,
     elevate,
-    failure::{ClassifiedFailure, Failure, Untestable},
+    failure::{ClassifiedFailure, Failure, Untestable, unwritable},
     lab, observer,
     options::file::CONFIG_FILE,
     paired::Side,
@@ -91,6 +94,10 @@ impl CheckoutBuilder {
             &container.store.builds_folder(),
         )?;
         let commit = base.revision(COMMIT_DIGITS);
+        let checks = copy_checks(
+            base,
+            &container.store.builds_folder().join("checks").join(&commit),
+        )?;
         let folder = shell_word(checkout.values.text("source").unwrap_or_default());
         let flags = format!("--source {folder} --base {commit}");
         let mut base = Base::new(
@@ -99,6 +106,7 @@ impl CheckoutBuilder {
             all_builds(checkout, of_base).to_string(),
             flags,
         );
+        base.checks = checks;
         (base.lines, base.lines_file) = (Some(lines), Some(lines_file));
         Ok(checkout.replaced_by(all_builds(checkout, of_change), suite, Some(base)))
     }
@@ -126,6 +134,30 @@ impl CheckoutBuilder {
     }
 }
 
+/// Writes the base's own folder of checks into `top`. `None` if it has none, or none that can be read.
+fn copy_checks(base: &CheckoutSnapshot, top: &Path) -> Result<Option<PathBuf>, Failure> {
+    let committed = base
+        .committed_files(check::FOLDER)
+        .map_err(|error| refusal("base", &error))?;
+    if committed.is_empty() {
+        return Ok(None);
+    }
+    for (name, content) in committed {
+        let path = top.join(name);
+        files::make_folder(path.parent().unwrap_or(top), None)
+            .and_then(|()| files::write_atomic(&path, &content, None))
+            .map_err(unwritable(&path))?;
+    }
+    let folder = top.join(check::FOLDER);
+    if let Err(error) = Catalog::load_own("", std::slice::from_ref(&folder)) {
+        observer::note(&format!(
+            "base: it gets the checks of the change, because its own have a mistake: {error}"
+        ));
+        return Ok(None);
+    }
+    Ok(Some(folder))
+}
+
 /// The user's other builds, and then this build of the checkout or of its base.
 fn all_builds(checkout: &Checkout, build: PathBuf) -> BuildPaths {
     let others = BuildPaths::beside_checkout(&checkout.values);
@@ -145,7 +177,7 @@ fn hide_new_results(checkout: &Path, results: &Path) {
 
 /// The harness's own files, which may lie in the checkout but are no part of what is built.
 fn files_of_harness(checkout: &Path, results: Option<PathBuf>) -> Vec<PathBuf> {
-    let usual = [checkout.join("results"), checkout.join(CONFIG_FILE)];
+    let usual = ["results", CONFIG_FILE, check::FOLDER].map(|name| checkout.join(name));
     let all = results.into_iter().chain(usual);
     // Skipping a folder of results that contains the checkout would skip every file.
     all.filter(|path| !checkout.starts_with(path)).collect()

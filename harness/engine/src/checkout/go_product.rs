@@ -29,10 +29,10 @@ impl GoProductBuild {
         // The validation of the run refuses wrong options.
         let configured = system.with_options(&mut values.clone());
         let configured = configured.or_else(|_| system.with_options(&mut Values::default()));
-        let system = configured.ok()?.on(&[]);
-        let needs = system.go_needs()?;
+        let offer = configured.ok()?.offer();
+        let needs = offer.go_needs?;
         let mut command = format!("export {VARIABLES}\n");
-        for program in system.needs()?.programs {
+        for program in offer.needs?.programs {
             let installed = Path::new(PROGRAMS_FOLDER).join(program);
             let package = package_of(checkout, &installed)?;
             command += &format!(

@@ -314,7 +314,7 @@ impl<R: Rng> Drawing<'_, R> {
         Some(episode)
     }
 
-    pub fn try_change_setting(&mut self, episode: Episode) -> Option<Episode> {
+    fn try_change_setting(&mut self, episode: Episode) -> Option<Episode> {
         let setting = self.vocabulary.settings.choose(&mut self.rng)?;
         Some(Episode {
             setting: setting.label.clone(),
@@ -322,13 +322,17 @@ impl<R: Rng> Drawing<'_, R> {
         })
     }
 
-    pub fn try_fault_at(&mut self, episode: &Episode, point: &Point) -> Option<EpisodeFault> {
+    fn try_fault_at(&mut self, episode: &Episode, point: &Point) -> Option<EpisodeFault> {
         let (target, cue) = (Victim::Node(point.node), point.cue.clone());
         self.try_fault(episode, target, cue, point.process.as_deref())
     }
 
     /// Draws a fault that comes before, during or after the change.
-    fn try_timed_fault(&mut self, episode: &Episode, change: DrawnChange) -> Option<EpisodeFault> {
+    pub fn try_timed_fault(
+        &mut self,
+        episode: &Episode,
+        change: DrawnChange,
+    ) -> Option<EpisodeFault> {
         let any_node = self.rng.random_range(0..self.vocabulary.nodes.len());
         let target = match draw_weighted(TIMED_AIM_WEIGHTS, &mut self.rng) {
             TimedAim::Subject => Victim::Node(change.subject().unwrap_or(any_node)),
@@ -350,7 +354,7 @@ impl<R: Rng> Drawing<'_, R> {
     }
 
     /// Changes take from milliseconds to seconds, so each order of magnitude is equally likely.
-    fn draw_delay_ms(&mut self) -> u64 {
+    pub fn draw_delay_ms(&mut self) -> u64 {
         let exponent: f64 = self.rng.random();
         (MAX_DELAY_MS as f64).powf(exponent) as u64
     }

@@ -192,7 +192,7 @@ impl<'a> PlayDrawing<'a> {
             vocabulary.all_nodes.len()
         };
 
-        let mut max_voters = vocabulary.voters;
+        let mut max_voters = vocabulary.offer.max_voters();
         let mut variations: Vec<_> = vocabulary.variations.iter().collect();
         variations.shuffle(self.rng);
         let mut varied_options = BTreeSet::new();
@@ -205,7 +205,7 @@ impl<'a> PlayDrawing<'a> {
             let mut options = variation.options.keys();
             if options.all(|name| varied_options.insert(name)) {
                 self.play.variations.push(variation.label.clone());
-                max_voters = max_voters.max(variation.voters);
+                max_voters = max_voters.max(variation.offer.max_voters());
             }
         }
         self.cluster = ExpectedCluster::new(members, max_voters);
@@ -305,6 +305,6 @@ impl<'a> PlayDrawing<'a> {
     }
 
     fn can_transfer(&self) -> bool {
-        self.vocabulary.capabilities.transfer.is_some()
+        self.vocabulary.offer.capabilities.transfer.is_some()
     }
 }

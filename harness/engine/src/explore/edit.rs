@@ -1,12 +1,11 @@
-//! A trial with one edit of its scenario. Edits shorten the tries of a finding, vary a finding that does not recur,
-//! and aim a fault of a play at changed code.
+//! A trial with one edit of its scenario. Edits shorten the tries of a finding, and vary a finding that does not recur.
 //!
 //! These types are stored in `search.json`, so an edit is checked each time that it is applied.
 
 use std::{ops::RangeInclusive, time::Duration};
 
 use harness_core::length;
-use harness_run::scenario::file::{FinalPhase, ScenarioFile, WrittenStep};
+use harness_workloads::scenario::{FinalPhase, ScenarioFile, WrittenStep};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -53,7 +52,8 @@ pub enum Edit {
     Repeat {
         times: usize,
     },
-    /// Adds a fault to a play at the start of a phase, or to a run of lanes as a further lane.
+    /// Adds a fault to a play at the start of a phase, or to a run of lanes as a further lane. Only the findings of earlier
+    /// releases have it.
     Fault {
         phase: usize,
         fault: EpisodeFault,
@@ -70,13 +70,6 @@ impl Trial {
     pub fn edited(&self, edit: Edit) -> Self {
         let original = self.clone();
         Self::Edited(Box::new(EditedTrial { original, edit }))
-    }
-
-    pub fn edits(&self) -> usize {
-        match self {
-            Self::Edited(edited) => 1 + edited.original.edits(),
-            _ => 0,
-        }
     }
 
     /// The trial as it was before [`Edit::Skip`] shortened it.

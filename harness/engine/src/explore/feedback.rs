@@ -17,8 +17,9 @@ use harness_report::{model::log::LogClock, wall};
 use harness_run::{
     coverage::{Coverage, Entered},
     load::LoadedRun,
-    scenario::{file::WrittenStep, outcome::StepLog},
+    scenario::outcome::StepLog,
 };
+use harness_workloads::scenario::WrittenStep;
 use serde::{Deserialize, Serialize};
 
 mod membership;

@@ -12,13 +12,11 @@
 
 use harness_core::{rate::Rate, verdict::Verdict};
 use harness_report::signature::Signature;
-use harness_run::{
-    scenario::file::{Condition, ScenarioFile, Versions},
-    shrink::{
-        candidate::{Candidate, CandidateSpace, Dimension, Proposal},
-        search::{Recurrence, SearchLimits, ShrinkSearch},
-    },
+use harness_run::shrink::{
+    candidate::{Candidate, CandidateSpace, Dimension, Proposal},
+    search::{Recurrence, SearchLimits, ShrinkSearch},
 };
+use harness_workloads::scenario::{Condition, ScenarioFile, Versions};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -188,8 +186,8 @@ fn space_of<'a>(trial: &Trial, is_runnable: &'a dyn Fn(&Candidate) -> bool) -> C
             (episode.faults().count(), names)
         }
         Trial::Play(play) => (play.moves.len(), play.variations.clone()),
-        // The walk of a finding is short from the start, and is only replayed.
-        Trial::Walk(_) => (0, Vec::new()),
+        // These are short from the start, and are only replayed.
+        Trial::Walk(_) | Trial::Interrupted(_) => (0, Vec::new()),
         // Trials are edited only with a base, and then nothing is shrunk.
         Trial::Edited(_) => (0, Vec::new()),
     };
@@ -218,7 +216,7 @@ fn reduced_trial(trial: &Trial, candidate: &Candidate) -> Option<Trial> {
     match trial {
         Trial::Episode(episode) => reduced_episode(episode, candidate).map(Trial::Episode),
         Trial::Play(play) => reduced_play(play, candidate).map(Trial::Play),
-        Trial::Walk(_) | Trial::Edited(_) => Some(trial.clone()),
+        Trial::Walk(_) | Trial::Interrupted(_) | Trial::Edited(_) => Some(trial.clone()),
     }
 }
 

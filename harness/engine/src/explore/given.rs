@@ -4,7 +4,8 @@
 //! vocabulary offers no episode that contradicts them. A search without targets makes no further random draws here.
 
 use harness_nemesis::targeting::NodeAlias;
-use harness_report::campaign::exploration::RunKind;
+use harness_report::campaign::exploration::{Exploration, RunKind};
+use harness_workloads::{check::Catalog, workload::membership::NamedChange};
 
 mod change;
 mod faults;
@@ -18,9 +19,33 @@ pub use self::{
 };
 use super::{
     episode::{DrawnChange, FIRST_LEADER},
+    survey,
     vocabulary::Vocabulary,
 };
-use crate::failure::Failure;
+use crate::{failure::Failure, request::RunRequest};
+
+/// The checks or situations that `--only` lists. In a search, it is taken for a change if it can be one.
+pub fn situations(
+    request: &RunRequest,
+    exploration: &Exploration,
+    catalog: &Catalog,
+) -> Vec<String> {
+    let only = request.options.get("only").and_then(|only| only.as_str());
+    let is_of_checks = |only: &&str| {
+        let first = only.split([',', '/']).next().unwrap_or_default();
+        catalog.named(first).is_some() && NamedChange::parse_for_membership(only).is_err()
+    };
+    let list = only.filter(|only| survey::is_alone(exploration) || is_of_checks(only));
+    let list = list.unwrap_or_default();
+    // The name of a situation may have commas in its setting, so it stands alone.
+    match list.contains('/') {
+        true => vec![list.trim().to_owned()],
+        false => list
+            .split_terminator(',')
+            .map(|name| name.trim().to_owned())
+            .collect(),
+    }
+}
 
 /// Refuses a given change or target that no run of the exploration could have.
 pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
@@ -44,7 +69,7 @@ pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
     for (_, lane) in &given.with_target {
         let is_follower = lane.target.alias(&vocabulary.all_nodes) == Some(NodeAlias::Follower);
         let needs_leader = is_follower || lane.target.needs_leader();
-        if needs_leader && vocabulary.capabilities.leader.is_none() {
+        if needs_leader && vocabulary.offer.capabilities.leader.is_none() {
             return Err(refusal(format!(
                 "the system does not say which node leads, so {lane} has no node; name a node, or leave the target out"
             )));
@@ -55,6 +80,15 @@ pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
 
 /// The kinds of runs that can keep to what the user has given, among those that `--kinds` names.
 pub fn run_kinds(vocabulary: &Vocabulary, wanted: &[RunKind]) -> Result<Vec<RunKind>, Failure> {
+    let is_of_check = |kind: &RunKind| matches!(kind, RunKind::Survey | RunKind::Episodes);
+    if !vocabulary.only_situations.is_empty() {
+        return match wanted.iter().all(is_of_check) {
+            true => Ok(wanted.to_vec()),
+            false => Err(Failure::usage(
+                "kinds: only the survey and episodes keep to the check of --only; leave --kinds out",
+            )),
+        };
+    }
     let has_faults_but_none_for_plays =
         !vocabulary.faults().is_empty() && vocabulary.faults_of_plays().is_empty();
     let reason = if vocabulary.given_change.is_some() {

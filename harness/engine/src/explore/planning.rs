@@ -12,7 +12,12 @@ use harness_workloads::{
     workload::{membership, set},
 };
 
-use super::{given, open, state::SearchState, survey, vocabulary::with_options};
+use super::{
+    given, open,
+    state::SearchState,
+    survey::{self, Survey},
+    vocabulary::with_options,
+};
 use crate::{
     failure::Failure,
     options::{change, declared},
@@ -42,7 +47,7 @@ const JOBS_OF_COSTLY_SYSTEM_PERCENT: usize = 60;
 
 /// The plan of an exploration. `given` has the options that choose the system and the lab; they are not varied.
 pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<CampaignPlan, Failure> {
-    let mut request = with_load(given)?;
+    let mut request = with_load(given, &exploration)?;
     let prepared = PreparedRun::new(&request)?;
     let system = prepared.config.system;
     let Some(lab) = &prepared.lab else {
@@ -73,6 +78,16 @@ pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<Campaign
     if let Some(file) = &exploration.kept_file {
         SearchState::read(file, system.name)?;
     }
+    let survey = Survey::whole(&vocabulary, false);
+    survey.validate(&vocabulary)?;
+    if !survey::is_alone(&exploration)
+        && !vocabulary.only_situations.is_empty()
+        && survey.to_interrupt(&vocabulary).is_empty()
+    {
+        return Err(Failure::usage(
+            "only: this check has no request that a fault could interrupt; try it with harness survey",
+        ));
+    }
     exploration.kinds = given::run_kinds(&vocabulary, &exploration.kinds)?;
     plan.exploration = Some(exploration);
     Ok(plan)
@@ -84,14 +99,16 @@ pub fn default_overtime(plan: &CampaignPlan) -> Duration {
 }
 
 /// Adds the exploration's load, and the best workload that the system offers.
-fn with_load(given: &RunRequest) -> Result<RunRequest, Failure> {
+fn with_load(given: &RunRequest, exploration: &Exploration) -> Result<RunRequest, Failure> {
     let mut request = RunRequest {
         in_pool: true,
         ..with_options(&given::without_change(given), &LOAD)
     };
     let system = PreparedRun::new(&request)?.config.system;
     let only = given.options.get("only").and_then(|only| only.as_str());
-    if only.is_some_and(|only| change::implies_holdings(system, only)) {
+    if !survey::is_alone(exploration)
+        && only.is_some_and(|only| change::implies_holdings(system, only))
+    {
         request = request.with(holdings::OPTION.name, true);
     }
     let offered = system.offered_workloads();

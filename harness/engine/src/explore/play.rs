@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use harness_core::view::Role;
-use harness_run::scenario::file::ScenarioFile;
+use harness_workloads::scenario::ScenarioFile;
 use harness_workloads::workload::{
     membership::{self, data},
     set,

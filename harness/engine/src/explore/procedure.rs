@@ -3,8 +3,8 @@
 use std::fmt;
 
 use harness_core::{membership::procedure::Procedure, operation::ClusterChange};
-use harness_run::scenario::file::WrittenStep;
 use harness_workloads::procedures;
+use harness_workloads::scenario::WrittenStep;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// It is stored as its name. A file from another program may name a procedure that this one lacks: such a file can be
@@ -67,6 +67,24 @@ impl NamedProcedure {
     /// The fewest members with which it may begin.
     pub fn members_min(self) -> usize {
         procedures::named(self.name).map_or(usize::MAX, |known| known.members_min)
+    }
+
+    /// The procedure that a step performs, with its member as the step names it.
+    pub fn of_step(step: &WrittenStep) -> Option<(Self, &str)> {
+        let own_fields = [
+            (Procedure::Upgrade, &step.upgrade),
+            (Procedure::Lose, &step.lose),
+            (Procedure::Rebuild, &step.rebuild),
+            (Procedure::Recover, &step.recover),
+            (Procedure::Readdress, &step.readdress),
+            (Procedure::Rename, &step.rename),
+            (Procedure::RotateCertificate, &step.rotate_certificate),
+        ];
+        let mut own = own_fields.into_iter();
+        let own =
+            own.find_map(|(procedure, member)| Some((procedure.as_str(), member.as_deref()?)));
+        let (name, member) = own.or_else(|| step.procedure.as_deref()?.split_once(':'))?;
+        Some((Self::find(name)?, member))
     }
 
     /// The step of a scenario that does it with this member. Only the built-in procedures have fields of their own.

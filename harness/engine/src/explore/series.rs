@@ -2,7 +2,7 @@
 //! compares a finding with the base, a try that shrinks a finding, or a new run of the search.
 //!
 //! `next` chooses the task, `request` turns it into a request for a run, and `record` learns from the run's end.
-//! `period` cuts runs short. With a base, `compare` has the tries, and `steer` aims the search at the change.
+//! `period` cuts runs short. With a base, `compare` has the tries.
 
 use std::{fs, time::Duration};
 
@@ -18,16 +18,22 @@ mod next;
 mod period;
 mod record;
 mod request;
-mod steer;
 mod survey;
 
 use self::period::Pacing;
 use super::{
-    base::share::Claim, episode::Episode, finding::SearchFinding, planning::default_overtime,
-    state::SearchState, survey::Survey, trial::Trial, vocabulary::Vocabulary,
+    base::share::Claim,
+    episode::Episode,
+    finding::SearchFinding,
+    planning::default_overtime,
+    state::SearchState,
+    survey::{Survey, SurveySituation},
+    trial::Trial,
+    vocabulary::Vocabulary,
 };
 use crate::{
     failure::Failure,
+    paired::Side,
     pool::{ChildEnd, ClassifiedSeries, Labs, Pool},
     request::RunRequest,
     stored_campaign::{StoredCampaign, recorder::CampaignRecorder},
@@ -66,6 +72,14 @@ enum ExplorerTask {
 }
 
 impl ExplorerTask {
+    fn side(&self) -> Side {
+        match self {
+            Self::BaseWalk { .. } => Side::Base,
+            Self::Compare { turn, .. } => Side::of_turn(*turn),
+            _ => Side::Change,
+        }
+    }
+
     fn trial(&self) -> &Trial {
         match self {
             Self::Search { trial, .. }
@@ -81,9 +95,13 @@ struct Explorer<'a> {
     recorder: CampaignRecorder<'a>,
     exploration: Exploration,
     vocabulary: Vocabulary,
+    /// Set if the base has checks of its own.
+    base_vocabulary: Option<Vocabulary>,
     survey: Survey,
     base_walks_started: usize,
     first_episodes: Vec<Episode>,
+    /// The situations that the search interrupts with a fault.
+    to_interrupt: Vec<SurveySituation>,
     state: SearchState,
     pool: &'a Pool,
     /// Whether `--stop-at-first` has stopped the pool. Any other stop is an interruption.
@@ -138,11 +156,20 @@ impl<'a> Explorer<'a> {
         let kept = &mut state.knowledge.kept;
         kept.retain(|kept| vocabulary.offers(&kept.episode));
 
+        let checks_of_base = exploration
+            .base
+            .as_ref()
+            .and_then(|base| base.checks.as_deref());
+        let base_vocabulary = checks_of_base
+            .map(|folder| vocabulary.on_base(folder))
+            .transpose()?;
+
         let durations_ms = campaign.runs.values().map(|run| run.duration_ms);
         Ok(Self {
             next_number: first_free_number(campaign, &exploration),
             longest_run_ms: durations_ms.max().unwrap_or(0),
             survey: Survey::of(&campaign.plan, &vocabulary),
+            to_interrupt: Survey::whole(&vocabulary, false).to_interrupt(&vocabulary),
             base_walks_started: 0,
             first_episodes: vocabulary.first_episodes(),
             recorder: CampaignRecorder::new(campaign, labs),
@@ -153,8 +180,15 @@ impl<'a> Explorer<'a> {
             failure: None,
             exploration,
             vocabulary,
+            base_vocabulary,
             state,
         })
+    }
+
+    /// Each side is judged by its own checks.
+    fn vocabulary_of(&self, side: Side) -> &Vocabulary {
+        let of_base = self.base_vocabulary.as_ref().filter(|_| side == Side::Base);
+        of_base.unwrap_or(&self.vocabulary)
     }
 
     /// Stores the state of the search. Returns the failure that ended the search, or else a failure to store.

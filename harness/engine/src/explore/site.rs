@@ -3,8 +3,9 @@
 use harness_run::{
     coverage::Entered,
     load::LoadedRun,
-    scenario::{Scenario, file::WrittenStep, outcome::StepLog},
+    scenario::{Scenario, outcome::StepLog},
 };
+use harness_workloads::scenario::WrittenStep;
 use serde::{Deserialize, Serialize};
 
 use super::{episode::Cue, feedback::Point};
@@ -43,7 +44,7 @@ impl Phases {
     /// A run whose scenario cannot be read has no phases.
     pub fn of(run: &LoadedRun) -> Self {
         let scenario = Scenario::of_run(&run.folder, &run.meta).ok().flatten();
-        let steps = scenario.as_ref().map(|scenario| &scenario.file.steps);
+        let steps = scenario.as_ref().map(|scenario| &scenario.written().steps);
         let log = StepLog::read(&run.folder).ok().flatten();
         let records = log.unwrap_or_default().steps;
         let mut starts_ns = Vec::from_iter(steps.is_some_and(Vec::is_empty).then_some(0));

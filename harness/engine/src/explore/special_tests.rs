@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use harness_core::campaign::{comparison::Base, exploration::Exploration};
-use harness_run::scenario::file::{Condition, ScenarioFile};
+use harness_workloads::scenario::{Condition, ScenarioFile};
 
 use super::{
     open, plan,

@@ -18,7 +18,6 @@ use super::{
     episode::Episode,
     finding::SearchFinding,
     knowledge::{FORMAT_VERSION, Knowledge},
-    steering::Steering,
     survey::SurveyProgress,
 };
 use crate::{
@@ -48,9 +47,6 @@ pub struct SearchState {
     /// The part of that time that went to old failures which the change does not touch.
     #[serde(default)]
     pub old_tries_ms: u64,
-    /// Empty without a base.
-    #[serde(default, skip_serializing_if = "Steering::is_empty")]
-    pub steering: Steering,
     /// Problems of the search itself, which the page shows.
     pub notes: Vec<String>,
     #[serde(default)]

@@ -2,7 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use harness_core::seed::Seed;
 use harness_report::{campaign::exploration::RunKind, signature::Signature};
-use harness_run::{scenario::file::Condition, shrink::search::Recurrence};
+use harness_run::shrink::search::Recurrence;
+use harness_workloads::scenario::Condition;
 
 use super::{
     draw::Drawing,

@@ -3,11 +3,15 @@
 use std::collections::BTreeMap;
 
 use harness_core::campaign::exploration::{RunKind, Spending};
-use harness_run::scenario::file::ScenarioFile;
+use harness_workloads::scenario::ScenarioFile;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    edit::EditedTrial, episode::Episode, play::Play, survey::Walk, vocabulary::Vocabulary,
+    edit::EditedTrial,
+    episode::Episode,
+    play::Play,
+    survey::{InterruptedCheck, Walk},
+    vocabulary::Vocabulary,
 };
 
 /// The percent of the labs' time that each kind of run gets. Most goes to plays, which aim at the consensus protocol.
@@ -44,13 +48,14 @@ pub enum Trial {
     Play(Play),
     /// Situations of the survey.
     Walk(Walk),
+    Interrupted(InterruptedCheck),
     Edited(Box<EditedTrial>),
 }
 
 impl Trial {
     pub fn kind(&self) -> RunKind {
         match self {
-            Self::Episode(_) => RunKind::Episodes,
+            Self::Episode(_) | Self::Interrupted(_) => RunKind::Episodes,
             Self::Play(play) if play.has_lanes() => RunKind::Lanes,
             Self::Play(_) => RunKind::Plays,
             Self::Walk(_) => RunKind::Survey,
@@ -79,6 +84,7 @@ impl Trial {
             Self::Episode(episode) => vocabulary.scenario(episode),
             Self::Play(play) => play.scenario(vocabulary),
             Self::Walk(walk) => walk.scenario(vocabulary),
+            Self::Interrupted(check) => check.scenario(vocabulary),
             Self::Edited(edited) => edited.scenario(vocabulary),
         }
     }
@@ -91,7 +97,7 @@ pub fn next_kind(
     spent: &BTreeMap<RunKind, Spending>,
     running: &[RunKind],
 ) -> RunKind {
-    let shares = if vocabulary.has_holdings {
+    let shares = if vocabulary.offer.has_holdings {
         SHARES_WITH_HOLDINGS
     } else if vocabulary.join_failures.is_empty() {
         USUAL_SHARES

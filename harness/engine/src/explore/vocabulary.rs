@@ -10,11 +10,10 @@ use std::{
     sync::Arc,
 };
 
-use harness_capabilities::Capabilities;
 use harness_core::membership::FailBy;
 use harness_nemesis::fault::options::PROCESS;
-use harness_run::scenario::file::ScenarioFile;
-use harness_workloads::procedures::wrong::Offer;
+use harness_workloads::scenario::ScenarioFile;
+use harness_workloads::{check::Catalog, systems::offer::SystemOffer};
 use rand::{Rng, RngCore, seq::IndexedRandom as _};
 use serde_json::Value;
 
@@ -22,15 +21,18 @@ mod discovery;
 mod first_episodes;
 mod kinds;
 mod offers;
+pub mod survey_settings;
 mod themes;
 
+use self::kinds::DEFAULT_FAULTS;
 pub use self::{
     discovery::with_options,
     kinds::{
-        BROKEN_DISK, FULL_DISK, KILL, NO_SPACE, PARTITION, PAUSE, STALL, WIPE, fault_of,
-        is_power_cut, is_write_error, split_process, storage_option, with_process,
+        BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, STALL, WIPE, fault_of, is_power_cut,
+        is_write_error, split_process, storage_option, with_process,
     },
     offers::is_writable,
+    survey_settings::{SurveySettings, setting_of_label},
     themes::{Theme, ThemedOptions},
 };
 use super::{
@@ -84,24 +86,13 @@ pub struct Variation {
     pub label: String,
     /// Only the options that the variation sets.
     pub options: BTreeMap<String, Value>,
-    /// The most voters that a cluster has with this variation.
-    pub voters: usize,
     /// The most stand-bys. Any further member is a spare.
     pub stand_bys: usize,
     /// False if the system then spreads a change more slowly than the checkers expect its sources to agree.
     pub allows_changes: bool,
     /// Whether each change waits for a longer heartbeat than in the plain setting.
     pub has_slow_changes: bool,
-    /// Whether it restricts the members to which an evacuation may move instances.
-    pub places_instances: bool,
-}
-
-/// What the survey tries with holdings, in a search whose other clusters have none.
-#[derive(Clone, Default)]
-pub struct HoldingsOffer {
-    /// Each turns the holdings on.
-    pub variations: Vec<Variation>,
-    pub procedures: Vec<NamedProcedure>,
+    pub offer: Arc<SystemOffer>,
 }
 
 #[derive(Clone)]
@@ -116,22 +107,20 @@ pub struct Vocabulary {
     pub variations: Vec<Variation>,
     /// The data workloads.
     pub workloads: Vec<&'static str>,
-    /// The most voters that a cluster of the plain setting has.
-    pub voters: usize,
-    pub capabilities: Capabilities,
+    /// What the system offers in the plain setting. If its clusters hold instances, the search is about those.
+    pub offer: Arc<SystemOffer>,
     /// Whether members can join and leave. Otherwise all nodes are members.
     pub has_changes: bool,
-    /// Whether the clusters hold instances. The search is then about those.
-    pub has_holdings: bool,
-    /// Empty if the system has no holdings, or if the user has set that option.
-    pub optional_holdings: HoldingsOffer,
+    /// The system's checks, and one for each procedure that has none.
+    pub catalog: Arc<Catalog>,
+    pub survey_settings: SurveySettings,
+    /// The checks and situations to which `--only` limits a survey or a search. Empty for all.
+    pub only_situations: Vec<String>,
     /// Whether the user has left the size of the lab to the harness.
     pub can_add_nodes: bool,
     /// The ways in which a join can be made to fail.
     pub join_failures: Vec<FailBy>,
     pub procedures: Vec<NamedProcedure>,
-    /// The wrong requests that the system knows.
-    pub wrong_requests: Vec<Offer>,
     /// Whether runs take `--sql`, `--ballast` and the steps that send special SQL.
     pub has_sql: bool,
     /// The themes that this system offers.
@@ -141,8 +130,6 @@ pub struct Vocabulary {
     pub given_faults: GivenFaults,
     /// Set if `--only` limits the search to one change.
     pub given_change: Option<GivenChange>,
-    /// Whether restoring a saved cluster is faster than forming a new one.
-    pub restores: bool,
     /// A run of the plain setting. It has the system and the lab that all runs share.
     pub plain_run: Arc<PreparedRun>,
 }
@@ -176,19 +163,19 @@ impl Vocabulary {
 
     /// Whether the system can say which node leads.
     pub fn reports_leader(&self) -> bool {
-        self.capabilities.leader.is_some()
+        self.offer.has("leader")
     }
 
     /// Whether the harness can assign roles and remove members by requests to raft itself, as on dqlite.
     pub fn exposes_raft(&self) -> bool {
-        let membership = self.capabilities.membership.as_ref();
-        membership.is_some_and(|membership| membership.exposes_raft())
+        self.offer.has("raft")
     }
 
-    /// Whether a member can be asked to remove itself.
-    pub fn can_leave(&self) -> bool {
-        let membership = self.capabilities.membership.as_ref();
-        membership.is_some_and(|membership| membership.can_leave())
+    /// Whether a check may inject this kind of fault. The validation of the check refuses one that no run has.
+    pub fn permits_in_check(&self, kind: &str) -> bool {
+        let is_chosen_by_search =
+            !self.given_faults.kinds.is_empty() || DEFAULT_FAULTS.contains(&kind);
+        !is_chosen_by_search || self.settings.iter().any(|setting| setting.has(kind))
     }
 
     /// Every change that the search may request for this node, whether or not the node is a member.
@@ -196,7 +183,7 @@ impl Vocabulary {
         let mut changes = Vec::new();
         if self.has_changes {
             changes.extend([DrawnChange::Join(node, None), DrawnChange::Remove(node)]);
-            if self.can_leave() {
+            if self.offer.can_leave() {
                 changes.push(DrawnChange::Leave(node));
             }
             changes.push(DrawnChange::ForceRemove(node));
@@ -218,7 +205,7 @@ impl Vocabulary {
 
     /// Draws whether a fault of this kind targets a single process, and which. Returns the kind with that option.
     pub fn draw_process(&self, kind: &str, target: Victim, rng: &mut dyn RngCore) -> String {
-        let processes = self.capabilities.processes();
+        let processes = self.offer.capabilities.processes();
         let takes_process = fault_of(kind).is_some_and(|fault| fault.options.contains(&PROCESS));
         let (numerator, denominator) = RATIO_OF_SINGLE_PROCESS;
         let targets_single_process =

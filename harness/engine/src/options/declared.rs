@@ -12,6 +12,9 @@ use harness_workloads::{
 
 use crate::{builds::BuildPaths, changed_lines};
 
+/// The option that names folders of checks.
+pub(crate) const CHECKS: &str = "checks";
+
 pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         "system",
@@ -35,6 +38,11 @@ pub const COMMON: &[OptionSpec] = &[
         "Take options, lanes and steps from a scenario; see `harness scenario`",
     ),
     OptionSpec::new("variant", Type::Text("NAME"), "Variant of the scenario"),
+    OptionSpec::new(
+        CHECKS,
+        Type::Paths("DIR"),
+        "A folder of your own checks, besides harness-checks in --source or beside the system's file; repeatable",
+    ),
     OptionSpec::new(
         "nodes",
         Type::Count("N"),

@@ -100,7 +100,7 @@ impl NamedScenario {
 
     /// What [`Self::find`] takes.
     pub fn name(&self) -> String {
-        match self.scenario.variant() {
+        match self.scenario.written_variant() {
             Some(variant) => format!("{}:{}", self.source, variant.name),
             None => self.source.clone(),
         }
@@ -108,7 +108,7 @@ impl NamedScenario {
 
     /// Only itself if a variant is selected.
     pub fn with_variants(self) -> Vec<Self> {
-        if self.scenario.variant().is_some() {
+        if self.scenario.written_variant().is_some() {
             return vec![self];
         }
         let named = |scenario| Self {
@@ -247,7 +247,7 @@ pub fn merge(values: &mut Values, configured: &Values) -> Result<Option<NamedSce
     };
     let mut named = NamedScenario::find(given)?;
     named.scenario = named.scenario.select(variant)?;
-    if let Some(variant) = named.scenario.variant() {
+    if let Some(variant) = named.scenario.written_variant() {
         values.set("variant", variant.name.as_str());
     }
     // The scenario's options depend on the suite, which its options for all suites may choose.

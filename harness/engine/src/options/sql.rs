@@ -11,7 +11,7 @@ use harness_workloads::{
 
 /// Completes the refusal of an option or a step.
 pub(crate) const NEEDS_SQL: &str =
-    "needs clients that speak dqlite's protocol, which this system or its options lack";
+    "needs the harness's own SQL clients, which this system or its options lack";
 
 /// Whether the workload's clients send SQL to a server that understands all of dqlite's protocol.
 pub(crate) fn has_sql(configured: &Configured, workload: &Arc<dyn Workload>) -> bool {

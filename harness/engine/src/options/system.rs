@@ -1,8 +1,11 @@
 //! Choosing the system of a command, and refusing options that belong to another.
 
+use std::path::PathBuf;
+
 use harness_config::options::{OptionError, OptionOrigin, OptionSpec, Values};
 use harness_core::suggest::nearest;
 use harness_workloads::{
+    check,
     systems::{self, Configured, SystemDescriptor, from_file},
     workload,
 };
@@ -12,7 +15,7 @@ use super::{
     declared::{self, OwnedOption},
     file,
 };
-use crate::failure::Failure;
+use crate::{builds::BuildPaths, failure::Failure, paths::absolute};
 
 /// The system of a command other than `run`.
 #[derive(Clone)]
@@ -27,6 +30,7 @@ impl ChosenSystem {
     /// Configures the named system. Variables of other systems are ignored: they are set for other commands.
     pub fn new(name: &str, given: &Values) -> Result<Self, Failure> {
         let descriptor = find_system(name)?;
+        register_checks(descriptor, given)?;
         let mut values = given.clone();
         values.set(
             "system",
@@ -54,7 +58,7 @@ impl ChosenSystem {
 
     /// Whether its clusters can be saved and restored, as `sweep` and `trace --only` need.
     fn can_restore(&self) -> bool {
-        self.configured.on(&[]).save_restore().is_some()
+        self.configured.offer().can_restore
     }
 
     /// Refuses a system whose clusters cannot be restored; `command` is what needs that.
@@ -69,6 +73,17 @@ impl ChosenSystem {
             others.join(" or --system ")
         )))
     }
+}
+
+/// Makes the user's tours known as procedures, which options may name. Returns the folders of the user's checks.
+pub(super) fn register_checks(
+    system: &SystemDescriptor,
+    values: &Values,
+) -> Result<Vec<PathBuf>, Failure> {
+    let given = BuildPaths::parse(values.text(declared::CHECKS).unwrap_or_default());
+    let folders = check::folders_of(system, given.map(absolute).into());
+    check::tour::register(system, &folders)?;
+    Ok(folders)
 }
 
 fn restorable_systems() -> impl Iterator<Item = &'static str> {

@@ -2,7 +2,7 @@
 
 use harness_config::options::unquoted;
 use harness_core::{
-    meta::record::SettingOrigin,
+    meta::record::{Measurements, SettingOrigin},
     verdict::{Verdict, VerdictFile},
 };
 use harness_report::{
@@ -82,10 +82,22 @@ pub(super) fn view(run: &LoadedRun, verdict: &VerdictFile, model: &Model) -> Opt
     let signatures: Vec<String> = model.signatures.iter().map(|one| one.id.clone()).collect();
     let judged = outcome::judge_with(&scenario, run, Some(verdict), &signatures);
     let variant = scenario
-        .variant()
+        .written_variant()
         .map(|one| format!("{}. {}", one.name, one.summary));
-    let file = std::sync::Arc::unwrap_or_clone(scenario.file);
+    let file = scenario.written().clone();
+    let failed = Measurements::of(&run.meta).step_facts.failed_assertion;
+    let failed = failed.unwrap_or_default();
+    let place = [failed.place, failed.request]
+        .into_iter()
+        .filter(|it| !it.is_empty());
+    let on_node = failed.node.map(|node| format!(" on {node}"));
     let mut facts = vec![
+        (
+            "failed step",
+            Vec::from_iter(place).join(": ") + &on_node.unwrap_or_default(),
+        ),
+        ("expected", failed.expected),
+        ("actual", failed.actual),
         ("variant", variant.unwrap_or_default()),
         ("summary", file.summary),
         ("symptoms", file.symptoms),

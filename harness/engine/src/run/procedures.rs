@@ -8,11 +8,8 @@ use harness_lab::{
     provider::{LabError, LabProgress},
 };
 use harness_workloads::{
-    procedures::{named, own, wrong},
-    systems::{
-        System,
-        alterations::{Release, ReleaseSource},
-    },
+    procedures::{named, own},
+    systems::alterations::{Release, ReleaseSource},
     workload::membership::MembershipParameters,
 };
 
@@ -36,15 +33,14 @@ impl PreparedRun {
         } else {
             "changes"
         };
-        let configured = self.config.configured.on(&[]);
         for procedure in &planned {
-            if let Some(why) = named(procedure).and_then(|known| known.obstacle(&*configured)) {
+            if let Some(why) = self.config.offer.lacking_procedures.get(procedure) {
                 return Err(Failure::usage(format!(
                     "{option}: {system} offers no {procedure}: {why}; leave it out, or choose another --system"
                 )));
             }
         }
-        self.check_wrong_requests(&*configured)?;
+        self.check_wrong_requests()?;
         let built_in = self.lab.as_ref().and_then(|lab| lab.built_in());
         let changing = |change| {
             let mut known = planned.iter().filter_map(|name| named(name));
@@ -83,8 +79,14 @@ impl PreparedRun {
     }
 
     /// Refuses a step that names a wrong request which the system lacks.
-    fn check_wrong_requests(&self, system: &dyn System) -> Result<(), Failure> {
-        let offered = Vec::from_iter(wrong::offered(system).iter().map(|offer| offer.name));
+    fn check_wrong_requests(&self) -> Result<(), Failure> {
+        let offered = Vec::from_iter(
+            self.config
+                .offer
+                .wrong_requests
+                .iter()
+                .map(|offer| offer.name),
+        );
         let mut named = self.script.wrong_requests().into_iter();
         match named.find(|(_, request)| !offered.contains(&request.name())) {
             None => Ok(()),

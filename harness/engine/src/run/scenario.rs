@@ -4,7 +4,10 @@ use harness_config::options::OptionOrigin;
 use harness_core::meta::record::RecordedScenario;
 use harness_lab::{image::Suite, provider::LabSpec};
 use harness_nemesis::plan::Lane;
-use harness_run::scenario::script::{self, Script, ScriptTarget};
+use harness_run::scenario::{
+    Scenario,
+    script::{self, Script, ScriptTarget},
+};
 
 use super::PreparedRun;
 use crate::{
@@ -45,6 +48,15 @@ impl PreparedRun {
                     Some(OptionOrigin::File(file, _)) => file != named.scenario.document.file(),
                     Some(OptionOrigin::Implied(_)) | None => false,
                 });
+        let script = self.compile(&named.scenario)?;
+        if !is_overridden {
+            options::conditions::check_reproducible(&named.scenario, &self.config)?;
+        }
+        Ok(script)
+    }
+
+    /// Validates the steps of any scenario against this run's nodes, system and workload.
+    pub(crate) fn compile(&self, scenario: &Scenario) -> Result<Script, Failure> {
         let workload = &*self.config.workload;
         let check_fault = |lane: &Lane| {
             let fault = RequestedFaults::of_lanes(vec![lane.clone()]);
@@ -61,11 +73,7 @@ impl PreparedRun {
             workload,
             check_fault: &check_fault,
         };
-        let script = script::compile(&named.scenario, &target)?;
-        if !is_overridden {
-            options::conditions::check_reproducible(&named.scenario, &self.config)?;
-        }
-        Ok(script)
+        Ok(script::compile(scenario, &target)?)
     }
 
     /// The faults of lanes and of steps.
@@ -99,7 +107,7 @@ impl PreparedRun {
     /// The scenario of this run, as its configuration stores it.
     pub(super) fn recorded_scenario(&self) -> Option<RecordedScenario> {
         let named = self.scenario.as_ref()?;
-        let title = named.scenario.file.title.clone();
+        let title = named.scenario.written().title.clone();
         Some(RecordedScenario::new(named.name(), title, self.column()))
     }
 }

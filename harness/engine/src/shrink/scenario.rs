@@ -3,10 +3,8 @@
 use std::path::PathBuf;
 
 use harness_nemesis::plan::lanes::recorded::recorded_lanes;
-use harness_run::{
-    scenario::file::{Condition, ScenarioFile, Versions},
-    shrink::candidate::Candidate,
-};
+use harness_run::shrink::candidate::Candidate;
+use harness_workloads::scenario::{Condition, ScenarioFile, Versions};
 
 use super::{FailingRun, ShrinkJournal};
 use crate::{failure::Failure, run::PreparedRun};

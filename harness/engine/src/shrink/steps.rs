@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use harness_config::yaml::Document;
 use harness_run::scenario::{
     Scenario,
-    file::{Condition, ScenarioFile, WrittenStep},
     script::{self, ScriptTarget},
 };
+use harness_workloads::scenario::{Condition, ScenarioFile, WrittenStep};
 
 use crate::{failure::Failure, recorded::RecordedRun};
 
@@ -23,8 +23,8 @@ impl RecordedSteps {
         else {
             return Ok(None);
         };
-        let mut file = ScenarioFile::clone(&scenario.file);
-        let variant = scenario.variant().cloned().unwrap_or_default();
+        let mut file = scenario.written().clone();
+        let variant = scenario.written_variant().cloned().unwrap_or_default();
         let suite = recorded
             .config
             .values

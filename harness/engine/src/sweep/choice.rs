@@ -91,7 +91,7 @@ impl SweepChoice<'_> {
         self.check_release(change.name)?;
         let named = self.points.map(names_in).transpose()?.unwrap_or_default();
         let default_members = default_members(change.name, workload.is_some(), system);
-        let unchanged = PointSetup::new(&*system.configured.on(&[])).unchanged;
+        let unchanged = PointSetup::with_timing(system.configured.offer().timing).unchanged;
         let mut head = SweepHead {
             format_version: FORMAT_VERSION,
             system: system.descriptor.name.to_owned(),

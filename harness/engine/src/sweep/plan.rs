@@ -63,7 +63,7 @@ impl SweepPlan {
     pub fn of(head: &SweepHead, system: &ChosenSystem) -> Result<Self, Failure> {
         let change = parse_change(head.change())?;
         let fault = parse_fault(&format!("{}:{}", head.nemesis(), head.target()))?;
-        let capabilities = system.configured.on(&[]).capabilities();
+        let capabilities = system.configured.offer().capabilities;
         check_process(&capabilities, head.process())?;
         let mut plan = Self {
             change,

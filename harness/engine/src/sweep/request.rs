@@ -80,7 +80,7 @@ impl SweepRequest {
                 .map_err(|error| Failure::usage(format!("match: {}", chain(&error))))?,
         };
         Ok(Self {
-            settle_limit: PointSetup::new(&*system.configured.on(&[])).settle_limit,
+            settle_limit: PointSetup::with_timing(system.configured.offer().timing).settle_limit,
             system,
             head,
             points,

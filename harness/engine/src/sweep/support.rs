@@ -53,7 +53,7 @@ pub(super) fn check_fault(
     kind.check_machines(lab.traits().has_machines)
         .map_err(refusal)?;
     check_needed_option(request, plan)?;
-    let capabilities = request.system.configured.on(&[]).capabilities();
+    let capabilities = request.system.configured.offer().capabilities;
     if plan.victim_needs_leader() && capabilities.leader.is_none() {
         return Err(Failure::usage(format!(
             "nemesis: {} does not say which node leads, so the target {} cannot be found; write subject, or the name of a node",

@@ -41,6 +41,7 @@ use harness_nemesis::{
 use harness_workloads::{
     client::Clients,
     judges,
+    scenario::FinalPhase,
     systems::{System, SystemError, alterations::Release},
     workload::Workload,
 };
@@ -64,7 +65,7 @@ use crate::{
     live::LiveProgress,
     recorder::{RecordError, Recorder},
     sampler::{SampleError, Sampler},
-    scenario::{file::FinalPhase, script::Script},
+    scenario::script::Script,
     stats::Stats,
     store::{RunFolder, StoreError},
 };

@@ -15,7 +15,7 @@ use harness_nemesis::{
     exec::{HealReport, Stage},
     plan::Planned,
 };
-use harness_workloads::systems::System;
+use harness_workloads::systems::{System, SystemTiming};
 use tokio::time::sleep;
 
 use super::{ActiveRun, ConductError, form, interrupt};
@@ -51,7 +51,12 @@ pub struct PointSetup {
 
 impl PointSetup {
     pub fn new(system: &dyn System) -> Self {
-        let heartbeat = system.timing().map_or(HEARTBEAT, |timing| timing.heartbeat);
+        Self::with_timing(system.timing())
+    }
+
+    #[doc(hidden)]
+    pub fn with_timing(timing: Option<SystemTiming>) -> Self {
+        let heartbeat = timing.map_or(HEARTBEAT, |timing| timing.heartbeat);
         Self {
             ready: None,
             unchanged: heartbeat * UNCHANGED_HEARTBEATS + UNCHANGED_MARGIN,

@@ -25,6 +25,7 @@ use harness_lab::{Node, remedy::chain};
 use harness_nemesis::exec::Members;
 use harness_workloads::{
     client::{Clients, Completion, Invocation},
+    scenario::{ClusterCheck, Pick},
     systems::System,
     workload::set,
 };
@@ -35,7 +36,6 @@ use tokio::{
 };
 
 use super::{
-    file::{ClusterCheck, Pick},
     script::{ITSELF, LEADER, NOT, ScriptStep, StepRequest, parse_view, substitute},
     shell,
 };
@@ -99,7 +99,11 @@ impl StepCluster {
     }
 
     /// The nodes that a text such as `n1+$old+leader` names. Without a text, all members.
-    async fn resolve(&self, text: Option<&str>, picked: &PickedNodes) -> Result<Vec<Node>, String> {
+    pub(super) async fn resolve(
+        &self,
+        text: Option<&str>,
+        picked: &PickedNodes,
+    ) -> Result<Vec<Node>, String> {
         let members = self.current_members();
         let Some(text) = text else {
             return Ok(members);
@@ -274,13 +278,22 @@ impl StepCluster {
                 let member = self.resolve(Some(member), picked).await?;
                 self.assign(&via[0], &member[0], *role, within).await
             }
-            StepRequest::Send { f, variety } => {
+            StepRequest::Send { f, variety, .. } => {
                 let plain = self.system.clients(&self.nodes, &set::workload());
                 let varied = variety.as_ref().and_then(|variety| plain.with_sql(variety));
                 let clients = varied.unwrap_or(plain);
-                let thread = self.index_of(&chosen.unwrap_or_default())?;
-                self.operation(&*clients, thread, f, Value::Null, step.within)
-                    .await
+                let mut result = (Outcome::Ok, String::new());
+                for node in &asked {
+                    let thread = self.index_of(node.name.as_str())?;
+                    let sent = self
+                        .operation(&*clients, thread, f, Value::Null, step.within)
+                        .await?;
+                    // The step has the first outcome that is not `ok`.
+                    if result.0 == Outcome::Ok {
+                        result = sent;
+                    }
+                }
+                Ok(result)
             }
             StepRequest::Transfer { to } => {
                 let system = self

@@ -22,6 +22,8 @@ use harness_nemesis::{
     targeting::{Selector, Target},
 };
 use harness_workloads::{
+    check::{question::Question, tour::OTHER},
+    scenario::{FinalPhase, NodeRole, WrittenStep, written},
     sql::variety::SqlVariety,
     systems::SystemDescriptor,
     workload::{
@@ -31,9 +33,7 @@ use harness_workloads::{
 };
 
 use super::{
-    FieldPath, FieldTable, Scenario, below,
-    file::{Expected, FinalPhase, WrittenStep, written},
-    pattern,
+    FieldPath, FieldTable, Scenario, below, pattern,
     script::{
         ALL, FaultAction, ITSELF, LEADER, NOT, SETTLED, Script, ScriptStep, StepAction,
         StepRequest, is_name_character, parse_fault, parse_view, substitute,
@@ -56,6 +56,7 @@ macro_rules! request {
 
 const KINDS: &FieldTable = &[
     ("phase", &[]),
+    ("begin", &[]),
     ("wait", &[]),
     ("load", &[]),
     ("pick", &["as", "via", "within", "expect", "force"]),
@@ -77,7 +78,22 @@ const KINDS: &FieldTable = &[
     ("await", &["within", "expect"]),
     ("check", request!("via")),
     ("view", request!("via")),
-    ("shell", request!("via")),
+    (
+        "ask",
+        request!(
+            "via",
+            "body",
+            "status",
+            "shows",
+            "lacks",
+            "equals",
+            "port",
+            "caller",
+            "presents",
+            "connection"
+        ),
+    ),
+    ("shell", request!("via", "shows", "lacks", "equals")),
     ("repeat", &["steps"]),
 ];
 
@@ -112,6 +128,11 @@ pub fn compile(scenario: &Scenario, target: &ScriptTarget<'_>) -> Result<Script,
     })
 }
 
+/// Whether the step's answer is compared, node by node. Any other `shell` may change a node, and has one answer for all.
+fn is_question(step: &WrittenStep) -> bool {
+    step.compares() || (step.shell.is_some() && step.from.is_some())
+}
+
 struct StepCompiler<'a> {
     scenario: &'a Scenario,
     target: &'a ScriptTarget<'a>,
@@ -137,16 +158,6 @@ impl StepCompiler<'_> {
         substitute(text, |name| {
             self.constants.get(name).map(ToString::to_string)
         })
-    }
-
-    /// The length of [`Self::expand`]'s result or a little more, without making it.
-    fn expanded_bytes(&self, text: &str) -> usize {
-        let mut inserted = 0;
-        substitute(text, |name| {
-            inserted += self.constants.get(name).map_or(0, |value| value.len());
-            None
-        });
-        text.len() + inserted
     }
 
     fn count_text(&mut self, field: &'static str, bytes: usize) -> Result<(), YamlError> {
@@ -200,8 +211,8 @@ impl StepCompiler<'_> {
 
     fn step(&mut self, step: &WrittenStep, kind: &'static str) -> Result<ScriptStep, YamlError> {
         let mut fields = written(step);
-        let texts = fields.values().filter_map(|value| value.as_str());
-        self.count_text(kind, texts.map(|text| self.expanded_bytes(text)).sum())?;
+        fields.remove("from");
+        self.count_text(kind, step.bytes_with(&self.constants))?;
         let value = self.expand(&unquoted(&fields.remove(kind).unwrap_or_default()));
         let mut text = format!("{kind} {}", value.trim());
         for (name, value) in fields {
@@ -228,11 +239,13 @@ impl StepCompiler<'_> {
                 .range("within", step.within.as_deref())?
                 .map(|(_, ms)| Duration::from_millis(ms)),
             background: step.background,
-            expected: step.assert.or(step.expect).unwrap_or(Expected::Ok),
+            expected: step.expected(),
             matches: matches
                 .transpose()
                 .map_err(|reason| self.error("matches", reason))?,
-            is_assertion: step.assert.is_some(),
+            is_assertion: step.is_assertion(),
+            needs: step.needs.clone(),
+            place_in_check: step.from.clone(),
             picks_named_nodes: step.force,
         };
         self.declare(step)?;
@@ -294,12 +307,25 @@ impl StepCompiler<'_> {
         words: &[&str],
         several: bool,
     ) -> Result<String, YamlError> {
-        let known = [&self.node_names(), words].concat();
+        let roles = NodeRole::ALL
+            .into_iter()
+            .filter(|role| *role != NodeRole::Each || field == "via");
+        let known = [
+            &self.node_names(),
+            words,
+            &Vec::from_iter(roles.map(NodeRole::as_str)),
+        ]
+        .concat();
         let names = self.names(field, "node", text, &known)?;
-        if names.len() > 1 && !several {
+        let is_each = names.iter().any(|name| self.is_each(name));
+        if (names.len() > 1 || is_each) && !several {
             return Err(self.error(field, "takes one node here; write a step for each"));
         }
         Ok(names.join("+"))
+    }
+
+    fn is_each(&self, name: &str) -> bool {
+        name == NodeRole::Each.as_str() && self.target.nodes.iter().all(|node| node != name)
     }
 
     fn names(
@@ -325,6 +351,7 @@ impl StepCompiler<'_> {
     fn via(&self, step: &WrittenStep, kind: &'static str) -> Result<Option<String>, YamlError> {
         let Some(via) = &step.via else {
             return match kind {
+                _ if is_question(step) => Ok(None),
                 "shell" | "send" => Err(self.error(kind, "needs a node; add via: NODE")),
                 _ => Ok(None),
             };
@@ -337,6 +364,8 @@ impl StepCompiler<'_> {
             )));
         }
         match kind {
+            _ if is_question(step) => self.nodes("via", &via, &[LEADER, OTHER], true),
+            "send" if self.is_each(&via) => Ok(via),
             "remove" => self.nodes("via", &via, &[LEADER, ITSELF], false),
             _ => self.nodes(
                 "via",
@@ -358,7 +387,7 @@ impl StepCompiler<'_> {
             let known: Vec<&str> = known.iter().map(String::as_str).collect();
             self.names(kind, what, &value, &known)
         };
-        if self.target.system.simulated && matches!(kind, "fault" | "shell" | "transfer") {
+        if self.target.system.simulated && matches!(kind, "fault" | "ask" | "shell" | "transfer") {
             return Err(self.error(
                 kind,
                 "needs real nodes, and the simulated system has none; choose another system",
@@ -369,6 +398,13 @@ impl StepCompiler<'_> {
         }
         Ok(match kind {
             "phase" => StepAction::Phase,
+            "begin" => StepAction::Begin(value),
+            _ if is_question(step) => {
+                let question = Question::parse(&step.with_constants(&self.constants));
+                StepAction::Ask(Box::new(
+                    question.map_err(|(field, why)| self.error(field, why))?,
+                ))
+            }
             "wait" if value == SETTLED => StepAction::Request(StepRequest::Settled),
             "wait" => StepAction::Wait {
                 range_ms: self.range(kind, Some(&value))?.unwrap_or_default(),
@@ -461,9 +497,11 @@ impl StepCompiler<'_> {
             "send" if value == DATA_WRITE || value == "read" => StepRequest::Send {
                 f: value,
                 variety: None,
+                nodes_max: self.target.nodes.len(),
             },
             "send" => StepRequest::Send {
                 f: DATA_WRITE.to_owned(),
+                nodes_max: self.target.nodes.len(),
                 variety: Some(SqlVariety::of_send(&value).ok_or_else(|| {
                     let of_sql = SqlVariety::sends().join(", ");
                     self.error(kind, format!("write add or read, or one of {of_sql}"))
@@ -474,7 +512,7 @@ impl StepCompiler<'_> {
             },
             "view" => {
                 let node = value.split(':').nth(1);
-                node.map(|node| self.nodes(kind, node, &[], false))
+                node.map(|node| self.names(kind, "node", node, &self.node_names()))
                     .transpose()?;
                 parse_view(&self.with_any_node(&value))
                     .map_err(|reason| self.error(kind, reason))?;

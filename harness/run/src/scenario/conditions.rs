@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use harness_checkers::registry;
 use harness_config::yaml::{YamlError, YamlStep};
-use harness_core::{membership::invariants::INVARIANTS, signature::Signature};
+use harness_core::membership::invariants::INVARIANTS;
+use harness_workloads::scenario::{Condition, checker_names};
 
-use super::{FieldPath, FieldTable, Scenario, below, file::Condition, pattern, unknown};
+use super::{FieldPath, FieldTable, Scenario, below, pattern, unknown};
 
 const KINDS: &FieldTable = &[
     ("invariant", &["witness", "matches"]),
@@ -19,33 +19,6 @@ const KINDS: &FieldTable = &[
     ("any", &[]),
     ("not", &[]),
 ];
-
-impl Condition {
-    /// Holds if a run has this signature. It names the checker too, so that only that one must have judged a try.
-    pub fn of_signature(signature: &Signature) -> Self {
-        let by_id = Self {
-            signature: Some(signature.id.clone()),
-            ..Self::default()
-        };
-        if !checker_names().contains(signature.checker.as_str()) {
-            return by_id;
-        }
-        let by_checker = Self {
-            checker: Some(signature.checker.clone()),
-            ..Self::default()
-        };
-        Self {
-            all: vec![by_checker, by_id],
-            ..Self::default()
-        }
-    }
-}
-
-/// What `checker:` accepts.
-fn checker_names() -> BTreeSet<&'static str> {
-    let invariants = INVARIANTS.iter().map(|invariant| invariant.name);
-    invariants.chain(registry::names()).collect()
-}
 
 impl Scenario {
     /// The conditions of `reproduced` and `false-alarm` with all inner ones, in the file's order.
@@ -73,7 +46,7 @@ impl Scenario {
     }
 
     fn has_assertion(&self) -> bool {
-        self.all_steps().iter().any(|step| step.assert.is_some())
+        self.all_steps().iter().any(|step| step.is_assertion())
     }
 }
 

@@ -4,13 +4,14 @@
 //! 2. An operation is never cut short: it completes or times out, as in the interpreter.
 //! 3. When [`StepDriver::run`] returns, no step runs and every step's fault was healed or left to the final heal.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, pin::Pin, sync::Arc, time::Duration};
 
 use harness_core::{history::Outcome, order::OrderBy, seed::Seed};
 use harness_nemesis::{
     exec::{Executor, StartedFault},
     plan::Planned,
 };
+use harness_workloads::{check::asker::Reply, systems::offer};
 use rand::Rng;
 use tokio::{
     sync::Notify,
@@ -23,6 +24,8 @@ use super::{
     actions::{PickedNodes, StepAttempt, WITHIN},
     gate::LoadSwitch,
     outcome::{RequiredFault, StepLog, StepRecord},
+    questions::CurrentCheck,
+    roles::{Roles, has_roles},
     script::{
         ALL, FaultAction, Script, ScriptStep, StepAction, StepRequest, parse_fault, substitute,
         without_repeats,
@@ -51,10 +54,9 @@ impl Script {
             StepAction::Request(
                 StepRequest::Join { members, .. } | StepRequest::Remove { members, .. },
             ) => members.split('+').count() as u64 + 1,
+            StepAction::Request(StepRequest::Send { nodes_max, .. }) => *nodes_max as u64,
             StepAction::Request(
-                StepRequest::Send { .. }
-                | StepRequest::Procedure { .. }
-                | StepRequest::AddedProcedure { .. },
+                StepRequest::Procedure { .. } | StepRequest::AddedProcedure { .. },
             ) => 1,
             StepAction::Request(StepRequest::WrongRequests { list, .. }) => {
                 list.operations_max() as u64
@@ -65,11 +67,21 @@ impl Script {
     }
 }
 
-struct BackgroundStep<'a> {
-    step: &'a ScriptStep,
+/// How a step has ended.
+enum StepEnd {
+    Attempt(StepAttempt),
+    Reply(Reply),
+    /// The system lacks this word of the step's `needs`.
+    PassedOver(String),
+}
+
+type StepWork = Pin<Box<dyn Future<Output = StepEnd> + Send>>;
+
+struct BackgroundStep {
+    step: ScriptStep,
     start_ns: u64,
     /// Returns the time of its end too.
-    task: JoinHandle<(StepAttempt, u64)>,
+    task: JoinHandle<(StepEnd, u64)>,
 }
 
 pub struct StepDriver<'a> {
@@ -79,7 +91,8 @@ pub struct StepDriver<'a> {
     seed: Seed,
     picked: PickedNodes,
     faults: Vec<(&'a ScriptStep, StartedFault)>,
-    background: Vec<BackgroundStep<'a>>,
+    background: Vec<BackgroundStep>,
+    check: CurrentCheck,
     /// By their place in the file.
     required: BTreeMap<&'a str, RequiredFault>,
     log: StepLog,
@@ -102,6 +115,7 @@ impl<'a> StepDriver<'a> {
             faults: Vec::new(),
             has_settled: Arc::default(),
             background: Vec::new(),
+            check: CurrentCheck::default(),
             required: BTreeMap::new(),
             log: StepLog::default(),
         }
@@ -114,6 +128,7 @@ impl<'a> StepDriver<'a> {
                 text,
                 ..
             }) = &step.action
+                && offer::lacking(&*self.cluster.system, &step.needs).is_none()
             {
                 let fault = RequiredFault {
                     line: step.line,
@@ -162,48 +177,34 @@ impl<'a> StepDriver<'a> {
     }
 
     async fn run_step(&mut self, number: u32, step: &'a ScriptStep) {
-        let (start_ns, cluster) = (self.now_ns(), Arc::clone(&self.cluster));
-        let done = || (Outcome::Ok, String::new());
-        let result = match &step.action {
-            StepAction::Phase => Ok(done()),
-            StepAction::Wait { range_ms } => {
-                let time = Duration::from_millis(self.draw_ms(number, *range_ms));
-                cluster.unless_stopped(sleep(time)).await.map(|()| done())
+        let start_ns = self.now_ns();
+        if let Some(word) = offer::lacking(&*self.cluster.system, &step.needs) {
+            return self.record(
+                step,
+                (start_ns, start_ns),
+                StepEnd::PassedOver(word.to_owned()),
+            );
+        }
+        if !matches!(step.action, StepAction::Request(_) | StepAction::Ask(_)) {
+            let result = self.control(number, step).await;
+            return self.record(step, (start_ns, self.now_ns()), StepEnd::Attempt(result));
+        }
+        let (step, work) = match self.prepare(step).await {
+            Ok(prepared) => prepared,
+            Err(why) => {
+                return self.record(step, (start_ns, self.now_ns()), StepEnd::Attempt(Err(why)));
             }
-            StepAction::Load { on } => {
-                self.switch.set_paused(!on);
-                while !(*on || self.switch.is_idle() || cluster.stop.is_raised()) {
-                    sleep(IDLE_POLL).await;
-                }
-                Ok(done())
-            }
-            StepAction::Pick(pick) => {
-                let result = cluster.pick(*pick, step, &self.picked).await;
-                let name = step.name.clone().unwrap_or_default();
-                let node = match &result {
-                    Ok((Outcome::Ok, node)) => Some(node.clone()),
-                    _ => cluster.member_or_first(self.picked.get(&name)),
-                };
-                self.picked.extend(node.map(|node| (name, node)));
-                result
-            }
-            StepAction::Fault(fault) => self.inject(number, step, fault).await,
-            StepAction::Heal(names) => Ok(self.heal(|step| is_named(step, names)).await),
-            StepAction::Await(names) => self.wait_for(names, step.within).await,
-            StepAction::Request(request) if step.background => {
-                let (request, owned, picked) = (request.clone(), step.clone(), self.picked.clone());
-                let task = tokio::spawn(async move {
-                    let result = cluster.request(&request, &owned, &picked).await;
-                    (result, cluster.recorder.clock().now_ns())
-                });
-                return self.background.push(BackgroundStep {
-                    step,
-                    start_ns,
-                    task,
-                });
-            }
-            StepAction::Request(request) => cluster.request(request, step, &self.picked).await,
         };
+        if step.background {
+            let clock = self.cluster.recorder.clock();
+            let task = tokio::spawn(async move { (work.await, clock.now_ns()) });
+            return self.background.push(BackgroundStep {
+                step,
+                start_ns,
+                task,
+            });
+        }
+        let end = work.await;
         if matches!(step.action, StepAction::Request(StepRequest::Settled))
             && !self.faults.is_empty()
         {
@@ -211,18 +212,107 @@ impl<'a> StepDriver<'a> {
             // The reading must begin before the next step does.
             tokio::task::yield_now().await;
         }
-        self.record(step, start_ns, self.now_ns(), result);
+        self.record(&step, (start_ns, self.now_ns()), end);
     }
 
-    fn record(&mut self, step: &ScriptStep, start_ns: u64, end_ns: u64, result: StepAttempt) {
-        let (outcome, answer) = match result {
-            Ok((outcome, answer)) => (Some(outcome), answer),
-            Err(why) => (None, why),
+    /// The step with names of nodes in place of their roles.
+    async fn bind(&self, step: &ScriptStep) -> Result<ScriptStep, String> {
+        if !has_roles(&self.cluster, step) {
+            return Ok(step.clone());
+        }
+        let roles = Roles::now(&self.cluster, self.executor.as_deref())?;
+        roles.bind(step, &self.picked).await
+    }
+
+    /// Finds the nodes of a step that is sent to nodes. Returns the step with those, and the work of sending it.
+    async fn prepare(&mut self, step: &ScriptStep) -> Result<(ScriptStep, StepWork), String> {
+        let bound = self.bind(step).await?;
+        let (cluster, step, picked) = (
+            Arc::clone(&self.cluster),
+            bound.clone(),
+            self.picked.clone(),
+        );
+        let work: StepWork = match bound.action.clone() {
+            StepAction::Ask(question) => {
+                let roles = Roles::now(&self.cluster, self.executor.as_deref())?;
+                let audience = self.check.audience(&self.cluster, &roles).await?;
+                let asker = Arc::clone(&self.check.asker);
+                Box::pin(async move {
+                    let asked =
+                        cluster.ask(&question, step.via.as_deref(), (&asker, &audience), &picked);
+                    asked
+                        .await
+                        .map_or_else(|why| StepEnd::Attempt(Err(why)), StepEnd::Reply)
+                })
+            }
+            StepAction::Request(request) => Box::pin(async move {
+                StepEnd::Attempt(cluster.request(&request, &step, &picked).await)
+            }),
+            _ => return Err("the step is sent to no node".to_owned()),
         };
-        let is_expected = outcome.is_some_and(|outcome| step.expected.accepts(outcome))
-            && step.matches.as_ref().is_none_or(|pattern| {
-                pattern.is_match(super::shell::without_names(&answer).as_bytes())
-            });
+        Ok((bound, work))
+    }
+
+    /// Performs a step that changes the driver's own state.
+    async fn control(&mut self, number: u32, step: &'a ScriptStep) -> StepAttempt {
+        match &step.action {
+            StepAction::Phase | StepAction::Request(_) | StepAction::Ask(_) => {}
+            StepAction::Begin(name) => {
+                self.check = CurrentCheck::named(name);
+                self.picked.clear();
+            }
+            StepAction::Wait { range_ms } => {
+                let time = Duration::from_millis(self.draw_ms(number, *range_ms));
+                self.cluster.unless_stopped(sleep(time)).await?;
+            }
+            StepAction::Load { on } => {
+                self.switch.set_paused(!on);
+                while !(*on || self.switch.is_idle() || self.cluster.stop.is_raised()) {
+                    sleep(IDLE_POLL).await;
+                }
+            }
+            StepAction::Pick(pick) => {
+                let result = match self.bind(step).await {
+                    Ok(bound) => self.cluster.pick(*pick, &bound, &self.picked).await,
+                    Err(why) => Err(why),
+                };
+                let name = step.name.clone().unwrap_or_default();
+                let node = match &result {
+                    Ok((Outcome::Ok, node)) => Some(node.clone()),
+                    _ => self.cluster.member_or_first(self.picked.get(&name)),
+                };
+                self.picked.extend(node.map(|node| (name, node)));
+                return result;
+            }
+            StepAction::Fault(fault) => return self.inject(number, step, fault).await,
+            StepAction::Heal(names) => return Ok(self.heal(|step| is_named(step, names)).await),
+            StepAction::Await(names) => return self.wait_for(names, step.within).await,
+        }
+        Ok((Outcome::Ok, String::new()))
+    }
+
+    fn record(&mut self, step: &ScriptStep, (start_ns, end_ns): (u64, u64), end: StepEnd) {
+        let (outcome, answer, is_expected) = match &end {
+            StepEnd::Attempt(Ok((outcome, answer))) => {
+                let text = super::shell::without_names(answer);
+                let matches = step
+                    .matches
+                    .as_ref()
+                    .is_none_or(|it| it.is_match(text.as_bytes()));
+                (
+                    Some(*outcome),
+                    answer.clone(),
+                    step.expected.accepts(*outcome) && matches,
+                )
+            }
+            StepEnd::Attempt(Err(why)) => (None, why.clone(), false),
+            StepEnd::Reply(reply) => (
+                Some(reply.answer.outcome()),
+                reply.to_string(),
+                reply.difference.is_none(),
+            ),
+            StepEnd::PassedOver(word) => (None, format!("it needs {word}"), true),
+        };
         let record = StepRecord {
             line: step.line,
             step: step.text.clone(),
@@ -236,9 +326,24 @@ impl<'a> StepDriver<'a> {
         super::step_facts::add(&mut self.log.facts, step, &record, &self.picked);
         if !is_expected && self.log.stopped.is_none() {
             self.log.stopped = Some(record.to_string());
+            self.log.stopped_line = Some(step.line);
             self.log.assertion_failed = step.is_assertion && outcome.is_some();
+            let reply = match &end {
+                StepEnd::Reply(reply) => Some(reply),
+                _ => None,
+            };
+            let check = self
+                .check
+                .name
+                .as_deref()
+                .filter(|_| self.log.assertion_failed);
+            self.log.facts.failed_assertion = check
+                .and_then(|check| super::step_facts::failed_assertion(check, step, &record, reply));
         }
-        if let Some(step) = self.intervention(step) {
+        if let Some(step) = self
+            .intervention(step)
+            .filter(|_| !matches!(end, StepEnd::PassedOver(_)))
+        {
             self.log.interventions.push(StepRecord {
                 step,
                 ..record.clone()
@@ -342,7 +447,7 @@ impl<'a> StepDriver<'a> {
     async fn finish_background(&mut self, is_chosen: impl Fn(&ScriptStep) -> bool) {
         let chosen: Vec<_> = self
             .background
-            .extract_if(.., |running| is_chosen(running.step))
+            .extract_if(.., |running| is_chosen(&running.step))
             .collect();
         for BackgroundStep {
             step,
@@ -350,10 +455,10 @@ impl<'a> StepDriver<'a> {
             task,
         } in chosen
         {
-            let (result, end_ns) = task
+            let (end, end_ns) = task
                 .await
-                .unwrap_or_else(|error| (Err(error.to_string()), self.now_ns()));
-            self.record(step, start_ns, end_ns, result);
+                .unwrap_or_else(|error| (StepEnd::Attempt(Err(error.to_string())), self.now_ns()));
+            self.record(&step, (start_ns, end_ns), end);
         }
     }
 }

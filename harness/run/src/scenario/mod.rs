@@ -8,14 +8,23 @@ mod checks;
 mod compile;
 mod conditions;
 pub(crate) mod driver;
-pub mod file;
 pub(crate) mod gate;
 pub mod outcome;
+mod questions;
+mod roles;
 pub mod script;
 mod settled;
 mod shell;
 mod step_facts;
 mod wrong;
+
+/// The released form of a scenario file. It lacks the fields of checks.
+pub mod file {
+    pub use crate::released::{
+        ClusterCheck, Condition, Expected, FalseAlarm, FinalPhase, Pick, ScenarioFile,
+        SuiteOverrides, Variant, Versions, WrittenStep,
+    };
+}
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,21 +32,24 @@ use std::{
 };
 
 use harness_config::yaml::{Document, YamlError, YamlStep};
-use harness_core::{meta::Meta, suggest::nearest};
+use harness_core::meta::Meta;
 use harness_lab::image::Suite;
+use harness_workloads::scenario::{
+    Condition, FalseAlarm, FinalPhase, ScenarioFile, Variant, WrittenStep, written,
+};
+pub use harness_workloads::scenario::{pattern, unknown};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use self::file::{Condition, FalseAlarm, FinalPhase, ScenarioFile, Variant, WrittenStep};
-use crate::store::RunFolder;
+use crate::{released, store::RunFolder};
 
 /// The copy of the scenario in a run's folder.
 pub const COPY: &str = "scenario.yaml";
 const MAX_VARIANTS: usize = 1_000;
 /// Limit on steps, conditions, lanes and constants, where each variant counts those that it inherits too.
 const MAX_ITEMS: usize = 200_000;
-/// Limit on the compiled form of a regular expression.
-const PATTERN_LIMIT_BYTES: usize = 1 << 20;
+/// The details that a step of any kind takes.
+const OF_ANY_STEP: [&str; 2] = ["needs", "from"];
 
 type FieldPath = Vec<YamlStep<'static>>;
 /// The fields that select a kind of step or condition, each with the details that it takes.
@@ -47,13 +59,25 @@ type FieldTable = [(&'static str, &'static [&'static str])];
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub document: Document,
-    pub file: Arc<ScenarioFile>,
+    /// The fields that were released.
+    pub file: Arc<released::ScenarioFile>,
+    written: Arc<ScenarioFile>,
     variant: Option<usize>,
 }
 
 impl Scenario {
     /// Validates all that does not depend on a run's options. [`script::compile`] validates the steps.
     pub fn parse(document: Document) -> Result<Self, YamlError> {
+        let scenario = Self::parse_check(document)?;
+        scenario
+            .with_variants()
+            .try_for_each(|one| conditions::validate(&one))?;
+        Ok(scenario)
+    }
+
+    /// As [`Self::parse`], for a file that needs no conditions.
+    #[doc(hidden)]
+    pub fn parse_check(document: Document) -> Result<Self, YamlError> {
         let file: ScenarioFile = document.parse()?;
         if file.title.trim().is_empty() {
             let reason = "is missing; name the failure in one line";
@@ -80,7 +104,8 @@ impl Scenario {
         }
         let scenario = Self {
             document,
-            file: Arc::new(file),
+            file: Arc::new(released::ScenarioFile::of(file.clone())),
+            written: Arc::new(file),
             variant: None,
         };
         let mut items = 0;
@@ -93,14 +118,23 @@ impl Scenario {
                 return Err(scenario.document.error(&["variants".into()], reason));
             }
         }
-        scenario
-            .with_variants()
-            .try_for_each(|one| conditions::validate(&one))?;
         Ok(scenario)
     }
 
+    /// All fields of the file.
+    #[doc(hidden)]
+    pub fn written(&self) -> &ScenarioFile {
+        &self.written
+    }
+
+    /// All fields of the selected variant.
+    #[doc(hidden)]
+    pub fn written_variant(&self) -> Option<&Variant> {
+        self.written.variants.get(self.variant?)
+    }
+
     fn item_count(&self) -> usize {
-        let file = &self.file;
+        let file = &self.written;
         self.all_steps().len() + self.conditions().len() + file.lanes.len() + file.constants.len()
     }
 
@@ -130,7 +164,7 @@ impl Scenario {
             return Ok(self);
         };
         let names = self
-            .file
+            .written
             .variants
             .iter()
             .map(|variant| variant.name.as_str());
@@ -144,14 +178,14 @@ impl Scenario {
 
     /// The scenario without a variant, then with each.
     pub fn with_variants(&self) -> impl Iterator<Item = Self> {
-        let variants = (0..self.file.variants.len()).map(Some);
+        let variants = (0..self.written.variants.len()).map(Some);
         std::iter::once(None).chain(variants).map(|variant| Self {
             variant,
             ..self.clone()
         })
     }
 
-    pub fn variant(&self) -> Option<&Variant> {
+    pub fn variant(&self) -> Option<&released::Variant> {
         self.file.variants.get(self.variant?)
     }
 
@@ -166,7 +200,7 @@ impl Scenario {
         of_variant: fn(&Variant) -> &Option<T>,
         of_file: &'a T,
     ) -> (&'a T, FieldPath) {
-        match (self.variant, self.variant().map(of_variant)) {
+        match (self.variant, self.written_variant().map(of_variant)) {
             (Some(index), Some(Some(value))) => {
                 (value, vec!["variants".into(), index.into(), name.into()])
             }
@@ -175,7 +209,7 @@ impl Scenario {
     }
 
     fn steps(&self) -> (&Vec<WrittenStep>, FieldPath) {
-        self.field("steps", |variant| &variant.steps, &self.file.steps)
+        self.field("steps", |variant| &variant.steps, &self.written.steps)
     }
 
     /// Whether its failure is that [no cluster forms](crate::unformed).
@@ -188,7 +222,7 @@ impl Scenario {
         self.field(
             "reproduced",
             |variant| &variant.reproduced,
-            &self.file.reproduced,
+            &self.written.reproduced,
         )
     }
 
@@ -196,13 +230,13 @@ impl Scenario {
         self.field(
             "false-alarm",
             |variant| &variant.false_alarm,
-            &self.file.false_alarm,
+            &self.written.false_alarm,
         )
     }
 
     /// The phases after healing that it leaves out.
     pub fn skip(&self) -> &Vec<FinalPhase> {
-        self.field("skip", |variant| &variant.skip, &self.file.skip)
+        self.field("skip", |variant| &variant.skip, &self.written.skip)
             .0
     }
 
@@ -211,9 +245,9 @@ impl Scenario {
     }
 
     fn constants(&self, suite: &str) -> BTreeMap<&str, &str> {
-        let of_suite = self.file.suites.get(suite).map(|suite| &suite.constants);
-        let of_variant = self.variant().map(|variant| &variant.constants);
-        let all = [Some(&self.file.constants), of_suite, of_variant]
+        let of_suite = self.written.suites.get(suite).map(|suite| &suite.constants);
+        let of_variant = self.written_variant().map(|variant| &variant.constants);
+        let all = [Some(&self.written.constants), of_suite, of_variant]
             .into_iter()
             .flatten()
             .flatten();
@@ -222,9 +256,9 @@ impl Scenario {
     }
 
     pub fn options(&self, suite: &str) -> BTreeMap<String, Value> {
-        let of_suite = self.file.suites.get(suite).map(|suite| &suite.options);
-        let of_variant = self.variant().map(|variant| &variant.options);
-        [Some(&self.file.options), of_suite, of_variant]
+        let of_suite = self.written.suites.get(suite).map(|suite| &suite.options);
+        let of_variant = self.written_variant().map(|variant| &variant.options);
+        [Some(&self.written.options), of_suite, of_variant]
             .into_iter()
             .flatten()
             .flat_map(Clone::clone)
@@ -237,7 +271,7 @@ impl Scenario {
         json!([
             self.options(suite),
             self.constants(suite),
-            self.file.lanes,
+            self.written.lanes,
             self.steps().0,
             self.skip()
         ])
@@ -250,7 +284,7 @@ impl Scenario {
         kinds: &FieldTable,
         path: &[YamlStep<'_>],
     ) -> Result<&'static str, YamlError> {
-        let fields = file::written(mapping);
+        let fields = written(mapping);
         let Some((kind, details)) = kinds.iter().find(|(kind, _)| fields.contains_key(*kind))
         else {
             let names: Vec<&str> = kinds.iter().map(|(kind, _)| *kind).collect();
@@ -258,7 +292,8 @@ impl Scenario {
             return Err(self.document.error(path, reason));
         };
         let mut names = fields.keys().map(String::as_str);
-        let Some(extra) = names.find(|name| name != kind && !details.contains(name)) else {
+        let is_taken = |name: &&str| details.contains(name) || OF_ANY_STEP.contains(name);
+        let Some(extra) = names.find(|name| name != kind && !is_taken(name)) else {
             return Ok(kind);
         };
         let reason = if kinds.iter().any(|(other, _)| *other == extra) {
@@ -279,39 +314,4 @@ impl Scenario {
 
 fn below(path: &[YamlStep<'static>], step: impl Into<YamlStep<'static>>) -> FieldPath {
     [path, &[step.into()]].concat()
-}
-
-/// The message for a name that is not among the known ones.
-pub fn unknown<'a>(what: &str, name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    let known: Vec<&str> = known.into_iter().collect();
-    let remedy = match nearest(name, known.iter().copied()) {
-        Some(near) => format!("did you mean {near:?}?"),
-        None if known.is_empty() => "there are none".to_owned(),
-        None => format!("there are {}", known.join(", ")),
-    };
-    format!("no {what} is called {name:?}; {remedy}")
-}
-
-/// Compiles a regular expression for logs and answers. The error has a remedy.
-pub fn pattern(text: &str) -> Result<regex::bytes::Regex, String> {
-    let built = regex::bytes::RegexBuilder::new(text)
-        .multi_line(true)
-        // Logs need not be UTF-8, and the binary has no Unicode tables for `\d` or `(?i)`.
-        .unicode(false)
-        .size_limit(PATTERN_LIMIT_BYTES)
-        .build();
-    built.map_err(|error| {
-        if let regex::Error::CompiledTooBig(_) = error {
-            return format!(
-                "this regular expression needs more than {} MiB; shorten it, or write * for a count in braces",
-                PATTERN_LIMIT_BYTES >> 20
-            );
-        }
-        let error = error.to_string();
-        let reason = error.lines().next_back().unwrap_or_default();
-        format!(
-            "{text:?} is not a regular expression ({}); put \\ before a literal ( [ * + or ?",
-            reason.trim_start_matches("error: ")
-        )
-    })
 }

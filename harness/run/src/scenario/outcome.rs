@@ -15,13 +15,10 @@ use harness_core::{
     text::without_colours,
     verdict::{COMPLETENESS, CheckResult, Verdict, VerdictFile},
 };
+use harness_workloads::scenario::{Condition, Expected};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Scenario,
-    file::{Condition, Expected},
-    pattern,
-};
+use super::{Scenario, pattern};
 use crate::{
     load::LoadedRun,
     store::{RunFolder, StoreError},
@@ -43,6 +40,10 @@ pub struct StepLog {
     pub stopped: Option<String>,
     /// Whether that was an `assert`.
     pub assertion_failed: bool,
+    /// The line of the step that did not end as expected.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_line: Option<usize>,
     pub faults: Vec<RequiredFault>,
     /// These go into the run's record.
     #[serde(skip)]

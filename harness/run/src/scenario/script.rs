@@ -12,15 +12,18 @@ use harness_core::{
     view::Role,
 };
 use harness_nemesis::plan::{self, Lane, TriggerSpec};
+pub(super) use harness_workloads::scenario::{is_name_character, substitute};
 use harness_workloads::{
-    procedures::wrong::WrongRequest, sql::variety::SqlVariety,
+    check::question::Question,
+    procedures::wrong::WrongRequest,
+    scenario::{ClusterCheck, Expected, FinalPhase, Pick},
+    sql::variety::SqlVariety,
     workload::membership::MembershipParameters,
 };
 use regex::bytes::Regex;
 
 pub use super::compile::{ScriptTarget, compile};
 use super::{
-    file::{ClusterCheck, Expected, FinalPhase, Pick},
     outcome::{StepLog, StepRecord},
     wrong::WrongRequestList,
 };
@@ -61,13 +64,23 @@ pub struct ScriptStep {
     pub(super) is_assertion: bool,
     /// Whether a `pick` may choose a node that another name stands for.
     pub(super) picks_named_nodes: bool,
+    pub(super) needs: Vec<String>,
+    /// `FILE:LINE`, if it is the assertion of a check.
+    pub(super) place_in_check: Option<String>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum StepAction {
     Phase,
-    Wait { range_ms: (u64, u64) },
-    Load { on: bool },
+    /// With the name of the check.
+    Begin(String),
+    Ask(Box<Question>),
+    Wait {
+        range_ms: (u64, u64),
+    },
+    Load {
+        on: bool,
+    },
     Pick(Pick),
     Fault(FaultAction),
     Heal(Vec<String>),
@@ -119,6 +132,8 @@ pub(super) enum StepRequest {
         f: String,
         /// `None` for plain statements, and for a system without SQL.
         variety: Option<SqlVariety>,
+        /// The most nodes that it goes to.
+        nodes_max: usize,
     },
     Transfer {
         to: String,
@@ -128,6 +143,24 @@ pub(super) enum StepRequest {
     Settled,
     View(String),
     Shell(String),
+}
+
+impl StepRequest {
+    /// The nodes that it is about, as they are written.
+    pub(super) fn subject_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Join { members, .. }
+            | Self::Remove { members, .. }
+            | Self::Procedure { members, .. } => Some(members),
+            Self::AddedProcedure { member, .. }
+            | Self::WrongRequests { member, .. }
+            | Self::Assign { member, .. } => Some(member),
+            Self::Transfer { to } => Some(to),
+            Self::Send { .. } | Self::Check(_) | Self::Settled | Self::View(_) | Self::Shell(_) => {
+                None
+            }
+        }
+    }
 }
 
 impl Script {
@@ -230,26 +263,10 @@ impl Script {
     /// Whether the steps turn the load off before they do anything else.
     pub(crate) fn starts_idle(&self) -> bool {
         let mut actions = self.steps.iter().map(|step| &step.action);
-        let first = actions.find(|action| !matches!(action, StepAction::Phase));
+        let first =
+            actions.find(|action| !matches!(action, StepAction::Phase | StepAction::Begin(_)));
         matches!(first, Some(StepAction::Load { on: false }))
     }
-}
-
-pub(super) fn is_name_character(c: char) -> bool {
-    c.is_ascii_alphanumeric() || matches!(c, '_' | '-')
-}
-
-/// Replaces each `$NAME` that has a value. Others stay, as they may belong to a shell or a pattern.
-pub(super) fn substitute(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> String {
-    let mut parts = text.split('$');
-    let mut result = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let end = part.find(|c| !is_name_character(c)).unwrap_or(part.len());
-        let (name, rest) = part.split_at(end);
-        result += &value(name).unwrap_or_else(|| format!("${name}"));
-        result += rest;
-    }
-    result
 }
 
 /// Names each node of a fault's target once: a picked node may be in it already.

@@ -69,8 +69,8 @@ impl StepCluster {
     /// `ok` unless one of these nodes is a voter of dqlite and knows no leader. After its start, a node passes writes
     /// on to the leader up to a second before the leader reaches it. Until then, its vote is missing from the quorum.
     async fn voters_follow(&self, nodes: &[Node]) -> StepAttempt {
-        let has_dqlite = nodes.iter().any(|it| self.system.raft_folder(it).is_some());
-        let Some(leader) = self.system.capabilities().leader.filter(|_| has_dqlite) else {
+        let has_raft_files = nodes.iter().any(|it| self.system.raft_folder(it).is_some());
+        let Some(leader) = self.system.capabilities().leader.filter(|_| has_raft_files) else {
             return Ok((Outcome::Ok, String::new()));
         };
         let voters = leader.voters(nodes).await.unwrap_or_default();
@@ -107,7 +107,7 @@ impl StepCluster {
 
     /// The nodes whose last change is a join that was made to fail, and has an unknown outcome. The product must revert
     /// such a join.
-    fn failed_joiners(&self) -> Result<BTreeSet<String>, String> {
+    pub(super) fn failed_joiners(&self) -> Result<BTreeSet<String>, String> {
         let history = history::pair(self.recorder.changes()).map_err(|error| error.to_string())?;
         let mut nodes = BTreeSet::new();
         for operation in &history.operations {

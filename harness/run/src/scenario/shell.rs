@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness_core::history::Outcome;
 use harness_lab::{Exec, ExitStatus, Node, remedy::chain};
-use harness_workloads::systems::System;
+use harness_workloads::{check::asker::shell_variables, systems::System};
 
 use super::{
     actions::StepAttempt,
@@ -32,7 +32,7 @@ pub(super) async fn run(
     for node in nodes {
         let name = &node.name;
         let mut exec = Exec::shell(script).timeout(within);
-        exec.env = variables(system, node);
+        exec.env = shell_variables(system, node);
         let output = node.transport.exec(exec).await;
         let output = output.map_err(|error| chain(&error))?;
         let own = output.stdout_text() + &output.stderr_text();
@@ -54,19 +54,6 @@ pub(super) async fn run(
         }
     }
     Ok((Outcome::Ok, text))
-}
-
-fn variables(system: &dyn System, node: &Node) -> Vec<(String, String)> {
-    let data = system.capabilities().data.map(|it| it.files_folder(node));
-    let own = [
-        ("HARNESS_NODE", Some(node.name.to_string())),
-        ("HARNESS_ADDRESS", Some(node.address.to_string())),
-        ("HARNESS_DATA", data.map(|it| it.display().to_string())),
-    ];
-    let own = own
-        .into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    own.chain(system.variables()).collect()
 }
 
 /// An answer as `matches` sees it.

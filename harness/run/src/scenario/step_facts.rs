@@ -3,8 +3,9 @@
 use harness_core::{
     history::Outcome,
     length,
-    meta::record::requests::{RoleRequest, RoleRequestEnd, StepFacts},
+    meta::record::requests::{FailedAssertion, RoleRequest, RoleRequestEnd, StepFacts},
 };
+use harness_workloads::check::{answer::outcome_words, asker::Reply};
 
 use super::{
     actions::{PickedNodes, WITHIN},
@@ -41,4 +42,42 @@ pub(super) fn add(
     let member = substitute(member, |name| picked.get(name).cloned());
     let request = RoleRequest::new(&member, role, span_ns, end);
     facts.role_requests.push(request);
+}
+
+/// `None` if the step is not from the check's file, as those that prepare the cluster.
+pub(super) fn failed_assertion(
+    check: &str,
+    step: &ScriptStep,
+    record: &StepRecord,
+    reply: Option<&Reply>,
+) -> Option<FailedAssertion> {
+    let pattern = step
+        .matches
+        .as_ref()
+        .map(|it| format!(" that matches {it}"));
+    let mut failed = FailedAssertion {
+        check: check.to_owned(),
+        place: step.place_in_check.clone()?,
+        request: step.text.clone(),
+        node: None,
+        expected: format!(
+            "{}{}",
+            outcome_words(step.expected),
+            pattern.unwrap_or_default()
+        ),
+        actual: format!("{} ({:?})", record.outcome?.as_str(), record.answer),
+        start_ns: record.start_ns,
+        end_ns: record.end_ns,
+    };
+    if let Some(Reply {
+        node,
+        request,
+        difference: Some(difference),
+        ..
+    }) = reply.cloned()
+    {
+        (failed.request, failed.node) = (request, Some(node));
+        (failed.expected, failed.actual) = (difference.expected, difference.actual);
+    }
+    Some(failed)
 }

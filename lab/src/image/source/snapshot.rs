@@ -94,6 +94,25 @@ impl CheckoutSnapshot {
         }
     }
 
+    /// The files that the commit has in this folder of the checkout, each with its path from the checkout's top.
+    #[doc(hidden)]
+    pub fn committed_files(&self, folder: &str) -> Result<Vec<(PathBuf, Vec<u8>)>, SourceError> {
+        let Some(commit) = &self.commit else {
+            return Ok(Vec::new());
+        };
+        let git = Git::at(&self.checkout);
+        let names = git.run(
+            &["ls-tree", "-rz", "--name-only", commit, "--", folder],
+            b"",
+        )?;
+        let mut files = Vec::new();
+        for name in String::from_utf8_lossy(&names).split_terminator('\0') {
+            let content = git.run(&["cat-file", "blob", &format!("{commit}:./{name}")], b"")?;
+            files.push((PathBuf::from(name), content));
+        }
+        Ok(files)
+    }
+
     pub(super) fn is_base(&self) -> bool {
         matches!(self.files, SnapshotFiles::Committed(_))
     }

@@ -1,20 +1,27 @@
 //! Holds the tours' answers against SQLite itself.
 
-use std::time::Duration;
-
+use dqlite_wire::client::ExecResult;
 use rusqlite::types::Value as Stored;
 
 use super::*;
+use crate::{
+    check::answer::Answer,
+    sql::{
+        question::{SqlRequest, executed, rows},
+        session::Sql,
+    },
+};
 
-fn answer(connection: &rusqlite::Connection, step: &TourStep) -> rusqlite::Result<TourAnswer> {
-    if !matches!(step.expected, Expected::Values(_)) {
-        connection.execute_batch(&step.text())?;
-        return Ok(TourAnswer::Executed(ExecResult {
+fn answer(connection: &rusqlite::Connection, request: &SqlRequest) -> rusqlite::Result<Answer> {
+    let text = request.as_text().unwrap();
+    if !request.is_query() {
+        connection.execute_batch(text)?;
+        return Ok(Answer::Success(executed(ExecResult {
             last_insert_id: connection.last_insert_rowid().cast_unsigned(),
             rows_affected: connection.changes(),
-        }));
+        })));
     }
-    let mut statement = connection.prepare(&step.text())?;
+    let mut statement = connection.prepare(text)?;
     let columns = 0..statement.column_count();
     let cell = |stored| match stored {
         Stored::Integer(number) => Sql::Integer(number),
@@ -22,8 +29,8 @@ fn answer(connection: &rusqlite::Connection, step: &TourStep) -> rusqlite::Resul
         _ => Sql::Null,
     };
     let cells = |row: &rusqlite::Row<'_>| columns.clone().map(|at| row.get(at).map(cell)).collect();
-    let rows = statement.query_map([], cells)?;
-    Ok(TourAnswer::Rows(rows.collect::<Result<_, _>>()?))
+    let all = statement.query_map([], cells)?;
+    Ok(Answer::Success(rows(all.collect::<Result<_, _>>()?)))
 }
 
 /// The first statement that gets another answer, with the difference, on connections that have run `setting` first.
@@ -38,24 +45,35 @@ fn first_difference(tour: &Tour, setting: &str) -> Option<String> {
         connection.execute_batch(setting).unwrap();
         connection
     });
-    tour.steps.iter().find_map(|step| {
-        let answer = answer(&connections[step.connection], step);
-        let answer = answer.unwrap_or_else(|error| TourAnswer::Refused(error.to_string()));
-        match step.compare(&answer) {
-            Err(ExtraError::WrongResult(difference)) => Some(format!("{}: {difference}", step.sql)),
-            _ => None,
-        }
+    tour.steps().questions.iter().find_map(|question| {
+        let Request::Sql {
+            request,
+            connection,
+        } = &question.request
+        else {
+            panic!("{question:?} is no SQL");
+        };
+        // The first step of some tours only asks whether dqlite is recent.
+        request.as_text()?;
+        let answer = answer(&connections[*connection], request);
+        let answer = answer.unwrap_or_else(|error| Answer::Refusal {
+            code: None,
+            content: error.to_string().into(),
+        });
+        let Difference { expected, actual } =
+            question.expectation.difference(&answer, &|_| None)?;
+        Some(format!("{}: {actual} for {expected}", question.describe()))
     })
 }
 
 #[test]
 fn sqlite_gives_the_answers_of_every_tour_but_those_about_dqlite() {
     let about_dqlite = ["forbidden", "prepared", "protocol", "garbled"];
-    for tour in TOURS
-        .iter()
-        .filter(|tour| !about_dqlite.contains(&tour.name))
-    {
-        assert_eq!(first_difference(tour, ""), None, "{}", tour.name);
+    for tour in &TOURS {
+        match about_dqlite.contains(&tour.name) {
+            true => assert!(!tour.steps().questions.is_empty()),
+            false => assert_eq!(first_difference(tour, ""), None, "{}", tour.name),
+        }
     }
 }
 
@@ -65,37 +83,21 @@ fn a_server_that_is_set_up_wrongly_gets_another_answer() {
         (
             "tour-constraints",
             "PRAGMA foreign_keys = OFF",
-            "INSERT INTO child VALUES (3): got success",
+            "INSERT INTO child VALUES (3): a success",
         ),
         (
             "tour-constraints",
             "PRAGMA ignore_check_constraints = ON",
-            "in place of the error \"CHECK\"",
+            "(3, ''): a success",
         ),
-        (
-            "tour-large",
-            "PRAGMA max_page_count = 1500",
-            "in place of 3000 changed rows",
-        ),
+        ("tour-large", "PRAGMA max_page_count = 1500", "disk is full"),
         (
             "tour-transactions",
             "PRAGMA query_only = ON",
-            "readonly database\" in place of success",
+            "readonly database\" for a success",
         ),
     ] {
         let difference = first_difference(Tour::of_send(send).unwrap(), setting).unwrap();
         assert!(difference.contains(expected), "{difference}");
-    }
-}
-
-#[test]
-fn each_tour_is_in_the_manual() {
-    let manual = include_str!("../../../../harness/manual/products/dqlite.md");
-    for tour in &TOURS {
-        assert!(
-            manual.contains(&format!("| `{}` |", tour.send_name())),
-            "{}",
-            tour.name
-        );
     }
 }

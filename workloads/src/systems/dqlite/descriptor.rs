@@ -166,7 +166,6 @@ pub(super) fn suite_of(values: &Values) -> Option<Suite> {
 }
 
 fn configured(stored: StoredOptions, suite: Option<Suite>) -> Configured {
-    super::register_procedures();
     let options = stored.released;
     Configured {
         software: DESCRIPTOR

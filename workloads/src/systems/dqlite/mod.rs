@@ -29,12 +29,16 @@ use super::{
     packages, procedures::Procedures, raft_disk, save_restore::SaveRestore, service_bounds,
     storage::Storage,
 };
-use crate::{client::Clients, replicas::ReplicatedDatabase, sql, workload::Workload};
+use crate::{
+    check::interface::Interface, client::Clients, replicas::ReplicatedDatabase, sql,
+    workload::Workload,
+};
 
 pub mod app;
 mod descriptor;
 mod facts;
 pub mod http;
+mod interface;
 mod membership;
 pub mod origin;
 mod outcome;
@@ -49,11 +53,9 @@ mod roles;
 mod saved;
 pub mod session;
 mod sources;
-mod tours;
 mod wrong;
 
 pub use descriptor::DESCRIPTOR;
-pub(crate) use tours::register_procedures;
 
 /// How long a cluster may take to form and its roles to settle.
 pub const FORM_TIMEOUT: Duration = Duration::from_secs(60);
@@ -433,6 +435,14 @@ impl System for Dqlite {
         } else {
             through(paths::db_address)
         })
+    }
+
+    fn variables(&self) -> Vec<(String, String)> {
+        self.environment_without_traces()
+    }
+
+    fn interface(&self) -> Option<Arc<dyn Interface>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {

@@ -10,9 +10,9 @@ use harness_core::{
     membership::procedure::{Procedure, other_address},
     view::{Member, Reading, Role},
 };
-use harness_lab::{Exec, Node, image::Suite, remedy::chain, shell::quote};
+use harness_lab::{Exec, Node, remedy::chain, shell::quote};
 
-use super::{Dqlite, paths, session::NodeConnector, tours};
+use super::{Dqlite, paths, session::NodeConnector};
 use crate::systems::{
     procedures::{
         Procedures, dumped_elements, fetch, interrupted, run, source_last, unreadable,
@@ -104,20 +104,6 @@ impl Procedures for Dqlite {
 
     fn wrong_requests(&self) -> Option<&dyn WrongRequests> {
         Some(self)
-    }
-
-    fn has_own(&self, name: &str) -> bool {
-        tours::is_tour(name) && self.options.app.is_some() && self.suite == Some(Suite::Forky)
-    }
-
-    async fn perform_own(
-        &self,
-        name: &str,
-        member: &Node,
-        members: &[Node],
-        limit: Duration,
-    ) -> Result<Option<String>, ChangeError> {
-        self.make_tour(name, member, members, limit).await.map(Some)
     }
 
     async fn local_elements(

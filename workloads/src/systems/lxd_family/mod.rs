@@ -34,6 +34,7 @@ use super::{
     rest_daemon::RestDaemon, save_restore::SaveRestore, service_bounds,
 };
 use crate::{
+    check::interface::Interface,
     client::Clients,
     holdings::Holdings,
     sql::{self, SqlClients},
@@ -46,6 +47,7 @@ pub(super) mod flags;
 pub mod flavor;
 mod form;
 mod holdings;
+mod interface;
 pub mod membership;
 pub mod options;
 mod procedures;
@@ -191,6 +193,10 @@ impl<F: Flavor> System for Cluster<F> {
 
     fn api_address(&self, _node: &Node) -> Option<Address> {
         Some(self.rest_address())
+    }
+
+    fn interface(&self) -> Option<Arc<dyn Interface>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {

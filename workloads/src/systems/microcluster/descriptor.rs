@@ -1,5 +1,6 @@
 //! microcluster's flags, and the releases that images can be built with.
 
+use std::sync::atomic::Ordering;
 use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use harness_config::options::{OptionError, OptionSpec, Type, Values};
@@ -11,7 +12,7 @@ use serde_json::json;
 use super::{
     Microcluster, facts,
     options::{DaemonOptions, HookAction, MicroclusterOptions, PROGRAM},
-    tours, upgrades,
+    upgrades,
 };
 use crate::{
     systems::{
@@ -213,14 +214,14 @@ fn daemon_options(values: &mut Values) -> Result<DaemonOptions, OptionError> {
     Ok(daemon)
 }
 
-/// Makes the system's own procedures known to this process.
-pub(crate) fn register_procedures() {
-    tours::register_procedures();
-    upgrades::register_procedures();
-}
-
 fn configured(options: MicroclusterOptions) -> Configured {
-    register_procedures();
+    upgrades::register_procedures();
+    // A build of the user's may be of the other version. Its first answer then corrects this.
+    let is_v3 = options
+        .release
+        .as_ref()
+        .is_some_and(|it| !it.contains("@v2"));
+    options.serves_v3.store(is_v3, Ordering::Relaxed);
     Configured {
         software: options
             .release

@@ -32,6 +32,7 @@ use super::{
     supervised::Supervised,
 };
 use crate::{
+    check::interface::Interface,
     client::Clients,
     sql::{self, SqlClients},
     workload::Workload,
@@ -39,6 +40,7 @@ use crate::{
 
 mod descriptor;
 mod facts;
+mod interface;
 mod membership;
 mod names;
 mod options;
@@ -46,13 +48,12 @@ mod procedures;
 mod promises;
 mod sources;
 mod token;
-mod tours;
 mod upgrades;
 mod wrong;
 
 pub use descriptor::DESCRIPTOR;
-pub(crate) use descriptor::register_procedures;
 use options::MicroclusterOptions;
+pub(crate) use upgrades::register_procedures;
 
 const PROCESS: Supervised = Supervised {
     program: "microcluster",
@@ -412,6 +413,10 @@ impl System for Microcluster {
 
     fn api_address(&self, _node: &Node) -> Option<Address> {
         Some(self.rest_address())
+    }
+
+    fn interface(&self) -> Option<Arc<dyn Interface>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn probes(&self, nodes: &[Node]) -> Arc<dyn Clients> {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Microcluster, MicroclusterOptions, options::PROGRAM, tours::Tour, upgrades::Upgrade};
+use super::{Microcluster, MicroclusterOptions, options::PROGRAM, upgrades::Upgrade};
 use crate::systems::{
     SystemError,
     certificate::{IssuedKeyPair, KeyPair},
@@ -37,7 +37,7 @@ pub(super) struct ShownMember {
     name: String,
 }
 
-/// Fails if the node has the `microd` of an earlier harness, which lacks what upgrades and tours need.
+/// Fails if the node has the `microd` of an earlier harness, which lacks what upgrades and wrong requests need.
 pub(super) async fn require_current_microd(node: &Node) -> Result<(), ChangeError> {
     let usage = node.transport.exec(Exec::new([PROGRAM, "-help"])).await;
     let usage = usage.map_err(|error| interrupted(error.into()))?;
@@ -157,8 +157,7 @@ impl Procedures for Microcluster {
     }
 
     fn has_own(&self, name: &str) -> bool {
-        let is_known = Upgrade::named(name).is_some() || Tour::of_procedure(name).is_some();
-        is_known && self.options.runs_microd()
+        Upgrade::named(name).is_some() && self.options.runs_microd()
     }
 
     async fn perform_own(
@@ -169,12 +168,13 @@ impl Procedures for Microcluster {
         limit: Duration,
     ) -> Result<Option<String>, ChangeError> {
         require_current_microd(member).await?;
-        let evidence = match (Upgrade::named(name), Tour::of_procedure(name)) {
-            (Some(upgrade), _) => self.upgrade(upgrade, member, members, limit).await?,
-            (None, Some(tour)) => self.make_tour(tour, member, members).await?,
-            (None, None) => return not_offered(),
-        };
-        Ok(Some(evidence))
+        match Upgrade::named(name) {
+            Some(upgrade) => self
+                .upgrade(upgrade, member, members, limit)
+                .await
+                .map(Some),
+            None => not_offered(),
+        }
     }
 
     fn upgrade_waits_for_all(&self) -> bool {

@@ -15,8 +15,8 @@ use hyper::Method;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Microcluster, MicroclusterOptions, PROCESS, options::BASE, procedures::require_current_microd,
-    tours::Tour,
+    Microcluster, MicroclusterOptions, PROCESS, interface::OF_WAITING_MEMBER, options::BASE,
+    procedures::require_current_microd,
 };
 use crate::{
     client::op_error,
@@ -89,7 +89,7 @@ impl Upgrade {
     }
 }
 
-pub(super) fn register_procedures() {
+pub(crate) fn register_procedures() {
     for upgrade in &UPGRADES {
         match upgrade.is_slow {
             true => own::register_for_survey(upgrade.name, upgrade.summary),
@@ -161,8 +161,7 @@ impl Microcluster {
 
     /// A member that waits must say so for as long as it takes, and must obey a request to shut down.
     async fn examine_waiting(&self, member: &Node, members: &[Node]) -> Result<(), ChangeError> {
-        let tour = Tour::of_waiting_member();
-        self.make_tour(tour, member, members).await?;
+        OF_WAITING_MEMBER.perform(self, member, members).await?;
         let (path, limit) = ("/core/control/shutdown", scaled(SHUTDOWN_LIMIT));
         let answer = self.rest(member, &Method::POST, path, None, limit).await;
         // The library closes the socket before it has answered, and leaves the process running.
@@ -176,7 +175,10 @@ impl Microcluster {
             return Err(ChangeError::Indeterminate(error));
         }
         sleep(LONG_WAIT).await;
-        self.make_tour(tour, member, members).await.map(drop)
+        OF_WAITING_MEMBER
+            .perform(self, member, members)
+            .await
+            .map(drop)
     }
 
     /// Waits until the member's database has every member as upgraded, and the member is ready.

@@ -10,7 +10,8 @@ use hyper::Method;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Microcluster, PROCESS, options::hook_file, procedures::require_current_microd, tours::Tour,
+    Microcluster, PROCESS, interface::OF_OUTSIDER, options::hook_file,
+    procedures::require_current_microd,
 };
 use crate::systems::{
     rest_daemon::{
@@ -154,7 +155,7 @@ impl Microcluster {
         let checked = require_current_microd(&parties.member).await;
         checked.map_err(NotSent::preparing)?;
         let members = std::slice::from_ref(&parties.member);
-        let made = self.make_tour(Tour::of_outsider(), parties.outsider()?, members);
+        let made = OF_OUTSIDER.perform(self, parties.outsider()?, members);
         match made.await {
             Ok(evidence) => Ok(Answer::Refused(evidence)),
             Err(ChangeError::Indeterminate(error)) if error.kind == WRONG_ANSWER => {

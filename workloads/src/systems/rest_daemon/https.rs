@@ -3,8 +3,7 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use harness_lab::{Address, Node};
-use hyper::Method;
-use serde_json::Value;
+use hyper::{Method, StatusCode, body::Bytes};
 
 use super::{
     Product, RestDaemon,
@@ -33,7 +32,7 @@ pub(crate) struct HttpsRequest<'a> {
     pub presents: &'a str,
     pub method: &'a Method,
     pub path: &'a str,
-    pub body: Option<&'a Value>,
+    pub body: &'a [u8],
 }
 
 impl<P: Product> RestDaemon<P> {
@@ -41,13 +40,12 @@ impl<P: Product> RestDaemon<P> {
         &self,
         request: HttpsRequest<'_>,
         timeout: Duration,
-    ) -> Result<Value, RestError> {
-        let body = request.body.map(Value::to_string).unwrap_or_default();
+    ) -> Result<(StatusCode, Bytes), RestError> {
         let spec = http::HttpRequest {
             method: request.method,
             path: request.path,
             host: &request.address.to_string(),
-            body: body.as_bytes(),
+            body: request.body,
             answer_limit_bytes: rest::ANSWER_LIMIT_BYTES,
             precondition: None,
         };
@@ -60,8 +58,7 @@ impl<P: Product> RestDaemon<P> {
             http::exchange(stream, spec).await
         };
         let answer = tokio::time::timeout(timeout, exchange).await;
-        let (_, body) = answer.map_err(|_| HttpError::TimedOut(timeout))??;
-        rest::parse(&body)
+        Ok(answer.map_err(|_| HttpError::TimedOut(timeout))??)
     }
 
     async fn client_for(&self, request: &HttpsRequest<'_>) -> io::Result<TlsClient> {

@@ -28,12 +28,13 @@ use super::{
 };
 use crate::holdings::RequestsUnderWay;
 
-pub(super) mod https;
+mod https;
 pub(super) mod joins;
 pub(super) mod obstacle;
 mod polling;
 mod procedures;
 mod process;
+mod questions;
 pub(super) mod reading;
 pub mod rest;
 mod tls;

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use harness_nemesis::{catalog, faults::FAULTS};
 use harness_report::glossary::{MANUAL_TERMS, TERMS};
 use harness_workloads::{
+    check::situation::ClusterState,
     procedures,
-    systems::{self, wrong::WrongRequest},
+    sql::question::FORMS,
+    systems::{self, offer::FEATURES, wrong::WrongRequest},
 };
 
 use super::page::{Page, code};
@@ -131,6 +133,30 @@ pub(super) fn procedures() -> Page {
     let requests = WrongRequest::ALL.iter();
     let rows = requests.map(|it| [code(it.name()), it.description().to_owned()]);
     page.table(["request", "what happens"], rows);
+    page
+}
+
+/// Ends the page on the file of a scenario.
+pub(super) fn with_words_of_checks(mut page: Page) -> Page {
+    page.heading("States");
+    page.paragraph("The second part of a situation, under `in`.");
+    let rows = ClusterState::ALL.map(|(_, word, meaning)| [code(word), meaning.to_owned()]);
+    page.table(["state", "the cluster before the check"], rows);
+
+    page.heading("Needs");
+    page.paragraph(
+        "A check can also need `non-voter`, a member without a vote, and `steady-roles`, a setting in which no leader \
+         adjusts the roles. microcluster adds `microd`, `v2` and `v3`, and dqlite adds `go-tests`.",
+    );
+    let rows = FEATURES.map(|(word, meaning)| [code(word), meaning.to_owned()]);
+    page.table(["word", "the system has"], rows);
+
+    page.heading("Forms of SQL");
+    page.paragraph("On dqlite, the text of `ask` may begin with one of these words.");
+    let row = |(word, rest, meaning): (&str, &str, &str)| {
+        [code(format!("{word} {rest}").trim()), meaning.to_owned()]
+    };
+    page.table(["form", "what it does"], FORMS.map(row));
     page
 }
 

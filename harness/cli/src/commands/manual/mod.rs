@@ -38,7 +38,10 @@ fn write_reference(folder: &Path) -> io::Result<()> {
         ("anomalies", catalogs::anomalies()),
         ("procedures", catalogs::procedures()),
         ("terms", catalogs::terms()),
-        ("scenario-file", files::fields(FileKind::Scenario)),
+        (
+            "scenario-file",
+            catalogs::with_words_of_checks(files::fields(FileKind::Scenario)),
+        ),
         ("campaign-file", files::fields(FileKind::Campaign)),
         ("known-file", files::fields(FileKind::Known)),
         ("system-file", files::fields(FileKind::System)),

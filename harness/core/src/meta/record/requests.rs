@@ -253,6 +253,27 @@ pub struct StepFacts {
     pub expected_failures_ns: Vec<(u64, u64)>,
     /// Start and end of each step that saw every running member serve.
     pub settled_ns: Vec<(u64, u64)>,
+    /// The assertion of a check that has ended the steps.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_assertion: Option<FailedAssertion>,
+}
+
+/// A step of a check that got another answer than the check demands.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FailedAssertion {
+    pub check: String,
+    /// `FILE:LINE` of the step.
+    pub place: String,
+    pub request: String,
+    /// The node that has answered, if the step asked one.
+    pub node: Option<String>,
+    pub expected: String,
+    pub actual: String,
+    pub start_ns: u64,
+    pub end_ns: u64,
 }
 
 /// A step that assigns a role to a member, or hands the lead to it.

@@ -3,7 +3,7 @@ use harness_core::{
     meta::{Meta, Phase},
     verdict::{CheckResult, Verdict, VerdictFile, Witness},
 };
-use harness_run::scenario::file::{Condition, FinalPhase, ScenarioFile, WrittenStep};
+use harness_workloads::scenario::{Condition, FinalPhase, ScenarioFile, WrittenStep};
 use serde_json::json;
 
 use super::{

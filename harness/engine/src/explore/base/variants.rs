@@ -31,7 +31,7 @@ pub fn next(case: &Case, vocabulary: &Vocabulary) -> Option<Trial> {
 pub(super) fn of(case: &Case, vocabulary: &Vocabulary) -> Vec<Trial> {
     let whole = case.trial.with_all_phases();
     let walk = whole.as_walk();
-    let repeated_walk = walk.and_then(|walk| walk.repeated(REPEATS_OF_SITUATION));
+    let repeated_walk = walk.and_then(|walk| walk.repeated(REPEATS_OF_SITUATION, vocabulary));
     let repeated_walk = repeated_walk.map(Trial::Walk);
     // A difference from the base has no checker, so only a walk can show it, and no edit of one.
     if walk.is_some_and(|walk| walk.difference.is_some()) {

@@ -29,7 +29,7 @@ impl PlayDrawing<'_> {
     /// `turn` counts the earlier runs of lanes. The data workloads take turns, and each workload has joins and
     /// removals in every second of its turns. A search with holdings has only their workload.
     pub fn lanes(mut self, turn: usize) -> Play {
-        let workloads = match self.vocabulary.has_holdings {
+        let workloads = match self.vocabulary.offer.has_holdings {
             true => &[instances::DESCRIPTOR.name][..],
             false => &self.vocabulary.workloads,
         };
@@ -47,7 +47,7 @@ impl PlayDrawing<'_> {
             _ => RATE_OF_OTHER_WORKLOADS,
         });
         self.add_themes();
-        if self.vocabulary.has_holdings && turn == 0 {
+        if self.vocabulary.offer.has_holdings && turn == 0 {
             // The survey makes no requests about volumes and networks. After a fault, a known defect could hide their errors.
             return self.finish();
         }

@@ -292,7 +292,7 @@ impl PlayDrawing<'_> {
             ChangeRequest::UnusualRemoval if self.vocabulary.exposes_raft() => {
                 return self.draw_leaver().map(PlayRequest::RemoveDirectly);
             }
-            ChangeRequest::UnusualRemoval if self.vocabulary.can_leave() => {
+            ChangeRequest::UnusualRemoval if self.vocabulary.offer.can_leave() => {
                 DrawnChange::Leave(self.draw_leaver()?)
             }
             ChangeRequest::UnusualRemoval | ChangeRequest::Join => {

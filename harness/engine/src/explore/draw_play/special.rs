@@ -63,7 +63,7 @@ impl PlayDrawing<'_> {
         let vocabulary = self.vocabulary;
         let mut has = |is_offered: bool, chance| is_mixed && is_offered && self.chance(chance);
         // The workload `instances` sends no SQL, and a search with holdings is not about that.
-        let has_sql = vocabulary.has_sql && !vocabulary.has_holdings;
+        let has_sql = vocabulary.has_sql && !vocabulary.offer.has_holdings;
         let can_upgrade = vocabulary.themed(Theme::Upgrade).is_some();
         let specials = Specials {
             upgrades: has(can_upgrade, CHANCE_OF_UPGRADE),

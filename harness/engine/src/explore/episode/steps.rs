@@ -8,7 +8,7 @@ use harness_core::{
     operation::ClusterChange,
     trigger::{FILE_POINT, LINE_POINT},
 };
-use harness_run::scenario::file::{Expected, WrittenStep};
+use harness_workloads::scenario::{Expected, WrittenStep};
 
 use super::{ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, Round, Victim};
 use crate::explore::vocabulary::{KILL, is_write_error};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use harness_core::{membership::FailBy, seed::Seed};
 use harness_report::campaign::exploration::Exploration;
-use harness_run::scenario::file::{Condition, ScenarioFile};
+use harness_workloads::scenario::{Condition, ScenarioFile};
 
 use super::*;
 use crate::{

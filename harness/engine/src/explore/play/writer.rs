@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use harness_run::scenario::file::{Expected, Pick, ScenarioFile, WrittenStep};
+use harness_workloads::scenario::{Expected, Pick, ScenarioFile, WrittenStep};
 use serde_json::{Value, json};
 
 mod special;

@@ -1,7 +1,9 @@
 //! With `--base`: starts the tries of findings, and records how they end.
 
+use harness_core::campaign::{CampaignPlan, lines::ChangedLines};
 use harness_core::{length, signature::Signature};
-use harness_run::{load::LoadedRun, scenario::file::FinalPhase, store::RunFolder};
+use harness_run::{load::LoadedRun, store::RunFolder};
+use harness_workloads::scenario::FinalPhase;
 
 use super::{Explorer, ExplorerTask, ONLY_SHARD, period::Period};
 use crate::{
@@ -42,7 +44,7 @@ impl ExplorerTask {
 impl Explorer<'_> {
     pub(super) fn next_comparison(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
         let plan = &self.recorder.campaign.plan;
-        let (steering, vocabulary) = (&self.state.steering, &self.vocabulary);
+        let (changed, vocabulary) = (changed_lines_of(plan), &self.vocabulary);
         let scheduler = Scheduler {
             running: &Vec::from_iter(running.iter().filter_map(|task| task.as_try())),
             time: SearchTime {
@@ -55,7 +57,7 @@ impl Explorer<'_> {
                 is_overtime: self.period() != Period::Budget,
             },
             shards: plan.shard.unwrap_or(ONLY_SHARD).of,
-            is_touched: &|case| steering.touches(&case.clues),
+            is_touched: &|case| case.clues.touch_change(changed),
             variant_of: &|case| variants::next(case, vocabulary),
         };
         let Try { trial, turn, claim } = scheduler.start_next(&mut self.state.findings)?;
@@ -78,7 +80,9 @@ impl Explorer<'_> {
 
     pub(super) fn clues_of(&self, signature: &Signature, end: &Finished) -> Clues {
         let run = load(end).filter(|_| self.exploration.base.is_some());
-        let clues = run.map(|run| FailingRun::new(&run, signature).clues(self.changed_lines()));
+        let clues = run.map(|run| {
+            FailingRun::new(&run, signature).clues(changed_lines_of(&self.recorder.campaign.plan))
+        });
         clues.unwrap_or_default()
     }
 
@@ -174,7 +178,7 @@ impl Explorer<'_> {
             unformed: child.unformed_signature(),
             fault_kinds: base::fault_kinds(end),
         };
-        self.add_difference(trial, end, &mut ended);
+        self.add_difference(trial, side, end, &mut ended);
         ended
     }
 
@@ -230,4 +234,9 @@ impl Explorer<'_> {
 
 fn load(end: &Finished) -> Option<LoadedRun> {
     LoadedRun::load_without_history(RunFolder::at(end.folder.as_deref()?)).ok()
+}
+
+/// With the runs that have reached each line so far. `None` without a base.
+fn changed_lines_of(plan: &CampaignPlan) -> Option<&ChangedLines> {
+    plan.exploration.as_ref()?.base.as_ref()?.lines.as_ref()
 }

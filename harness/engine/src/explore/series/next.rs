@@ -21,7 +21,7 @@ use crate::explore::{
     draw_play::PlayDrawing,
     episode::Episode,
     finding::SearchFinding,
-    survey,
+    survey::{self, InterruptedCheck},
     trial::{Trial, next_kind},
 };
 
@@ -31,6 +31,9 @@ const TRIES_GET_ONE_IN: usize = 3;
 const EARLY_DRAWN_ONE_IN: usize = 4;
 /// After that, the rest of the first episodes and the drawn ones take turns.
 const LATER_DRAWN_ONE_IN: usize = 2;
+/// If the user has checks to interrupt, they get this share of the turns of episodes. It has no factor in common with the
+/// two shares above, so it takes from both.
+const INTERRUPTED_ONE_IN: usize = 3;
 
 impl Explorer<'_> {
     pub(super) fn next_task(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
@@ -101,7 +104,7 @@ impl Explorer<'_> {
                 Trial::Walk(walk)
             }
             None if survey::is_alone(&self.exploration) => return None,
-            None => self.draw_steered(run_seed, |own| own.draw_trial(&searching, run_seed)),
+            None => self.draw_trial(&searching, run_seed),
         };
         let run = Box::new(CampaignRun {
             number,
@@ -119,12 +122,25 @@ impl Explorer<'_> {
     fn draw_trial(&mut self, running: &[&Trial], run_seed: u64) -> Trial {
         let running_kinds: Vec<RunKind> = running.iter().map(|trial| trial.kind()).collect();
         let (wanted, state) = (&self.exploration.kinds, &self.state);
-        let spent = state.steering.unsteered(&state.spent);
-        let kind = next_kind(&self.vocabulary, wanted, &spent, &running_kinds);
+        let is_about_check = !self.vocabulary.only_situations.is_empty();
+        let kind = match is_about_check {
+            true => RunKind::Episodes,
+            false => next_kind(&self.vocabulary, wanted, &state.spent, &running_kinds),
+        };
         let turn = self.started_runs_of(kind, &running_kinds);
         let stream = Seed(self.exploration.seed).stream("explore");
         let mut rng = stream.draw(self.next_number as u64);
         if kind == RunKind::Episodes {
+            let mut drawing = Drawing {
+                vocabulary: &self.vocabulary,
+                knowledge: &mut self.state.knowledge,
+                rng: &mut rng,
+            };
+            if (is_about_check || turn.is_multiple_of(INTERRUPTED_ONE_IN))
+                && let Some(drawn) = InterruptedCheck::draw(&self.to_interrupt, &mut drawing)
+            {
+                return Trial::Interrupted(drawn);
+            }
             return Trial::Episode(self.next_episode(running, turn, rng));
         }
         let file_classes = &self.state.knowledge.file_classes;

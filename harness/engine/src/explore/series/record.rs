@@ -60,8 +60,6 @@ impl Explorer<'_> {
         let run = completed(started, end);
         let spent = self.state.spent.entry(trial.kind()).or_default();
         spent.add(1, run.duration_ms);
-        let steering = &mut self.state.steering;
-        steering.record_end(run.number, trial.kind(), run.duration_ms);
         if let Some(episode) = trial.as_episode() {
             self.record_if_first_episode(episode, &run, end);
         }
@@ -72,11 +70,8 @@ impl Explorer<'_> {
         let has_new_situation = verdict.is_some_and(|verdict| self.state.add_situations(verdict));
         let walked = trial.as_walk().zip(loaded.as_ref());
         let walk_end = walked.and_then(|(walk, loaded)| self.learn_from_walk(walk, loaded));
-        let mut feedback = RunFeedback::default();
-        if let Some(loaded) = loaded {
-            feedback = self.read_feedback(&trial, &loaded);
-            self.learn_lines(&trial, &feedback.episode, &loaded);
-        }
+        let feedback = loaded.map(|loaded| self.read_feedback(&trial, &loaded));
+        let feedback = feedback.unwrap_or_default();
         let effective = feedback.episode.clone();
         let at_ms = self.recorder.spent_ms();
         let is_failing = run.verdict == Some(Verdict::Invalid);

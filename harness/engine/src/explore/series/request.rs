@@ -2,12 +2,14 @@
 
 use std::path::PathBuf;
 
-use harness_run::scenario::file::{Condition, ScenarioFile};
+use harness_workloads::scenario::{Condition, ScenarioFile};
 
 use super::{Explorer, ExplorerTask};
 use crate::{
+    builds::BuildPaths,
     explore::{TRIES, episode::Episode},
     failure::Failure,
+    options::declared::CHECKS,
     paired::Side,
     request::RunRequest,
 };
@@ -43,11 +45,21 @@ impl Explorer<'_> {
         if let Some(base) = &self.exploration.base {
             request = request.watching_lines(base);
         }
-        if let ExplorerTask::Compare { turn, .. } = task
-            && Side::of_turn(*turn) == Side::Base
-            && let Some(base) = &self.exploration.base
-        {
+        let base = self
+            .exploration
+            .base
+            .as_ref()
+            .filter(|_| task.side() == Side::Base);
+        if let Some(base) = base {
             request = request.on_base(base);
+        }
+        // A walk has the steps of its checks, and any other run names a check as a procedure.
+        if task.trial().as_walk().is_none() {
+            let folders = self.vocabulary.plain_run.config.check_folders.iter();
+            let folders = folders.chain(base.and_then(|base| base.checks.as_ref()));
+            let folders = BuildPaths::from_iter(folders.cloned());
+            request =
+                request.with_given(CHECKS, (!folders.is_empty()).then(|| folders.to_string()));
         }
         request = self.with_options_of_walk(task, request);
         let ExplorerTask::Search { run, trial } = task else {
@@ -60,7 +72,7 @@ impl Explorer<'_> {
             .with("coverage", true)
             .with(
                 "saved-cluster",
-                self.vocabulary.restores && is_plain_episode,
+                self.vocabulary.offer.gains_by_restoring && is_plain_episode,
             )
             .with("results", campaign.results().to_string_lossy()))
     }
@@ -77,7 +89,9 @@ impl Explorer<'_> {
                 ..Condition::default()
             },
         };
-        let scenario = task.trial().scenario(&self.vocabulary);
+        // The base's own form of a check may not fit a situation of the change's.
+        let scenario = task.trial().scenario(self.vocabulary_of(task.side()));
+        let scenario = scenario.or_else(|| task.trial().scenario(&self.vocabulary));
         let scenario = scenario.map(|scenario| ScenarioFile {
             reproduced: vec![condition],
             ..scenario

@@ -16,6 +16,7 @@ use crate::{
         trial::Trial,
     },
     observer,
+    paired::Side,
     pool::Finished,
     request::RunRequest,
 };
@@ -69,17 +70,19 @@ impl Explorer<'_> {
         })
     }
 
-    /// Adds the end of the survey's time to a walk of the survey, and the base's build to a walk on the base.
+    /// Adds the end of the survey's time to a walk of the survey, on either side.
     pub(super) fn with_options_of_walk(
         &self,
         task: &ExplorerTask,
         request: RunRequest,
     ) -> RunRequest {
-        let request = match (task, &self.exploration.base) {
-            (ExplorerTask::BaseWalk { .. }, Some(base)) => request.on_base(base),
-            (ExplorerTask::Search { trial, .. }, _) if trial.as_walk().is_some() => request,
-            _ => return request,
-        };
+        let is_first_try = matches!(
+            task,
+            ExplorerTask::BaseWalk { .. } | ExplorerTask::Search { .. }
+        );
+        if !is_first_try || task.trial().as_walk().is_none() {
+            return request;
+        }
         let left_s = self.survey_time_left_ms().div_ceil(1000);
         request.with("time-limit", format!("{}s", left_s.clamp(1, MAX_WALK_S)))
     }
@@ -149,7 +152,7 @@ impl Explorer<'_> {
         let Some(walk) = trial.as_walk() else {
             return;
         };
-        let end = self.read_walk(walk, finished);
+        let end = self.read_walk(walk, Side::Base, finished);
         let begun = end.as_ref().map_or(0, |end| end.situations.len());
         observer::note(&format!(
             "base     {begun} of {} situations tried",
@@ -172,10 +175,11 @@ impl Explorer<'_> {
         }
     }
 
-    fn read_walk(&self, walk: &Walk, finished: &Finished) -> Option<WalkEnd> {
+    fn read_walk(&self, walk: &Walk, side: Side, finished: &Finished) -> Option<WalkEnd> {
         let folder = RunFolder::at(finished.folder.as_deref()?);
         let run = LoadedRun::load_without_history(folder).ok()?;
-        WalkEnd::read(walk, &run, &self.vocabulary)
+        WalkEnd::read(walk, &run, self.vocabulary_of(side))
+            .or_else(|| WalkEnd::read(walk, &run, &self.vocabulary))
     }
 
     /// `walks` repeat the finding, the shortest first. `run` gives the versions of the software.
@@ -215,12 +219,18 @@ impl Explorer<'_> {
 
     /// Completes a try of a difference from the base. No checker reports a difference, so the try gets its signature
     /// here if it has ended in the same way. A try that did not reach the situation decides nothing.
-    pub(super) fn add_difference(&self, trial: &Trial, finished: &Finished, ended: &mut EndedTurn) {
+    pub(super) fn add_difference(
+        &self,
+        trial: &Trial,
+        side: Side,
+        finished: &Finished,
+        ended: &mut EndedTurn,
+    ) {
         let Some(walk) = trial.as_walk().filter(|walk| walk.difference.is_some()) else {
             return;
         };
         let outcome = self
-            .read_walk(walk, finished)
+            .read_walk(walk, side, finished)
             .map(|end| end.last_outcome(walk));
         if outcome.is_none_or(|outcome| outcome == SituationOutcome::NotReached) {
             ended.judged = None;

@@ -11,17 +11,21 @@ use harness_core::{
 
 use super::SearchState;
 use crate::{
+    builds::BuildPaths,
     explore::{
         STATE,
         finding::SearchFinding,
+        procedure::NamedProcedure,
         survey::{Survey, SurveyReport},
         vocabulary::Vocabulary,
     },
     failure::Failure,
+    options::declared::CHECKS,
     paired::Side,
     results::display_path,
     stored_campaign::StoredCampaign,
 };
+use harness_workloads::check::CheckOrigin;
 
 /// A difference that comes in most runs shows within this many tries.
 const TRIES_OF_DIFFERENCE: usize = 3;
@@ -148,6 +152,19 @@ fn write_finding(
     // A walk may need more nodes than the exploration's other runs.
     portable.retain(|name, _| name != "nodes" || !scenario.options.contains_key(name));
     scenario.options.extend(portable);
+    let mut procedures = scenario.steps.iter().filter_map(NamedProcedure::of_step);
+    let is_of_user = |name| {
+        vocabulary
+            .catalog
+            .named(name)
+            .is_some_and(|it| it.origin == CheckOrigin::User)
+    };
+    if procedures.any(|(procedure, _)| is_of_user(procedure.as_str())) {
+        let folders = BuildPaths::from_iter(vocabulary.plain_run.config.check_folders.clone());
+        scenario
+            .options
+            .insert(CHECKS.to_owned(), folders.to_string().into());
+    }
     let text = serde_yaml::to_string(&scenario)
         .map_err(|error| Failure::because("encode the scenario", &error))?;
     campaign.write(&finding.file(), &text)?;

@@ -1,241 +1,297 @@
-//! Decides whether a situation applies to a system and a lab.
+//! Decides whether a situation applies to a system and a lab. Its steps show most of what a check needs.
 
+use harness_core::{membership::FailBy, operation::ClusterChange};
 use harness_workloads::{
-    procedures::wrong::{Needs, Offer},
+    check::{
+        Check,
+        situation::{ClusterState, USUAL_MEMBERS},
+    },
+    procedures::wrong::WrongRequest,
+    scenario::{NodeRole, Pick, WrittenStep, written},
+    sql::variety::SqlVariety,
+    systems::offer::FEATURES,
     workload::set,
 };
 
-use super::situation::{
-    Asked, ClusterState, FEWEST_TOLERANT_MEMBERS, OperatorRequest, Removed, SurveySetting,
-    SurveySituation,
+use super::situation::{Growth, SurveySituation, wrong_requests_of};
+use crate::explore::{
+    procedure::NamedProcedure,
+    vocabulary::{KILL, Variation, Vocabulary},
 };
-use crate::explore::vocabulary::{KILL, NO_SPACE, PARTITION, Variation, Vocabulary};
 
 /// The kind of fault that stops a member gracefully.
 pub const STOP: &str = "stop";
+/// The words of `needs` that depend on the situation: a member has no vote, and no leader adjusts the roles if the system
+/// has a setting for that.
+pub const NON_VOTER: &str = NodeRole::NonVoter.as_str();
+pub const STEADY_ROLES: &str = "steady-roles";
 /// Five members, a joiner and the canary. The built-in lab grows to this size for the walks that need it.
 const MAX_NODES: usize = 7;
+/// The fields of a step that name nodes.
+const NODE_FIELDS: [&str; 12] = [
+    "via",
+    "pick",
+    "remove",
+    "transfer",
+    "assign",
+    "lose",
+    "rebuild",
+    "recover",
+    "readdress",
+    "rename",
+    "rotate-certificate",
+    "procedure",
+];
 
-pub fn wrong_request(name: &str, vocabulary: &Vocabulary) -> Option<Offer> {
-    let mut offers = vocabulary.wrong_requests.iter().copied();
-    offers.find(|offer| offer.name == name)
-}
+const NO_SUCH_REQUEST: &str = "the system has no such request";
+const NO_LEADER: &str = "the system does not say which member leads";
 
-/// The system's own setting that the situation has, if any.
-pub fn variation<'a>(
-    situation: &SurveySituation,
+/// A situation with its check and its setting.
+pub struct Candidate<'a> {
+    pub situation: &'a SurveySituation,
+    pub check: &'a Check,
+    pub setting: &'a Variation,
     vocabulary: &'a Vocabulary,
-) -> Option<&'a Variation> {
-    let SurveySetting::Own(label) = &situation.setting else {
-        return None;
-    };
-    let with_holdings = &vocabulary.optional_holdings.variations;
-    let mut variations = vocabulary.variations.iter().chain(with_holdings);
-    variations.find(|variation| variation.label == *label)
 }
 
-/// The most voters that the situation's cluster has. It is `usize::MAX` if every member votes.
-pub fn max_voters(situation: &SurveySituation, vocabulary: &Vocabulary) -> usize {
-    variation(situation, vocabulary).map_or(vocabulary.voters, |variation| variation.voters)
-}
+impl<'a> Candidate<'a> {
+    /// Fails with the reason if the situation does not apply.
+    pub fn applying(
+        situation: &'a SurveySituation,
+        vocabulary: &'a Vocabulary,
+    ) -> Result<Self, String> {
+        let check = vocabulary
+            .catalog
+            .named(&situation.check)
+            .ok_or(NO_SUCH_REQUEST)?;
+        let setting = vocabulary.survey_settings.named(&situation.at.setting);
+        let candidate = Self {
+            situation,
+            check,
+            setting: setting.ok_or("the system has no such setting")?,
+            vocabulary,
+        };
+        candidate.require_size()?;
+        candidate.require_state()?;
+        check
+            .needs
+            .iter()
+            .try_for_each(|word| candidate.require_feature(word))?;
+        // A step with `needs` of its own is passed over if it does not apply.
+        let mut steps = check.written_steps().filter(|step| step.needs.is_empty());
+        steps.try_for_each(|step| candidate.require_step(step))?;
+        Ok(candidate)
+    }
 
-/// Whether members can come and go in the situation's run. Otherwise all nodes of the lab are members.
-pub fn has_changes(situation: &SurveySituation, vocabulary: &Vocabulary) -> bool {
-    let variation = variation(situation, vocabulary);
-    vocabulary.has_changes && variation.is_none_or(|variation| variation.allows_changes)
-}
+    /// Whether members can come and go in the situation's run. Otherwise all nodes of the lab are members.
+    pub fn has_changes(&self) -> bool {
+        self.vocabulary.has_changes && self.setting.allows_changes
+    }
 
-/// The members, the node that joins if one does, and the canary.
-pub fn needed_nodes(situation: &SurveySituation, vocabulary: &Vocabulary) -> usize {
-    let has_joiner = match &situation.request {
-        OperatorRequest::Join(_)
-        | OperatorRequest::FailedJoin(_)
-        | OperatorRequest::JoinDuringPromotion => true,
-        OperatorRequest::Wrong(name, _) => {
-            wrong_request(name, vocabulary).is_some_and(|offer| offer.needs == Needs::FormerMember)
+    /// The members, the nodes that join, and the canary.
+    pub fn needed_nodes(&self) -> usize {
+        let others = Growth::of(self.check).most.unsigned_abs() + usize::from(self.has_changes());
+        self.situation.at.members.saturating_add(others)
+    }
+
+    fn require_size(&self) -> Result<(), &'static str> {
+        let (vocabulary, members) = (self.vocabulary, self.situation.at.members);
+        let lab_size = vocabulary.all_nodes.len();
+        if !self.has_changes() {
+            let keeps_members = self.check.written_steps().all(keeps_members);
+            require(
+                keeps_members && members == lab_size,
+                "the members are fixed",
+            )?;
+            let why = "the setting needs fixed members, and the system has no workload for them";
+            return require(!vocabulary.has_changes || has_set(vocabulary), why);
         }
-        _ => false,
-    };
-    let others = usize::from(has_joiner) + usize::from(has_changes(situation, vocabulary));
-    situation.members.saturating_add(others)
-}
-
-/// Why the situation does not apply. `None` if it does.
-pub fn obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
-    size_obstacle(situation, vocabulary)
-        .or_else(|| setting_obstacle(situation, vocabulary))
-        .or_else(|| state_obstacle(situation, vocabulary))
-        .or_else(|| request_obstacle(situation, vocabulary))
-        .or_else(|| leader_obstacle(situation, vocabulary))
-}
-
-fn size_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
-    let lab_size = vocabulary.all_nodes.len();
-    if !has_changes(situation, vocabulary) {
-        let applies = situation.request.keeps_members() && situation.members == lab_size;
-        return (!applies).then_some("the members are fixed");
+        let smallest = vocabulary
+            .settings
+            .iter()
+            .map(|setting| setting.initial)
+            .min();
+        require(
+            Some(members) >= smallest,
+            "the system forms no cluster of so few members",
+        )?;
+        let removed = Growth::of(self.check).least.unsigned_abs();
+        require(members > removed, "the check would remove every member")?;
+        let available = match vocabulary.can_add_nodes {
+            true => MAX_NODES.max(lab_size),
+            false => lab_size,
+        };
+        require(
+            self.needed_nodes() <= available,
+            "the lab has too few nodes",
+        )
     }
-    let sizes = vocabulary.settings.iter().map(|setting| setting.initial);
-    if Some(situation.members) < sizes.min() {
-        return Some("the system forms no cluster of so few members");
-    }
-    let available = if vocabulary.can_add_nodes {
-        MAX_NODES.max(lab_size)
-    } else {
-        lab_size
-    };
-    (needed_nodes(situation, vocabulary) > available).then_some("the lab has too few nodes")
-}
 
-fn setting_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
-    match (&situation.setting, variation(situation, vocabulary)) {
-        (SurveySetting::Own(_), None) => Some("the system has no such setting"),
-        (_, Some(variation)) if !variation.allows_changes && !has_set(vocabulary) => {
-            Some("the setting needs fixed members, and the system has no workload for them")
+    fn require_state(&self) -> Result<(), &'static str> {
+        use ClusterState::{
+            AllUp, FollowerDown, FollowerStopped, Killed, KilledInTurn, Large, LeaderDown,
+            LeaderStopped, QuorumLost, StandByStopped, Stopped, StoppedInTurn,
+        };
+        let (offer, state) = (&self.setting.offer, self.situation.at.state);
+        let is_small = self.situation.at.members < USUAL_MEMBERS;
+        match state {
+            AllUp => return Ok(()),
+            Large => {
+                require(self.vocabulary.has_sql, "the system takes no SQL")?;
+                return require(
+                    offer.has("raft"),
+                    "SQL would test only the database that the product embeds",
+                );
+            }
+            StandByStopped => {
+                let without_vote = self.situation.at.members.saturating_sub(offer.max_voters());
+                let has_spare = (1..without_vote).contains(&self.setting.stand_bys);
+                require(
+                    has_spare,
+                    "the cluster has no stand-by, or no spare to take its role",
+                )?;
+            }
+            QuorumLost => {
+                let is_bounded = offer.request_rules.stop_without_quorum_ms.is_some();
+                require(
+                    is_bounded && !is_small,
+                    "the system promises nothing without a quorum",
+                )?;
+            }
+            LeaderStopped if is_small => require(
+                offer.has("raft"),
+                "the system need not hand over its only vote",
+            )?,
+            _ => {}
         }
-        (SurveySetting::Sql | SurveySetting::DenseLoad, _) => lack_of_sql(vocabulary),
-        (SurveySetting::DataLayer, _) => lack_of_write_errors(vocabulary),
-        _ => None,
+        if state.has_dead_member() && is_small {
+            let has_one_voter = offer.max_voters() != usize::MAX && self.situation.at.members > 1;
+            require(has_one_voter, "the other member alone has no quorum")?;
+        }
+        require(
+            matches!(state, Killed | Stopped) || offer.has("leader"),
+            NO_LEADER,
+        )?;
+        self.require_fault(match state {
+            FollowerStopped | StandByStopped | LeaderStopped | Stopped | StoppedInTurn => STOP,
+            AllUp | Large | FollowerDown | LeaderDown | QuorumLost | Killed | KilledInTurn => KILL,
+        })
     }
+
+    fn require_fault(&self, kind: &str) -> Result<(), &'static str> {
+        require(
+            self.vocabulary.permits_in_check(kind),
+            "the search may not use this fault",
+        )
+    }
+
+    fn require_feature(&self, word: &str) -> Result<(), String> {
+        let offer = &self.setting.offer;
+        match word {
+            NON_VOTER => require(
+                self.situation.at.members > offer.max_voters(),
+                "every member votes",
+            )?,
+            STEADY_ROLES => {
+                let has_no_such_setting = self
+                    .vocabulary
+                    .variations
+                    .iter()
+                    .all(|it| it.allows_changes);
+                require(
+                    !self.has_changes() || has_no_such_setting,
+                    "it is tried in a setting with fixed roles",
+                )?;
+            }
+            _ if offer.has(word) => {}
+            _ => {
+                let common = FEATURES.iter().find(|(own, _)| *own == word);
+                return Err(format!(
+                    "it needs {}",
+                    common.map_or(word, |(_, what)| what)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// A name that the harness does not know is no obstacle, so that the validation of the check refuses it.
+    fn require_step(&self, step: &WrittenStep) -> Result<(), String> {
+        let (vocabulary, offer) = (self.vocabulary, &self.setting.offer);
+        let fields = written(step);
+        let texts = NODE_FIELDS
+            .iter()
+            .filter_map(|field| fields.get(*field)?.as_str());
+        for word in texts.flat_map(|text| text.split([':', '+'])) {
+            match word {
+                NON_VOTER => self.require_feature(word)?,
+                "leader" => require(offer.has("leader"), NO_LEADER)?,
+                "follower" => {
+                    require(offer.has("leader"), NO_LEADER)?;
+                    require(
+                        self.situation.at.members > 1,
+                        "a cluster of one has no follower",
+                    )?;
+                }
+                "itself" => require(offer.can_leave(), NO_SUCH_REQUEST)?,
+                "down" if step.pick == Some(Pick::Member) || step.remove.is_some() => {
+                    let has_fault = self.check.written_steps().any(|it| it.fault.is_some());
+                    require(
+                        self.situation.at.state.has_dead_member() || has_fault,
+                        "no member is down",
+                    )?;
+                }
+                _ => {}
+            }
+        }
+        if let Some(fault) = &step.fault {
+            self.require_fault(fault.split([':', '@']).next().unwrap_or_default())?;
+        }
+        if let Some(way) = step.fail_by.as_deref().and_then(FailBy::from_word) {
+            let of_system = vocabulary.plain_run.config.system.join_failures;
+            require(of_system.contains(&way), NO_SUCH_REQUEST)?;
+        }
+        for request in wrong_requests_of(step).filter_map(WrongRequest::named) {
+            let own = offer.wrong_requests.iter().find(|it| it.request == request);
+            require(
+                !own.ok_or(NO_SUCH_REQUEST)?.may_damage,
+                "it is known to damage the product",
+            )?;
+        }
+        if let Some((procedure, _)) = NamedProcedure::of_step(step) {
+            let is_offered = !offer.lacking_procedures.contains_key(procedure.as_str());
+            // Whether the lab has free addresses does not depend on the setting.
+            let fits_lab = !procedure.has(ClusterChange::Address)
+                || vocabulary.procedures.contains(&procedure);
+            let fits_size = self.situation.at.members >= procedure.members_min();
+            require(is_offered && fits_lab && fits_size, NO_SUCH_REQUEST)?;
+        }
+        let is_special_sql = step.send.as_deref().and_then(SqlVariety::of_send).is_some();
+        require(
+            !is_special_sql || vocabulary.has_sql,
+            "the system takes no SQL",
+        )?;
+        require(
+            step.transfer.is_none() || offer.has("transfer"),
+            NO_SUCH_REQUEST,
+        )?;
+        Ok(require(
+            (step.assign.is_none() && !step.direct) || offer.has("raft"),
+            NO_SUCH_REQUEST,
+        )?)
+    }
+}
+
+fn require(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
+    if holds { Ok(()) } else { Err(otherwise) }
+}
+
+/// Whether a cluster of fixed members can take the step.
+fn keeps_members(step: &WrittenStep) -> bool {
+    let procedure = NamedProcedure::of_step(step);
+    step.join.is_none() && step.remove.is_none() && procedure.is_none_or(|(it, _)| it.is_own())
 }
 
 pub fn has_set(vocabulary: &Vocabulary) -> bool {
     vocabulary.workloads.contains(&set::DESCRIPTOR.name)
-}
-
-fn lack_of_sql(vocabulary: &Vocabulary) -> Option<&'static str> {
-    if !vocabulary.has_sql {
-        return Some("the system takes no SQL");
-    }
-    (!vocabulary.exposes_raft())
-        .then_some("SQL would test only the database that the product embeds")
-}
-
-fn lack_of_write_errors(vocabulary: &Vocabulary) -> Option<&'static str> {
-    if lack_of_sql(vocabulary).is_some() {
-        return Some("write errors are tried only on dqlite itself");
-    }
-    let is_offered = vocabulary.faults().iter().any(|kind| kind == NO_SPACE);
-    (!is_offered).then_some("the search may not fail writes")
-}
-
-fn state_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
-    let is_small = situation.members < FEWEST_TOLERANT_MEMBERS;
-    let fault = match situation.state {
-        ClusterState::AllUp => return None,
-        ClusterState::Large => return lack_of_sql(vocabulary),
-        ClusterState::StandByStopped if !has_stand_by_and_spare(situation, vocabulary) => {
-            return Some("the cluster has no stand-by, or no spare to take its role");
-        }
-        ClusterState::QuorumLost if !bounds_stop_without_quorum(vocabulary) => {
-            return Some("the system promises nothing without a quorum");
-        }
-        ClusterState::LeaderStopped if is_small && !vocabulary.exposes_raft() => {
-            return Some("the system need not hand over its only vote");
-        }
-        ClusterState::FollowerStopped
-        | ClusterState::StandByStopped
-        | ClusterState::LeaderStopped
-        | ClusterState::Stopped
-        | ClusterState::StoppedInTurn => STOP,
-        _ => KILL,
-    };
-    let all_vote = max_voters(situation, vocabulary) == usize::MAX;
-    if situation.state.has_dead_member() && all_vote && is_small {
-        return Some("the other member alone has no quorum");
-    }
-    lack_of_fault(fault, vocabulary)
-}
-
-fn bounds_stop_without_quorum(vocabulary: &Vocabulary) -> bool {
-    let system = vocabulary.plain_run.config.configured.on(&[]);
-    system.request_rules().stop_without_quorum_ms.is_some()
-}
-
-fn has_stand_by_and_spare(situation: &SurveySituation, vocabulary: &Vocabulary) -> bool {
-    variation(situation, vocabulary).is_some_and(|variation| {
-        let without_vote = situation.members.saturating_sub(variation.voters);
-        (1..without_vote).contains(&variation.stand_bys)
-    })
-}
-
-fn lack_of_fault(kind: &str, vocabulary: &Vocabulary) -> Option<&'static str> {
-    let plain = vocabulary.settings.first();
-    let has_fault = plain.is_some_and(|plain| plain.has(kind));
-    (!has_fault).then_some("the search may not end a member in this way")
-}
-
-fn request_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
-    let can_transfer = vocabulary.capabilities.transfer.is_some();
-    let is_offered = match &situation.request {
-        OperatorRequest::Serve | OperatorRequest::Join(_) | OperatorRequest::WriteOnFullDisk(_) => {
-            true
-        }
-        OperatorRequest::Remove(Removed::NonVoter, _)
-        | OperatorRequest::HandOver
-        | OperatorRequest::JoinDuringPromotion
-            if situation.members <= max_voters(situation, vocabulary) =>
-        {
-            return Some("every member votes");
-        }
-        OperatorRequest::Remove(_, asked) | OperatorRequest::ForceRemove(_, asked) => {
-            *asked != Asked::Itself || vocabulary.can_leave()
-        }
-        OperatorRequest::FailedJoin(fail_by) => vocabulary.join_failures.contains(fail_by),
-        // A leader that adjusts the roles can give a new one to the member that is just stopping.
-        OperatorRequest::HandOver
-            if has_changes(situation, vocabulary) && has_fixed_roles(vocabulary) =>
-        {
-            return Some("it is tried in a setting with fixed roles");
-        }
-        OperatorRequest::HandOver => vocabulary.capabilities.sources.is_some(),
-        OperatorRequest::Transfer
-        | OperatorRequest::TransferAround
-        | OperatorRequest::TransferToFullDisk => can_transfer,
-        OperatorRequest::CutOffLeader => return lack_of_fault(PARTITION, vocabulary),
-        OperatorRequest::KillOnFullDisk => return lack_of_fault(KILL, vocabulary),
-        OperatorRequest::Stop => return lack_of_fault(STOP, vocabulary),
-        OperatorRequest::Procedure(procedure) | OperatorRequest::ProcedureOnLeader(procedure) => {
-            let with_holdings = &vocabulary.optional_holdings.procedures;
-            (vocabulary.procedures.contains(procedure) || with_holdings.contains(procedure))
-                && situation.members >= procedure.members_min()
-        }
-        OperatorRequest::Wrong(name, _) => match wrong_request(name, vocabulary) {
-            Some(offer) if offer.may_damage => return Some("it is known to damage the product"),
-            offer => offer.is_some(),
-        },
-        OperatorRequest::JoinDuringPromotion if vocabulary.exposes_raft() => {
-            return lack_of_fault(KILL, vocabulary);
-        }
-        OperatorRequest::JoinDuringPromotion => false,
-        OperatorRequest::StartChild => vocabulary.exposes_raft(),
-        OperatorRequest::Vacuum => vocabulary.has_sql,
-        OperatorRequest::Tour(_) => return lack_of_sql(vocabulary),
-        OperatorRequest::TransferInTransaction | OperatorRequest::TransferAndBackInTransaction => {
-            vocabulary.has_sql && can_transfer
-        }
-        OperatorRequest::KillInTransaction => {
-            return lack_of_sql(vocabulary).or_else(|| lack_of_fault(KILL, vocabulary));
-        }
-        OperatorRequest::StopInTransaction => {
-            return lack_of_sql(vocabulary).or_else(|| lack_of_fault(STOP, vocabulary));
-        }
-    };
-    (!is_offered).then_some("the system has no such request")
-}
-
-fn has_fixed_roles(vocabulary: &Vocabulary) -> bool {
-    let mut variations = vocabulary.variations.iter();
-    variations.any(|variation| !variation.allows_changes)
-}
-
-/// Every request but the plainest is made through, or about, the leader or a follower.
-fn leader_obstacle(situation: &SurveySituation, vocabulary: &Vocabulary) -> Option<&'static str> {
-    let treats_members_alike = situation.request == OperatorRequest::Serve
-        && matches!(
-            situation.state,
-            ClusterState::AllUp | ClusterState::Killed | ClusterState::Stopped
-        );
-    let applies = treats_members_alike || vocabulary.reports_leader();
-    (!applies).then_some("the system does not say which member leads")
 }

@@ -3,20 +3,28 @@
 //! In an episode the first node leads, the last member is removed, and the first node outside joins. In a walk, other
 //! nodes may have had these parts. So the walk's nodes are renumbered for each situation.
 
-use std::collections::BTreeMap;
-
-use harness_core::{meta::NodeMeta, order::OrderBy};
+use harness_core::{
+    history::Outcome,
+    membership::{FailBy, wrong::WRONG_REQUEST},
+    meta::NodeMeta,
+    order::OrderBy,
+};
 use harness_run::load::LoadedRun;
+use harness_workloads::{
+    check::{CheckOrigin, situation::ClusterState},
+    scenario::WrittenStep,
+};
 
 use super::{
     outcome::{SituationOutcome, Stage, WalkEnd},
-    situation::{Asked, ClusterState, OperatorRequest, Removed, SurveySetting, SurveySituation},
+    situation::SurveySituation,
     walk::Walk,
 };
 use crate::explore::{
     episode::{DrawnChange, Episode, FIRST_LEADER},
     feedback::RunFeedback,
-    vocabulary::{EpisodeSetting, Vocabulary},
+    procedure::NamedProcedure,
+    vocabulary::{EpisodeSetting, Vocabulary, setting_of_label},
 };
 
 /// The parts that nodes have in a request, in the order in which an episode numbers them.
@@ -33,34 +41,46 @@ enum Part {
 impl SurveySituation {
     /// The episode without faults that makes the same request in the same situation, if the search has one.
     pub fn episode(&self, vocabulary: &Vocabulary) -> Option<Episode> {
-        if self.state != ClusterState::AllUp {
+        let check = vocabulary.catalog.named(&self.check)?;
+        let has_faults = check.written_steps().any(|step| step.fault.is_some());
+        if self.at.state != ClusterState::AllUp || has_faults || check.origin == CheckOrigin::User {
             return None;
         }
-        let (joiner, follower) = (self.members, self.members.checked_sub(1)?);
-        let change = match &self.request {
-            OperatorRequest::Join(_) => DrawnChange::Join(joiner, None),
-            OperatorRequest::FailedJoin(fail_by) => DrawnChange::Join(joiner, Some(*fail_by)),
-            OperatorRequest::Remove(Removed::Follower, Asked::Itself) => {
-                DrawnChange::Leave(follower)
-            }
-            OperatorRequest::Remove(Removed::Follower, _) => DrawnChange::Remove(follower),
-            OperatorRequest::Remove(Removed::Leader, Asked::Follower) => {
-                DrawnChange::Remove(FIRST_LEADER)
-            }
-            OperatorRequest::Procedure(procedure) => DrawnChange::Procedure(follower, *procedure),
-            _ => return None,
-        };
-        let is_same = |setting: &&EpisodeSetting| match &self.setting {
+        let request = check
+            .written_steps()
+            .filter(|step| step.wait.is_none())
+            .last()?;
+        let change = change_of(request, self.at.members)?;
+        let is_same = |setting: &&EpisodeSetting| match self.at.setting.as_str() {
             // The only settings with fewer members differ in nothing else from the plain setting.
-            SurveySetting::Plain => {
-                setting.is_plain() || setting.initial < vocabulary.initial_members()
-            }
-            SurveySetting::Own(label) => setting.label == *label,
-            SurveySetting::Sql | SurveySetting::DataLayer | SurveySetting::DenseLoad => false,
+            "" => setting.is_plain() || setting.initial < vocabulary.initial_members(),
+            name => setting_of_label(&setting.label) == name,
         };
         let mut settings = vocabulary.settings.iter().filter(is_same);
-        let setting = settings.find(|setting| setting.initial == self.members)?;
+        let setting = settings.find(|setting| setting.initial == self.at.members)?;
         Some(Episode::of(&setting.label, change)).filter(|episode| vocabulary.offers(episode))
+    }
+}
+
+/// The change of an episode that is like this step, in a cluster of so many members.
+fn change_of(step: &WrittenStep, members: usize) -> Option<DrawnChange> {
+    let (joiner, follower) = (members, members.checked_sub(1)?);
+    if step.join.is_some() {
+        return Some(DrawnChange::Join(
+            joiner,
+            step.fail_by.as_deref().and_then(FailBy::from_word),
+        ));
+    }
+    if let Some((procedure, member)) = NamedProcedure::of_step(step) {
+        let is_alike = member != "leader" && procedure.as_str() != WRONG_REQUEST;
+        return is_alike.then_some(DrawnChange::Procedure(follower, procedure));
+    }
+    match (step.remove.as_deref()?, step.via.as_deref()?) {
+        _ if step.force => None,
+        ("follower", "itself") => Some(DrawnChange::Leave(follower)),
+        ("follower", _) => Some(DrawnChange::Remove(follower)),
+        ("leader", "follower") => Some(DrawnChange::Remove(FIRST_LEADER)),
+        _ => None,
     }
 }
 
@@ -80,11 +100,11 @@ impl WalkEnd {
                 && let Some((start_ns, request_end_ns)) = self.times_of_request(index)
             {
                 // The join after a failed join is no part of its episode.
-                let end_ns = match situation.request {
-                    OperatorRequest::FailedJoin(_) => request_end_ns,
+                let end_ns = match episode.rounds[0].change {
+                    DrawnChange::Join(_, Some(_)) => request_end_ns,
                     _ => ended.span_ns.end,
                 };
-                let order = self.nodes_in_order_of_episode(index);
+                let order = self.nodes_in_order_of_episode(walk, index);
                 let with_name =
                     |name: &String| run.meta.nodes.iter().find(|node| node.name == *name);
                 let nodes: Vec<NodeMeta> = order.iter().filter_map(with_name).cloned().collect();
@@ -105,32 +125,36 @@ impl WalkEnd {
         Some((request.start_ns, last.end_ns))
     }
 
-    pub(super) fn nodes_in_order_of_episode(&self, situation: usize) -> Vec<String> {
-        // The answer of a `pick` is the name of its node.
-        let mut picked: BTreeMap<&str, &str> = BTreeMap::new();
+    /// The answer of a change that has succeeded is the name of its member, and that of `check: leader` is the leader's.
+    pub(super) fn nodes_in_order_of_episode(&self, walk: &Walk, situation: usize) -> Vec<String> {
+        let all = &self.script.nodes;
+        let initial = walk.situations.first().map_or(0, |first| first.at.members);
+        let mut outside = Vec::from_iter(all.iter().skip(initial));
+        let canary = outside.pop();
+        let (mut leader, mut subject) = (None, None);
         for (step, record) in self.script.steps.iter().zip(&self.records) {
-            let is_later = step.situation == situation && step.stage == Stage::Aftermath;
-            if is_later || step.situation > situation {
-                break;
+            let (written, node) = (&step.written, &record.answer);
+            if step.situation > situation || record.outcome != Some(Outcome::Ok) {
+                continue;
             }
-            if let (Some(_), Some(name)) = (step.written.pick, &step.written.r#as) {
-                picked.insert(name, &record.answer);
+            if step.situation == situation && step.stage != Stage::Preparation {
+                let is_about_member =
+                    written.remove.is_some() || NamedProcedure::of_step(written).is_some();
+                subject = if is_about_member { Some(node) } else { subject };
+            } else if written.check.is_some() {
+                leader = Some(node);
+            } else if written.join.is_some() {
+                outside.retain(|other| *other != node);
+            } else if written.remove.is_some() {
+                outside.push(node);
             }
         }
-        let stands_for = |written: &String, node: &str| match written.strip_prefix('$') {
-            Some(name) => picked.get(name) == Some(&node),
-            None => written == node,
-        };
-        let cast = &self.script.casts[situation];
-        let part_of = |node: &String| {
-            let is_node = |written: &String| stands_for(written, node);
-            match cast.outside.iter().position(is_node) {
-                Some(place) => Part::Outside(place),
-                None if Some(node) == self.script.nodes.last() => Part::Canary,
-                None if cast.leader.as_ref().is_some_and(is_node) => Part::Leader,
-                None if cast.subject.as_ref().is_some_and(is_node) => Part::Subject,
-                None => Part::OtherMember,
-            }
+        let part_of = |node: &String| match outside.iter().position(|other| *other == node) {
+            Some(place) => Part::Outside(place),
+            None if Some(node) == canary => Part::Canary,
+            None if Some(node) == leader => Part::Leader,
+            None if Some(node) == subject => Part::Subject,
+            None => Part::OtherMember,
         };
         let mut nodes = self.script.nodes.clone();
         nodes.order_by_key(part_of);

@@ -7,13 +7,17 @@ use harness_core::{
     signature::{self, Signature},
     verdict::Witness,
 };
+use harness_report::text::one_line;
 use harness_run::{
     load::LoadedRun,
     scenario::outcome::{StepLog, StepRecord},
 };
 use serde::{Deserialize, Serialize};
 
-use super::{steps::WalkScript, walk::Walk};
+use super::{
+    steps::{WalkScript, WalkStep},
+    walk::Walk,
+};
 use crate::explore::{site::signed, vocabulary::Vocabulary};
 
 /// The parts of a situation, in their order.
@@ -86,6 +90,8 @@ pub struct EndedSituation {
     pub outcome: SituationOutcome,
     /// The step that did not end as expected, with its answer, for a person.
     pub last_step: Option<String>,
+    /// Whether that step is one that no sound product may refuse: an assertion, or a command.
+    pub is_at_assertion: bool,
     pub span_ns: Range<u64>,
 }
 
@@ -109,7 +115,7 @@ impl WalkEnd {
         if log.steps.is_empty() {
             return None;
         }
-        let mut end = Self::of_records(walk.script(vocabulary)?, log.steps);
+        let mut end = Self::of_records(walk.script(vocabulary)?, log.steps, log.stopped_line);
         let probes = run.meta.phases.iter().find(|phase| phase.name == "probes");
         let is_in_probes = |witness: &&Witness| {
             probes.is_some_and(|probes| signed(witness.start_ns) >= probes.start_ns)
@@ -131,27 +137,32 @@ impl WalkEnd {
         Some(end)
     }
 
-    pub(super) fn of_records(script: WalkScript, records: Vec<StepRecord>) -> Self {
+    pub(super) fn of_records(
+        script: WalkScript,
+        records: Vec<StepRecord>,
+        stopped_line: Option<usize>,
+    ) -> Self {
         let mut situations: Vec<EndedSituation> = Vec::new();
         for (position, (step, record)) in script.steps.iter().zip(&records).enumerate() {
             if step.situation == situations.len() {
                 situations.push(EndedSituation {
                     outcome: SituationOutcome::NotReached,
                     last_step: None,
+                    is_at_assertion: false,
                     span_ns: record.start_ns..record.end_ns,
                 });
             }
             let situation = &mut situations[step.situation];
             situation.span_ns.end = situation.span_ns.end.max(record.end_ns);
-            if !record
-                .outcome
-                .is_some_and(|answer| step.expected.accepts(answer))
-            {
+            if Some(record.line) == stopped_line {
                 if let Some(answer) = record.outcome {
                     let stage = step.stage;
                     situation.outcome = SituationOutcome::Stopped { stage, answer };
                 }
-                situation.last_step = Some(record.to_string());
+                let written = &step.written;
+                situation.last_step = Some(describe(step, record));
+                situation.is_at_assertion =
+                    written.is_assertion() || (written.shell.is_some() && written.expect.is_none());
                 break;
             }
             let next = script.steps.get(position + 1);
@@ -194,5 +205,24 @@ impl WalkEnd {
         culprits.sort_unstable();
         culprits.dedup();
         culprits
+    }
+}
+
+/// Where the step is written, and how it has ended. A comparison has further lines, with what was expected and what came.
+fn describe(step: &WalkStep, record: &StepRecord) -> String {
+    let Some(place) = &step.place else {
+        return one_line(&record.to_string());
+    };
+    let is_question =
+        step.written.compares() || (step.written.shell.is_some() && step.written.is_assertion());
+    match record.outcome {
+        Some(_) if is_question => format!("{place}: {}", record.answer),
+        outcome => {
+            let outcome = outcome.map_or("not done", Outcome::as_str);
+            one_line(&format!(
+                "{place}: {}: {outcome} ({})",
+                record.step, record.answer
+            ))
+        }
     }
 }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use harness_core::length;
+use harness_report::text::one_line;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -36,6 +37,9 @@ pub struct TriedSituation {
     pub has_new_signature: bool,
     /// Why it was not completed, for a person.
     pub why: Option<String>,
+    /// Whether it has stopped at an assertion or a command of its check, which is no refusal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_at_assertion: bool,
     /// The number of its walk among the exploration's runs.
     pub run: usize,
     pub duration_ms: u64,
@@ -55,25 +59,27 @@ impl SurveyProgress {
     pub fn next_walk_on_base(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
         let groups = survey.groups.iter();
         let finished = groups.filter(|group| group.iter().all(|it| self.is_tried(it)));
-        first_walk(finished, running, |it| self.awaits_base(it))
+        first_walk(finished, running, |it| self.awaits_base(survey, it))
     }
 
     /// A walk on the base that waits for no other: its situations have stopped with the change, although a sound product
     /// completes them.
     pub fn urgent_walk_on_base(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
-        let is_urgent = |it: &SurveySituation| self.awaits_base(it) && !it.may_be_refused();
+        let is_urgent = |it: &SurveySituation| {
+            self.awaits_base(survey, it) && !survey.refusable.contains(&it.name())
+        };
         first_walk(survey.groups.iter(), running, is_urgent)
     }
 
     /// Whether the base has yet to try a situation that could differ there.
-    pub(super) fn awaits_base(&self, situation: &SurveySituation) -> bool {
+    pub(super) fn awaits_base(&self, survey: &Survey, situation: &SurveySituation) -> bool {
         let name = situation.name();
         let could_differ = self
             .with_change
             .get(&name)
             .is_some_and(|tried| match tried.outcome {
                 _ if tried.has_new_signature => false,
-                SituationOutcome::Completed => situation.may_be_refused(),
+                SituationOutcome::Completed => survey.refusable.contains(&name),
                 SituationOutcome::Stopped { .. } => true,
                 SituationOutcome::NotReached => false,
             });
@@ -98,6 +104,7 @@ impl SurveyProgress {
                 has_new_signature: signatures.iter().any(|id| run.new_signatures.contains(id)),
                 signatures,
                 why: ended.last_step.clone(),
+                is_at_assertion: ended.is_at_assertion,
                 run: run.number,
                 duration_ms: length::ms(std::time::Duration::from_nanos(span_ns)),
             };
@@ -112,7 +119,8 @@ impl SurveyProgress {
                 outcome: SituationOutcome::NotReached,
                 signatures: Vec::new(),
                 has_new_signature: false,
-                why: Some(why.to_owned()),
+                why: Some(one_line(why)),
+                is_at_assertion: false,
                 run,
                 duration_ms: 0,
             };

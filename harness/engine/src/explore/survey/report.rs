@@ -18,7 +18,7 @@ use crate::{
 const FILE: &str = "survey.json";
 const FORMAT_VERSION: u32 = 1;
 /// How much of a step's answer a line shows. The run has all of it.
-const ANSWER_CHARS: usize = 240;
+const ANSWER_CHARS: usize = 400;
 
 /// What became of each situation of an exploration's survey.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ impl SituationStatus {
             _ if !tried.signatures.is_empty() => Self::Breached,
             SituationOutcome::Completed => Self::Passed,
             SituationOutcome::NotReached => Self::NotReached,
-            stopped if stopped.is_refusal() => Self::Refused,
+            stopped if stopped.is_refusal() && !tried.is_at_assertion => Self::Refused,
             SituationOutcome::Stopped { .. } => Self::Unclear,
         }
     }
@@ -98,7 +98,7 @@ impl SurveyReport {
                 status: SituationStatus::of(tried),
                 tried: tried.cloned(),
                 on_base,
-                awaits_base: (has_base && progress.awaits_base(situation))
+                awaits_base: (has_base && progress.awaits_base(survey, situation))
                     || on_base == Some(SituationOutcome::NotReached),
                 name,
             }
@@ -108,7 +108,7 @@ impl SurveyReport {
             .iter()
             .map(|(situation, reason)| LeftOutSituation {
                 name: situation.name(),
-                reason: (*reason).to_owned(),
+                reason: reason.clone(),
             });
         Self {
             format_version: FORMAT_VERSION,
@@ -215,10 +215,11 @@ impl SituationReport {
         if !tried.signatures.is_empty() {
             heading += &format!(" · {}", tried.signatures.join(", "));
         }
-        let why = tried.why.as_ref().map(|why| clip(why, ANSWER_CHARS));
+        let why = tried.why.iter().flat_map(|why| why.lines());
+        let why = why.map(|line| clip(line, ANSWER_CHARS));
         let other = self.on_base.filter(|on_base| *on_base != tried.outcome);
         let on_base = other.map(|on_base| format!("on the base, {}", on_base.words()));
-        let details = why.into_iter().chain(on_base);
+        let details = why.chain(on_base);
         let details = details.map(|detail| format!("{:11}    {detail}", ""));
         [heading].into_iter().chain(details).collect()
     }

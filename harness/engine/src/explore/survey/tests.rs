@@ -1,20 +1,21 @@
 use std::collections::BTreeSet;
 
-use harness_core::{campaign::Shard, history::Outcome, verdict::Witness};
-use harness_run::scenario::{
-    file::{Condition, Expected, FinalPhase, Pick, WrittenStep},
-    outcome::StepRecord,
+use harness_core::{
+    campaign::Shard, history::Outcome, membership::FailBy, seed::Seed, verdict::Witness,
 };
+use harness_run::scenario::outcome::StepRecord;
+use harness_workloads::{
+    procedures::wrong::WrongRequest,
+    scenario::{Condition, Expected, FinalPhase, ScenarioFile, WrittenStep},
+};
+use serde_json::json;
 
-use super::{
-    outcome::Stage,
-    situation::{Asked, OperatorRequest, SurveySetting},
-    steps::WalkStep,
-    walk::WalkPurpose,
-    *,
-};
+use super::{outcome::Stage, steps::WalkStep, walk::WalkPurpose, *};
 use crate::{
-    explore::{edit::JUDGING_PHASES, episode::DrawnChange, open, plan, trial::Trial},
+    explore::{
+        draw::Drawing, edit::JUDGING_PHASES, episode::DrawnChange, knowledge::Knowledge, open,
+        plan, trial::Trial,
+    },
     request::RunRequest,
     run::PreparedRun,
 };
@@ -45,7 +46,7 @@ fn walk_of(survey: &Survey, names: &[&str]) -> Walk {
     Walk::of_survey(names.iter().map(|name| named(name).unwrap()).collect())
 }
 
-/// The end of a walk in which each step takes a second, n2 leads, and each other pick finds n1. The steps stop at the
+/// The end of a walk in which each step takes a second, n2 leads, and each change is about n1. The steps stop at the
 /// first change of the situation `refused`, which fails.
 fn walked(walk: &Walk, vocabulary: &Vocabulary, refused: Option<&str>) -> WalkEnd {
     let script = walk.script(vocabulary).unwrap();
@@ -55,23 +56,25 @@ fn walked(walk: &Walk, vocabulary: &Vocabulary, refused: Option<&str>) -> WalkEn
         is_change && step.stage == Stage::Request && refused == Some(&name)
     };
     let mut records = Vec::new();
-    for (second, step) in (0..).zip(&script.steps) {
-        let fails = is_refused(step) || step.expected == Expected::Error;
-        let leads = step.written.pick == Some(Pick::Leader);
+    let mut stopped_line = None;
+    for (index, step) in script.steps.iter().enumerate() {
+        let fails = is_refused(step) || step.written.expected() == Expected::Error;
+        let second = index as u64;
         records.push(StepRecord {
-            line: 1,
+            line: index + 1,
             step: String::new(),
             name: None,
             start_ns: second * SECOND_NS,
             end_ns: (second + 1) * SECOND_NS,
             outcome: Some(if fails { Outcome::Fail } else { Outcome::Ok }),
-            answer: if leads { "n2" } else { "n1" }.to_owned(),
+            answer: step.written.check.map_or("n1", |_| "n2").to_owned(),
         });
         if is_refused(step) {
+            stopped_line = Some(index + 1);
             break;
         }
     }
-    WalkEnd::of_records(script, records)
+    WalkEnd::of_records(script, records, stopped_line)
 }
 
 /// Runs the survey with the change, on a system that refuses only this situation. Returns the number of walks.
@@ -94,7 +97,10 @@ fn run_change(
 }
 
 fn assert_accepted(walk: &Walk, vocabulary: &Vocabulary) {
-    let mut scenario = walk.scenario(vocabulary).unwrap();
+    assert_is_accepted(walk.scenario(vocabulary).unwrap());
+}
+
+fn assert_is_accepted(mut scenario: ScenarioFile) {
     if scenario.reproduced.is_empty() {
         scenario.reproduced.push(Condition {
             checker: Some("availability".to_owned()),
@@ -228,6 +234,8 @@ fn a_run_accepts_every_walk_and_no_two_situations_share_a_name() {
         let mut seen = BTreeSet::new();
         let repeated = all.iter().find(|name| !seen.insert(*name));
         assert_eq!(repeated, None, "{system}");
+        let refusal = validation::validate(&survey, &vocabulary, CheckOrigin::Common).err();
+        assert_eq!(refusal.map(|it| it.message), None, "{system}");
         for group in survey.groups {
             assert_accepted(&Walk::of_survey(group), &vocabulary);
         }
@@ -259,7 +267,7 @@ fn what_does_not_apply_is_left_out_with_its_reason() {
         let mut left_out = survey.left_out.iter();
         left_out
             .find(|(it, _)| it.name() == name)
-            .map(|(_, reason)| *reason)
+            .map(|(_, reason)| reason.clone())
     };
     let (all, _) = survey_of("microcluster");
     let (fixed, _) = survey_of("valkey");
@@ -269,10 +277,13 @@ fn what_does_not_apply_is_left_out_with_its_reason() {
     let (small, _) = survey_with(&four_nodes, Exploration::default());
     for name in ["join-via-leader/3/all-up", "serve/5/leader-down"] {
         assert!(names(&all).contains(&name.to_owned()), "{name}");
-        assert_eq!(reason(&small, name), Some("the lab has too few nodes"));
+        assert_eq!(
+            reason(&small, name).as_deref(),
+            Some("the lab has too few nodes")
+        );
     }
     let of_join = reason(&fixed, "join-via-leader/3/all-up");
-    assert_eq!(of_join, Some("the members are fixed"));
+    assert_eq!(of_join.as_deref(), Some("the members are fixed"));
     assert!(
         names(&fixed)
             .iter()
@@ -423,7 +434,7 @@ fn a_repeated_situation_has_the_outcome_of_the_repetition_that_stops_it() {
     let name = "join-via-follower/3/leader-down";
     let mut short = walk_of(&survey, &[name]).only_first();
     short.difference = Some(REFUSED);
-    let repeated = short.repeated(4).unwrap();
+    let repeated = short.repeated(4, &vocabulary).unwrap();
     assert_accepted(&repeated, &vocabulary);
     let steps = repeated.scenario(&vocabulary).unwrap().steps;
     let is_named_join =
@@ -432,14 +443,14 @@ fn a_repeated_situation_has_the_outcome_of_the_repetition_that_stops_it() {
     let outcome = |refused| walked(&repeated, &vocabulary, refused).last_outcome(&repeated);
     assert_eq!(outcome(Some(name)), REFUSED);
     assert_eq!(outcome(None), SituationOutcome::Completed);
-    assert_eq!(repeated.repeated(4), None);
+    assert_eq!(repeated.repeated(4, &vocabulary), None);
 }
 
 #[test]
 fn every_situation_that_can_be_repeated_makes_a_valid_scenario() {
     let (survey, vocabulary) = survey_of("dqlite@app");
     for situation in survey.situations().step_by(5) {
-        if let Some(repeated) = Walk::of_survey(vec![situation.clone()]).repeated(4) {
+        if let Some(repeated) = Walk::of_survey(vec![situation.clone()]).repeated(4, &vocabulary) {
             assert_accepted(&repeated, &vocabulary);
         }
     }
@@ -504,11 +515,11 @@ fn the_nodes_of_a_situation_are_renumbered_as_its_episode_has_them() {
 
     let end = walked(&walk, &vocabulary, None);
     assert_eq!(
-        end.nodes_in_order_of_episode(0),
+        end.nodes_in_order_of_episode(&walk, 0),
         ["n2", "n3", "n1", "n4", "n5"]
     );
     assert_eq!(
-        end.nodes_in_order_of_episode(1),
+        end.nodes_in_order_of_episode(&walk, 1),
         ["n2", "n3", "n4", "n1", "n5"]
     );
 }
@@ -517,13 +528,13 @@ fn the_nodes_of_a_situation_are_renumbered_as_its_episode_has_them() {
 fn a_situation_from_a_foreign_file_becomes_no_scenario() {
     let (survey, vocabulary) = survey_of("microcluster");
     let changes: [fn(&mut SurveySituation); 5] = [
-        |it| it.members = 0,
-        |it| it.members = usize::MAX,
-        |it| it.setting = SurveySetting::Own("with-file /etc".to_owned()),
-        |it| it.request = OperatorRequest::Wrong("x+restart".to_owned(), Asked::Leader),
+        |it| it.at.members = 0,
+        |it| it.at.members = usize::MAX,
+        |it| it.at.setting = "with-file=/etc".to_owned(),
+        |it| it.check = "wrong-x+restart-via-leader".to_owned(),
         |it| {
-            it.members = 1;
-            it.request = OperatorRequest::Remove(situation::Removed::Leader, Asked::Itself);
+            it.at.members = 1;
+            it.check = "remove-leader-via-itself".to_owned();
         },
     ];
     for change in changes {
@@ -532,4 +543,193 @@ fn a_situation_from_a_foreign_file_becomes_no_scenario() {
         assert_eq!(walk.scenario(&vocabulary), None, "{walk:?}");
     }
     assert_eq!(Walk::of_survey(Vec::new()).scenario(&vocabulary), None);
+}
+
+#[test]
+fn each_wrong_request_and_each_way_to_fail_a_join_has_a_check() {
+    let (_, vocabulary) = survey_of("microcluster");
+    let steps = Vec::from_iter(
+        vocabulary
+            .catalog
+            .checks
+            .iter()
+            .flat_map(|it| it.written_steps()),
+    );
+    let sent = BTreeSet::from_iter(steps.iter().flat_map(|it| situation::wrong_requests_of(it)));
+    for request in WrongRequest::ALL {
+        assert!(sent.contains(request.name()), "{request:?}");
+    }
+    for way in FailBy::ALL {
+        let is_made = |step: &&WrittenStep| step.fail_by.as_deref() == Some(way.as_str());
+        assert!(steps.iter().any(is_made), "{way:?}");
+    }
+}
+
+#[test]
+fn the_situations_that_earlier_releases_stored_keep_their_names() {
+    for (request, state, setting, name) in [
+        (
+            json!("serve"),
+            "killed",
+            json!("plain"),
+            "serve/3/all-killed",
+        ),
+        (
+            json!({"join": "leader"}),
+            "all-up",
+            json!({"own": "voters 5, stand-bys 0"}),
+            "join-via-leader/3/all-up/voters=5+stand-bys=0",
+        ),
+        (
+            json!({"force-remove": ["dead", "leader"]}),
+            "follower-down",
+            json!("plain"),
+            "force-remove-dead-via-leader/3/follower-down",
+        ),
+        (
+            json!({"failed-join": "bad-token"}),
+            "all-up",
+            json!("plain"),
+            "failed-join-by-bad-token/3/all-up",
+        ),
+        (
+            json!({"wrong": ["join-member", "follower"]}),
+            "all-up",
+            json!("plain"),
+            "wrong-join-member-via-follower/3/all-up",
+        ),
+        (
+            json!({"tour": "tour-large"}),
+            "all-up",
+            json!("sql"),
+            "tour-large/3/all-up/sql=all",
+        ),
+        (
+            json!({"procedure": "recover"}),
+            "all-up",
+            json!("plain"),
+            "recover/3/all-up",
+        ),
+        (
+            json!({"procedure-on-leader": "readdress"}),
+            "all-up",
+            json!("plain"),
+            "readdress-leader/3/all-up",
+        ),
+        (
+            json!("kill-in-transaction"),
+            "large",
+            json!("sql"),
+            "kill-leader-in-transaction/3/large-database/sql=all",
+        ),
+        (
+            json!({"write-on-full-disk": "leader"}),
+            "all-up",
+            json!("data-layer"),
+            "write-on-full-disk-of-leader/3/all-up/data-layer",
+        ),
+    ] {
+        let stored = json!({"request": request, "members": 3, "state": state, "setting": setting});
+        let situation: SurveySituation = serde_json::from_value(stored).unwrap();
+        assert_eq!(situation.name(), name);
+        assert_eq!(
+            serde_json::from_value(json!(situation)).ok(),
+            Some(situation)
+        );
+    }
+}
+
+/// Plans a survey of microcluster with a folder that has this file, as `mine.yaml`.
+fn with_own_check(text: &str) -> Result<(Survey, Vocabulary), String> {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("mine.yaml"), text).unwrap();
+    let given = RunRequest::default().with("system", "microcluster");
+    let given = given.with("checks", folder.path().to_string_lossy());
+    let plan = plan(&given, Exploration::default()).map_err(|failure| failure.message)?;
+    let (_, vocabulary) = open(&plan).unwrap();
+    Ok((Survey::of(&plan, &vocabulary), vocabulary))
+}
+
+#[test]
+fn a_users_check_comes_first_in_each_situation_that_it_names() {
+    let text = "
+title: A removed member is no longer listed
+in: [3/all-up, 5/leader-down]
+steps:
+  - {pick: member, via: follower, as: gone}
+  - {remove: $gone, via: leader}
+  - {ask: GET /core/1.0/cluster, via: each, lacks: {name: $gone}, within: 10s}
+";
+    // As an editor on Windows saves it.
+    let (survey, vocabulary) =
+        with_own_check(&format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
+    assert_eq!(names(&survey)[..2], ["mine/3/all-up", "mine/5/leader-down"]);
+    assert_accepted(&walk_of(&survey, &["mine/5/leader-down"]), &vocabulary);
+}
+
+#[test]
+fn a_mistake_in_a_users_check_is_refused_with_its_line() {
+    for (last_line, said) in [
+        ("  - {ask: GET /, show: a}", "shows"),
+        ("  - {ask: FETCH /a}", "METHOD /PATH"),
+        ("  - {ask: GET a}", "begin it with /"),
+        ("  - {ask: GET /, lacks: $nmae}", "name"),
+        ("  - {ask: GET /, matches: '('}", "matches"),
+        ("  - {ask: GET /, status: 200}", "a success is the default"),
+        ("  - {ask: GET /, via: n99}", "n99"),
+        ("  - {ask: GET /, needs: [v9]}", "v9"),
+        ("  - {ask: .dump}", "ask"),
+        ("  - {fault: 'kil:leader'}", "kill"),
+        ("  - {repeat: 100000, steps: [{ask: GET /}]}", "at most"),
+        ("in: [3/leader-dwon]", "leader-down"),
+        ("in: [3/all-up/colour=red]", "colour"),
+        ("needs: [jion]", "join"),
+        ("options: {nodes: 3}", "leave it out"),
+        ("options: {colour: red}", "colour"),
+    ] {
+        let text = format!("title: Mine\nsteps:\n  - ask: GET /core/1.0\n{last_line}\n");
+        let message = with_own_check(&text).err().unwrap_or_default();
+        assert!(
+            message.contains("mine.yaml:4") && message.contains(said),
+            "{last_line}: {message}"
+        );
+    }
+}
+
+#[test]
+fn a_search_interrupts_each_request_of_a_users_check_and_takes_no_step_after_it() {
+    let text = "
+title: A member can come back
+steps:
+  - {pick: member, via: follower, as: gone}
+  - {remove: $gone, via: leader, assert: ok}
+  - {join: $gone}
+  - {ask: GET /core/1.0/cluster, via: each, shows: [{name: $gone}]}
+";
+    let (survey, vocabulary) = with_own_check(text).unwrap();
+    let situations = survey.to_interrupt(&vocabulary);
+    assert_eq!(situations, walk_of(&survey, &["mine/3/all-up"]).situations);
+    let mut drawing = Drawing {
+        vocabulary: &vocabulary,
+        knowledge: &mut Knowledge::default(),
+        rng: Seed(1).stream("test").draw(0),
+    };
+    let mut interrupted = BTreeSet::new();
+    for _ in 0..12 {
+        let drawn = InterruptedCheck::draw(&situations, &mut drawing).unwrap();
+        let scenario = drawn.scenario(&vocabulary).unwrap();
+        let from_request = scenario.steps.iter().skip_while(|step| !step.background);
+        let [request, _, fault, rest @ ..] = &Vec::from_iter(from_request)[..] else {
+            panic!("{scenario:?}");
+        };
+        assert!(!request.is_assertion() && fault.fault.is_some());
+        assert!(rest.iter().all(|it| it.join.is_none() && it.ask.is_none()));
+        assert_is_accepted(scenario.clone());
+        interrupted.insert(drawn.request);
+        let trial = Trial::Interrupted(drawn);
+        assert_eq!(serde_json::from_value(json!(trial)).ok(), Some(trial));
+    }
+    assert_eq!(Vec::from_iter(interrupted), [0, 1, 2]);
+    let (built_in, vocabulary) = survey_of("microcluster");
+    assert_eq!(built_in.to_interrupt(&vocabulary), []);
 }

@@ -6,20 +6,20 @@ use harness_core::{
     history::Outcome,
     signature::{ID_DIGITS, Signature},
 };
-use harness_run::scenario::file::{Condition, Expected, FinalPhase, ScenarioFile};
+use harness_workloads::scenario::{Condition, Expected, FinalPhase, ScenarioFile};
 use harness_workloads::{membership::digest, workload::set};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::{
-    applicability, list,
+    applicability::Candidate,
     outcome::{SituationOutcome, Stage},
-    situation::{OperatorRequest, SurveySetting, SurveySituation},
+    situation::SurveySituation,
     steps::{self, WalkScript},
 };
 use crate::{
     explore::{edit::JUDGING_PHASES, play::is_option_of_membership, vocabulary::Vocabulary},
     recorded::node_names,
+    request::OptionMap,
 };
 
 /// The kind of the signature of an outcome that differs from the base's. No checker makes that signature.
@@ -60,7 +60,7 @@ impl Walk {
 
     pub fn has_plain_setting(&self) -> bool {
         let mut situations = self.situations.iter();
-        situations.all(|situation| situation.setting == SurveySetting::Plain)
+        situations.all(|situation| situation.at.setting.is_empty())
     }
 
     /// The short walk of its first situation.
@@ -100,23 +100,11 @@ impl Walk {
 
     /// A short walk with its situation several times, for a failure that comes by chance. `None` if the situation
     /// cannot follow itself, or if the finding is that the base refuses it.
-    pub fn repeated(&self, times: usize) -> Option<Self> {
-        use OperatorRequest::{
-            CutOffLeader, ForceRemove, Join, Remove, Serve, Transfer, TransferAround,
-        };
+    pub fn repeated(&self, times: usize, vocabulary: &Vocabulary) -> Option<Self> {
         let [only] = &self.situations[..] else {
             return None;
         };
-        let can_follow_itself = matches!(
-            only.request,
-            Serve
-                | Transfer
-                | TransferAround
-                | CutOffLeader
-                | Join(_)
-                | Remove(..)
-                | ForceRemove(..)
-        );
+        let can_follow_itself = only.can_follow_itself(vocabulary.catalog.named(&only.check)?);
         let is_accepted = self.difference == Some(SituationOutcome::Completed);
         (can_follow_itself && !is_accepted).then(|| Self {
             situations: vec![only.clone(); times],
@@ -129,61 +117,72 @@ impl Walk {
         self.situations.get(index) == self.situations.last()
     }
 
+    /// `None` if the walk is empty, mixes settings, or has a situation that does not apply here.
+    fn candidates<'a>(&'a self, vocabulary: &'a Vocabulary) -> Option<Vec<Candidate<'a>>> {
+        let setting = &self.situations.first()?.at.setting;
+        let candidate = |situation: &'a SurveySituation| {
+            let candidate = Candidate::applying(situation, vocabulary).ok();
+            candidate.filter(|_| situation.at.setting == *setting)
+        };
+        self.situations.iter().map(candidate).collect()
+    }
+
     /// The names of the walk's nodes. The last is the canary, unless the members are fixed.
-    pub(super) fn nodes(&self, vocabulary: &Vocabulary) -> Vec<String> {
-        let situations = self.situations.iter();
-        let needed = situations.map(|situation| applicability::needed_nodes(situation, vocabulary));
-        match needed.max() {
+    fn nodes(&self, vocabulary: &Vocabulary) -> Vec<String> {
+        let candidates = self.candidates(vocabulary).unwrap_or_default();
+        match candidates.iter().map(Candidate::needed_nodes).max() {
             Some(count) if count > vocabulary.all_nodes.len() => node_names(count),
             _ => vocabulary.all_nodes.clone(),
         }
     }
 
-    /// `None` if the walk is empty, mixes settings, or has a situation that is not in the list or does not apply here.
     pub(super) fn script(&self, vocabulary: &Vocabulary) -> Option<WalkScript> {
-        let first = self.situations.first()?;
-        let listed = list::groups(vocabulary).concat();
-        let fits = |situation: &SurveySituation| {
-            situation.setting == first.setting
-                && listed.contains(situation)
-                && applicability::obstacle(situation, vocabulary).is_none()
-        };
-        if !self.situations.iter().all(fits) {
-            return None;
-        }
-        Some(steps::write(self, vocabulary))
+        Some(WalkScript {
+            steps: steps::write(self, &self.candidates(vocabulary)?, vocabulary),
+            nodes: self.nodes(vocabulary),
+        })
     }
 
-    /// The walk as a scenario. It has a condition only if it repeats a difference. `None` if it cannot run here.
-    pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
-        let script = self.script(vocabulary)?;
-        let first = self.situations.first()?;
-        let mut options = vocabulary.settings.first()?.options.clone();
-        if let Some(variation) = applicability::variation(first, vocabulary) {
-            options.extend(variation.options.clone());
+    /// The options of its run. `first` is its first situation.
+    pub(super) fn options(&self, first: &Candidate<'_>, vocabulary: &Vocabulary) -> OptionMap {
+        let plain = vocabulary.settings.first();
+        let mut options = plain.map(|plain| plain.options.clone()).unwrap_or_default();
+        options.extend(first.setting.options.clone());
+        for candidate in self.candidates(vocabulary).unwrap_or_default() {
+            options.extend(candidate.check.options.clone());
         }
-        let of_setting = options_of(&first.setting).into_iter();
-        options.extend(of_setting.map(|(name, value)| (name.to_owned(), value)));
-        let has_changes = applicability::has_changes(first, vocabulary);
-        if has_changes {
-            options.insert("initial".to_owned(), first.members.into());
+        if first.has_changes() {
+            options.insert("initial".to_owned(), first.situation.at.members.into());
         } else if vocabulary.has_changes {
             options.retain(|name, _| !is_option_of_membership(name));
             options.insert("workload".to_owned(), set::DESCRIPTOR.name.into());
         }
-        if script.nodes.len() > vocabulary.all_nodes.len() {
-            options.insert("nodes".to_owned(), script.nodes.len().into());
+        let nodes = self.nodes(vocabulary).len();
+        if nodes > vocabulary.all_nodes.len() {
+            options.insert("nodes".to_owned(), nodes.into());
         }
+        options
+    }
+
+    /// The walk as a scenario. It has a condition only if it repeats a difference. `None` if it cannot run here.
+    pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
+        let (script, candidates) = (self.script(vocabulary)?, self.candidates(vocabulary)?);
+        let first = candidates.first()?;
+        let (options, has_changes) = (self.options(first, vocabulary), first.has_changes());
         let mut skip = match self.purpose {
             WalkPurpose::Shortest => JUDGING_PHASES.to_vec(),
             WalkPurpose::Short if has_changes => vec![FinalPhase::Probes],
             _ => Vec::new(),
         };
-        // That phase repeats a failed procedure for minutes. One on the leader leaves nothing to finish, and a difference
-        // shows in the steps.
-        let is_on_leader = matches!(first.request, OperatorRequest::ProcedureOnLeader(_));
-        if is_on_leader || (self.purpose == WalkPurpose::Shortest && self.difference.is_some()) {
-            skip.push(FinalPhase::Finish);
+        // That phase repeats a failed procedure for minutes, and a difference shows in the steps.
+        let is_of_steps = self.purpose == WalkPurpose::Shortest && self.difference.is_some();
+        let of_checks = candidates
+            .iter()
+            .flat_map(|candidate| candidate.check.skip.clone());
+        for phase in of_checks.chain(is_of_steps.then_some(FinalPhase::Finish)) {
+            if !skip.contains(&phase) {
+                skip.push(phase);
+            }
         }
         Some(ScenarioFile {
             title: self.title(),
@@ -226,20 +225,6 @@ impl Walk {
             detail: Some(detail),
             ..Signature::default()
         })
-    }
-}
-
-/// The options of a setting that is not the system's own.
-fn options_of(setting: &SurveySetting) -> Vec<(&'static str, Value)> {
-    match setting {
-        SurveySetting::Plain | SurveySetting::Own(_) => Vec::new(),
-        SurveySetting::Sql => vec![("sql", "all".into())],
-        SurveySetting::DataLayer => vec![("data-layer", true.into())],
-        SurveySetting::DenseLoad => vec![
-            ("rate", 400.into()),
-            ("concurrency", "8".into()),
-            ("sql", "prepared,scripts".into()),
-        ],
     }
 }
 

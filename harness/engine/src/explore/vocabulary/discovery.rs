@@ -1,28 +1,36 @@
 //! Finds out what a system and a lab offer to an exploration.
 //!
-//! Nothing here knows a system. Each setting, fault, procedure and workload is put into a request for a run, and is
-//! offered if `harness run` would accept that request. No run is made.
+//! The system's [`SystemOffer`] says what it can do. Which options and faults go together, and fit the lab, is for a run
+//! to say. So each setting is put into a request for a run, and is offered if `harness run` would accept that request.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
+use harness_config::options::unquoted;
 use harness_core::{
     campaign::{Configuration, exploration::Exploration},
     length,
-    membership::FailBy,
+    membership::{FailBy, wrong::WRONG_REQUEST},
+    operation::ClusterChange,
 };
 use harness_lab::inventory;
 use harness_workloads::{
-    holdings,
-    procedures::wrong::{self, Offer},
-    systems::{OptionValues, from_file},
+    check::{Catalog, Check, CheckOrigin},
+    scenario::NodeRole,
+    systems::{OptionValues, offer::SystemOffer},
     workload::membership,
 };
 use serde_json::Value;
 
 use super::{
-    EpisodeSetting, HoldingsOffer, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation,
+    EpisodeSetting, SurveySettings, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation,
     Vocabulary,
     kinds::{DEFAULT_FAULTS, FULL_DISK, LOSE_WRITES, WIPE, WRITE_ERRORS, fault_of},
+    survey_settings,
 };
 use crate::{
     explore::{
@@ -45,7 +53,8 @@ const DATA_LAYER: OptionValues = &[("data-layer", "true")];
 const SMALL_DISK: OptionValues = &[("data-size", "96MiB")];
 /// Groups say where instances may go, so they are a setting only with holdings. The second member is alone in its group.
 const CLUSTER_GROUPS: OptionValues = &[("cluster-groups", "1,2,1")];
-const HOLDINGS: OptionValues = &[(holdings::OPTION.name, "true")];
+/// The options that an exploration sets for its light load. The setting of a check may replace them.
+const OPTIONS_OF_LOAD: [&str; 2] = ["rate", "concurrency"];
 /// By how much a long fault outlasts the product's timeout, whose clock starts only with a request.
 const LONG_FAULT_MARGIN: Duration = Duration::from_secs(5);
 /// The settings that are tried on every system.
@@ -53,7 +62,7 @@ const COMMON_SETTINGS: [OptionValues; 3] = [DATA_LAYER, &[(INITIAL, "1")], &[(IN
 /// Two members and a joiner, or three fixed members. If members can change, the canary needs one more node.
 const MIN_NODES: usize = 3;
 /// The options of a request that stay out of a scenario, so that the scenario can run on any lab and with any seed.
-const OPTIONS_OF_ONE_RUN: [&str; 2] = ["lab", "seed"];
+const OPTIONS_OF_ONE_RUN: [&str; 3] = ["lab", "seed", declared::CHECKS];
 
 impl Vocabulary {
     /// Fails if a run with the configuration's options is refused, or if a fault that the exploration names is.
@@ -63,13 +72,19 @@ impl Vocabulary {
         exploration: &Exploration,
     ) -> Result<Self, Failure> {
         let with_change = requests::request(configuration, 0, lab);
-        let given_change = GivenChange::of(&with_change)?;
+        let request = given::without_change(&with_change);
+        let discovery = Discovery::new(request, configuration, exploration)?;
+        let config = &discovery.plain_run.config;
+        let catalog = catalog(&discovery.plain_run, &config.check_folders)?;
+        let only_situations = given::situations(&with_change, exploration, &catalog);
+        let given_change = match only_situations.is_empty() {
+            true => GivenChange::of(&with_change)?,
+            false => None,
+        };
         if given_change.is_some() {
             // A run with `--only` refuses a change that the system or the lab lacks.
             PreparedRun::new(&with_change)?;
         }
-        let request = given::without_change(&with_change);
-        let discovery = Discovery::new(request, configuration, exploration)?;
         let all_nodes = discovery.plain_run.node_names();
         let given_faults = GivenFaults::parse(&exploration.faults, &discovery.nodes, &all_nodes)?;
 
@@ -80,35 +95,64 @@ impl Vocabulary {
                 discovery.refuse_fault(kind)?;
             }
         }
-        let config = &discovery.plain_run.config;
-        let timeout = config.configured.on(&[]).longest_timeout();
+        let timeout = config.offer.longest_timeout;
+        let variations = Vec::from_iter(own_settings.into_iter().map(|own| own.variation));
         let vocabulary = Self {
             all_nodes,
             has_sql: config.has_sql(),
             themes: discovery.themes(&settings, exploration)?,
             long_fault_ms: timeout.map(|timeout| length::ms(timeout + LONG_FAULT_MARGIN)),
             settings,
-            variations: own_settings.into_iter().map(|own| own.variation).collect(),
+            survey_settings: discovery.survey_settings(&catalog, &variations)?,
+            catalog: Arc::new(catalog),
+            only_situations,
+            variations,
             workloads: discovery.data_workloads(),
-            voters: max_voters(&discovery.plain_run),
-            capabilities: config.configured.on(&[]).capabilities(),
+            offer: Arc::clone(&config.offer),
             has_changes: discovery.has_changes,
-            has_holdings: discovery.has_holdings(),
-            optional_holdings: discovery.optional_holdings()?,
             can_add_nodes: !discovery.request.options.contains_key("nodes")
                 && lab.is_none_or(|file| is_built_in_file(file) && inventory::omits_nodes(file)),
             join_failures: discovery.join_failures(),
             procedures: procedures(&discovery.request),
-            wrong_requests: discovery.wrong_requests(),
             given_faults,
             given_change,
-            restores: config.gains_by_restoring(),
             nodes: discovery.nodes,
             plain_run: Arc::new(discovery.plain_run),
         };
         given::check(&vocabulary)?;
         Ok(vocabulary)
     }
+
+    /// The same with the base's own files, where it has a check of the same name.
+    pub fn on_base(&self, checks_of_base: &Path) -> Result<Self, Failure> {
+        let folders = [
+            &self.plain_run.config.check_folders[..],
+            &[checks_of_base.to_owned()],
+        ]
+        .concat();
+        Ok(Self {
+            catalog: Arc::new(catalog(&self.plain_run, &folders)?),
+            ..self.clone()
+        })
+    }
+}
+
+/// An upgrade gets no check, since only a search has a release for it. The wrong requests have files.
+fn catalog(run: &PreparedRun, folders: &[PathBuf]) -> Result<Catalog, Failure> {
+    let mut catalog = Catalog::load(run.config.system.name, folders)?;
+    for procedure in NamedProcedure::all() {
+        let name = procedure.as_str();
+        if catalog.named(name).is_none()
+            && name != WRONG_REQUEST
+            && !procedure.has(ClusterChange::Release)
+        {
+            let step = procedure.step(NodeRole::Follower.as_str().to_owned());
+            catalog
+                .checks
+                .push(Arc::new(Check::of_procedure(name, step)?));
+        }
+    }
+    Ok(catalog)
 }
 
 /// A setting that the system declares and that a run accepts.
@@ -164,9 +208,8 @@ impl<'a> Discovery<'a> {
         })
     }
 
-    fn has_holdings(&self) -> bool {
-        let system = self.plain_run.config.configured.on(&[]);
-        system.holdings().is_some()
+    fn offer(&self) -> &SystemOffer {
+        &self.plain_run.config.offer
     }
 
     /// Whether a run of the plain setting accepts this value of the option.
@@ -186,43 +229,104 @@ impl<'a> Discovery<'a> {
     fn own_settings(&self) -> Result<Vec<OwnSetting>, Failure> {
         let mut accepted = Vec::new();
         let of_system = self.plain_run.config.system.settings.iter().copied();
-        for options in of_system.chain(self.has_holdings().then_some(CLUSTER_GROUPS)) {
-            if let Some(variation) = self.variation(options)? {
+        for options in of_system.chain(self.offer().has_holdings.then_some(CLUSTER_GROUPS)) {
+            if let Some(run) = self.prepare_with(options) {
+                let variation = self.variation(label(options), options, &run)?;
                 accepted.push(OwnSetting { options, variation });
             }
         }
         Ok(accepted)
     }
 
-    /// `None` if a run refuses these options.
-    fn variation(&self, options: &[(&str, &str)]) -> Result<Option<Variation>, Failure> {
-        let Some(run) = self.prepare_with(options) else {
-            return Ok(None);
-        };
-        Ok(Some(Variation {
-            label: label(options),
+    /// `run` has these options.
+    fn variation(
+        &self,
+        label: String,
+        options: &[(&str, &str)],
+        run: &PreparedRun,
+    ) -> Result<Variation, Failure> {
+        let offer = &run.config.offer;
+        let heartbeat = |offer: &SystemOffer| offer.timing.map(|timing| timing.heartbeat);
+        // The heartbeat must spread a change within the time in which the sources must agree.
+        let allows_changes = offer
+            .timing
+            .is_none_or(|timing| timing.heartbeat <= timing.settle);
+        let rest = offer.timing.and_then(|timing| timing.rest);
+        Ok(Variation {
+            label,
             options: scenario_options(&with_options(&RunRequest::default(), options))?,
-            voters: max_voters(&run),
-            stand_bys: max_stand_bys(&run),
-            allows_changes: spreads_changes_in_time(&run),
-            has_slow_changes: spreads_changes_in_time(&run)
-                && heartbeat(&run) > heartbeat(&self.plain_run),
-            places_instances: options.ends_with(CLUSTER_GROUPS),
-        }))
+            stand_bys: rest.map_or(0, |rest| rest.max_standby),
+            allows_changes,
+            has_slow_changes: allows_changes && heartbeat(offer) > heartbeat(self.offer()),
+            offer: Arc::clone(offer),
+        })
     }
 
-    fn optional_holdings(&self) -> Result<HoldingsOffer, Failure> {
-        let mut offer = HoldingsOffer::default();
-        if self.has_holdings() {
-            return Ok(offer);
+    /// Fails if a run refuses a setting that a user's file names.
+    fn survey_settings(
+        &self,
+        catalog: &Catalog,
+        of_system: &[Variation],
+    ) -> Result<SurveySettings, Failure> {
+        let of_walks = catalog.walks.iter().map(|walk| {
+            let path = vec![walk.index.into(), "setting".into()];
+            (&walk.setting, walk.origin, &walk.document, path)
+        });
+        let of_checks = catalog.checks.iter().flat_map(|check| {
+            let listed = check.circumstances.iter();
+            listed.map(|at| {
+                (
+                    &at.setting,
+                    check.origin,
+                    &check.document,
+                    vec!["in".into()],
+                )
+            })
+        });
+        let mut listed = BTreeMap::new();
+        for (text, origin, document, path) in of_walks.chain(of_checks) {
+            match self.listed_setting(text) {
+                Ok(variation) => listed.extend(variation.map(|it| (text.clone(), it))),
+                Err(failure) if origin == CheckOrigin::User => {
+                    return Err(document.error(&path, failure.message).into());
+                }
+                Err(_) => {}
+            }
         }
-        for options in [HOLDINGS, &[HOLDINGS, CLUSTER_GROUPS].concat()] {
-            offer.variations.extend(self.variation(options)?);
+        let plain = self.variation(String::new(), &[], &self.plain_run)?;
+        Ok(SurveySettings {
+            plain: Variation {
+                allows_changes: true,
+                ..plain
+            },
+            of_system: of_system.to_vec(),
+            listed,
+        })
+    }
+
+    /// `None` if the text lists no options, or if the user has given one of them another value.
+    fn listed_setting(&self, text: &str) -> Result<Option<Variation>, Failure> {
+        let Some(all) = survey_settings::options_of(text) else {
+            return Ok(None);
+        };
+        let is_given = |(name, value): &(&str, &str)| {
+            self.request
+                .options
+                .get(*name)
+                .is_some_and(|given| unquoted(given) == *value)
+        };
+        let (given, options): (Vec<_>, Vec<_>) = all.into_iter().partition(is_given);
+        let mut names = options.iter().map(|(name, _)| name);
+        if names.any(|name| self.fixed_options.contains(name) && !OPTIONS_OF_LOAD.contains(name)) {
+            return Ok(None);
         }
-        if !offer.variations.is_empty() {
-            offer.procedures = procedures(&with_options(&self.request, HOLDINGS));
-        }
-        Ok(offer)
+        let run = PreparedRun::new(&with_options(&self.request, &options))?;
+        let name = if given.is_empty() {
+            text.to_owned()
+        } else {
+            label(&options)
+        };
+        self.variation(name, &options, &run).map(Some)
     }
 
     /// The plain setting, the common settings, the system's own, and the system's own with the data layer.
@@ -264,7 +368,7 @@ impl<'a> Discovery<'a> {
     ) -> Result<Vec<ThemedOptions>, Failure> {
         let faults = settings.first().map_or(&[][..], |plain| &plain.faults);
         // Another version of the system may lack those options, and the user may have set them.
-        let short_log = Some(self.plain_run.config.configured.on(&[]).short_log());
+        let short_log = Some(self.offer().short_log);
         let short_log = short_log.filter(|options| self.prepare_with(options).is_some());
         let mut accepted = Vec::new();
         for theme in Theme::ALL {
@@ -283,13 +387,8 @@ impl<'a> Discovery<'a> {
                 faults: faults.to_vec(),
             };
             let variation = Variation {
-                label,
-                options: scenario_options(&with_options(&RunRequest::default(), &options))?,
-                voters: max_voters(&self.plain_run),
-                stand_bys: max_stand_bys(&self.plain_run),
                 allows_changes: true,
-                has_slow_changes: false,
-                places_instances: false,
+                ..self.variation(label, &options, &self.plain_run)?
             };
             accepted.push(ThemedOptions {
                 theme,
@@ -328,16 +427,15 @@ impl<'a> Discovery<'a> {
 
     fn default_faults(&self) -> Vec<String> {
         let mut kinds = Vec::from(DEFAULT_FAULTS.map(str::to_owned));
-        if self.has_holdings() {
+        if self.offer().has_holdings {
             // It takes no effect while a container runs from the data folder.
             kinds.retain(|kind| kind != LOSE_WRITES);
         }
         if self.plain_run.config.has_sql() {
             kinds.extend(WRITE_ERRORS.map(str::to_owned));
         }
-        let file = from_file::of(self.plain_run.config.system);
-        let can_rejoin = file.is_some_and(|loaded| loaded.definition.file.rejoin.is_some());
-        if can_rejoin {
+        let wipe = self.offer().capabilities.wipe.as_ref();
+        if wipe.is_some_and(|wipe| wipe.fixed_members().is_some()) {
             kinds.push(WIPE.to_owned());
         }
         kinds
@@ -364,7 +462,7 @@ impl<'a> Discovery<'a> {
             "workload"
         };
         let mut offered = self.plain_run.config.system.offered_workloads();
-        let has_holdings = self.has_holdings();
+        let has_holdings = self.offer().has_holdings;
         offered.retain(|workload| has_holdings || !workload.needs_holdings());
         let names = offered.into_iter().map(|workload| workload.name);
         names
@@ -379,13 +477,6 @@ impl<'a> Discovery<'a> {
         ways.retain(|fail_by| *fail_by != FailBy::UnreachableMember);
         ways
     }
-
-    fn wrong_requests(&self) -> Vec<Offer> {
-        if !self.has_changes {
-            return Vec::new();
-        }
-        wrong::offered(&*self.plain_run.config.configured.on(&[]))
-    }
 }
 
 /// The procedures that a run of this request accepts.
@@ -398,29 +489,6 @@ fn procedures(request: &RunRequest) -> Vec<NamedProcedure> {
 
 fn prepare_with_fault(request: &RunRequest, kind: &str) -> Result<PreparedRun, Failure> {
     PreparedRun::new(&request.clone().with("nemesis", format!("{kind}:one")))
-}
-
-/// The most voters that the run's cluster can have. If the system names no limit, every member votes.
-fn max_voters(run: &PreparedRun) -> usize {
-    let timing = run.config.configured.on(&[]).timing();
-    let limit = timing.and_then(|timing| timing.max_voters);
-    limit.unwrap_or(usize::MAX)
-}
-
-fn max_stand_bys(run: &PreparedRun) -> usize {
-    let timing = run.config.configured.on(&[]).timing();
-    let rest = timing.and_then(|timing| timing.rest);
-    rest.map_or(0, |rest| rest.max_standby)
-}
-
-fn heartbeat(run: &PreparedRun) -> Option<Duration> {
-    Some(run.config.configured.on(&[]).timing()?.heartbeat)
-}
-
-/// Whether the system's heartbeat spreads a change within the time in which its sources must agree.
-fn spreads_changes_in_time(run: &PreparedRun) -> bool {
-    let timing = run.config.configured.on(&[]).timing();
-    timing.is_none_or(|timing| timing.heartbeat <= timing.settle)
 }
 
 pub fn with_options(request: &RunRequest, options: &[(&str, &str)]) -> RunRequest {

@@ -30,7 +30,7 @@ impl Vocabulary {
         if !self.has_changes {
             episodes.extend(self.episodes_of_recoveries());
         }
-        if self.has_holdings && self.given_change.is_none() {
+        if self.offer.has_holdings && self.given_change.is_none() {
             // A search without holdings tries the changes of members. Here they are left to the draws.
             episodes.retain(|episode| {
                 let change = episode.rounds[0].change;

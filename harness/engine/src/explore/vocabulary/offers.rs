@@ -75,13 +75,13 @@ impl Vocabulary {
         let (_, Some(name)) = split_process(kind) else {
             return true;
         };
-        let Some(process) = self.capabilities.process(Some(name)) else {
+        let Some(process) = self.offer.capabilities.process(Some(name)) else {
             return false;
         };
         match target {
             Victim::Node(node) => process.runs_on(node),
             // Any node that runs the system's first process can lead, so all such nodes must run the named process.
-            Victim::Leader => self.capabilities.process(None).is_some_and(|first| {
+            Victim::Leader => self.offer.capabilities.process(None).is_some_and(|first| {
                 let mut may_lead = (0..self.all_nodes.len()).filter(|node| first.runs_on(*node));
                 may_lead.all(|node| process.runs_on(node))
             }),

@@ -14,9 +14,9 @@ const CHECKOUT: &str = "source";
 /// Between the versions in the list that [`versions_of`] makes.
 pub(super) const LIST_SEPARATOR: &str = ", ";
 
-pub(super) const VERSION_REMEDY: &str = "write a suite such as trixie, or a package and its version such as lxd 5.0 or lxd 5.0 and later, or a list of those";
+pub(super) const VERSION_REMEDY: &str = "write a suite such as trixie, or a package and its version such as mydb 5.0 or mydb 5.0 and later, or a list of those";
 pub(super) const RELEASE_REMEDY: &str =
-    "write a package and its version such as lxd 5.0.2, or a list of those";
+    "write a package and its version such as mydb 5.0.2, or a list of those";
 
 /// Something that a run had installed. It displays as `trixie` or `lxd 1:5.0.2-5`.
 #[derive(Debug, PartialEq)]

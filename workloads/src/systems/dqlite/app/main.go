@@ -40,13 +40,7 @@ var (
 	failureDomain = flag.Uint64("failure-domain", 0, "number of the node's failure domain")
 	gatewayAt     = flag.String("gateway", "", "address at which statements are taken for go-dqlite's driver")
 	newMembers    = flag.String("reconfigure", "", "write the members of this file into the data folder --dir, and exit")
-	tour          = flag.String("tour", "", "make this tour of go-dqlite with the members of --join, and exit")
 )
-
-// A build that has the tours replaces this function.
-var makeTour = func(name string, members []string) error {
-	return fmt.Errorf("%s is not in this build, because it does not compile with this go-dqlite", name)
-}
 
 func main() {
 	flag.Parse()
@@ -62,9 +56,6 @@ func run(ctx context.Context) error {
 		return reconfigure(ctx, *dataRoot, *newMembers)
 	}
 	members := strings.FieldsFunc(*join, func(c rune) bool { return c == ',' })
-	if *tour != "" {
-		return makeTour(*tour, members)
-	}
 	if *apiAddress == "" || *dbAddress == "" || *dataRoot == "" {
 		return fmt.Errorf("--api, --db and --dir are required")
 	}

@@ -2,7 +2,7 @@
 //! product's timeouts, and special SQL.
 
 use harness_core::operation::ClusterChange;
-use harness_run::scenario::file::WrittenStep;
+use harness_workloads::scenario::WrittenStep;
 use serde_json::json;
 
 use super::{

@@ -49,7 +49,7 @@ func (v *visit) connection(pool *sql.DB) *sql.Conn {
 
 // database connects to a new database on the cluster under test.
 func (v *visit) database(schema string) *sql.Conn {
-	connection := v.connection(v.pool(v.members))
+	connection := v.connection(v.pool(v.members()))
 	v.exec(connection, schema)
 	return connection
 }

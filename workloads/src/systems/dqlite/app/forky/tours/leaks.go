@@ -20,10 +20,6 @@ const (
 	leakAttempts = 4
 )
 
-var leakChecks = []check{
-	{"requests leave no memory of dqlite behind", requestsLeakNothing},
-}
-
 // leavesNothing returns a check that also looks for descriptors and goroutines which outlive its nodes.
 func leavesNothing(run func(*visit)) func(*visit) {
 	return func(v *visit) {

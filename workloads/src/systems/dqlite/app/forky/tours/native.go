@@ -14,17 +14,6 @@ import (
 // These checks call the parts of dqlite's C interface that go-dqlite leaves out. Products in other languages use them.
 // They never free a C string, since a node may keep it, and the tour's process ends soon.
 
-var nativeChecks = []check{
-	{"servers form a cluster, and find it again after a restart", serversFormClusters},
-	{"a server hands over its vote and its lead", serversHandOver},
-	{"a server refuses wrong settings and garbled files", serversRefuseMistakes},
-	{"dqlite gives out roles by failure domain and weight, and replaces a lost voter", nodesManageRoles},
-	{"a node reads its plain snapshots, with any block size", func(v *visit) { restartsKeepData(v, false) }},
-	{"a node reads its compressed snapshots, with any block size", func(v *visit) { restartsKeepData(v, true) }},
-	{"a running node refuses new settings", runningNodesKeepSettings},
-	{"a node that does not run refuses to stop or hand over", idleNodesDoNotStop},
-}
-
 // A node with this id bootstraps a cluster.
 const firstID = 1
 

@@ -1,20 +1,21 @@
 // Package tours uses go-dqlite's public interface as a product would, and compares each answer with the documented one.
 //
-// A tour is a list of checks about one subject. It runs in a process of its own, on a node of the cluster under test.
-// A check that only needs a database uses that cluster. A check that changes members or settings embeds further
-// dqlite nodes in the tour's process, on loopback.
+// Each test is about one subject, and has a subtest for each claim. A claim that only needs a database uses the cluster
+// that -members names, or else one of its own. A claim that changes members or settings embeds dqlite nodes in this
+// process, on loopback. Files with C cannot be files of tests, so they and their helpers are the package itself.
 //
 // The package must compile with go-dqlite 3.0.0, because users test checkouts of that age.
 package tours
 
 import (
 	"context"
-	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"reflect"
 	"runtime"
 	"strings"
+	"testing"
 	"time"
 )
 
@@ -26,76 +27,54 @@ const (
 	pollInterval = 20 * time.Millisecond
 )
 
-type check struct {
-	// claim says what a correct library does.
-	claim string
-	run   func(*visit)
-}
+var members = flag.String("members", "", "addresses of a cluster to test, separated by commas")
 
-var tours = map[string][]check{
-	"tour-values":      valueChecks,
-	"tour-statements":  statementChecks,
-	"tour-connections": connectionChecks,
-	"tour-members":     memberChecks,
-	"tour-roles":       roleChecks,
-	"tour-transports":  transportChecks,
-	"tour-options":     optionChecks,
-	"tour-storage":     storageChecks,
-	"tour-contention":  contentionChecks,
-	"tour-wire":        wireChecks,
-	"tour-leaks":       leakChecks,
-	"tour-native":      nativeChecks,
-}
-
-// Make runs the checks of a tour, up to the first that fails. It prints the evidence.
-// The members are the addresses of the cluster under test.
-func Make(name string, members []string) error {
-	checks, isKnown := tours[name]
-	if !isKnown {
-		return fmt.Errorf("there is no tour %q", name)
-	}
-	for _, check := range checks {
-		if err := check.judge(members); err != nil {
-			return fmt.Errorf("expected that %s: %w", check.claim, err)
-		}
-	}
-	fmt.Printf("checks without a failure: %d\n", len(checks))
-	return nil
-}
-
-// A visit is one execution of a check. Its context ends with the check's time.
+// A visit is one execution of a subtest. Its context ends with the subtest's time.
 type visit struct {
 	context.Context
-	members  []string
-	folder   string
-	cleanups []func()
+	t         *testing.T
+	folder    string
+	addresses []string
+	cleanups  []func()
 }
 
-// judge cleans up only after a success, because closing a damaged node can hang. The process ends after a failure.
-func (c check) judge(members []string) error {
-	folder, err := os.MkdirTemp("", "tour")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(folder)
-	ctx, cancel := context.WithTimeout(context.Background(), checkLimit)
-	defer cancel()
-	ended := background(func() {
-		v := &visit{Context: ctx, members: members, folder: folder}
-		c.run(v)
-		v.cleanUp()
+// run tests one claim about a correct library. It cleans up only after a success, because closing a damaged node can hang.
+func run(t *testing.T, claim string, body func(*visit)) {
+	t.Helper()
+	t.Run(claim, func(t *testing.T) {
+		folder := must(os.MkdirTemp("", "tour"))
+		defer os.RemoveAll(folder)
+		ctx, cancel := context.WithTimeout(context.Background(), checkLimit)
+		defer cancel()
+		ended := background(func() {
+			v := &visit{Context: ctx, t: t, folder: folder}
+			body(v)
+			v.cleanUp()
+		})
+		select {
+		case err := <-ended:
+			if err != nil {
+				t.Fatal(err)
+			}
+		case <-time.After(checkLimit + hangLimit):
+			t.Fatal("a call did not return")
+		}
 	})
-	select {
-	case err := <-ended:
-		return err
-	case <-time.After(checkLimit + hangLimit):
-		return errors.New("a call did not return")
-	}
 }
 
-// skip notes in the tour's evidence that the check cannot be made.
+// members returns the addresses of the cluster under test.
+func (v *visit) members() []string {
+	if v.addresses == nil && *members != "" {
+		v.addresses = strings.Split(*members, ",")
+	} else if v.addresses == nil {
+		v.addresses = v.embed(3).addresses()
+	}
+	return v.addresses
+}
+
+// skip notes that the claim, or a part of it, cannot be tested.
 func (v *visit) skip(reason string) {
-	fmt.Printf("a check was skipped, because %s\n", reason)
+	v.t.Logf("skipped, because %s", reason)
 }
 
 func (v *visit) atEnd(cleanup func()) {

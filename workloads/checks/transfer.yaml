@@ -1,0 +1,3 @@
+title: The leadership goes to a follower
+steps:
+  - {transfer: follower, via: leader}

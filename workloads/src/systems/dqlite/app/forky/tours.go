@@ -1,9 +1,0 @@
-//go:build !minimal
-
-package main
-
-import "dqlite-app/tours"
-
-func init() {
-	makeTour = tours.Make
-}

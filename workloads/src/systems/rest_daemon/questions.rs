@@ -1,0 +1,117 @@
+//! The requests of checks to a daemon. An answer is the `metadata` of the daemon's response, or else its error.
+
+use std::{net::SocketAddr, time::Duration};
+
+use harness_lab::Node;
+use hyper::{Method, StatusCode, body::Bytes};
+use serde_json::{Value, json};
+
+use super::{
+    Product, RestDaemon,
+    https::{HttpsRequest, Identity},
+    rest::RestError,
+};
+use crate::{
+    check::{
+        answer::Answer,
+        interface::{Asked, HttpCall, answer_of, unanswered},
+    },
+    scenario::Caller,
+};
+
+/// The certificate that a daemon's usual listener presents.
+const CLUSTER_CERTIFICATE: &str = "cluster.crt";
+
+impl<P: Product> RestDaemon<P> {
+    /// `None` for a request to another port without a caller, which is plain HTTP.
+    pub(in crate::systems) async fn ask_http(&self, call: &HttpCall<'_>) -> Option<Asked> {
+        let (question, body) = (call.question, call.body());
+        let sent = match question.caller {
+            None if question.port.is_some() => return None,
+            None => {
+                let (method, path) = (&question.method, &question.path);
+                self.rest_bytes(call.to, None, method, path, body.as_bytes(), call.limit)
+                    .await
+            }
+            Some(caller) => {
+                let port = question.port.unwrap_or(self.options.port());
+                let request = HttpsRequest {
+                    from: call.other,
+                    identity: match caller {
+                        Caller::Member => Identity::OfNode,
+                        Caller::Stranger => Identity::Other(call.stranger),
+                    },
+                    to: call.to,
+                    address: SocketAddr::new(call.to.member_address(), port),
+                    presents: question.presents.as_deref().unwrap_or(CLUSTER_CERTIFICATE),
+                    method: &question.method,
+                    path: &question.path,
+                    body: body.as_bytes(),
+                };
+                self.https(request, call.limit).await
+            }
+        };
+        Some(match self.await_operation(call, sent).await {
+            Ok((status, body)) => Ok(unwrapped(answer_of(status, &body))),
+            Err(error) => answer_of_error(error),
+        })
+    }
+
+    /// If the response only names an operation that runs in the background, this waits for its end.
+    async fn await_operation(
+        &self,
+        call: &HttpCall<'_>,
+        sent: Result<(StatusCode, Bytes), RestError>,
+    ) -> Result<(StatusCode, Bytes), RestError> {
+        let (status, body) = sent?;
+        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let operation = response["operation"].as_str();
+        let Some(operation) = operation.filter(|_| response["type"] == "async") else {
+            return Ok((status, body));
+        };
+        let path = format!("{}/wait", operation.split('?').next().unwrap_or_default());
+        self.rest_bytes(call.to, None, &Method::GET, &path, &[], call.limit)
+            .await
+    }
+
+    pub(in crate::systems) async fn ask_sql(
+        &self,
+        node: &Node,
+        statement: &str,
+        limit: Duration,
+    ) -> Asked {
+        match P::query(self, node, statement, limit).await {
+            Ok(rows) => Ok(Answer::Success(json!(rows))),
+            Err(error) => answer_of_error(error),
+        }
+    }
+}
+
+/// Takes the daemon's envelope off. The end of an operation has its error inside.
+fn unwrapped(answer: Answer) -> Answer {
+    let mut response = answer.content();
+    let refusal = |code: &Value, message: &Value| Answer::Refusal {
+        code: code.as_u64().and_then(|code| code.try_into().ok()),
+        content: message.clone(),
+    };
+    let metadata = &response["metadata"];
+    match response["type"].as_str() {
+        Some("error") => refusal(&response["error_code"], &response["error"]),
+        Some("sync") if metadata["class"].is_string() && metadata["status"] == "Failure" => {
+            refusal(&metadata["status_code"], &metadata["err"])
+        }
+        Some("sync") => Answer::Success(response["metadata"].take()),
+        _ => answer,
+    }
+}
+
+fn answer_of_error(error: RestError) -> Asked {
+    match error {
+        RestError::Answer { code, message } => Ok(Answer::Refusal {
+            code: Some(code),
+            content: message.into(),
+        }),
+        RestError::Unanswered(error) => unanswered(&error),
+        other => Ok(Answer::Missing(other.describe())),
+    }
+}

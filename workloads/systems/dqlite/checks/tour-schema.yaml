@@ -1,0 +1,24 @@
+title: Another connection sees new indexes, triggers and views, and altered or dropped tables
+steps:
+  - {ask: "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT)"}
+  - {ask: CREATE TABLE log (name TEXT PRIMARY KEY) WITHOUT ROWID}
+  - {ask: CREATE INDEX by_name ON t (name) WHERE name IS NOT NULL}
+  - {ask: CREATE TRIGGER keep AFTER DELETE ON t BEGIN INSERT INTO log VALUES (old.name); END}
+  - {ask: CREATE VIEW names AS SELECT name FROM t ORDER BY name}
+  - {ask: "INSERT INTO t (name) VALUES ('b'), ('a'), ('c')", shows: {last_id: 3}}
+  - {ask: DELETE FROM t WHERE id = 3, shows: {changed: 1}}
+  - {ask: "INSERT INTO t (name) VALUES ('d')", shows: {last_id: 4}}
+  - {ask: SELECT * FROM names, connection: 1, equals: [[a], [b], [d]]}
+  - {ask: SELECT * FROM log, connection: 1, equals: [[c]]}
+  - {ask: ALTER TABLE t ADD COLUMN size INTEGER DEFAULT 7}
+  - {ask: ALTER TABLE t RENAME TO renamed}
+  - {ask: "SELECT * FROM renamed WHERE name = 'a'", connection: 1, equals: [[2, a, 7]]}
+  - {ask: CREATE TEMP TABLE own AS SELECT name FROM renamed}
+  - {ask: SELECT count(*) FROM own, equals: [[3]]}
+  - {ask: DELETE FROM own, connection: 1, assert: fail, matches: no such table}
+  - {ask: PRAGMA user_version = 5}
+  - {ask: PRAGMA user_version, connection: 1, equals: [[5]]}
+  - {ask: DROP VIEW names}
+  - {ask: DROP TABLE renamed}
+  - {ask: DELETE FROM renamed, connection: 1, assert: fail, matches: no such table}
+  - {ask: PRAGMA integrity_check, connection: 1, equals: [[ok]]}

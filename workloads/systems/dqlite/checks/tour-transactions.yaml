@@ -1,0 +1,27 @@
+title: Rollbacks, savepoints and empty transactions work, and the answers have the right counts and ids
+steps:
+  - {ask: "CREATE TABLE t (id INTEGER PRIMARY KEY, value UNIQUE)"}
+  - {ask: "INSERT INTO t (value) VALUES ('a')", shows: {last_id: 1}}
+  - {ask: "UPDATE t SET value = 'b' WHERE id = 9", shows: {changed: 0}}
+  - {ask: BEGIN}
+  - {ask: COMMIT}
+  - {ask: BEGIN EXCLUSIVE}
+  - {ask: COMMIT}
+  - {ask: BEGIN IMMEDIATE}
+  - {ask: "INSERT INTO t (value) VALUES ('gone')", shows: {last_id: 2}}
+  - {ask: ROLLBACK}
+  - {ask: BEGIN}
+  - {ask: "INSERT INTO t (value) VALUES ('b')", shows: {last_id: 2}}
+  - {ask: SAVEPOINT part}
+  - {ask: DELETE FROM t WHERE id > 0, shows: {changed: 2}}
+  - {ask: ROLLBACK TO part}
+  - {ask: "INSERT INTO t (value) VALUES ('a')", assert: fail, matches: UNIQUE}
+  - {ask: COMMIT}
+  - {ask: SAVEPOINT whole}
+  - {ask: "INSERT INTO t (value) VALUES ('c')", shows: {last_id: 3}}
+  - {ask: RELEASE whole}
+  - {ask: BEGIN}
+  - {ask: "INSERT INTO t (value) VALUES ('gone')"}
+  - {ask: "INSERT OR ROLLBACK INTO t (value) VALUES ('a')", assert: fail, matches: UNIQUE}
+  - {ask: COMMIT, assert: fail, matches: no transaction is active}
+  - {ask: SELECT value FROM t ORDER BY id, connection: 1, equals: [[a], [b], [c]]}
