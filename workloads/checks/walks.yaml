@@ -127,6 +127,13 @@
     - evacuate/3/all-up
     - restore/3/all-up
 
+# Groups say where instances may go. The second member is alone in its group.
+- name: evacuation-with-groups
+  setting: holdings=true+cluster-groups=1,2,1
+  situations:
+    - evacuate/3/all-up
+    - restore/3/all-up
+
 # A joiner gets the pools and networks, a removal evacuates first, and all of it survives a restart.
 - name: changes-with-holdings
   setting: holdings=true

@@ -2,7 +2,10 @@ use harness_core::{
     event::ANSWERED_ERROR,
     history::Outcome,
     membership::{DATA_WRITE, JOIN, REMOVE},
-    meta::{observed::Observed, record::Measurements},
+    meta::{
+        observed::Observed,
+        record::{Measurements, requests::FailedAssertion},
+    },
     signature,
     verdict::{CheckResult, Checker, FORMAT_VERSION, Unlimited, Verdict, VerdictFile, Witness},
 };
@@ -186,6 +189,30 @@ fn a_failure_that_the_scenario_expects_is_no_breach() {
         fail_removal(run);
     });
     assert_eq!(found, "");
+}
+
+#[test]
+fn a_failed_assertion_of_a_check_is_a_breach_unless_the_machine_was_starved() {
+    let fail_assertion = |run: &mut SimulatedRun| {
+        Measurements::update(&mut run.meta, |measured| {
+            measured.step_facts.failed_assertion = Some(FailedAssertion {
+                check: "mine".to_owned(),
+                node: Some("n1".to_owned()),
+                start_ns: REQUEST_S * SECOND,
+                end_ns: (REQUEST_S + 3) * SECOND,
+                ..FailedAssertion::default()
+            });
+        });
+    };
+    assert!(breaches(fail_assertion).contains("mine"));
+    let when_starved = |percent| {
+        breaches(|run| {
+            fail_assertion(run);
+            starve(run, percent);
+        })
+    };
+    assert!(when_starved(5).contains("mine"));
+    assert_eq!(when_starved(95), "");
 }
 
 #[test]

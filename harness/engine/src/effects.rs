@@ -13,8 +13,10 @@ use harness_core::{
 };
 use harness_lab::{image::Suite, inventory};
 use harness_run::{files, scenario::Scenario};
-use harness_workloads::scenario::WrittenStep;
-use harness_workloads::systems::{self, catalog, from_file};
+use harness_workloads::{
+    scenario::WrittenStep,
+    systems::{self, catalog, from_file},
+};
 use serde_json::Value;
 
 use crate::{

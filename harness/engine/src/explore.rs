@@ -1,21 +1,18 @@
 //! An exploration: a campaign whose runs are chosen while it goes on. `harness/manual/search.md` is the manual.
 //!
-//! ```text
-//! vocabulary ──► draw ──► episode ──► run ──► feedback ──► knowledge ──► draw …
-//!                                      └────► finding ──► replay, shrink ──► scenario
-//! ```
+//! | module | job |
+//! | --- | --- |
+//! | `planning` | chooses the options that all runs share |
+//! | `vocabulary` | says what a run may consist of, on this system and lab and under the user's options |
+//! | `survey` | tries the situations of all checks, which comes first |
+//! | `random` | draws further runs, and learns from each where to put the next faults |
+//! | `trial` | is what one run does, whichever of those two has made it |
+//! | `finding` | replays and shrinks a failure |
+//! | `base` | decides whether a change has introduced a failure |
+//! | `series` | is the loop that hands all these runs to the labs |
+//! | `state` | stores what the exploration has learnt and found |
 //!
-//! It begins with the `survey`, the situations of all checks, which also shows the first points.
-//!
-//! Besides episodes, there are plays and runs of lanes, which `draw_play` draws without feedback. `trial` divides the
-//! time among these three kinds of runs, and `series` is the loop that hands them to the labs.
-//!
-//! 1. The drawn runs know no defect. Functions, log lines, files and states come from the search's own runs, and known
-//!    signatures only decide which findings are not shrunk. The survey differs: much of it follows missed regressions.
-//! 2. An episode does only what an operator may do, and is an ordinary run with all checkers.
-//! 3. An exploration has the folder, the shards and the page of a campaign. The rest of its state is in [`STATE`].
-//!
-//! The feedback follows Mallory (arXiv 2305.02601), but on a program that is not instrumented.
+//! An exploration has the folder, the shards and the page of a campaign. The rest of its state is in [`STATE`].
 
 use harness_core::{
     campaign::{
@@ -26,33 +23,17 @@ use harness_core::{
 };
 
 mod base;
-mod draw;
-mod draw_play;
-mod edit;
-mod episode;
-mod feedback;
 mod finding;
-mod given;
-mod knowledge;
-#[cfg(test)]
-mod pinned_tests;
 mod planning;
-mod play;
-mod procedure;
+mod random;
 mod series;
-mod site;
-#[cfg(test)]
-mod special_tests;
 mod state;
 mod survey;
-#[cfg(test)]
-mod tests;
 mod trial;
 mod vocabulary;
-mod weights;
 
-pub use feedback::states;
 pub use planning::{default_jobs, default_overtime, plan};
+pub use random::feedback::states;
 pub(crate) use series::execute;
 pub use series::execute_with_overtime;
 pub(crate) use survey::validate_steps;

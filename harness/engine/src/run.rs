@@ -25,8 +25,10 @@ use harness_run::{
     scenario::script::Script,
     store::RunFolder,
 };
-use harness_workloads::systems::from_file::{self, format::IMAGE};
-use harness_workloads::systems::sim;
+use harness_workloads::systems::{
+    from_file::{self, format::IMAGE},
+    sim,
+};
 
 mod end;
 mod meta;

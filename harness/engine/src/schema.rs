@@ -5,8 +5,7 @@
 use std::collections::BTreeMap;
 
 use harness_config::options::Type;
-use harness_workloads::scenario::ScenarioFile;
-use harness_workloads::systems::from_file::format::WholeFile;
+use harness_workloads::{scenario::ScenarioFile, systems::from_file::format::WholeFile};
 use schemars::{JsonSchema, generate::SchemaSettings};
 use serde_json::{Value, json};
 

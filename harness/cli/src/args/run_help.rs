@@ -29,6 +29,7 @@ const GROUPS: [Heading; 5] = [
             "config",
             "scenario",
             "variant",
+            "checks",
         ],
     ),
     (

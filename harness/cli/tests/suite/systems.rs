@@ -98,6 +98,8 @@ const EXEMPT: &[(&str, &str)] = &[
         "workloads/src/systems/lxd_family/options.rs",
         "alias = \"lxd\"",
     ),
+    // The released tours of `send` are files in this product's folder.
+    ("workloads/src/sql/tour.rs", "Catalog::load_own("),
     // The name of a corpus.
     ("harness/cli/src/commands/bench_checkers/", "name: \"etcd\""),
     // LXD and Incus are providers of labs too.
@@ -110,8 +112,6 @@ const EXEMPT: &[(&str, &str)] = &[
     ("harness/engine/src/run/meta.rs", "\"lxd\": null"),
     // Nodes without a lab, for any simulation, and the label of a synthetic history.
     ("harness/engine/src/", "sim::nodes("),
-    ("harness/engine/src/", "sim}"),
-    ("harness/engine/src/", "systems::sim,"),
     ("harness/cli/src/commands/bench.rs", "system: \"sim\""),
     // How programs take a password on their command line, whatever the system is.
     ("harness/engine/src/secrets/find.rs", "r\""),
@@ -137,7 +137,7 @@ fn no_code_outside_its_folder_names_a_system() {
             if path.starts_with(&format!("workloads/src/systems/{name}/")) {
                 continue;
             }
-            let is_of_engine = path.starts_with("harness/engine/");
+            let is_of_engine = path.starts_with("harness/engine/") && name != "sim";
             let spelt = if is_of_engine { &mentioned } else { &spelt };
             let text = fs::read_to_string(file).unwrap();
             let code = test_module.split(&text).next().unwrap();

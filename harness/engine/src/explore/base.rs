@@ -8,6 +8,7 @@
 //! | `evidence` | decides whether the tries of a case blame the change |
 //! | `schedule` | chooses the next try, and `share` limits the time of each class of tries |
 //! | `clues` | reads from a failing run what makes its tries shorter, and whether the change touches the failure |
+//! | `site` | says where in its scenario a run passed a function |
 //! | `variants` | varies a case that does not recur |
 //! | `unknown` | gives a signature to a run that is unknown |
 
@@ -26,6 +27,7 @@ pub mod schedule;
 pub mod share;
 #[cfg(test)]
 mod simulation_tests;
+pub mod site;
 #[cfg(test)]
 pub(super) mod tests;
 pub mod unknown;

@@ -21,8 +21,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     base::{Case, unknown},
-    episode::{Episode, PLAIN_SETTING},
-    play::Play,
+    random::{
+        episode::{Episode, PLAIN_SETTING},
+        play::Play,
+    },
     trial::Trial,
     vocabulary::Vocabulary,
 };

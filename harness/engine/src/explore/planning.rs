@@ -13,10 +13,12 @@ use harness_workloads::{
 };
 
 use super::{
-    given, open,
+    open,
     state::SearchState,
-    survey::{self, Survey},
-    vocabulary::with_options,
+    survey::{
+        Survey, {self},
+    },
+    vocabulary::{given, with_options},
 };
 use crate::{
     failure::Failure,

@@ -23,9 +23,9 @@ mod survey;
 use self::period::Pacing;
 use super::{
     base::share::Claim,
-    episode::Episode,
     finding::SearchFinding,
     planning::default_overtime,
+    random::episode::Episode,
     state::SearchState,
     survey::{Survey, SurveySituation},
     trial::Trial,

@@ -15,9 +15,11 @@ mod result;
 
 use super::{
     STATE,
-    episode::Episode,
     finding::SearchFinding,
-    knowledge::{FORMAT_VERSION, Knowledge},
+    random::{
+        episode::Episode,
+        knowledge::{FORMAT_VERSION, Knowledge},
+    },
     survey::SurveyProgress,
 };
 use crate::{

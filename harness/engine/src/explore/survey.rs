@@ -46,7 +46,7 @@ pub use self::{
     validation::validate_steps,
     walk::Walk,
 };
-use super::{episode::Episode, vocabulary::Vocabulary};
+use super::{random::episode::Episode, vocabulary::Vocabulary};
 use crate::failure::Failure;
 
 /// The situations that one exploration tries.

@@ -6,10 +6,11 @@ use harness_core::campaign::exploration::{RunKind, Spending};
 use harness_workloads::scenario::ScenarioFile;
 use serde::{Deserialize, Serialize};
 
+pub mod edit;
+
+use self::edit::EditedTrial;
 use super::{
-    edit::EditedTrial,
-    episode::Episode,
-    play::Play,
+    random::{episode::Episode, play::Play},
     survey::{InterruptedCheck, Walk},
     vocabulary::Vocabulary,
 };

@@ -3,7 +3,7 @@
 //!
 //! `discovery` finds those parts, `offers` decides whether an episode consists only of them, and `first_episodes`
 //! try each part once. `kinds` reads and writes the text of a kind of fault, and `themes` has the options that only a
-//! share of the runs get.
+//! share of the runs get. `given` has what the user has narrowed the search to.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,19 +12,19 @@ use std::{
 
 use harness_core::membership::FailBy;
 use harness_nemesis::fault::options::PROCESS;
-use harness_workloads::scenario::ScenarioFile;
-use harness_workloads::{check::Catalog, systems::offer::SystemOffer};
+use harness_workloads::{check::Catalog, scenario::ScenarioFile, systems::offer::SystemOffer};
 use rand::{Rng, RngCore, seq::IndexedRandom as _};
 use serde_json::Value;
 
 mod discovery;
 mod first_episodes;
+pub mod given;
 mod kinds;
 mod offers;
+pub mod procedure;
 pub mod survey_settings;
 mod themes;
 
-use self::kinds::DEFAULT_FAULTS;
 pub use self::{
     discovery::with_options,
     kinds::{
@@ -35,11 +35,12 @@ pub use self::{
     survey_settings::{SurveySettings, setting_of_label},
     themes::{Theme, ThemedOptions},
 };
-use super::{
-    episode::{DrawnChange, Episode, PLAIN_SETTING, Victim},
+use self::{
     given::{GivenChange, GivenFaults},
+    kinds::DEFAULT_FAULTS,
     procedure::NamedProcedure,
 };
+use super::random::episode::{DrawnChange, Episode, PLAIN_SETTING, Victim};
 use crate::run::PreparedRun;
 
 /// The members that a cluster starts with, if the lab has enough nodes. Three is the fewest that tolerate a fault.

@@ -128,11 +128,6 @@ pub fn compile(scenario: &Scenario, target: &ScriptTarget<'_>) -> Result<Script,
     })
 }
 
-/// Whether the step's answer is compared, node by node. Any other `shell` may change a node, and has one answer for all.
-fn is_question(step: &WrittenStep) -> bool {
-    step.compares() || (step.shell.is_some() && step.from.is_some())
-}
-
 struct StepCompiler<'a> {
     scenario: &'a Scenario,
     target: &'a ScriptTarget<'a>,
@@ -348,10 +343,17 @@ impl StepCompiler<'_> {
         Ok(names)
     }
 
+    /// Whether the step's answer is compared, node by node. Any other `shell` may change a node, and has one answer for all.
+    fn is_question(&self, step: &WrittenStep) -> bool {
+        let is_assertion_of_check =
+            step.from.is_some() || (self.scenario.is_check && step.is_assertion());
+        step.compares() || (step.shell.is_some() && is_assertion_of_check)
+    }
+
     fn via(&self, step: &WrittenStep, kind: &'static str) -> Result<Option<String>, YamlError> {
         let Some(via) = &step.via else {
             return match kind {
-                _ if is_question(step) => Ok(None),
+                _ if self.is_question(step) => Ok(None),
                 "shell" | "send" => Err(self.error(kind, "needs a node; add via: NODE")),
                 _ => Ok(None),
             };
@@ -364,7 +366,7 @@ impl StepCompiler<'_> {
             )));
         }
         match kind {
-            _ if is_question(step) => self.nodes("via", &via, &[LEADER, OTHER], true),
+            _ if self.is_question(step) => self.nodes("via", &via, &[LEADER, OTHER], true),
             "send" if self.is_each(&via) => Ok(via),
             "remove" => self.nodes("via", &via, &[LEADER, ITSELF], false),
             _ => self.nodes(
@@ -399,7 +401,7 @@ impl StepCompiler<'_> {
         Ok(match kind {
             "phase" => StepAction::Phase,
             "begin" => StepAction::Begin(value),
-            _ if is_question(step) => {
+            _ if self.is_question(step) => {
                 let question = Question::parse(&step.with_constants(&self.constants));
                 StepAction::Ask(Box::new(
                     question.map_err(|(field, why)| self.error(field, why))?,

@@ -63,21 +63,27 @@ pub struct Scenario {
     pub file: Arc<released::ScenarioFile>,
     written: Arc<ScenarioFile>,
     variant: Option<usize>,
+    /// Whether it is the file of a check, whose assertions do not yet say where they are from.
+    is_check: bool,
 }
 
 impl Scenario {
     /// Validates all that does not depend on a run's options. [`script::compile`] validates the steps.
     pub fn parse(document: Document) -> Result<Self, YamlError> {
-        let scenario = Self::parse_check(document)?;
+        let scenario = Self::parse_file(document, false)?;
         scenario
             .with_variants()
             .try_for_each(|one| conditions::validate(&one))?;
         Ok(scenario)
     }
 
-    /// As [`Self::parse`], for a file that needs no conditions.
+    /// As [`Self::parse`], for a check, which needs no conditions.
     #[doc(hidden)]
     pub fn parse_check(document: Document) -> Result<Self, YamlError> {
+        Self::parse_file(document, true)
+    }
+
+    fn parse_file(document: Document, is_check: bool) -> Result<Self, YamlError> {
         let file: ScenarioFile = document.parse()?;
         if file.title.trim().is_empty() {
             let reason = "is missing; name the failure in one line";
@@ -107,6 +113,7 @@ impl Scenario {
             file: Arc::new(released::ScenarioFile::of(file.clone())),
             written: Arc::new(file),
             variant: None,
+            is_check,
         };
         let mut items = 0;
         for one in scenario.with_variants() {

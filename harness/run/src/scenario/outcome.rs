@@ -5,9 +5,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use harness_checkers::crashes::CORES_LOST;
-use harness_checkers::membership::procedures::STEPS_FILE;
-use harness_checkers::registry;
+use harness_checkers::{crashes::CORES_LOST, membership::procedures::STEPS_FILE, registry};
 use harness_core::{
     history::Outcome,
     meta::record::requests::StepFacts,

@@ -1,7 +1,10 @@
 //! microcluster's flags, and the releases that images can be built with.
 
-use std::sync::atomic::Ordering;
-use std::{ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{
+    ops::RangeInclusive,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::{length, membership::FailBy};

@@ -1,6 +1,7 @@
 //! The binary on real systems. `lab/test` gives each test a lab of its own.
 
 mod campaign;
+mod checks;
 mod defects;
 mod detached;
 mod end_of_run;

@@ -25,6 +25,9 @@ const PREPARATION: &str = r#"
     git init -q -b main; git add harness.yaml; git -c user.name=t -c user.email=t@t commit -qm .
 "#;
 
+/// The files of this page fit only one system, and would count for every command with `--source`.
+const ON_CHECKS: &str = "harness/manual/checks.md";
+
 /// The commands of a page: those on lines of their own in blocks of code, and those in inline code.
 fn commands_in(page: &str) -> Vec<PrintedCommand> {
     let typed = Regex::new(
@@ -54,9 +57,10 @@ fn whole_command(line: &str) -> PrintedCommand {
 
 /// Appends each block that begins with a file's name to that file.
 fn save_files(desk: &Desk, page: &str) {
-    let block = Regex::new(r"(?s)```\w+\n[#;] (\w+\.\w+)\n(.*?)```").unwrap();
+    let block = Regex::new(r"(?s)```\w+\n[#;] ([\w/-]+\.\w+)\n(.*?)```").unwrap();
     for found in block.captures_iter(page) {
         let path = desk.path("project").join(&found[1]);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
         let file = fs::File::options().create(true).append(true).open(path);
         file.unwrap().write_all(found[2].as_bytes()).unwrap();
     }
@@ -73,7 +77,9 @@ fn each_command_of_the_manual_is_accepted() {
     expect_code(&desk.shell("project", PREPARATION), 0);
     expect_code(&desk.shell("project", &samples), 1);
     let mut count = 0;
-    for page in [written_pages(), vec![top.join("README.md")]].concat() {
+    let mut pages = [written_pages(), vec![top.join("README.md")]].concat();
+    pages.retain(|page| !page.ends_with(ON_CHECKS));
+    for page in pages {
         let text = read(&page);
         save_files(&desk, &text);
         let commands = commands_in(&text);
@@ -90,4 +96,13 @@ fn each_command_of_the_manual_is_accepted() {
         "system check",
     ];
     desk.type_all("project", &expected);
+}
+
+#[test]
+fn each_command_of_the_page_on_checks_is_accepted() {
+    let (mut desk, text) = (Desk::new(), read(&top().join(ON_CHECKS)));
+    expect_code(&desk.shell("project", PREPARATION), 0);
+    save_files(&desk, &text);
+    desk.add(commands_in(&text));
+    desk.type_all("project", &["survey", "explore", "sweep"]);
 }

@@ -23,10 +23,8 @@ use harness_run::{
 use harness_workloads::scenario::FinalPhase;
 use serde::{Deserialize, Serialize};
 
-use crate::explore::{
-    edit::JUDGING_PHASES,
-    site::{Phases, Site, signed},
-};
+use super::site::{Phases, Site, signed};
+use crate::explore::trial::edit::JUDGING_PHASES;
 
 /// A changed line is near a failure if it ran at most this long before or after the witness began.
 const NEAR_WITNESS_NS: i64 = 10_000_000_000;

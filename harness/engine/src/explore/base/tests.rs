@@ -8,16 +8,18 @@ use serde_json::json;
 
 use super::{
     schedule::{Demand, LabsToFree},
+    site::Site,
     *,
 };
 use crate::{
     explore::{
-        edit::Edit,
-        episode::{Cue, DrawnChange, Episode, EpisodeFault, Victim},
-        feedback::Point,
-        site::Site,
+        random::{
+            episode::{Cue, DrawnChange, Episode, EpisodeFault, Victim},
+            feedback::Point,
+            tests::{play, vocabulary},
+        },
         survey::{Survey, Walk},
-        tests::{play, vocabulary},
+        trial::edit::Edit,
         vocabulary::Vocabulary,
     },
     request::RunRequest,

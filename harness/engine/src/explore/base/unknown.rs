@@ -7,8 +7,7 @@ use harness_core::{
     signature::{ID_DIGITS, Signature},
     verdict::{CheckResult, Verdict, VerdictFile},
 };
-use harness_workloads::membership::digest;
-use harness_workloads::scenario::ScenarioFile;
+use harness_workloads::{membership::digest, scenario::ScenarioFile};
 
 use crate::stored_campaign::is_expected_of_a_search;
 

@@ -1,12 +1,10 @@
 //! Varies a case whose failure does not recur: with other seeds and timings, with triggers in place of times, and with
 //! its steps repeated.
 
-use super::Case;
+use super::{Case, site::Site};
 use crate::explore::{
-    edit::Edit,
-    episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim},
-    site::Site,
-    trial::Trial,
+    random::episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim},
+    trial::{Trial, edit::Edit},
     vocabulary::{DURATIONS_MS, Vocabulary, with_process},
 };
 

@@ -1,7 +1,10 @@
 //! With `--base`: starts the tries of findings, and records how they end.
 
-use harness_core::campaign::{CampaignPlan, lines::ChangedLines};
-use harness_core::{length, signature::Signature};
+use harness_core::{
+    campaign::{CampaignPlan, lines::ChangedLines},
+    length,
+    signature::Signature,
+};
 use harness_run::{load::LoadedRun, store::RunFolder};
 use harness_workloads::scenario::FinalPhase;
 
@@ -9,15 +12,14 @@ use super::{Explorer, ExplorerTask, ONLY_SHARD, period::Period};
 use crate::{
     explore::{
         base::{
-            self, Case, EndedTurn,
+            Case, EndedTurn,
             clues::{Clues, FailingRun},
             schedule::{Scheduler, Try},
             share::{Claim, SearchTime},
-            unknown, variants,
+            unknown, variants, {self},
         },
-        edit::Edit,
         finding::SearchFinding,
-        trial::{ASSUMED_RUN_MS, Trial},
+        trial::{ASSUMED_RUN_MS, Trial, edit::Edit},
     },
     observer,
     paired::Side,

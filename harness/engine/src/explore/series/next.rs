@@ -17,11 +17,11 @@ use rand::Rng;
 use super::{Explorer, ExplorerTask, ONLY_SHARD, period::Period};
 use crate::explore::{
     MAX_EPISODES,
-    draw::Drawing,
-    draw_play::PlayDrawing,
-    episode::Episode,
     finding::SearchFinding,
-    survey::{self, InterruptedCheck},
+    random::{draw::Drawing, draw_play::PlayDrawing, episode::Episode},
+    survey::{
+        InterruptedCheck, {self},
+    },
     trial::{Trial, next_kind},
 };
 

@@ -11,9 +11,8 @@ use super::{Explorer, ExplorerTask};
 use crate::{
     changed_lines,
     explore::{
-        episode::Episode,
-        feedback::RunFeedback,
         finding::{FindingTry, SearchFinding},
+        random::{episode::Episode, feedback::RunFeedback},
         trial::Trial,
     },
     failure::Failure,

@@ -7,7 +7,7 @@ use harness_workloads::scenario::{Condition, ScenarioFile};
 use super::{Explorer, ExplorerTask};
 use crate::{
     builds::BuildPaths,
-    explore::{TRIES, episode::Episode},
+    explore::{TRIES, random::episode::Episode},
     failure::Failure,
     options::declared::CHECKS,
     paired::Side,

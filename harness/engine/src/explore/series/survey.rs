@@ -9,11 +9,10 @@ use super::{Explorer, ExplorerTask};
 use crate::{
     explore::{
         base::{Case, EndedTurn, clues::Clues},
-        edit::JUDGING_PHASES,
-        episode::Episode,
         finding::SearchFinding,
+        random::episode::Episode,
         survey::{SituationOutcome, Walk, WalkEnd, WalkRun},
-        trial::Trial,
+        trial::{Trial, edit::JUDGING_PHASES},
     },
     observer,
     paired::Side,

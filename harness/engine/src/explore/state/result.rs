@@ -15,9 +15,8 @@ use crate::{
     explore::{
         STATE,
         finding::SearchFinding,
-        procedure::NamedProcedure,
         survey::{Survey, SurveyReport},
-        vocabulary::Vocabulary,
+        vocabulary::{Vocabulary, procedure::NamedProcedure},
     },
     failure::Failure,
     options::declared::CHECKS,
@@ -188,7 +187,7 @@ mod tests {
 
     use super::*;
     use crate::explore::{
-        episode::{DrawnChange, Episode},
+        random::episode::{DrawnChange, Episode},
         trial::Trial,
     };
 

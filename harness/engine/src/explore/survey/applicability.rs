@@ -14,10 +14,7 @@ use harness_workloads::{
 };
 
 use super::situation::{Growth, SurveySituation, wrong_requests_of};
-use crate::explore::{
-    procedure::NamedProcedure,
-    vocabulary::{KILL, Variation, Vocabulary},
-};
+use crate::explore::vocabulary::{KILL, Variation, Vocabulary, procedure::NamedProcedure};
 
 /// The kind of fault that stops a member gracefully.
 pub const STOP: &str = "stop";

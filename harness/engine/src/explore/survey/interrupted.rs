@@ -12,10 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Survey, outcome::Stage, situation::SurveySituation, steps::WalkStep, walk::Walk};
 use crate::explore::{
-    draw::Drawing,
-    episode::{Cue, DrawnChange, Episode, EpisodeFault},
-    procedure::NamedProcedure,
-    vocabulary::{MAX_DELAY_MS, Vocabulary, is_write_error},
+    random::{
+        draw::Drawing,
+        episode::{Cue, DrawnChange, Episode, EpisodeFault},
+    },
+    vocabulary::{MAX_DELAY_MS, Vocabulary, is_write_error, procedure::NamedProcedure},
 };
 
 /// The name of the interrupted step, unless it has one.

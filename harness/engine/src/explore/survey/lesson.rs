@@ -21,10 +21,11 @@ use super::{
     walk::Walk,
 };
 use crate::explore::{
-    episode::{DrawnChange, Episode, FIRST_LEADER},
-    feedback::RunFeedback,
-    procedure::NamedProcedure,
-    vocabulary::{EpisodeSetting, Vocabulary, setting_of_label},
+    random::{
+        episode::{DrawnChange, Episode, FIRST_LEADER},
+        feedback::RunFeedback,
+    },
+    vocabulary::{EpisodeSetting, Vocabulary, procedure::NamedProcedure, setting_of_label},
 };
 
 /// The parts that nodes have in a request, in the order in which an episode numbers them.

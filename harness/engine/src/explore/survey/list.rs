@@ -14,7 +14,7 @@ use harness_workloads::{
 };
 
 use super::situation::{SurveySituation, changes_any};
-use crate::explore::{procedure::NamedProcedure, vocabulary::Vocabulary};
+use crate::explore::vocabulary::{Vocabulary, procedure::NamedProcedure};
 
 /// A tour takes several seconds, so more of them would make the longest walk.
 const MAX_UNLISTED_PER_GROUP: usize = 6;

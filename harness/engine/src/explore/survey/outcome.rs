@@ -18,7 +18,7 @@ use super::{
     steps::{WalkScript, WalkStep},
     walk::Walk,
 };
-use crate::explore::{site::signed, vocabulary::Vocabulary};
+use crate::explore::{base::site::signed, vocabulary::Vocabulary};
 
 /// The parts of a situation, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ use harness_workloads::{
 use serde::{Deserialize, Serialize};
 
 use super::released::StoredSituation;
-use crate::explore::procedure::NamedProcedure;
+use crate::explore::vocabulary::procedure::NamedProcedure;
 
 /// One check, on a cluster of one size, in one state and one setting. It is stored in `search.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

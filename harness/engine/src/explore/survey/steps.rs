@@ -17,10 +17,7 @@ use super::{
     situation::{Growth, SurveySituation},
     walk::Walk,
 };
-use crate::explore::{
-    procedure::NamedProcedure,
-    vocabulary::{KILL, Vocabulary},
-};
+use crate::explore::vocabulary::{KILL, Vocabulary, procedure::NamedProcedure};
 
 /// The time between the starts of two members that are started in turn. Each has then tried to reach the others.
 const START_GAP: &str = "3s";

@@ -13,8 +13,9 @@ use serde_json::json;
 use super::{outcome::Stage, steps::WalkStep, walk::WalkPurpose, *};
 use crate::{
     explore::{
-        draw::Drawing, edit::JUDGING_PHASES, episode::DrawnChange, knowledge::Knowledge, open,
-        plan, trial::Trial,
+        open, plan,
+        random::{draw::Drawing, episode::DrawnChange, knowledge::Knowledge},
+        trial::{Trial, edit::JUDGING_PHASES},
     },
     request::RunRequest,
     run::PreparedRun,
@@ -282,7 +283,7 @@ fn what_does_not_apply_is_left_out_with_its_reason() {
             Some("the lab has too few nodes")
         );
     }
-    let of_join = reason(&fixed, "join-via-leader/3/all-up");
+    let of_join = reason(&fixed, "join-via-leader/5/all-up");
     assert_eq!(of_join.as_deref(), Some("the members are fixed"));
     assert!(
         names(&fixed)
@@ -561,7 +562,11 @@ fn each_wrong_request_and_each_way_to_fail_a_join_has_a_check() {
     }
     for way in FailBy::ALL {
         let is_made = |step: &&WrittenStep| step.fail_by.as_deref() == Some(way.as_str());
-        assert!(steps.iter().any(is_made), "{way:?}");
+        // The file says why it has no such variant.
+        assert!(
+            steps.iter().any(is_made) || way == FailBy::UnreachableMember,
+            "{way:?}"
+        );
     }
 }
 

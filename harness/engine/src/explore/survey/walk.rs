@@ -6,8 +6,11 @@ use harness_core::{
     history::Outcome,
     signature::{ID_DIGITS, Signature},
 };
-use harness_workloads::scenario::{Condition, Expected, FinalPhase, ScenarioFile};
-use harness_workloads::{membership::digest, workload::set};
+use harness_workloads::{
+    membership::digest,
+    scenario::{Condition, Expected, FinalPhase, ScenarioFile},
+    workload::set,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -17,7 +20,9 @@ use super::{
     steps::{self, WalkScript},
 };
 use crate::{
-    explore::{edit::JUDGING_PHASES, play::is_option_of_membership, vocabulary::Vocabulary},
+    explore::{
+        random::play::is_option_of_membership, trial::edit::JUDGING_PHASES, vocabulary::Vocabulary,
+    },
     recorded::node_names,
     request::OptionMap,
 };

@@ -29,20 +29,16 @@ use serde_json::Value;
 use super::{
     EpisodeSetting, SurveySettings, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation,
     Vocabulary,
+    given::{
+        GivenChange, GivenFaults, {self},
+    },
     kinds::{DEFAULT_FAULTS, FULL_DISK, LOSE_WRITES, WIPE, WRITE_ERRORS, fault_of},
+    procedure::NamedProcedure,
     survey_settings,
 };
 use crate::{
-    explore::{
-        given::{self, GivenChange, GivenFaults},
-        procedure::NamedProcedure,
-    },
-    failure::Failure,
-    lab::is_built_in_file,
-    options::declared,
-    request::RunRequest,
-    run::PreparedRun,
-    stored_campaign::requests,
+    failure::Failure, lab::is_built_in_file, options::declared, request::RunRequest,
+    run::PreparedRun, stored_campaign::requests,
 };
 
 /// The option for the number of members that a cluster starts with.

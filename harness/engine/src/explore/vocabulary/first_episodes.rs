@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use harness_core::order::OrderBy;
 
 use super::{EpisodeSetting, KILL, LONGEST_FAULT_MS, Vocabulary};
-use crate::explore::episode::{
+use crate::explore::random::episode::{
     ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, FIRST_LEADER, Victim,
 };
 

@@ -11,13 +11,10 @@ use harness_nemesis::plan::parse_trigger;
 use serde_json::Value;
 
 use super::{
-    DURATIONS_MS, EpisodeSetting, MAX_DELAY_MS, Vocabulary,
+    DURATIONS_MS, EpisodeSetting, MAX_DELAY_MS, Vocabulary, given,
     kinds::{PARTITION, WIPE, acts_at_entries, split_process},
 };
-use crate::explore::{
-    episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim},
-    given,
-};
+use crate::explore::random::episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim};
 
 /// Characters that have a meaning in `--nemesis` or in a scenario, and so must not be in a function's name.
 const SYNTAX: [char; 5] = [',', '$', '#', '@', '"'];

@@ -6,13 +6,10 @@
 use harness_core::{campaign::comparison::Base, membership::procedure::Procedure};
 use harness_workloads::systems::OptionValues;
 
-use super::{EpisodeSetting, Variation, Vocabulary};
+use super::{EpisodeSetting, Variation, Vocabulary, procedure::NamedProcedure};
 use crate::{
     builds::BuildPaths,
-    explore::{
-        episode::{DrawnChange, Episode},
-        procedure::NamedProcedure,
-    },
+    explore::random::episode::{DrawnChange, Episode},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -260,7 +260,30 @@ fn time(values: &Values, name: &str) -> Result<Option<Duration>, OptionError> {
 
 #[cfg(test)]
 mod tests {
+    use std::{collections::BTreeSet, fs};
+
     use super::*;
+
+    /// `go test` passes if its pattern matches no test.
+    #[test]
+    fn the_checks_name_exactly_the_go_tests() {
+        let names_in = |text: &str, pattern: &str| {
+            let pattern = regex::Regex::new(pattern).unwrap();
+            BTreeSet::from_iter(pattern.captures_iter(text).map(|found| found[1].to_owned()))
+        };
+        let files = fs::read_dir(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/src/systems/dqlite/app/forky/tours"
+        ));
+        let read =
+            |file: std::io::Result<fs::DirEntry>| fs::read_to_string(file.unwrap().path()).unwrap();
+        let source: String = files.unwrap().map(read).collect();
+        let checks = include_str!("../../../../systems/dqlite/checks/tour.yaml");
+        assert_eq!(
+            names_in(checks, r"test: (\w+)"),
+            names_in(&source, r"func (Test\w+)\(t \*")
+        );
+    }
 
     fn parse(
         system: &str,

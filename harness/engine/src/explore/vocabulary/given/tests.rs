@@ -9,13 +9,15 @@ use harness_workloads::scenario::{Condition, ScenarioFile};
 use super::*;
 use crate::{
     explore::{
-        draw::Drawing,
-        draw_play::PlayDrawing,
-        episode::{Cue, Episode, Victim},
-        feedback::{Point, RunFeedback},
-        knowledge::Knowledge,
         open, plan,
-        play::Play,
+        random::{
+            draw::Drawing,
+            draw_play::PlayDrawing,
+            episode::{Cue, Episode, Victim},
+            feedback::{Point, RunFeedback},
+            knowledge::Knowledge,
+            play::Play,
+        },
     },
     registry::Registry,
     request::RunRequest,

@@ -6,10 +6,12 @@ use harness_workloads::workload::{instances, set};
 
 use super::{PlayDrawing, PlayStyle};
 use crate::explore::{
-    episode::Victim,
-    play::{Move, Play},
+    random::{
+        episode::Victim,
+        play::{Move, Play},
+        weights::{Weights, draw_weighted},
+    },
     vocabulary::{WIPE, is_write_error, storage_option},
-    weights::{Weights, draw_weighted},
 };
 
 /// Operations per second of `set`. Its writes are cheap, so the log can grow past the default limits of snapshots.

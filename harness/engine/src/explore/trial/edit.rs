@@ -9,10 +9,12 @@ use harness_workloads::scenario::{FinalPhase, ScenarioFile, WrittenStep};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{
-    episode::{DrawnChange, Episode, EpisodeFault},
-    play::ends_stall,
-    trial::Trial,
+use super::Trial;
+use crate::explore::{
+    random::{
+        episode::{DrawnChange, Episode, EpisodeFault},
+        play::ends_stall,
+    },
     vocabulary::{Vocabulary, WIPE},
 };
 

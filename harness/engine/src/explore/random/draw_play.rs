@@ -31,9 +31,9 @@ use self::{
 };
 use super::{
     play::{Move, Play, PlayRequest},
-    vocabulary::{KILL, PARTITION, Vocabulary, is_write_error},
     weights::{Weights, draw_weighted},
 };
+use crate::explore::vocabulary::{KILL, PARTITION, Vocabulary, is_write_error};
 
 /// The length of a play: enough for several changes of leader, and short enough to replay and shrink.
 const MOVES_PER_PLAY: usize = 16;

@@ -12,8 +12,10 @@ use super::{
 use crate::{
     builds::BuildPaths,
     explore::{
-        episode::{DrawnChange, Victim},
-        play::PlayRequest,
+        random::{
+            episode::{DrawnChange, Victim},
+            play::PlayRequest,
+        },
         vocabulary::KILL,
     },
 };

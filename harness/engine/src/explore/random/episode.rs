@@ -8,7 +8,7 @@
 use harness_core::{membership::FailBy, trigger::MemberCondition, view::Source};
 use serde::{Deserialize, Serialize};
 
-use super::{given::TargetText, procedure::NamedProcedure, vocabulary::DURATIONS_MS};
+use crate::explore::vocabulary::{DURATIONS_MS, given::TargetText, procedure::NamedProcedure};
 
 mod permitted;
 mod steps;
@@ -25,7 +25,7 @@ pub const PLAIN_SETTING: &str = "";
 /// The default is an episode of the plain setting without rounds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Episode {
-    /// The label of an [`EpisodeSetting`](super::vocabulary::EpisodeSetting).
+    /// The label of an [`EpisodeSetting`](crate::explore::vocabulary::EpisodeSetting).
     pub setting: String,
     pub rounds: Vec<Round>,
 }

@@ -5,13 +5,12 @@ use std::path::Path;
 use harness_core::campaign::{comparison::Base, exploration::Exploration};
 use harness_workloads::scenario::{Condition, ScenarioFile};
 
-use super::{
-    open, plan,
-    tests::{play, search, vocabulary},
-    trial::Trial,
-    vocabulary::Vocabulary,
+use super::tests::{play, search, vocabulary};
+use crate::{
+    explore::{open, plan, trial::Trial, vocabulary::Vocabulary},
+    request::RunRequest,
+    run::PreparedRun,
 };
-use crate::{request::RunRequest, run::PreparedRun};
 
 const DRAWS: u8 = 200;
 /// Only about one episode in a hundred has a full disk.

@@ -17,12 +17,15 @@ pub use self::{
     change::{CHANGE_OPTIONS, GivenChange, without_change},
     faults::{GivenFaults, TargetText, can_have_crash_point},
 };
-use super::{
-    episode::{DrawnChange, FIRST_LEADER},
-    survey,
-    vocabulary::Vocabulary,
+use super::Vocabulary;
+use crate::{
+    explore::{
+        random::episode::{DrawnChange, FIRST_LEADER},
+        survey,
+    },
+    failure::Failure,
+    request::RunRequest,
 };
-use crate::{failure::Failure, request::RunRequest};
 
 /// The checks or situations that `--only` lists. In a search, it is taken for a change if it can be one.
 pub fn situations(

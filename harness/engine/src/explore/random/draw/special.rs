@@ -7,11 +7,13 @@ use rand::{Rng, seq::IndexedRandom as _};
 
 use super::{CHANCE_OF_POINT, Drawing, MAX_ATTEMPTS};
 use crate::explore::{
-    episode::{Cue, DrawnChange, Episode, EpisodeFault, PLAIN_SETTING},
+    random::{
+        episode::{Cue, DrawnChange, Episode, EpisodeFault, PLAIN_SETTING},
+        weights::{Weights, draw_weighted},
+    },
     vocabulary::{
         BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, Theme, Vocabulary, is_write_error,
     },
-    weights::{Weights, draw_weighted},
 };
 
 /// The ordinary episodes keep most of the turns, since they find the defects of interrupted changes.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::explore::{episode::Victim, play::FaultSlot};
+use crate::explore::random::{episode::Victim, play::FaultSlot};
 
 /// The first three members are the voters of a new cluster. A play changes only the roles of the other members.
 pub const CORE_VOTERS: usize = 3;

@@ -10,10 +10,12 @@
 use std::collections::BTreeMap;
 
 use harness_core::view::Role;
-use harness_workloads::scenario::ScenarioFile;
-use harness_workloads::workload::{
-    membership::{self, data},
-    set,
+use harness_workloads::{
+    scenario::ScenarioFile,
+    workload::{
+        membership::{self, data},
+        set,
+    },
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -21,10 +23,8 @@ use serde_json::Value;
 mod writer;
 
 use self::writer::ScenarioWriter;
-use super::{
-    episode::{DrawnChange, Victim},
-    vocabulary::{KILL, PAUSE, Vocabulary, split_process},
-};
+use super::episode::{DrawnChange, Victim};
+use crate::explore::vocabulary::{KILL, PAUSE, Vocabulary, split_process};
 
 /// How long a run of lanes lasts: long enough for the longest fault of a lane to start, end and be recovered from.
 const LANES_TIME_LIMIT_S: u64 = 24;
@@ -36,7 +36,7 @@ pub const ALL_FILES: &str = "";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Play {
     pub seed: u64,
-    /// The labels of the [`Variation`](super::vocabulary::Variation)s that the cluster is configured with.
+    /// The labels of the [`Variation`](crate::explore::vocabulary::Variation)s that the cluster is configured with.
     pub variations: Vec<String>,
     /// The data workload. `None` if the system has no clients.
     pub workload: Option<String>,

@@ -15,8 +15,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{
     explore::{
-        episode::{Cue, DrawnChange, FIRST_LEADER, Victim},
-        play::{Move, Play},
+        random::{
+            episode::{Cue, DrawnChange, FIRST_LEADER, Victim},
+            play::{Move, Play},
+        },
         vocabulary::{PARTITION, STALL, split_process},
     },
     failure::{Failure, chain},

@@ -9,10 +9,12 @@ use rand::{Rng, seq::IndexedRandom as _};
 
 use super::{MOVES_PER_PLAY, PlayDrawing, expected::CORE_VOTERS};
 use crate::explore::{
-    episode::{DrawnChange, FIRST_LEADER, Victim},
-    play::{ALL_FILES, FaultSlot, Move, PlayRequest, ends_stall},
+    random::{
+        episode::{DrawnChange, FIRST_LEADER, Victim},
+        play::{ALL_FILES, FaultSlot, Move, PlayRequest, ends_stall},
+        weights::{Weights, draw_weighted},
+    },
     vocabulary::{KILL, PARTITION, STALL, WIPE, is_power_cut},
-    weights::{Weights, draw_weighted},
 };
 
 #[derive(Clone, Copy)]

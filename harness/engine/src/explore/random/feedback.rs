@@ -27,10 +27,8 @@ mod words;
 
 pub use self::membership::states;
 use self::membership::{current_views, entry_of, position_of};
-use super::{
-    episode::{Cue, Episode},
-    vocabulary::is_writable,
-};
+use super::episode::{Cue, Episode};
+use crate::explore::vocabulary::is_writable;
 
 /// A phrase is taken only from the start of a line, and only from the first lines of a log.
 const MAX_LINE_BYTES: usize = 400;

@@ -19,10 +19,10 @@ use super::{
     },
     feedback::Point,
     knowledge::{KeptEpisode, Knowledge},
-    vocabulary::{
-        DURATIONS_MS, MAX_DELAY_MS, Vocabulary, is_write_error, split_process, with_process,
-    },
     weights::{Weights, draw_weighted},
+};
+use crate::explore::vocabulary::{
+    DURATIONS_MS, MAX_DELAY_MS, Vocabulary, is_write_error, split_process, with_process,
 };
 
 /// After this many unusable draws in a row, the drawing falls back to a simpler kind of episode.

@@ -3,8 +3,7 @@
 use std::fmt;
 
 use harness_core::{membership::procedure::Procedure, operation::ClusterChange};
-use harness_workloads::procedures;
-use harness_workloads::scenario::WrittenStep;
+use harness_workloads::{procedures, scenario::WrittenStep};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// It is stored as its name. A file from another program may name a procedure that this one lacks: such a file can be

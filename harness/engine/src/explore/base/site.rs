@@ -8,7 +8,7 @@ use harness_run::{
 use harness_workloads::scenario::WrittenStep;
 use serde::{Deserialize, Serialize};
 
-use super::{episode::Cue, feedback::Point};
+use crate::explore::random::{episode::Cue, feedback::Point};
 
 /// A point, for a trigger that is set at the start of a phase. The phases are the rounds of an episode, or the moves of
 /// a play. A run of lanes has only one.

@@ -3,7 +3,7 @@
 use harness_core::membership::{FailBy, procedure::Procedure};
 use harness_workloads::workload::membership::{ChangeName, NamedChange};
 
-use crate::{explore::episode::DrawnChange, failure::Failure, request::RunRequest};
+use crate::{explore::random::episode::DrawnChange, failure::Failure, request::RunRequest};
 
 /// The options of an exploration that choose its change. They are not passed on to its runs.
 pub const CHANGE_OPTIONS: [&str; 2] = ["only", "fail-by"];

@@ -10,16 +10,21 @@ use super::{
     draw_play::PlayDrawing,
     episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim},
     feedback::{Point, RunFeedback},
-    finding::{FindingTry, SearchFinding},
     knowledge::Knowledge,
     play::{Move, Play},
-    procedure::NamedProcedure,
-    trial::{Trial, next_kind},
-    *,
 };
-use crate::{request::RunRequest, run::PreparedRun};
+use crate::{
+    explore::{
+        finding::{FindingTry, SearchFinding},
+        trial::{Trial, next_kind},
+        vocabulary::procedure::NamedProcedure,
+        *,
+    },
+    request::RunRequest,
+    run::PreparedRun,
+};
 
-pub(super) fn vocabulary(system: &str) -> Vocabulary {
+pub fn vocabulary(system: &str) -> Vocabulary {
     let given = RunRequest::default().with("system", system);
     open(&plan(&given, Exploration::default()).unwrap())
         .unwrap()
@@ -66,7 +71,7 @@ fn observe(episode: &Episode, function: &str) -> RunFeedback {
     seen
 }
 
-pub(super) fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play {
+pub fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play {
     let mut rng = Seed(1).stream("explore").draw(number.into());
     let drawing = PlayDrawing::new(vocabulary, &["log".to_owned()].into(), 1, &mut rng);
     if has_lanes {
@@ -77,7 +82,7 @@ pub(super) fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play
 }
 
 /// Runs the first episodes and then `count` drawn episodes on that system.
-pub(super) fn search(
+pub fn search(
     vocabulary: &Vocabulary,
     count: u64,
     function: fn(u64) -> String,

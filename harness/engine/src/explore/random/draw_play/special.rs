@@ -9,11 +9,13 @@ use rand::seq::IndexedRandom as _;
 
 use super::{PlayDrawing, PlayStyle, moves::MoveKind};
 use crate::explore::{
-    draw::weight_of_write_error,
-    episode::Victim,
-    play::{FaultSlot, Move, PlayRequest},
+    random::{
+        draw::weight_of_write_error,
+        episode::Victim,
+        play::{FaultSlot, Move, PlayRequest},
+        weights::{Weights, draw_weighted},
+    },
     vocabulary::{KILL, PARTITION, Theme, Vocabulary, is_write_error, storage_option},
-    weights::{Weights, draw_weighted},
 };
 
 const CHANCE_OF_WRITE_ERRORS: f64 = 0.2;

@@ -6,11 +6,8 @@
 use harness_workloads::membership::digest;
 use serde_json::json;
 
-use super::{
-    tests::{play, search, vocabulary},
-    trial::Trial,
-    vocabulary::Vocabulary,
-};
+use super::tests::{play, search, vocabulary};
+use crate::explore::{trial::Trial, vocabulary::Vocabulary};
 
 const TRIALS_OF_EACH_KIND: u8 = 100;
 

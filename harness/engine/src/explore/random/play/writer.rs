@@ -12,7 +12,7 @@ mod special;
 
 use super::{ALL_FILES, FaultSlot, Move, Play, PlayRequest, ends_stall};
 use crate::explore::{
-    episode::Victim,
+    random::episode::Victim,
     vocabulary::{PARTITION, STALL, Vocabulary, is_power_cut, is_write_error, storage_option},
 };
 

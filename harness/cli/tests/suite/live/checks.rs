@@ -1,0 +1,58 @@
+//! A user's own checks, on dqlite.
+
+use std::fs;
+
+use crate::support::{Folder, expect_code, harness, read, stdout};
+
+const WRONG: &str = "\
+title: A row that one member writes is read by all
+steps:
+  - ask: CREATE TABLE colours (name TEXT)
+  - ask: INSERT INTO colours VALUES ('red')
+  - {ask: SELECT name FROM colours, via: each, equals: [[blue]]} # the planted mistake
+";
+
+fn with_check(text: &str) -> Folder {
+    let folder = Folder::new();
+    fs::create_dir(folder.path().join("mine")).unwrap();
+    fs::write(folder.path().join("mine/colours.yaml"), text).unwrap();
+    folder
+}
+
+#[track_caller]
+fn printed(folder: &Folder, line: &str, code: i32) -> String {
+    let mut command = harness();
+    command.args(line.split(' ')).arg("--checks=mine");
+    let output = command.current_dir(folder.path()).output().unwrap();
+    expect_code(&output, code);
+    stdout(&output)
+}
+
+#[test]
+fn a_wrong_answer_fails_the_survey_with_its_line_and_both_answers() {
+    let folder = with_check(WRONG);
+    let text = printed(
+        &folder,
+        "explore --kinds=survey --only=colours --no-shrink",
+        1,
+    );
+    let page = read(&folder.path().join("results/campaigns/latest/report.html"));
+    for part in ["colours/3/all-up", "mine/colours.yaml:5", "blue", "red"] {
+        assert!(text.contains(part), "{part}: {text}");
+        assert!(page.contains(part), "{part}");
+    }
+}
+
+#[test]
+fn a_recorded_answer_replaces_the_wrong_one_and_then_passes() {
+    let folder = with_check(WRONG);
+    let text = printed(&folder, "scenario ask colours", 1);
+    assert!(text.contains(r#"actual    [["red"]]"#), "{text}");
+    printed(&folder, "scenario ask colours --record", 0);
+    let recorded = read(&folder.path().join("mine/colours.yaml"));
+    assert!(
+        recorded.contains("equals: [[red]]} # the planted mistake"),
+        "{recorded}"
+    );
+    printed(&folder, "scenario ask colours", 0);
+}
