@@ -39,7 +39,11 @@ pub(crate) fn require_file(option: &str, image: &ProductImage) -> Result<(), Fai
 }
 
 fn of_request(request: &RunRequest) -> Result<Option<ProductImage>, Failure> {
-    let config = RunConfig::new(request.merged()?.values)?;
+    let mut values = request.merged()?.values;
+    // In an exploration, the change may be a list of checks, which a run would refuse.
+    values.remove("only");
+    values.remove("fail-by");
+    let config = RunConfig::new(values)?;
     Ok(from_file::image_of(&config.configured))
 }
 

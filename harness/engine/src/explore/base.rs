@@ -7,7 +7,8 @@
 //! | --- | --- |
 //! | `evidence` | decides whether the tries of a case blame the change |
 //! | `schedule` | chooses the next try, and `share` limits the time of each class of tries |
-//! | `clues` | reads from a failing run what makes its tries shorter, and whether the change touches the failure |
+//! | `clues` | reads from a failing run what makes its tries shorter |
+//! | `line_counts` | says whether the change touches a failure |
 //! | `site` | says where in its scenario a run passed a function |
 //! | `variants` | varies a case that does not recur |
 //! | `unknown` | gives a signature to a run that is unknown |
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 pub mod clues;
 mod evidence;
+pub mod line_counts;
 pub mod schedule;
 pub mod share;
 #[cfg(test)]

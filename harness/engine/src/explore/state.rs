@@ -15,6 +15,7 @@ mod result;
 
 use super::{
     STATE,
+    base::line_counts::LineCounts,
     finding::SearchFinding,
     random::{
         episode::Episode,
@@ -49,6 +50,13 @@ pub struct SearchState {
     /// The part of that time that went to old failures which the change does not touch.
     #[serde(default)]
     pub old_tries_ms: u64,
+    /// Empty without a base. The key is that of earlier releases.
+    #[serde(
+        default,
+        rename = "steering",
+        skip_serializing_if = "LineCounts::is_empty"
+    )]
+    pub line_counts: LineCounts,
     /// Problems of the search itself, which the page shows.
     pub notes: Vec<String>,
     #[serde(default)]

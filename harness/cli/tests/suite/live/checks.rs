@@ -33,10 +33,19 @@ fn a_wrong_answer_fails_the_survey_with_its_line_and_both_answers() {
     let folder = with_check(WRONG);
     let text = printed(
         &folder,
-        "explore --kinds=survey --only=colours --no-shrink",
+        "explore --kinds=survey --only=colours/3/all-up --no-shrink",
         1,
     );
-    let page = read(&folder.path().join("results/campaigns/latest/report.html"));
+    let runs = fs::read_dir(folder.path().join("results/runs/dqlite-membership-none"));
+    let page = read(
+        &runs
+            .unwrap()
+            .next()
+            .unwrap()
+            .unwrap()
+            .path()
+            .join("report.html"),
+    );
     for part in ["colours/3/all-up", "mine/colours.yaml:5", "blue", "red"] {
         assert!(text.contains(part), "{part}: {text}");
         assert!(page.contains(part), "{part}");

@@ -40,10 +40,6 @@ const CHECKERS_OF_EVENTS: [&str; 4] = [
     wrong::CHECKER,
 ];
 
-/// A line that more of the runs reach than this says nothing about one of them. It is less than all runs, since a run
-/// that fails early misses even the commonest lines.
-const COMMON_PERCENT: u64 = 80;
-
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Clues {
@@ -55,16 +51,6 @@ pub struct Clues {
     pub names_changed_function: bool,
     /// The functions that the victim of the last fault entered nearest to that fault.
     pub sites_near_fault: Vec<Site>,
-}
-
-impl Clues {
-    /// Whether the change touches the failure's code: a changed function is in its backtrace, or a changed line that not
-    /// every run reaches ran near its witness.
-    pub fn touch_change(&self, changed: Option<&ChangedLines>) -> bool {
-        let lines = changed.into_iter().flat_map(|changed| &changed.lines);
-        let mut rare = lines.filter(|line| 100 * line.runs <= COMMON_PERCENT * line.watched_runs);
-        self.names_changed_function || rare.any(|line| self.lines.contains(&line.place.trigger()))
-    }
 }
 
 /// One signature of a stored run.

@@ -46,7 +46,7 @@ impl ExplorerTask {
 impl Explorer<'_> {
     pub(super) fn next_comparison(&mut self, running: &[&ExplorerTask]) -> Option<ExplorerTask> {
         let plan = &self.recorder.campaign.plan;
-        let (changed, vocabulary) = (changed_lines_of(plan), &self.vocabulary);
+        let (line_counts, vocabulary) = (&self.state.line_counts, &self.vocabulary);
         let scheduler = Scheduler {
             running: &Vec::from_iter(running.iter().filter_map(|task| task.as_try())),
             time: SearchTime {
@@ -59,7 +59,7 @@ impl Explorer<'_> {
                 is_overtime: self.period() != Period::Budget,
             },
             shards: plan.shard.unwrap_or(ONLY_SHARD).of,
-            is_touched: &|case| case.clues.touch_change(changed),
+            is_touched: &|case| line_counts.touches(&case.clues),
             variant_of: &|case| variants::next(case, vocabulary),
         };
         let Try { trial, turn, claim } = scheduler.start_next(&mut self.state.findings)?;

@@ -69,6 +69,9 @@ impl Explorer<'_> {
         let has_new_situation = verdict.is_some_and(|verdict| self.state.add_situations(verdict));
         let walked = trial.as_walk().zip(loaded.as_ref());
         let walk_end = walked.and_then(|(walk, loaded)| self.learn_from_walk(walk, loaded));
+        if let Some(loaded) = &loaded {
+            self.state.line_counts.count(loaded);
+        }
         let feedback = loaded.map(|loaded| self.read_feedback(&trial, &loaded));
         let feedback = feedback.unwrap_or_default();
         let effective = feedback.episode.clone();

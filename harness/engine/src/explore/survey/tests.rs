@@ -235,7 +235,12 @@ fn a_run_accepts_every_walk_and_no_two_situations_share_a_name() {
         let mut seen = BTreeSet::new();
         let repeated = all.iter().find(|name| !seen.insert(*name));
         assert_eq!(repeated, None, "{system}");
-        let refusal = validation::validate(&survey, &vocabulary, CheckOrigin::Common).err();
+        // A walk leaves out the reads and writes of the common checks if the workload has none.
+        let origin = match applicability::has_set(&vocabulary) {
+            true => CheckOrigin::Common,
+            false => CheckOrigin::Product,
+        };
+        let refusal = validation::validate(&survey, &vocabulary, origin).err();
         assert_eq!(refusal.map(|it| it.message), None, "{system}");
         for group in survey.groups {
             assert_accepted(&Walk::of_survey(group), &vocabulary);
@@ -564,7 +569,7 @@ fn each_wrong_request_and_each_way_to_fail_a_join_has_a_check() {
         let is_made = |step: &&WrittenStep| step.fail_by.as_deref() == Some(way.as_str());
         // The file says why it has no such variant.
         assert!(
-            steps.iter().any(is_made) || way == FailBy::UnreachableMember,
+            steps.iter().any(is_made) || *way == FailBy::UnreachableMember,
             "{way:?}"
         );
     }
