@@ -512,6 +512,12 @@ known:
     words: "requests: add fails"
     version: libdqlite0 1.11
     needs: { operations: [{ f: add, error: "^tour-large: SELECT .* code 522" }] }
+  # The lookup compares only the first letters of the names. Fixed in 345a6552.
+  - title: A database is mistaken for one whose name begins alike
+    link: https://github.com/canonical/dqlite/commit/345a6552
+    words: "sql-errors: sql-misuse"
+    version: libdqlite0 1.11
+    needs: { operations: [{ f: add, error: "^tour-[a-z]+: CREATE TABLE t .* table t already exists" }] }
   # It copies from no page. Fixed in 7bcb2be4.
   - title: A read past the end of the database file kills the leader
     link: https://github.com/canonical/dqlite/commit/7bcb2be4

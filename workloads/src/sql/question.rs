@@ -360,7 +360,6 @@ pub(crate) struct CheckDatabase {
     name: String,
     /// By the node that has found the leader, and by their number.
     connections: BTreeMap<(String, usize), Connection<SqlStream>>,
-    has_neighbour: bool,
 }
 
 impl CheckDatabase {
@@ -369,8 +368,20 @@ impl CheckDatabase {
             connector,
             name: format!("{DATABASE}-tour-{unique}"),
             connections: BTreeMap::new(),
-            has_neighbour: false,
         }
+    }
+
+    /// Makes a database with a similar name and a table `t`, which most built-in tours create. A server that confuses the
+    /// two databases then refuses that table.
+    pub async fn add_neighbour(
+        &mut self,
+        route: (&Node, &[Node]),
+        limit: Duration,
+    ) -> Result<(), SqlFailure> {
+        let name = format!("{}-neighbour", self.name);
+        let mut neighbour = Self::open(&*self.connector, &name, route, limit).await?;
+        let created = neighbour.exec_sql("CREATE TABLE t (id)", &[], Deadline::after(limit));
+        created.await.map(drop).map_err(SqlFailure::Wire)
     }
 
     /// `route` has the node that the client belongs to, and all members.
@@ -382,21 +393,6 @@ impl CheckDatabase {
         limit: Duration,
     ) -> Result<Answer, SqlFailure> {
         let deadline = Deadline::after(limit);
-        if !self.has_neighbour {
-            // A database with a similar name has a table of the name that most checks create, so that confusing the two shows.
-            let mut neighbour = Self::open(
-                &*self.connector,
-                &format!("{}-neighbour", self.name),
-                route,
-                limit,
-            )
-            .await?;
-            let created = neighbour.exec_sql("CREATE TABLE IF NOT EXISTS t (id)", &[], deadline);
-            created
-                .await
-                .map_err(|error| SqlFailure::NotSent(op_error(&error)))?;
-            self.has_neighbour = true;
-        }
         let key = (route.0.name.to_string(), number);
         let mut connection = match self.connections.remove(&key) {
             Some(open) => open,

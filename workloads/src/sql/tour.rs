@@ -76,6 +76,8 @@ impl Tour {
     ) -> Result<(), OpError> {
         let Steps { check, questions } = self.steps();
         let mut database = CheckDatabase::new(connector, &process.to_string());
+        let added = database.add_neighbour(route, limit).await;
+        added.map_err(|failure| failure.to_op_error())?;
         for (step, question) in check.steps.iter().zip(&questions) {
             let Request::Sql {
                 request,
