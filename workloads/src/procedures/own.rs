@@ -1,5 +1,5 @@
 //! A product's own procedures, such as a compaction. Its system's file or descriptor declares them, and each
-//! [tour](crate::check::tour) is one.
+//! [tour] is one.
 //!
 //! They change neither the members nor the data, so they also work beside a data workload, whose members are fixed.
 //! A process knows their names once it has chosen such a system.

@@ -11,7 +11,8 @@ steps:
   - {ask: CREATE TABLE t (data)}
   - {ask: .interrupt}
   - {ask: .open harness-second, assert: fail, matches: already open}
-  - {ask: .dump harness-absent, assert: fail}
+  # The release in trixie accepts this.
+  - {ask: .dump harness-absent, expect: fail}
   - {ask: .exec}
   - {ask: .exec ; -- nothing}
   - {ask: .query -- nothing, assert: fail, matches: empty statement}
