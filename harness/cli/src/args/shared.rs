@@ -54,7 +54,7 @@ impl SharedFlag for Arg {
 
 #[derive(Args, Debug, Default)]
 pub struct ChecksFlag {
-    #[arg(of_run_with_env(), value_hint = ValueHint::DirPath)]
+    #[arg(of_run_with_env(), num_args = 1, value_hint = ValueHint::DirPath)]
     checks: Vec<String>,
 }
 
@@ -89,7 +89,7 @@ impl ChecksFlag {
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("change").args(["only", "op"]))]
 pub struct ChangeFlags {
-    /// The change: join, failed-join, remove, form (a cluster's first start), restart, a procedure such as recover, or a check.
+    /// The change: join, failed-join, remove, form (a cluster's first start), restart, a procedure such as recover, or a tour.
     /// join:NODE takes the token from that member, and restart:NODE restarts that member
     #[arg(of_run())]
     only: Option<String>,
