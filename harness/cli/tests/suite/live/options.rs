@@ -17,6 +17,7 @@ const GIVEN: &[(&str, &str)] = &[
     ("nemesis", "pause:n1@at=100ms"),
     ("scenario", "scenario.yaml"),
     ("variant", "other"),
+    ("checks", "checks"),
     ("nodes", "1"),
     ("time-limit", "9s"),
     ("seed", "0x2a"),
@@ -93,6 +94,7 @@ fn project() -> Folder {
     ] {
         fs::write(folder.path().join(name), text).unwrap();
     }
+    fs::create_dir(folder.path().join("checks")).unwrap();
     let build = "lab image build --suite=trixie --with=etcd,nats,ovsdb";
     let built = stdout(&harness().args(build.split(' ')).output().unwrap());
     let state = StateFolder::locate_from_environment().unwrap();
