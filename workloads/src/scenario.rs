@@ -383,9 +383,9 @@ impl Expected {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Caller {
-    /// That of another member.
+    /// The certificate of another member.
     Member,
-    /// A new one, which no member trusts.
+    /// A new certificate, which no member trusts.
     Stranger,
 }
 
@@ -451,7 +451,7 @@ impl Condition {
     }
 }
 
-/// What `checker:` accepts.
+/// The names that the field `checker` of a condition accepts.
 pub fn checker_names() -> BTreeSet<&'static str> {
     let invariants = INVARIANTS.iter().map(|invariant| invariant.name);
     invariants.chain(registry::names()).collect()

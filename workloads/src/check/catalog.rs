@@ -32,7 +32,7 @@ pub struct Catalog {
 #[derive(Clone, Debug)]
 pub struct ListedWalk {
     name: String,
-    /// For all its situations.
+    /// The setting of the cluster that all its situations share.
     pub setting: String,
     /// Whether it may take minutes, as after a failure that damages a member.
     pub is_slow: bool,

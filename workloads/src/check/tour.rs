@@ -39,7 +39,7 @@ static REGISTERED: Mutex<Vec<(&str, Arc<Tour>)>> = Mutex::new(Vec::new());
 #[derive(Debug)]
 pub struct Tour {
     pub check: Arc<Check>,
-    /// One for each step.
+    /// The question of each step of the check, in the same order.
     pub questions: Vec<Question>,
 }
 

@@ -15,9 +15,7 @@ use harness_workloads::{
 use super::{
     open,
     state::SearchState,
-    survey::{
-        Survey, {self},
-    },
+    survey::{self, Survey},
     vocabulary::{given, with_options},
 };
 use crate::{

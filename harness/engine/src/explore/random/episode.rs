@@ -13,6 +13,8 @@ use crate::explore::vocabulary::{DURATIONS_MS, given::TargetText, procedure::Nam
 mod permitted;
 mod steps;
 
+pub use self::steps::{LINGER_MS, wait};
+
 /// Three rounds are enough for a failed change, its repair and a second attempt.
 pub const MAX_ROUNDS: usize = 3;
 /// Three faults are enough to interrupt a change, its revert, and the recovery from that.

@@ -12,11 +12,11 @@ use super::{Explorer, ExplorerTask, ONLY_SHARD, period::Period};
 use crate::{
     explore::{
         base::{
-            Case, EndedTurn,
+            self, Case, EndedTurn,
             clues::{Clues, FailingRun},
             schedule::{Scheduler, Try},
             share::{Claim, SearchTime},
-            unknown, variants, {self},
+            unknown, variants,
         },
         finding::SearchFinding,
         trial::{ASSUMED_RUN_MS, Trial, edit::Edit},

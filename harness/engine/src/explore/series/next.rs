@@ -19,9 +19,7 @@ use crate::explore::{
     MAX_EPISODES,
     finding::SearchFinding,
     random::{draw::Drawing, draw_play::PlayDrawing, episode::Episode},
-    survey::{
-        InterruptedCheck, {self},
-    },
+    survey::{self, InterruptedCheck},
     trial::{Trial, next_kind},
 };
 

@@ -14,15 +14,13 @@ use super::{Survey, outcome::Stage, situation::SurveySituation, steps::WalkStep,
 use crate::explore::{
     random::{
         draw::Drawing,
-        episode::{Cue, DrawnChange, Episode, EpisodeFault},
+        episode::{Cue, DrawnChange, Episode, EpisodeFault, LINGER_MS, wait},
     },
     vocabulary::{MAX_DELAY_MS, Vocabulary, is_write_error, procedure::NamedProcedure},
 };
 
 /// The name of the interrupted step, unless it has one.
 const REQUEST: &str = "interrupted";
-/// Time after the fault, for work that the system does late.
-const LINGER_MS: u64 = 1000;
 /// After this many unusable draws in a row, the run goes to the ordinary search.
 const MAX_ATTEMPTS: usize = 200;
 
@@ -87,10 +85,6 @@ impl InterruptedCheck {
         let request = without_expectation(scenario.steps.pop()?);
         let name = request.r#as.clone().unwrap_or_else(|| REQUEST.to_owned());
         let fault = self.fault.text(DrawnChange::Idle, &vocabulary.nodes);
-        let wait = |time_ms: u64| WrittenStep {
-            wait: Some(format!("{time_ms}ms")),
-            ..WrittenStep::default()
-        };
         scenario.title = format!(
             "{} with {fault}, {} ms into its request {}",
             self.situation.name(),

@@ -77,10 +77,11 @@ pub fn wrong_requests_of(step: &WrittenStep) -> impl Iterator<Item = &str> {
 /// How the steps of a check change the number of members.
 #[derive(Clone, Copy, Default)]
 pub struct Growth {
-    /// At its end.
+    /// How many more members there are after the check than before it.
     pub last: isize,
     /// The most nodes that it needs besides the members, also for a join that fails.
     pub most: isize,
+    /// The lowest value that `last` has after any step.
     pub least: isize,
 }
 

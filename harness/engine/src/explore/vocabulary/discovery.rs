@@ -29,9 +29,7 @@ use serde_json::Value;
 use super::{
     EpisodeSetting, SurveySettings, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation,
     Vocabulary,
-    given::{
-        GivenChange, GivenFaults, {self},
-    },
+    given::{self, GivenChange, GivenFaults},
     kinds::{DEFAULT_FAULTS, FULL_DISK, LOSE_WRITES, WIPE, WRITE_ERRORS, fault_of},
     procedure::NamedProcedure,
     survey_settings,

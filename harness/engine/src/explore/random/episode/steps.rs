@@ -16,7 +16,7 @@ use crate::explore::vocabulary::{KILL, is_write_error};
 /// Time for the load's first writes, before the first round.
 const WARM_UP_MS: u64 = 1000;
 /// Time after a change and its faults, for work that the system does late.
-const LINGER_MS: u64 = 1000;
+pub const LINGER_MS: u64 = 1000;
 /// How long a round without a change lasts.
 const IDLE_MS: u64 = 3000;
 /// The names of steps that later steps refer to. An episode has at most one long fault.
@@ -289,7 +289,7 @@ fn entry_trigger(name: &str, nth: u64, change: DrawnChange) -> String {
     trigger
 }
 
-fn wait(duration_ms: u64) -> WrittenStep {
+pub fn wait(duration_ms: u64) -> WrittenStep {
     WrittenStep {
         wait: Some(format!("{duration_ms}ms")),
         ..WrittenStep::default()
