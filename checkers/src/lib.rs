@@ -43,6 +43,7 @@ pub mod service;
 pub mod set_full;
 pub mod sql_errors;
 pub mod stats;
+mod stream;
 pub mod total_queue;
 pub mod txn;
 pub mod unique_ids;
@@ -64,6 +65,7 @@ const ALL: &[descriptor::CheckerInfo] = &[
     unique_ids::CHECKER,
     total_queue::CHECKER,
     linear::descriptor::FIFO_QUEUE,
+    stream::CHECKER,
     lock::CHECKER,
     long_fork::CHECKER,
     causal_reverse::CHECKER,

@@ -14,7 +14,7 @@ start: >-
   etcd --name {node} --data-dir {data}/etcd --initial-cluster {cluster} --initial-cluster-state {state}
   --listen-peer-urls http://{address}:2380 --initial-advertise-peer-urls http://{address}:2380
   --listen-client-urls http://{address}:2379 --advertise-client-urls http://{address}:2379
-  --election-timeout {election-ms} --snapshot-count {snapshot-count}
+  --election-timeout {election-ms} --snapshot-count {snapshot-count} --experimental-watch-progress-notify-interval 200ms
 write: curl -fsS http://{address}:2379/v3/kv/put -d '{"key":"cHJvYmU=","value":"MQ=="}'
 # A joiner also gives up if it reaches no member, or if the members have changed since it was added.
 # "discovery failed" alone is the message for every error at start.
@@ -111,7 +111,7 @@ settle: 6s
 crash-points: 'etcd/server/(v3/)?(etcdserver(/api/(membership|snap))?\.|wal\.(Create|\(\*WAL\)\.(renameWAL|SaveSnapshot))|.*(backend\..*[dD]efrag|mvcc\..*[cC]ompact))'
 client:
   run: python3 -IS {files}/client.py
-  workloads: [register, set, append, lock, unique-ids]
+  workloads: [register, set, append, lock, unique-ids, stream]
   fresh-reads: true
 checker-options:
   lock:

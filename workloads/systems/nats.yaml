@@ -60,4 +60,7 @@ crashes: {fatal: '\[FTL\]'}
 crash-points: 'server\.\(\*raft\)\.|server\.\(\*Server\)\.\w*(Raft|JetStream)|server\.\(\*jetStream\)\.|server\.\w*(PeerState|TermVote)'
 client:
   run: python3 -IS {files}/client.py
-  workloads: [set]
+  workloads: [set, stream]
+checker-options:
+  # A consumer goes on with the first message that a purge has left.
+  stream: {skips_trimmed: true}

@@ -18,6 +18,7 @@ pub(crate) mod raft;
 pub(crate) mod requests;
 pub(crate) mod service;
 pub(crate) mod spread;
+pub(crate) mod stream;
 pub(crate) mod txn;
 pub(crate) mod wrong;
 

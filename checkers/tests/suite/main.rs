@@ -24,6 +24,7 @@ mod sanitizers;
 mod selftest;
 mod service;
 mod stories;
+mod streams;
 mod tables;
 mod txn_bytes;
 mod txn_corpora;

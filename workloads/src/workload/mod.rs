@@ -26,6 +26,7 @@ mod own_client;
 pub mod queue;
 pub mod register;
 pub mod set;
+pub(crate) mod stream;
 pub mod unique_ids;
 
 pub use own_client::{OwnClient, clients, prepare};
@@ -59,6 +60,7 @@ pub static OF_FILES: &[&WorkloadDescriptor] = &[
     &counter::DESCRIPTOR,
     &lock::DESCRIPTOR,
     &unique_ids::DESCRIPTOR,
+    &stream::DESCRIPTOR,
 ];
 
 impl WorkloadDescriptor {
@@ -76,6 +78,7 @@ impl WorkloadDescriptor {
             &instances::DESCRIPTOR,
             &lock::DESCRIPTOR,
             &unique_ids::DESCRIPTOR,
+            &stream::DESCRIPTOR,
         ];
         newer.into_iter().any(|own| std::ptr::eq(own, self))
     }
@@ -289,8 +292,8 @@ mod tests {
             on_data.retain(|f| fallback.effect(f).is_none_or(|effect| effect.is_on_data()));
             let names = Vec::from_iter(own.iter().map(|kind| kind.f.as_str()));
             assert_eq!(names, on_data, "{}", descriptor.name);
-            // All runs of these two have stored their descriptions.
-            if ![lock::DESCRIPTOR.name, unique_ids::DESCRIPTOR.name].contains(&descriptor.name) {
+            // All runs of these have stored their descriptions.
+            if !descriptor.shares_names_of_operations() {
                 described.extend(own);
             }
         }

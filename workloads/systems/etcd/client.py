@@ -1,4 +1,4 @@
-"""The workloads register, set, append, lock and unique-ids on etcd's JSON gateway. All reads are linearizable.
+"""The workloads register, set, append, lock, unique-ids and stream on etcd's JSON gateway. All reads are linearizable.
 
 A member answers such a read from its own copy, once that has caught up with the leader's log.
 """
@@ -6,6 +6,7 @@ A member answers such a read from its own copy, once that has caught up with the
 import base64
 import contextlib
 import json
+import select
 import socket
 import sys
 import threading
@@ -19,6 +20,8 @@ REFUSALS = ("etcdserver: no leader", "rpc not supported for learner")
 LEASE_S = 2
 # How long an acquire waits for a lock that another client has.
 LOCK_WAIT_MS = 1000
+# How long a poll waits if no watch has anything.
+POLL_WAIT_S = 0.05
 
 
 class NoEffect(Exception):
@@ -101,6 +104,38 @@ class Etcd:
         """Each write gets a revision of its own."""
         return int(self.put("id", "")["header"]["revision"])
 
+    def stream(self, f: str, value: Json) -> Json:
+        """An entry is a change of a key below stream/KEY/, and its position is the revision."""
+        if f == "seek":
+            return self.seek(value)
+        if f == "poll":
+            return poll()
+        if f == "trim":
+            try:
+                self.call("kv/compaction", {"revision": value}, writes=True)
+            except OSError as error:
+                if "required revision has been compacted" in str(error):
+                    raise NoEffect("trimmed", str(error)) from error
+                raise
+            return value
+        changes = [
+            {"requestDeleteRange": {"key": encode(f"stream/{key}/{sent['delete']}")}}
+            if isinstance(sent, dict)
+            else {"requestPut": {"key": encode(f"stream/{key}/{sent}")}}
+            for _, key, sent in value
+        ]
+        answer = self.call("kv/txn", {"success": changes}, writes=True)
+        if "deleted" not in answer["responses"][0].get("response_delete_range", {"deleted": 1}):
+            raise NoEffect("absent", "there is no such key to delete")
+        return [["send", key, [int(answer["header"]["revision"]), sent]] for _, key, sent in value]
+
+    def seek(self, starts: dict[str, int | None]) -> Json:
+        while WATCHES:
+            WATCHES.popitem()[1].link.close()
+        for key, start in starts.items():
+            WATCHES[key] = Watch(self.address, key, start, self.until)
+        return {key: watch.start for key, watch in WATCHES.items()}
+
     def lock(self, f: str, number: Json) -> Json:
         if f == "acquire":
             self.acquire(number)
@@ -148,6 +183,67 @@ class Lease:
 
 # By the number of the lock that this client holds with it.
 LEASES: dict[int, Lease] = {}
+
+
+class Watch:
+    """A watch on a connection of its own. It is read only during a poll, so a slow reader holds the server up."""
+
+    def __init__(self, address: str, key: str, start: int | None, until: float) -> None:
+        request = {"key": encode(f"stream/{key}/"), "range_end": encode(f"stream/{key}0"), "progress_notify": True}
+        body = json.dumps({"create_request": {**request, "start_revision": start or 0}})
+        self.link = socket.create_connection((address, 2379), max(until - time.monotonic(), 0.001))
+        self.link.sendall(f"POST /v3/watch HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        self.unread = b""
+        while b"\n" not in self.unread.partition(b"\r\n\r\n")[2]:
+            self.receive()
+        created, _, self.unread = self.unread.partition(b"\r\n\r\n")[2].partition(b"\n")
+        self.start = start or int(result_of(created)["header"]["revision"]) + 1
+
+    def receive(self) -> None:
+        received = self.link.recv(1 << 20)
+        if not received:
+            raise OSError("the server closed the watch")
+        self.unread += received
+
+    def take(self) -> tuple[list[Json], int | None]:
+        """The entries that have arrived, up to the first notice of progress, and that notice."""
+        entries: list[Json] = []
+        while b"\n" in self.unread:
+            line, _, self.unread = self.unread.partition(b"\n")
+            result = result_of(line)
+            if "events" not in result:
+                return entries, int(result["header"]["revision"])
+            for event in result["events"]:
+                name = base64.b64decode(event["kv"]["key"]).decode().split("/", 2)[2]
+                entries.append([int(event["kv"]["mod_revision"]), {"delete": name} if event.get("type") == "DELETE" else name])
+        return entries, None
+
+
+def result_of(line: bytes) -> Json:
+    answer = json.loads(line)
+    result = answer.get("result", {"canceled": True})
+    if "compact_revision" in result:
+        raise NoEffect("trimmed", f"the revisions before {result['compact_revision']} are compacted")
+    if result.get("canceled"):
+        raise OSError(str(answer))
+    return result
+
+
+# By their keys.
+WATCHES: dict[str, Watch] = {}
+
+
+def poll() -> Json:
+    has_unread = any(b"\n" in watch.unread for watch in WATCHES.values())
+    ready = select.select([watch.link for watch in WATCHES.values()], [], [], 0 if has_unread else POLL_WAIT_S)[0]
+    entries, notices = {}, {}
+    for key, watch in WATCHES.items():
+        if watch.link in ready:
+            watch.receive()
+        entries[key], notice = watch.take()
+        if notice is not None:
+            notices[key] = notice
+    return [["poll", entries, notices]]
 
 
 def outcome(facts: Json, request: Json) -> Json:

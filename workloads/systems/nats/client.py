@@ -1,4 +1,4 @@
-"""The workload set on a JetStream stream with three replicas, and two commands.
+"""The workloads set and stream on JetStream with three replicas, and two commands.
 
     client.py write ADDRESS                        publishes to a stream of its own
     client.py request ADDRESS USER SUBJECT JSON    prints the answer, and fails if that is an error
@@ -15,6 +15,9 @@ Json = Any
 # The cluster puts a consumer on a replica that it draws at random.
 PLACEMENT_TRIES = 40
 CONSUMER = {"ack_policy": "none", "mem_storage": True, "num_replicas": 1}
+# A reader's consumer outlives a pause of a minute.
+INACTIVE_NS = 60 * 10**9
+MESSAGES_PER_POLL = 500
 STREAM_NOT_FOUND = 10059
 
 
@@ -54,8 +57,8 @@ class Nats:
         self.send(subject, body)
         return checked(self.message()[1])
 
-    def create(self, stream: str) -> None:
-        self.request(f"$JS.API.STREAM.CREATE.{stream}", {"name": stream, "subjects": [stream], "num_replicas": 3})
+    def create(self, stream: str, subject: str = "") -> None:
+        self.request(f"$JS.API.STREAM.CREATE.{stream}", {"name": stream, "subjects": [subject or stream], "num_replicas": 3})
 
     def read(self, stream: str) -> list[Json]:
         """Takes the last sequence number from the stream's leader, and has all messages up to it delivered."""
@@ -113,6 +116,56 @@ class Nats:
         return found
 
 
+class Reader:
+    """Follows each key of the stream by a pull consumer. All share a connection, which lasts until the next seek."""
+
+    def __init__(self, nats: Nats, starts: dict[str, int | None]) -> None:
+        self.nats = nats
+        self.starts: dict[str, int] = {}
+        self.consumers: dict[str, str] = {}
+        self.delivered = dict.fromkeys(starts, 0)
+        for key, start in starts.items():
+            policy = {"deliver_policy": "by_start_sequence", "opt_start_seq": start} if start else {"deliver_policy": "new"}
+            config = {"filter_subject": f"stream.{key}", "inactive_threshold": INACTIVE_NS, **policy, **CONSUMER}
+            consumer = nats.request("$JS.API.CONSUMER.CREATE.stream", {"stream_name": "stream", "config": config})
+            self.consumers[key] = consumer["name"]
+            # A replica that lags begins at its own end.
+            self.starts[key] = consumer["delivered"]["stream_seq"] + 1
+
+    def poll(self, key: str) -> list[Json]:
+        self.nats.send(f"$JS.API.CONSUMER.MSG.NEXT.stream.{self.consumers[key]}", {"batch": MESSAGES_PER_POLL, "no_wait": True})
+        entries: list[Json] = []
+        while len(entries) < MESSAGES_PER_POLL:
+            words, payload = self.nats.message()
+            # A message without a payload says that there are no more.
+            if not payload:
+                break
+            in_stream, in_consumer = map(int, words[3].split(".")[-4:-2])
+            self.delivered[key] += 1
+            if words[1] != f"stream.{key}" or in_consumer != self.delivered[key]:
+                raise OSError("a message was dropped or delayed on its way")
+            entries.append([in_stream, json.loads(payload)])
+        return entries
+
+
+# At most one.
+READERS: list[Reader] = []
+
+
+def follow(address: str, request: Json) -> Json:
+    timeout_s = request["timeout_ms"] / 1000
+    if request["f"] == "seek":
+        while READERS:
+            old = READERS.pop().nats
+            old.lines.close()
+            old.link.close()
+        READERS.append(Reader(Nats(address, "app", timeout_s), request["value"]))
+        return READERS[0].starts
+    reader = READERS[0]
+    reader.nats.until = time.monotonic() + timeout_s
+    return [["poll", {key: reader.poll(key) for key in reader.consumers}]]
+
+
 def checked(payload: bytes) -> Json:
     answer = json.loads(payload)
     if "error" in answer:
@@ -121,19 +174,27 @@ def checked(payload: bytes) -> Json:
     return answer
 
 
-def outcome(address: str, request: Json) -> Json:
+def outcome(facts: Json, request: Json) -> Json:
     f, may_have_added = request["f"], False
     try:
-        nats = Nats(address, "app", request["timeout_ms"] / 1000)
+        if f in ("seek", "poll"):
+            return {"type": "ok", "value": follow(facts["address"], request)}
+        nats = Nats(facts["address"], "app", request["timeout_ms"] / 1000)
         with nats.link, nats.lines:
-            if request.get("final") and nats.has_replica("set"):
+            if f == "read" and request.get("final") and nats.has_replica("set"):
                 return {"type": "ok", "value": nats.read_own_copy("set"), "local": True}
             if f == "read":
                 return {"type": "ok", "value": nats.read("set")}
             if f == "setup":
-                nats.create("set")
+                nats.create(facts["workload"], "stream.*" if facts["workload"] == "stream" else "")
+                return {"type": "ok"}
+            may_have_added = True
+            if f == "send":
+                sent = [["send", key, [nats.request(f"stream.{key}", value)["seq"], value]] for _, key, value in request["value"]]
+                return {"type": "ok", "value": sent}
+            if f == "trim":
+                nats.request("$JS.API.STREAM.PURGE.stream", {"seq": request["value"]})
             else:
-                may_have_added = True
                 nats.request("set", request["value"])
             return {"type": "ok"}
     except (OSError, json.JSONDecodeError) as error:
@@ -146,7 +207,7 @@ def serve() -> None:
     print(json.dumps({"protocol": 1}), flush=True)
     for line in sys.stdin:
         request = json.loads(line)
-        print(json.dumps({"id": request["id"], **outcome(facts["address"], request)}), flush=True)
+        print(json.dumps({"id": request["id"], **outcome(facts, request)}), flush=True)
 
 
 def main() -> None:

@@ -24,9 +24,12 @@ const TRANSACTIONAL: [&str; 3] = ["list-append", "rw-register", "weak-isolation"
 /// Kinds of witnesses that the glossary has without their checkers.
 const GENERAL_KINDS: [(&str, &[&str]); 8] = [
     ("stale-read", LINEAR),
-    ("future-read", LINEAR),
+    ("future-read", &["linearizable", "fifo-queue", "stream"]),
     ("unwritten-read", LINEAR),
-    ("lost", &["set-full", "total-queue", "counter", "no-lost"]),
+    (
+        "lost",
+        &["set-full", "total-queue", "counter", "no-lost", "stream"],
+    ),
     ("pending", &["no-pending"]),
     ("leader-without-a-vote", &["leader-is-voter"]),
     ("long-fork", &["long-fork"]),

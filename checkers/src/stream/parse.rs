@@ -1,0 +1,228 @@
+//! Reads the operations of a history. Keys and values get numbers, in the order of their first mention.
+
+use std::{borrow::Cow, collections::HashMap};
+
+use harness_core::history::{Operation, Outcome};
+use serde_json::{Map, Value};
+
+use crate::words;
+
+pub const EXPECTED: &str = r#"steps such as ["send",KEY,[POSITION,VALUE]] and ["poll",{KEY:[[POSITION,VALUE]]}], or positions"#;
+
+/// An index into [`StreamHistory::keys`].
+pub type KeyId = usize;
+/// An index into [`StreamHistory::values`].
+pub type ValueId = usize;
+
+#[derive(Clone, Copy)]
+pub struct Entry {
+    /// `None` if the client has not learnt it.
+    pub position: Option<i64>,
+    pub value: ValueId,
+}
+
+/// What one poll has returned for one key.
+pub struct Delivery {
+    pub key: KeyId,
+    pub entries: Vec<Entry>,
+    pub progress: Option<i64>,
+}
+
+pub enum Action {
+    Steps {
+        sends: Vec<Entry>,
+        deliveries: Vec<Delivery>,
+        has_poll: bool,
+    },
+    /// The reader has these keys from now on, each with the position of its next entry if that is known.
+    Seek(Vec<(KeyId, Option<i64>)>),
+    /// The reader keeps its position in these keys, and loses it in the others.
+    Keep(Vec<KeyId>),
+    Trim(i64),
+}
+
+pub struct Call<'a> {
+    pub operation: &'a Operation,
+    pub action: Action,
+}
+
+impl Call<'_> {
+    pub fn sends(&self) -> &[Entry] {
+        match &self.action {
+            Action::Steps { sends, .. } => sends,
+            _ => &[],
+        }
+    }
+
+    pub fn deliveries(&self) -> &[Delivery] {
+        match &self.action {
+            Action::Steps { deliveries, .. } => deliveries,
+            _ => &[],
+        }
+    }
+
+    pub fn delivered(&self) -> impl Iterator<Item = &Entry> {
+        let deliveries = self.deliveries().iter();
+        deliveries.flat_map(|delivery| &delivery.entries)
+    }
+}
+
+#[derive(Default)]
+pub struct StreamHistory<'a> {
+    /// In the order of their invocations.
+    pub calls: Vec<Call<'a>>,
+    pub malformed: Vec<&'a Operation>,
+    pub keys: Vec<Cow<'a, str>>,
+    pub values: Vec<(KeyId, &'a Value)>,
+    /// How often an entry was sent or delivered.
+    pub entry_count: u64,
+    /// Whether the product assigns the keys, so that a reader's position may change between two operations.
+    pub has_subscriptions: bool,
+    key_ids: HashMap<Cow<'a, str>, KeyId>,
+    value_ids: HashMap<(KeyId, &'a Value), ValueId>,
+}
+
+impl<'a> StreamHistory<'a> {
+    pub fn add(&mut self, operation: &'a Operation) {
+        let action = match &*operation.f {
+            "send" | "poll" | "txn" => self.steps(operation),
+            "seek" => self.seek(operation),
+            "trim" => operation.input.as_i64().map(Action::Trim),
+            "assign" | "subscribe" => match operation.input.as_array() {
+                Some(keys) => {
+                    self.has_subscriptions |= &*operation.f == "subscribe";
+                    Some(Action::Keep(keys.iter().map(|it| self.key(it)).collect()))
+                }
+                // The harness's own operation of that name gives a member a role.
+                None => return,
+            },
+            _ => return,
+        };
+        match action {
+            Some(action) => self.calls.push(Call { operation, action }),
+            None => self.malformed.push(operation),
+        }
+    }
+
+    /// A key is a number in a send, and the text of that number in the mapping of a poll.
+    fn key(&mut self, key: &'a Value) -> KeyId {
+        let text = key.as_str().map(Cow::from);
+        self.key_named(text.unwrap_or_else(|| key.to_string().into()))
+    }
+
+    fn key_named(&mut self, name: Cow<'a, str>) -> KeyId {
+        *self.key_ids.entry(name).or_insert_with_key(|name| {
+            self.keys.push(name.clone());
+            self.keys.len() - 1
+        })
+    }
+
+    fn entry(&mut self, key: KeyId, position: &Value, value: &'a Value) -> Option<Entry> {
+        let position = optional_position(position)?;
+        self.entry_count += 1;
+        let value = *self.value_ids.entry((key, value)).or_insert_with(|| {
+            self.values.push((key, value));
+            self.values.len() - 1
+        });
+        Some(Entry { position, value })
+    }
+
+    /// An operation that is not ok may have a result too, with what it had done so far.
+    fn steps(&mut self, operation: &'a Operation) -> Option<Action> {
+        let result = operation.output.as_array();
+        let steps = match operation.outcome {
+            Outcome::Ok => result?,
+            _ => result.or_else(|| operation.input.as_array())?,
+        };
+        let (mut sends, mut deliveries, mut has_poll) = (Vec::new(), Vec::new(), false);
+        for step in steps {
+            let (name, arguments) = step.as_array()?.split_first()?;
+            match (name.as_str()?, arguments) {
+                ("send", [key, sent]) => {
+                    let key = self.key(key);
+                    sends.push(match sent.as_array().map(Vec::as_slice) {
+                        Some([position, value]) if result.is_some() => {
+                            self.entry(key, position, value)?
+                        }
+                        _ => self.entry(key, &Value::Null, sent)?,
+                    });
+                }
+                ("poll", parts) => {
+                    has_poll = true;
+                    self.add_poll(parts, &mut deliveries)?;
+                }
+                _ => return None,
+            }
+        }
+        Some(Action::Steps {
+            sends,
+            deliveries,
+            has_poll,
+        })
+    }
+
+    fn add_poll(&mut self, parts: &'a [Value], deliveries: &mut Vec<Delivery>) -> Option<()> {
+        for (key, listed) in mapping(parts.first())? {
+            let key = self.key_named(key.into());
+            let mut entries = Vec::new();
+            for pair in listed.as_array()? {
+                let [position, value] = pair.as_array()?.as_slice() else {
+                    return None;
+                };
+                entries.push(self.entry(key, position, value)?);
+            }
+            deliveries.push(Delivery {
+                key,
+                entries,
+                progress: None,
+            });
+        }
+        for (key, position) in mapping(parts.get(1))? {
+            deliveries.push(Delivery {
+                key: self.key_named(key.into()),
+                entries: Vec::new(),
+                progress: Some(position.as_i64()?),
+            });
+        }
+        Some(())
+    }
+
+    /// A product may begin earlier than it was asked to, if it says so. If it begins later, it skips entries.
+    fn seek(&mut self, operation: &'a Operation) -> Option<Action> {
+        let mut starts = Vec::new();
+        for (key, asked) in operation.input.as_object()? {
+            let granted = optional_position(&operation.output[key])?;
+            let start = optional_position(asked)?.into_iter().chain(granted).min();
+            starts.push((self.key_named(key.into()), start));
+        }
+        Some(Action::Seek(starts))
+    }
+
+    /// `"3-17" at 42 of key 0`.
+    pub fn describe(&self, value: ValueId, position: Option<i64>) -> String {
+        let (key, value) = self.values[value];
+        let at = position.map_or_else(String::new, |position| format!(" at {position}"));
+        format!("{}{at} of {}", words::show(value), self.describe_key(key))
+    }
+
+    pub fn describe_key(&self, key: KeyId) -> String {
+        format!("key {}", words::escaped(self.keys[key].as_bytes()))
+    }
+}
+
+/// The outer `None` is for a value of another type.
+fn optional_position(value: &Value) -> Option<Option<i64>> {
+    match value {
+        Value::Null => Some(None),
+        value => value.as_i64().map(Some),
+    }
+}
+
+/// The fields of a part that may be left out.
+fn mapping(part: Option<&Value>) -> Option<impl Iterator<Item = (&String, &Value)>> {
+    let fields: Option<&Map<String, Value>> = match part {
+        None | Some(Value::Null) => None,
+        Some(part) => Some(part.as_object()?),
+    };
+    Some(fields.into_iter().flatten())
+}

@@ -1,0 +1,336 @@
+//! Follows each reader through the streams. It must get each entry once and in order, and in the end all entries.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
+
+use harness_core::{event::Process, history::Outcome, length};
+
+use super::{
+    Anomalies, Options,
+    log::{CallId, Log, Placed},
+    parse::{Action, Delivery, Entry, KeyId},
+};
+use crate::words::{self, end_ns, process};
+
+/// An entry is lost if a final reader has waited this long for it.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Where one reader is in one stream.
+#[derive(Clone, Copy)]
+struct Cursor {
+    /// The lowest position that its next entry may have.
+    next: i64,
+    /// The last call that has moved it.
+    moved_by: CallId,
+    /// Whether it has got an entry since its seek.
+    has_entry: bool,
+}
+
+#[derive(Default)]
+struct Reader {
+    cursors: BTreeMap<KeyId, Cursor>,
+    last_seek: Option<CallId>,
+    last_poll: Option<CallId>,
+}
+
+/// The check of one call's deliveries.
+struct Polling<'a, 'b> {
+    log: &'a Log<'a>,
+    call: CallId,
+    /// The reader need not get the entries before this position.
+    excused_below: i64,
+    anomalies: &'b mut Anomalies,
+}
+
+/// Returns the number of entries that the end of the history neither shows nor proves to be lost.
+pub fn check(log: &Log<'_>, options: Options, anomalies: &mut Anomalies) -> usize {
+    let mut readers: HashMap<Process, Reader> = HashMap::new();
+    for (id, call) in log.history.calls.iter().enumerate() {
+        let reader = readers.entry(call.operation.process).or_default();
+        let outcome = call.operation.outcome;
+        match &call.action {
+            Action::Seek(starts) if outcome == Outcome::Ok => reader.seek(starts, id),
+            Action::Seek(_) => *reader = Reader::default(),
+            Action::Keep(keys) if outcome != Outcome::Fail => {
+                reader.cursors.retain(|key, _| keys.contains(key));
+            }
+            Action::Steps { has_poll: true, .. } => {
+                let ended = call.operation.completed_index.unwrap_or(u64::MAX);
+                let excused_below = match options.skips_trimmed {
+                    true => log.trimmed_below(ended),
+                    false => i64::MIN,
+                };
+                reader.poll(&mut Polling {
+                    log,
+                    call: id,
+                    excused_below,
+                    anomalies,
+                });
+            }
+            _ => {}
+        }
+    }
+    let mut calls = log.history.calls.iter();
+    if calls.any(|call| matches!(call.action, Action::Seek(_))) {
+        check_final_readers(log, readers.into_values(), anomalies)
+    } else {
+        check_all_were_read(log, anomalies)
+    }
+}
+
+impl Reader {
+    fn seek(&mut self, starts: &[(KeyId, Option<i64>)], call: CallId) {
+        let cursor = |next| Cursor {
+            next,
+            moved_by: call,
+            has_entry: false,
+        };
+        let known = starts
+            .iter()
+            .filter_map(|(key, start)| Some((*key, cursor((*start)?))));
+        *self = Self {
+            cursors: known.collect(),
+            last_seek: Some(call),
+            last_poll: None,
+        };
+    }
+
+    /// A call that is not ok must have got the right entries too, but it leaves the reader where it was.
+    fn poll(&mut self, polling: &mut Polling<'_, '_>) {
+        let history = polling.log.history;
+        if history.has_subscriptions {
+            self.cursors.clear();
+        }
+        let mut moved = BTreeMap::new();
+        for delivery in history.calls[polling.call].deliveries() {
+            let before = moved.get(&delivery.key).or(self.cursors.get(&delivery.key));
+            let after = polling.deliver(delivery, before.copied());
+            moved.extend(after.map(|cursor| (delivery.key, cursor)));
+        }
+        if polling.log.operation(polling.call).outcome == Outcome::Ok {
+            self.cursors.extend(moved);
+            self.last_poll = Some(polling.call);
+        }
+    }
+}
+
+impl Polling<'_, '_> {
+    fn deliver(&mut self, delivery: &Delivery, mut cursor: Option<Cursor>) -> Option<Cursor> {
+        let is_same_batch =
+            |one: &Entry, other: &Entry| one.position == other.position && one.value != other.value;
+        for batch in delivery.entries.chunk_by(is_same_batch) {
+            let Some(position) = batch[0].position else {
+                continue;
+            };
+            if let Some(cursor) = cursor {
+                self.check_entry(delivery.key, cursor, batch[0], position);
+            }
+            self.check_batch(delivery.key, batch, position);
+            cursor = Some(Cursor {
+                next: position.saturating_add(1),
+                moved_by: self.call,
+                has_entry: true,
+            });
+        }
+        if let (Some(position), Some(cursor)) = (delivery.progress, &mut cursor) {
+            self.check_progress(delivery.key, *cursor, position);
+            if position >= cursor.next {
+                (cursor.next, cursor.moved_by) = (position.saturating_add(1), self.call);
+            }
+        }
+        cursor
+    }
+
+    /// The first entry from the cursor on that the reader must get.
+    fn due(&self, key: KeyId, cursor: Cursor) -> Option<Placed> {
+        let from = cursor.next.max(self.excused_below);
+        self.log.entries_from(key, from).first().copied()
+    }
+
+    /// `event` says what happened to the reader at the cursor.
+    fn report(
+        &mut self,
+        (kind, title): (&'static str, &str),
+        cursor: Cursor,
+        missed: Option<Placed>,
+        event: impl FnOnce() -> String,
+    ) {
+        let log = self.log;
+        let calls = missed.map(|placed| placed.shown_by).into_iter();
+        let calls = calls.chain([cursor.moved_by, self.call]);
+        let operations = Vec::from_iter(calls.map(|call| log.operation(call)));
+        let reader = log.operation(self.call);
+        self.anomalies.add(kind, title, &operations, || {
+            let (reader, next) = (process(reader), cursor.next);
+            let missed = missed.map(|placed| format!(" It did not get {}.", log.describe(placed)));
+            let missed = missed.unwrap_or_default();
+            format!(
+                "Process {reader} was waiting for position {next} or a later one, and {}.{missed}",
+                event()
+            )
+        });
+    }
+
+    fn check_entry(&mut self, key: KeyId, cursor: Cursor, entry: Entry, position: i64) {
+        let history = self.log.history;
+        let event = || format!("got {}", history.describe(entry.value, entry.position));
+        if position < cursor.next {
+            let anomaly = ("read-went-back", "A reader went back in the stream.");
+            self.report(anomaly, cursor, None, event);
+        } else if let Some(due) = self.due(key, cursor).filter(|due| due.position < position) {
+            self.report(
+                ("skipped", "A reader skipped an entry."),
+                cursor,
+                Some(due),
+                event,
+            );
+        }
+    }
+
+    fn check_progress(&mut self, key: KeyId, cursor: Cursor, position: i64) {
+        let history = self.log.history;
+        let event = || {
+            format!(
+                "was told that it had all of {} up to {position}",
+                history.describe_key(key)
+            )
+        };
+        if cursor.has_entry && position.saturating_add(1) < cursor.next {
+            let anomaly = (
+                "read-went-back",
+                "A notice of progress went back in the stream.",
+            );
+            self.report(anomaly, cursor, None, event);
+        } else if let Some(due) = self.due(key, cursor).filter(|due| due.position <= position) {
+            let anomaly = (
+                "false-progress",
+                "A notice of progress came before an entry that it covers.",
+            );
+            self.report(anomaly, cursor, Some(due), event);
+        }
+    }
+
+    fn check_batch(&mut self, key: KeyId, batch: &[Entry], position: i64) {
+        let log = self.log;
+        let Some(sender) = log.values[batch[0].value].sender else {
+            return;
+        };
+        if log.history.calls[sender].sends().len() <= 1 {
+            return;
+        }
+        let shared = log.entries_from(key, position).iter();
+        let mut shared = shared.take_while(|placed| placed.position == position);
+        let is_missing = |placed: &&Placed| {
+            log.values[placed.value].sender == Some(sender)
+                && batch.iter().all(|entry| entry.value != placed.value)
+        };
+        if let Some(missing) = shared.find(is_missing) {
+            let [send, poll] = [sender, self.call].map(|call| log.operation(call));
+            let title = "A poll got only a part of a batch.";
+            self.anomalies.add("split-batch", title, &[send, poll], || {
+                let got = log.history.describe(batch[0].value, Some(position));
+                format!(
+                    "Process {} got {got} without {}.",
+                    process(poll),
+                    log.describe(*missing)
+                )
+            });
+        }
+    }
+}
+
+/// A final reader has made its seek after the last send began. Each must get all entries that were not trimmed.
+fn check_final_readers(
+    log: &Log<'_>,
+    readers: impl Iterator<Item = Reader>,
+    anomalies: &mut Anomalies,
+) -> usize {
+    let last_send = log
+        .history
+        .calls
+        .iter()
+        .rposition(|call| !call.sends().is_empty());
+    let finals = readers.filter(|reader| reader.last_seek > last_send);
+    let finals = BTreeMap::from_iter(finals.map(|reader| (reader.last_seek, reader)));
+    let kept_from = log.trimmed_below(u64::MAX);
+    let mut reached = vec![kept_from; log.streams.len()];
+    for reader in finals.values() {
+        for (key, cursor) in &reader.cursors {
+            reached[*key] = reached[*key].max(cursor.next);
+            let due = log.entries_from(*key, cursor.next.max(kept_from)).first();
+            let (Some(due), Some(poll)) = (due, reader.last_poll) else {
+                continue;
+            };
+            let operations = [due.shown_by, cursor.moved_by, poll].map(|call| log.operation(call));
+            let [shown, moved, poll] = operations;
+            let waited_ns = poll
+                .invoked_ns
+                .saturating_sub(end_ns(moved).max(end_ns(shown)));
+            if waited_ns >= length::ns(PATIENCE) {
+                anomalies.add("lost", "An entry never arrived.", &operations, || {
+                    let (entry, waited) = (log.describe(*due), words::seconds(waited_ns));
+                    format!(
+                        "At the end, process {} polled for {waited}, and did not get {entry}.",
+                        process(poll)
+                    )
+                });
+            }
+        }
+    }
+    let is_acknowledged = |placed: &&Placed| {
+        let sender = log.values[placed.value].sender;
+        sender.is_some_and(|call| log.operation(call).outcome == Outcome::Ok)
+    };
+    let unread = reached
+        .iter()
+        .enumerate()
+        .flat_map(|(key, next)| log.entries_from(key, *next));
+    unread.filter(is_acknowledged).count()
+}
+
+/// Without seeks, the readers together must get each entry, if any of them has polled after it was sent.
+fn check_all_were_read(log: &Log<'_>, anomalies: &mut Anomalies) -> usize {
+    let last_poll = log.history.calls.iter().rfind(|call| {
+        let is_poll = matches!(call.action, Action::Steps { has_poll: true, .. });
+        is_poll && call.operation.outcome == Outcome::Ok
+    });
+    let is_read = |placed: &&Placed| log.values[placed.value].reader.is_some();
+    let highest_read = Vec::from_iter(log.streams.iter().map(|it| it.iter().rfind(is_read)));
+    let kept_from = log.trimmed_below(u64::MAX);
+    let mut unread = 0;
+    for (value, facts) in log.values.iter().enumerate() {
+        let position = facts.place.map(|placed| placed.position);
+        let is_due = facts.reader.is_none() && position.is_none_or(|it| it >= kept_from);
+        let Some(sender) = facts
+            .sender
+            .filter(|call| is_due && log.has_committed(*call))
+        else {
+            continue;
+        };
+        let send = log.operation(sender);
+        let later = highest_read[log.key_of(value)]
+            .filter(|later| position.is_some_and(|own| own <= later.position))
+            .and_then(|later| log.values[later.value].reader);
+        let (poll, proof) = match (later, last_poll.map(|call| call.operation)) {
+            (Some(reader), _) => (log.operation(reader), "got a later entry"),
+            _ if send.outcome != Outcome::Ok => continue,
+            (None, Some(poll)) if send.completed_index < Some(poll.index) => {
+                (poll, "polled after that")
+            }
+            _ => {
+                unread += 1;
+                continue;
+            }
+        };
+        anomalies.add("lost", "An entry never arrived.", &[send, poll], || {
+            let (sender, entry) = (process(send), log.history.describe(value, position));
+            format!(
+                "Process {sender} sent {entry}. No poll got it, although process {} {proof}.",
+                process(poll)
+            )
+        });
+    }
+    unread
+}

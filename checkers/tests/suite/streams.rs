@@ -1,0 +1,246 @@
+//! `stream`: each rule with a history that breaks it and one that keeps it, in the form of Jepsen's Kafka workload.
+
+use harness_checkers::{registry, verify::Verification};
+use harness_core::{
+    format::{self, Format},
+    meta::Meta,
+    verdict::{CheckInput, Verdict},
+};
+use serde_json::{Value, json};
+
+use crate::common::{judge, judge_edn};
+
+/// Each line is `PROCESS OUTCOME F RESULT`, where the result is in EDN. An operation begins one second after the one
+/// before it, and `wait` lets ten more pass. A line that begins with `+` overlaps the one before it.
+fn history(lines: &str) -> String {
+    let (mut events, mut time_s) = (Vec::new(), 0_u64);
+    for line in lines.lines().map(str::trim) {
+        let overlaps = line.starts_with('+');
+        time_s += if line == "wait" {
+            10
+        } else {
+            u64::from(!overlaps)
+        };
+        let parts = Vec::from_iter(line.trim_start_matches('+').splitn(4, ' '));
+        let [process, outcome, f, result] = parts[..] else {
+            continue;
+        };
+        let event = |kind: &str| {
+            let time_ns = time_s * 1_000_000_000;
+            format!(
+                "{{:process {process}, :type :{kind}, :f :{f}, :value {result}, :time {time_ns}}}\n"
+            )
+        };
+        let at = events.len() - usize::from(overlaps);
+        events.insert(at, event("invoke"));
+        events.push(event(outcome));
+    }
+    events.concat()
+}
+
+/// The kinds of the witnesses, or else the verdict.
+fn judged(options: &Value, lines: &str) -> String {
+    let result = judge_edn("stream", options, &history(lines));
+    if result.verdict != Verdict::Invalid {
+        return result.verdict.as_str().to_owned();
+    }
+    let mut kinds = Vec::from_iter(result.witnesses.iter().map(|witness| witness.kind.as_str()));
+    kinds.dedup();
+    kinds.join(" ")
+}
+
+#[track_caller]
+fn assert_cases(options: &Value, start: &str, cases: &[(&str, &str)]) {
+    for (expected, lines) in cases {
+        let found = judged(options, &format!("{start}\n{lines}"));
+        assert_eq!(found, *expected, "{lines}");
+    }
+}
+
+const THREE_SENDS: &str = "0 ok send [[:send 1 [10 :a]]]
+    0 ok send [[:send 1 [12 :b]]]
+    0 ok send [[:send 1 [13 :c]]]";
+const ALL_READ: &str = "9 ok poll [[:poll {1 [[10 :a] [12 :b] [13 :c]]}]]";
+
+#[test]
+fn a_poll_gets_the_entries_that_were_sent_and_no_others() {
+    let cases = [
+        ("valid", ""),
+        (
+            "diverged",
+            "1 ok send [[:send 1 [12 :d]]]\n2 ok poll [[:poll {1 [[12 :d]]}]]",
+        ),
+        ("valid", "1 info send [[:send 1 [12 :d]]]"),
+        ("duplicated", "9 ok poll [[:poll {1 [[14 :a]]}]]"),
+        ("unexpected", "9 ok poll [[:poll {1 [[14 :d]]}]]"),
+        (
+            "valid",
+            "1 info send [[:send 1 :d]]\n9 ok poll [[:poll {1 [[14 :d]]}]]",
+        ),
+        (
+            "aborted-read",
+            "1 fail send [[:send 1 :d]]\n9 ok poll [[:poll {1 [[14 :d]]}]]",
+        ),
+        (
+            "future-read",
+            "9 ok poll [[:poll {1 [[14 :d]]}]]\n1 ok send [[:send 1 [14 :d]]]",
+        ),
+        (
+            "precommitted-read",
+            "1 ok txn [[:send 2 [0 :d]] [:poll {2 [[0 :d]]}]]",
+        ),
+        ("unknown", "1 ok poll [[:poll {1 7}]]"),
+    ];
+    assert_cases(&Value::Null, &format!("{THREE_SENDS}\n{ALL_READ}"), &cases);
+}
+
+#[test]
+fn a_reader_goes_on_where_its_last_committed_poll_ended() {
+    let start = format!("{THREE_SENDS}\n{ALL_READ}\n1 ok poll [[:poll {{1 [[10 :a]]}}]]");
+    let cases = [
+        (
+            "valid",
+            "1 ok poll [[:poll {1 [[12 :b]]}] [:poll {1 [[13 :c]]}]]",
+        ),
+        ("skipped", "1 ok poll [[:poll {1 [[13 :c]]}]]"),
+        ("skipped", "2 ok poll [[:poll {1 [[10 :a] [13 :c]]}]]"),
+        ("read-went-back", "1 ok poll [[:poll {1 [[10 :a]]}]]"),
+        (
+            "read-went-back",
+            "2 ok poll [[:poll {1 [[12 :b]]}] [:poll {1 [[12 :b]]}]]",
+        ),
+        (
+            "valid",
+            "1 fail txn [[:poll {1 [[12 :b]]}]]\n1 ok txn [[:poll {1 [[12 :b]]}]]",
+        ),
+        (
+            "skipped",
+            "1 fail txn [[:poll {1 [[12 :b]]}]]\n1 ok txn [[:poll {1 [[13 :c]]}]]",
+        ),
+        (
+            "skipped",
+            "1 ok assign [1 2]\n1 ok poll [[:poll {1 [[13 :c]]}]]",
+        ),
+        (
+            "valid",
+            "1 ok assign [2]\n1 ok assign [1]\n1 ok poll [[:poll {1 [[13 :c]]}]]",
+        ),
+        // The product may move a subscriber between two operations, but not within one.
+        (
+            "valid",
+            "1 ok subscribe [1]\n1 ok poll [[:poll {1 [[13 :c]]}]]",
+        ),
+        (
+            "skipped",
+            "1 ok subscribe [1]\n1 ok poll [[:poll {1 [[10 :a] [13 :c]]}]]",
+        ),
+    ];
+    assert_cases(&Value::Null, &start, &cases);
+}
+
+#[test]
+fn without_seeks_some_reader_must_get_each_entry() {
+    let cases = [
+        ("lost", "1 ok poll [[:poll {1 [[12 :b] [13 :c]]}]]"),
+        ("lost", "1 ok poll [[:poll {1 [[10 :a] [12 :b]]}]]"),
+        ("unknown", ""),
+    ];
+    assert_cases(&Value::Null, THREE_SENDS, &cases);
+}
+
+#[test]
+fn positions_rise_within_a_process_and_if_promised_in_real_time() {
+    let sends = |second: &str| {
+        format!(
+            "0 ok send [[:send 1 [5 :a]]]\n{second} ok send [[:send 1 [4 :b]]]\n9 ok poll [[:poll {{1 [[4 :b] [5 :a]]}}]]"
+        )
+    };
+    let linearizable = json!({"linearizable": true});
+    assert_eq!(judged(&Value::Null, &sends("0")), "send-went-back");
+    assert_eq!(judged(&Value::Null, &sends("1")), "valid");
+    assert_eq!(judged(&linearizable, &sends("1")), "send-went-back");
+    assert_eq!(judged(&linearizable, &sends("+1")), "valid");
+}
+
+#[test]
+fn transactions_do_not_read_from_each_other() {
+    let cycle = "0 ok txn [[:send 1 [0 :a]] [:poll {2 [[0 :b]]}]]
+        +1 ok txn [[:send 2 [0 :b]] [:poll {1 [[0 :a]]}]]";
+    assert_eq!(judged(&Value::Null, cycle), "causality-cycle");
+    assert_eq!(judged(&json!({"allow_cycles": true}), cycle), "valid");
+}
+
+#[test]
+fn a_reader_gets_all_from_its_seek_on_and_notices_are_true() {
+    let cases = [
+        ("valid", "1 ok poll [[:poll {1 [[12 :b] [13 :c]]} {1 20}]]"),
+        ("skipped", "1 ok poll [[:poll {1 [[13 :c]]}]]"),
+        ("read-went-back", "1 ok poll [[:poll {1 [[10 :a]]}]]"),
+        ("false-progress", "1 ok poll [[:poll {1 [[12 :b]]} {1 13}]]"),
+        (
+            "read-went-back",
+            "1 ok poll [[:poll {1 [[12 :b] [13 :c]]} {1 12}]]",
+        ),
+        (
+            "unknown",
+            "1 ok poll [[:poll {1 [[12 :b]]}]]\n1 ok poll [[:poll {}]]",
+        ),
+    ];
+    assert_cases(
+        &Value::Null,
+        &format!("{THREE_SENDS}\n1 ok seek {{1 11}}"),
+        &cases,
+    );
+}
+
+#[test]
+fn a_trim_excuses_only_earlier_entries_and_only_if_the_product_skips_them() {
+    let after = |trim: &str| {
+        format!("{THREE_SENDS}\n1 ok seek {{1 1}}\n{trim}\n1 ok poll [[:poll {{1 [[13 :c]]}}]]")
+    };
+    let skips = json!({"skips_trimmed": true});
+    assert_eq!(judged(&skips, &after("2 info trim 13")), "valid");
+    assert_eq!(judged(&skips, &after("2 ok trim 12")), "skipped");
+    assert_eq!(judged(&skips, &after("2 fail trim 13")), "skipped");
+    assert_eq!(judged(&Value::Null, &after("2 ok trim 13")), "skipped");
+}
+
+#[test]
+fn a_batch_arrives_in_one_poll() {
+    let start = "0 ok send [[:send 1 [5 :a]] [:send 1 [5 :b]]]\n1 ok seek {1 1}";
+    let cases = [
+        ("valid", "1 ok poll [[:poll {1 [[5 :a] [5 :b]]}]]"),
+        ("split-batch", "1 ok poll [[:poll {1 [[5 :b]]}]]"),
+    ];
+    assert_cases(&Value::Null, start, &cases);
+}
+
+/// Jepsen's text format has no times, so only EDN is tried.
+#[test]
+fn an_entry_is_lost_if_a_final_reader_has_long_polled_for_it() {
+    for (last_poll, verdict) in [("ok", Verdict::Invalid), ("fail", Verdict::Unknown)] {
+        let text = history(&format!(
+            "{THREE_SENDS}
+            1 ok seek {{1 11}}
+            1 ok poll [[:poll {{1 [[12 :b]]}}]]
+            wait
+            1 {last_poll} poll [[:poll {{}}]]"
+        ));
+        let (history, meta) = (
+            format::read(text.as_bytes(), Format::Edn).unwrap(),
+            Meta::default(),
+        );
+        let result = judge(
+            &*registry::checker("stream", &Value::Null).unwrap(),
+            &history,
+            &meta,
+        );
+        assert_eq!(result.verdict, verdict);
+        let input = CheckInput::of_history(&history, &meta);
+        let verified = registry::verify(&Value::Null, &input, &result);
+        assert_eq!(
+            verified,
+            vec![Verification::Confirmed; usize::from(verdict == Verdict::Invalid)]
+        );
+    }
+}
