@@ -401,6 +401,27 @@ impl WrittenStep {
         self.assert.is_some() || (self.compares() && self.expect.is_none())
     }
 
+    /// The step as it is made beside a fault. A question may then get any answer, and another outcome of any other
+    /// step ends the steps without being a failure.
+    #[must_use]
+    pub fn without_assertion(self) -> Self {
+        let is_question = self.ask.is_some() || self.shell.is_some();
+        Self {
+            expect: is_question
+                .then_some(Expected::Any)
+                .or(self.assert)
+                .or(self.expect),
+            assert: None,
+            status: None,
+            matches: None,
+            shows: None,
+            lacks: None,
+            equals: None,
+            from: None,
+            ..self
+        }
+    }
+
     /// The outcomes with which the steps go on.
     pub fn expected(&self) -> Expected {
         let usual = match self.status {

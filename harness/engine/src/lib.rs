@@ -9,7 +9,7 @@
 //! - A [`RunRequest`](request::RunRequest) describes one run, and [`run::PreparedRun`] validates and makes it.
 //! - A [`checkout`] that a request names is resolved and built once. Later runs know only its [`builds`].
 //!   Likewise, a product's [`image`] is pinned to its digest once.
-//! - A [`Pool`](pool::Pool) makes the runs of a [`Series`](pool::Series) side by side: a [`campaign`], the [`tries`] of
+//! - A [`Pool`](pool::Pool) makes the runs of a series side by side: a [`campaign`], the [`tries`] of
 //!   a scenario or of a [`recorded`] run, a search for a smaller run ([`shrink`]), or one for defects ([`explore`]).
 //! - A [`sweep`] makes a run for each crash point, on saved clusters in one lab.
 //! - [`options`] declares and validates what a run takes, [`lab`] provides its nodes, and [`results`] finds and groups stored runs.
@@ -23,7 +23,7 @@
 //!
 //! | subject | modules |
 //! | --- | --- |
-//! | what all others use | `failure`, `observer`, `paths`, `builds`, `changed_lines`, `paired`, `elevate`, `secrets` |
+//! | what all others use | `failure`, `observer`, `paths`, `builds`, `changed_lines`, `paired`, `steps`, `elevate`, `secrets` |
 //! | what a run is to do | `lab`, `options`, `request`, `image`, `checkout` |
 //! | stored results, and the formats of files | `results`, `schema`, `system_file` |
 //! | one run | `run`, `effects`, `registry` |
@@ -60,6 +60,7 @@ pub mod schema;
 mod secrets;
 pub mod shrink;
 pub mod source;
+mod steps;
 mod stored_campaign;
 pub mod sweep;
 pub mod system_file;

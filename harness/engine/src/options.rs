@@ -17,7 +17,7 @@ use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_run::conduct::SingleStart;
 use harness_workloads::{
-    systems::{Configured, SystemDescriptor, from_file, offer::SystemOffer},
+    systems::{Configured, SystemDescriptor, offer::SystemOffer},
     workload::{
         self, Workload, WorkloadDescriptor,
         membership::{self, ChangeName, NamedChange, data},
@@ -259,9 +259,7 @@ impl RunConfig {
     /// Rejects a membership workload with too few nodes or clients.
     pub fn check_nodes(&self, names: &[String], lab: Option<&LabSpec>) -> Result<(), Failure> {
         self.single_start(names)?;
-        if let Some(loaded) = from_file::of(self.system) {
-            loaded.definition.check_nodes(names.len())?;
-        }
+        self.offer.check_nodes(names.len())?;
         let Some(parameters) = self.workload.membership() else {
             return Ok(());
         };
@@ -389,11 +387,7 @@ fn initial_meta(
             settings.procedures = own_procedures.into_iter().map(str::to_owned).collect();
         });
     }
-    let of_file = from_file::of(system).map(|loaded| loaded.definition.promise());
-    let mut promise = of_file.unwrap_or_default();
-    promise.fresh_reads = promise
-        .fresh_reads
-        .or(offer.has_fresh_reads.then_some(true));
+    let promise = offer.promise.clone();
     promise.record(values, &system.offered_workloads(), &mut meta)?;
     Ok(meta)
 }

@@ -1,18 +1,32 @@
 //! The tries of one scenario on a change and on its base, in turns, so that both meet the same load.
 //!
 //! The tries are numbered from 0, and such a number is a turn. Two turns, one on each side, are a round.
+//! [`PairedTries::compare`] is the only comparison with a base: `scenario run`, the survey and the search all use it.
 
-use harness_core::rate::Rate;
+use harness_core::{
+    campaign::comparison::{Answer, Comparison},
+    rate::Rate,
+};
 use harness_run::shrink::search::Recurrence;
 use serde::{Deserialize, Serialize};
 
+mod evidence;
+
+pub use self::evidence::Level;
+
 /// The base and the change. This is also the number of turns in a round.
 pub const SIDES: usize = 2;
-/// The most tries that a side gets, however often they fail.
-const MAX_TRIES: usize = 20;
-/// A side gets this many tries at first, and this many more for each failure. A failure that comes less often than
-/// once in this many tries would not be decided within [`MAX_TRIES`], so further tries would be wasted.
-const TRIES_PER_FAILURE: usize = 4;
+/// The rounds that a scenario gets before its first failure.
+const FIRST_ROUNDS_OF_SCENARIO: usize = 4;
+/// Each failure earns this many more rounds, so the tries go on while about one in this many fails.
+const ROUNDS_PER_FAILURE: usize = 6;
+/// Enough to decide a failure that comes in a fifth of the tries.
+const MAX_ROUNDS: usize = 60;
+
+/// The number of turns that this many failures justify.
+pub fn turns_after(first_rounds: usize, failures: usize) -> usize {
+    SIDES * MAX_ROUNDS.min(first_rounds + ROUNDS_PER_FAILURE * failures)
+}
 
 pub fn round_of_turn(turn: usize) -> u64 {
     (turn / SIDES) as u64
@@ -31,6 +45,13 @@ impl Side {
             Self::Base
         } else {
             Self::Change
+        }
+    }
+
+    fn other(self) -> Self {
+        match self {
+            Self::Base => Self::Change,
+            Self::Change => Self::Base,
         }
     }
 
@@ -77,9 +98,34 @@ impl PairedTries {
         self.0.iter().enumerate().filter(is_undecided).count()
     }
 
-    /// Pairs each judged try with the change with a try that the base has passed, and says whether the first failed.
+    /// Whether the change has introduced a failure that it has shown.
+    pub fn compare(&self, level: Level) -> Comparison {
+        let (change, base) = (self.rate(Side::Change), self.rate(Side::Base));
+        let answer = if base.seen > 0 {
+            Answer::AlsoOnBase
+        } else if self.blames(Side::Change, level) {
+            Answer::Introduced
+        } else {
+            Answer::Undecided
+        };
+        Comparison::new(answer, change, base)
+    }
+
+    /// The same for the failure of a scenario, which the change may also have fixed.
+    pub fn compare_scenario(&self) -> Comparison {
+        let level = Level::alone(false);
+        let mut comparison = self.compare(level);
+        if self.blames(Side::Base, level) {
+            comparison.answer = Answer::Fixed;
+        } else if comparison.change.seen == 0 {
+            comparison.answer = Answer::Undecided;
+        }
+        comparison
+    }
+
+    /// Pairs each judged try of this side with a try that the other has passed, and says whether the first failed.
     /// As in [`Self::rate`], a try counts only when all tries before it have ended.
-    pub fn rounds_that_base_passed(&self) -> impl Iterator<Item = bool> {
+    fn rounds_against(&self, suspect: Side) -> impl Iterator<Item = bool> {
         let of_side = |side| {
             let in_order = self.0.iter().map_while(|outcome| *outcome).enumerate();
             in_order.filter_map(move |(turn, outcome)| {
@@ -88,9 +134,9 @@ impl PairedTries {
                     .then_some(outcome == Recurrence::Reproduced)
             })
         };
-        let passes = of_side(Side::Base).take_while(|has_failed| !has_failed);
+        let passes = of_side(suspect.other()).take_while(|has_failed| !has_failed);
         passes
-            .zip(of_side(Side::Change))
+            .zip(of_side(suspect))
             .map(|(_, has_failed)| has_failed)
     }
 
@@ -110,7 +156,7 @@ impl PairedTries {
     /// The number of turns that the failures so far justify for a scenario.
     pub fn turns(&self) -> usize {
         let failures = self.rate(Side::Base).seen + self.rate(Side::Change).seen;
-        SIDES * MAX_TRIES.min(TRIES_PER_FAILURE * (failures + 1))
+        turns_after(FIRST_ROUNDS_OF_SCENARIO, failures)
     }
 
     /// How often the decided tries of this side failed.
@@ -141,39 +187,7 @@ impl PairedTries {
 
 #[cfg(test)]
 mod tests {
-    use harness_core::campaign::comparison::{Answer, Comparison};
-
     use super::*;
-
-    /// The exact probability of "introduced", for these rates of failure on the base and the change.
-    fn blamed(tries: &PairedTries, rates: [f64; 2], is_old: bool) -> f64 {
-        let turn = tries.next_turn(&[]);
-        let after = |outcome| {
-            let mut tries = tries.clone();
-            tries.record(turn, outcome);
-            blamed(&tries, rates, is_old)
-        };
-        match Comparison::of_finding(tries.rate(Side::Change), tries.rate(Side::Base), is_old)
-            .answer
-        {
-            Answer::Introduced => 1.0,
-            Answer::Undecided if turn < tries.turns() => {
-                let rate = rates[turn % 2];
-                rate * after(Recurrence::Reproduced) + (1.0 - rate) * after(Recurrence::Missed)
-            }
-            _ => 0.0,
-        }
-    }
-
-    #[test]
-    fn an_old_race_is_seldom_blamed_and_a_new_defect_mostly() {
-        let blamed = |rates, is_old| blamed(&PairedTries::default(), rates, is_old);
-        for rate in [0.2, 0.3, 0.4] {
-            assert!(blamed([rate, rate], false) < 0.01, "{rate}");
-        }
-        assert!(blamed([0.3, 0.3], true) < 0.002);
-        assert!(blamed([0.0, 0.5], false) > 0.88);
-    }
 
     #[test]
     fn tries_that_are_running_or_unknown_prove_nothing() {
@@ -197,7 +211,7 @@ mod tests {
                     .map(|mark| Some(outcomes[".x?".find(mark)?]))
                     .collect(),
             );
-            let found = Comparison::of_scenario(tries.rate(Side::Change), tries.rate(Side::Base));
+            let found = tries.compare_scenario();
             assert_eq!(found.answer, expected, "{turns}");
         }
     }

@@ -6,6 +6,8 @@ use std::path::{Component, Path, PathBuf};
 pub const CAMPAIGN_PLAN: &str = "plan.json";
 /// The state of an exploration's search, in the exploration's folder.
 pub const SEARCH_STATE: &str = "search.json";
+/// What became of each situation of an exploration's survey.
+pub const SURVEY_REPORT: &str = "survey.json";
 /// The results of the runs that replay an exploration's findings, in the exploration's folder.
 pub const EXPLORATION_TRIES: &str = "tries";
 

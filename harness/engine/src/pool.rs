@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! let pool = Pool::open(Labs::of(simulated, lab_file)?, jobs)?;      // may start again under sudo
-//! pool.drive(&mut series, budget)?;
+//! pool.run_series(&mut series, budget)?;
 //! pool.close()?;
 //! ```
 //!
@@ -31,15 +31,15 @@ use harness_workloads::systems::catalog;
 
 pub mod child;
 mod load;
-mod series;
+mod released;
+pub(crate) mod series;
 pub mod slots;
 
 use crate::{elevate, failure::Failure, observer};
 pub(crate) use child::ChildEnd;
 pub use child::Finished;
 use load::{JobLimit, LoadSample};
-pub(crate) use series::ClassifiedSeries;
-pub use series::Series;
+pub use released::Series;
 use slots::Claim;
 
 pub const MAX_JOBS: usize = 64;

@@ -172,9 +172,13 @@ impl PreparedRun {
         self.checkout
     }
 
-    /// A run on a lab that is chosen already. The request names no scenario or configuration file.
-    pub(crate) fn on_lab(request: &RunRequest, lab: LabSpec) -> Result<Self, Failure> {
-        Self::validate(request, request.values()?, false, None, Some(lab))
+    /// A run on a lab that is chosen already. The request names no file, and the scenario has no options.
+    pub(crate) fn on_lab(
+        request: &RunRequest,
+        scenario: Option<NamedScenario>,
+        lab: LabSpec,
+    ) -> Result<Self, Failure> {
+        Self::validate(request, request.values()?, false, scenario, Some(lab))
     }
 
     fn validate(

@@ -19,7 +19,7 @@ mod steps;
 use crate::{
     failure::Failure,
     observer,
-    pool::{Finished, Pool, Series},
+    pool::{ChildEnd, Pool, series::Series},
     recorded::{JudgedTry, RecordedRunChoice, version_differences},
     request::RunRequest,
 };
@@ -74,7 +74,7 @@ pub fn shrink(
         failures_in_a_row: 0,
     };
     session.resume();
-    pool.drive(&mut session, Some(options.budget))?;
+    pool.run_series(&mut session, Some(options.budget))?;
     let ShrinkSession {
         search, journal, ..
     } = session;
@@ -165,7 +165,8 @@ impl Series for ShrinkSession<'_> {
         Some((proposal, request))
     }
 
-    fn record(&mut self, proposal: Proposal, end: Finished) -> Result<(), Failure> {
+    fn record(&mut self, proposal: Proposal, child: ChildEnd) -> Result<(), Failure> {
+        let end = child.finished;
         // A try that was cut short says nothing about its candidate.
         if end.exit == Exit::Interrupted {
             return Ok(());

@@ -41,6 +41,7 @@ mod point;
 mod repair;
 mod request;
 mod support;
+mod swept;
 mod trace;
 
 use self::{

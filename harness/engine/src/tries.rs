@@ -245,7 +245,7 @@ pub fn run_all_signed(
         .map(|(tries, round)| tries.request(*round))
         .collect();
     let mut ended = Vec::new();
-    let ends = pool.run_all_classified("scenario", &requests, &mut |index, child| {
+    let ends = pool.run_listed("scenario", &requests, &mut |index, child| {
         let (scenario, round) = planned[index];
         let is_only_scenario = planned
             .iter()

@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError};
 use harness_checkers::{membership::RestRule, service::ServiceBounds};
-use harness_config::options::OptionError;
+use harness_config::{options::OptionError, yaml::YamlError};
 use harness_core::{
     meta::{
         Meta, ProcessExit,
@@ -33,6 +33,7 @@ use crate::{
     check::{interface::Interface, tour},
     client::Clients,
     holdings::Holdings,
+    promise::Promise,
     replicas::ReplicatedDatabase,
     workload::Workload,
 };
@@ -371,6 +372,30 @@ pub trait System: Send + Sync {
     /// invalid, and otherwise a warning.
     fn has_fresh_reads(&self) -> bool {
         false
+    }
+
+    /// What the product promises about its data, unless options say otherwise.
+    #[doc(hidden)]
+    fn promise(&self) -> Promise {
+        Promise::default()
+    }
+
+    /// Whether a single write is slow, as when a program starts for it.
+    #[doc(hidden)]
+    fn has_slow_writes(&self) -> bool {
+        false
+    }
+
+    /// The size of the smallest cluster in which all its processes run.
+    #[doc(hidden)]
+    fn fewest_nodes(&self) -> usize {
+        1
+    }
+
+    /// Refuses a cluster of a size that its processes do not fit.
+    #[doc(hidden)]
+    fn check_nodes(&self, _count: usize) -> Result<(), YamlError> {
+        Ok(())
     }
 
     /// Where its HTTP API listens on this node, for a workload that brings its own client. `None` if it has no such API.

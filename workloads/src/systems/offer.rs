@@ -1,14 +1,18 @@
 //! What a configured system offers, as one value that needs no nodes.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use harness_capabilities::Capabilities;
 use harness_checkers::service::ServiceBounds;
+use harness_config::yaml::YamlError;
 use harness_core::meta::record::requests::RequestRules;
 use harness_lab::doctor::SystemNeeds;
 
 use super::{Configured, GoNeeds, OptionValues, System, SystemTiming};
-use crate::procedures::{self, wrong};
+use crate::{
+    procedures::{self, wrong},
+    promise::Promise,
+};
 
 /// The words of `needs` that every system knows, each with what a system lacks without it.
 pub const FEATURES: [(&str, &str); 6] = [
@@ -22,6 +26,8 @@ pub const FEATURES: [(&str, &str); 6] = [
 
 #[derive(Clone)]
 pub struct SystemOffer {
+    /// The system without nodes.
+    system: Arc<dyn System>,
     pub capabilities: Capabilities,
     pub timing: Option<SystemTiming>,
     pub request_rules: RequestRules,
@@ -32,7 +38,9 @@ pub struct SystemOffer {
     pub needs: Option<SystemNeeds>,
     pub go_needs: Option<GoNeeds>,
     pub has_clients: bool,
-    pub has_fresh_reads: bool,
+    pub has_slow_writes: bool,
+    pub promise: Promise,
+    pub fewest_nodes: usize,
     pub has_holdings: bool,
     /// Whether a cluster can be saved and restored.
     pub can_restore: bool,
@@ -48,12 +56,18 @@ pub struct SystemOffer {
 impl Configured {
     #[doc(hidden)]
     pub fn offer(&self) -> SystemOffer {
-        let system = &*self.on(&[]);
+        let shared = self.on(&[]);
+        let system = &*shared;
+        let mut promise = system.promise();
+        if system.has_fresh_reads() {
+            promise.fresh_reads.get_or_insert(true);
+        }
         let copies = system.save_restore();
         let lacking = |known: &'static procedures::ProcedureDescriptor| {
             Some((known.name, known.obstacle(system)?))
         };
         SystemOffer {
+            system: Arc::clone(&shared),
             capabilities: system.capabilities(),
             timing: system.timing(),
             request_rules: system.request_rules(),
@@ -63,7 +77,9 @@ impl Configured {
             needs: system.needs(),
             go_needs: system.go_needs(),
             has_clients: system.has_clients(),
-            has_fresh_reads: system.has_fresh_reads(),
+            has_slow_writes: system.has_slow_writes(),
+            promise,
+            fewest_nodes: system.fewest_nodes(),
             has_holdings: system.holdings().is_some(),
             can_restore: copies.is_some(),
             gains_by_restoring: copies.is_some_and(|copies| copies.saves_time()),
@@ -77,6 +93,11 @@ impl Configured {
 impl SystemOffer {
     pub fn has(&self, feature: &str) -> bool {
         self.features.get(feature) == Some(&true)
+    }
+
+    /// Refuses a cluster of a size that the system's processes do not fit.
+    pub fn check_nodes(&self, count: usize) -> Result<(), YamlError> {
+        self.system.check_nodes(count)
     }
 
     /// The most voters that a cluster can have. It is `usize::MAX` if every member votes.

@@ -89,7 +89,7 @@ impl ChecksFlag {
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("change").args(["only", "op"]))]
 pub struct ChangeFlags {
-    /// The change: join, failed-join, remove, form (a cluster's first start), restart, a procedure such as recover, or a tour.
+    /// The change: join, failed-join, remove, form (a cluster's first start), restart, a procedure such as recover, or a check.
     /// join:NODE takes the token from that member, and restart:NODE restarts that member
     #[arg(of_run())]
     only: Option<String>,

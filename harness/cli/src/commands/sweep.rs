@@ -151,7 +151,7 @@ fn print_plan(
     terminal::print(&match named {
         [] => format!(
             "points: from a trace of the {} on the lab",
-            head.operation()
+            head.change_name()
         ),
         _ => format!("points: {}", named.join(", ")),
     });

@@ -46,7 +46,7 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
         for line in remarks(head, traced) {
             terminal::eprint(&line);
         }
-        if has_intended_outcome(head.operation(), &traced.outcome) {
+        if has_intended_outcome(head.change_name(), &traced.outcome) {
             Exit::Valid
         } else {
             Exit::Unknown
@@ -88,7 +88,7 @@ fn print_table(traced: &OperationTrace) {
 fn print_json(head: &SweepHead, traced: &OperationTrace) {
     let about = json!({
         "format_version": crate::json::FORMAT_VERSION, "system": head.system, "system_versions": head.system_versions,
-        "op": head.operation(), "members": head.members, "pattern": head.pattern, "nodes": traced.nodes,
+        "op": head.change_name(), "members": head.members, "pattern": head.pattern, "nodes": traced.nodes,
         "outcome": traced.outcome, "took_ms": traced.took_ns.map(ms),
         "watched": traced.functions, "idle": traced.idle,
     });
@@ -117,7 +117,7 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
     let mut lines = vec![
         format!(
             "{} on {}: {}{took}{why}",
-            head.operation(),
+            head.change_name(),
             of.join(", "),
             traced.outcome.end
         ),
@@ -147,10 +147,10 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
             }
         }
     }
-    if !has_intended_outcome(head.operation(), &traced.outcome) {
+    if !has_intended_outcome(head.change_name(), &traced.outcome) {
         lines.push(format!(
             "the {} had an unexpected outcome; the trace shows what happened instead",
-            head.operation()
+            head.change_name()
         ));
     }
     lines

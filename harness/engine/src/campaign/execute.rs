@@ -15,7 +15,7 @@ use super::plan;
 use crate::{
     explore,
     failure::Failure,
-    pool::{Finished, Labs, Pool, Series},
+    pool::{ChildEnd, Labs, Pool, series::Series},
     request::RunRequest,
     results::signatures::command_line,
     stored_campaign::{
@@ -41,7 +41,7 @@ pub fn execute(campaign: &mut StoredCampaign, pool: &Pool, labs: Labs) -> Result
     }
     let mut scheduler = Scheduler::new(campaign, labs);
     let budget = scheduler.recorder.left_ms().map(Duration::from_millis);
-    let outcome = pool.drive(&mut scheduler, budget);
+    let outcome = pool.run_series(&mut scheduler, budget);
     scheduler.recorder.campaign.plan.spent_ms = scheduler.recorder.spent_ms();
     scheduler.recorder.campaign.plan.state = if scheduler.ended == scheduler.planned {
         CampaignState::Complete
@@ -112,7 +112,8 @@ impl Series for Scheduler<'_> {
         Some((run, request.with("results", results)))
     }
 
-    fn record(&mut self, run: CampaignRun, end: Finished) -> Result<(), Failure> {
+    fn record(&mut self, run: CampaignRun, child: ChildEnd) -> Result<(), Failure> {
+        let end = child.finished;
         // A run that was cut short says nothing about rates; resuming makes it again.
         if end.was_cut {
             return Ok(());

@@ -59,7 +59,10 @@ enum FileClass {
 impl FileClass {
     fn of(name: &str) -> Self {
         let has_part = |parts: &[&str]| name.split('/').any(|part| parts.contains(&part));
-        if name.ends_with("_test.go") || has_part(&TEST_FOLDERS) {
+        if name.ends_with("_test.go")
+            || has_part(&TEST_FOLDERS)
+            || has_part(&[harness_workloads::check::FOLDER])
+        {
             Self::Test
         } else if Self::is_source(name) {
             Self::Source

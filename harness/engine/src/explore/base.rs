@@ -5,7 +5,6 @@
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `evidence` | decides whether the tries of a case blame the change |
 //! | `schedule` | chooses the next try, and `share` limits the time of each class of tries |
 //! | `clues` | reads from a failing run what makes its tries shorter |
 //! | `line_counts` | says whether the change touches a failure |
@@ -23,7 +22,6 @@ use harness_run::{load::load_faults, shrink::search::Recurrence, unformed};
 use serde::{Deserialize, Serialize};
 
 pub mod clues;
-mod evidence;
 pub mod line_counts;
 pub mod schedule;
 pub mod share;
@@ -35,10 +33,10 @@ pub(super) mod tests;
 pub mod unknown;
 pub mod variants;
 
-use self::{clues::Clues, evidence::Level};
+use self::clues::Clues;
 use super::{finding::SearchFinding, trial::Trial};
 use crate::{
-    paired::{PairedTries, Side},
+    paired::{Level, PairedTries, Side},
     pool::Finished,
     recorded::JudgedTry,
 };
@@ -59,7 +57,7 @@ pub struct Case {
     pub fault_kinds: BTreeSet<String>,
     #[serde(default)]
     pub clues: Clues,
-    /// Set before its first try. Tries without a level are from an older file, and Fisher's test decides them.
+    /// Set before its first try. Tries without a level are from an older file, whose cases shared no total.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     level: Option<Level>,
     /// How many variants of its trial have been started.
@@ -90,15 +88,8 @@ impl Case {
     }
 
     fn compare(&self, is_old: bool) -> Comparison {
-        let (change, base) = (self.tries.rate(Side::Change), self.tries.rate(Side::Base));
-        let mut comparison = Comparison::of_finding(change, base, is_old);
-        match self.level {
-            Some(_) if comparison.answer == Answer::AlsoOnBase => {}
-            Some(level) if level.is_met_by(&self.tries) => comparison.answer = Answer::Introduced,
-            Some(_) => comparison.answer = Answer::Undecided,
-            None => {}
-        }
-        comparison
+        self.tries
+            .compare(self.level.unwrap_or(Level::alone(is_old)))
     }
 }
 

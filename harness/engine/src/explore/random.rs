@@ -4,7 +4,8 @@
 //! vocabulary ──► draw ──► episode ──► run ──► feedback ──► knowledge ──► draw …
 //! ```
 //!
-//! Besides episodes, there are plays and runs of lanes, which `draw_play` draws without feedback.
+//! Besides episodes, there are plays and runs of lanes, which `draw_play` draws without feedback. All consist of the
+//! same `request`s, and `writer` makes a scenario of each.
 //!
 //! 1. The drawn runs know no defect. Functions, log lines, files and states come from the search's own runs, and known
 //!    signatures only decide which findings are not shrunk.
@@ -20,8 +21,10 @@ pub mod knowledge;
 #[cfg(test)]
 mod pinned_tests;
 pub mod play;
+pub mod request;
 #[cfg(test)]
 mod special_tests;
 #[cfg(test)]
 pub mod tests;
 mod weights;
+pub mod writer;

@@ -34,7 +34,7 @@ use super::{
 use crate::{
     failure::Failure,
     paired::Side,
-    pool::{ChildEnd, ClassifiedSeries, Labs, Pool},
+    pool::{ChildEnd, Labs, Pool, series::Series},
     request::RunRequest,
     stored_campaign::{StoredCampaign, recorder::CampaignRecorder},
 };
@@ -135,7 +135,7 @@ pub fn execute_with_overtime(
     }
     explorer.update_demand();
     // The explorer keeps the time itself, since images do not count against its budget.
-    let outcome = pool.drive_classified(&mut explorer, None);
+    let outcome = pool.run_series(&mut explorer, None);
     let stored = explorer.finish();
     outcome.and(stored)
 }
@@ -245,7 +245,7 @@ fn first_free_number(campaign: &StoredCampaign, exploration: &Exploration) -> us
     }
 }
 
-impl ClassifiedSeries for Explorer<'_> {
+impl Series for Explorer<'_> {
     type Key = ExplorerTask;
 
     fn next(&mut self, running: &[&ExplorerTask]) -> Option<(ExplorerTask, RunRequest)> {

@@ -82,7 +82,7 @@ impl Trial {
     /// `None` if the trial cannot run on this system and lab.
     pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
         match self {
-            Self::Episode(episode) => vocabulary.scenario(episode),
+            Self::Episode(episode) => episode.scenario(vocabulary),
             Self::Play(play) => play.scenario(vocabulary),
             Self::Walk(walk) => walk.scenario(vocabulary),
             Self::Interrupted(check) => check.scenario(vocabulary),

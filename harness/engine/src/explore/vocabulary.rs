@@ -12,7 +12,7 @@ use std::{
 
 use harness_core::membership::FailBy;
 use harness_nemesis::fault::options::PROCESS;
-use harness_workloads::{check::Catalog, scenario::ScenarioFile, systems::offer::SystemOffer};
+use harness_workloads::{check::Catalog, systems::offer::SystemOffer};
 use rand::{Rng, RngCore, seq::IndexedRandom as _};
 use serde_json::Value;
 
@@ -40,8 +40,8 @@ use self::{
     kinds::DEFAULT_FAULTS,
     procedure::NamedProcedure,
 };
-use super::random::episode::{DrawnChange, Episode, PLAIN_SETTING, Victim};
-use crate::run::PreparedRun;
+use super::random::episode::{Episode, PLAIN_SETTING, Victim};
+use crate::{explore::random::request::Request, run::PreparedRun};
 
 /// The members that a cluster starts with, if the lab has enough nodes. Three is the fewest that tolerate a fault.
 const USUAL_INITIAL_MEMBERS: usize = 3;
@@ -180,28 +180,28 @@ impl Vocabulary {
     }
 
     /// Every change that the search may request for this node, whether or not the node is a member.
-    pub fn changes_of(&self, node: usize) -> impl Iterator<Item = DrawnChange> {
+    pub fn changes_of(&self, node: usize) -> impl Iterator<Item = Request> {
         let mut changes = Vec::new();
         if self.has_changes {
-            changes.extend([DrawnChange::Join(node, None), DrawnChange::Remove(node)]);
+            changes.extend([Request::Join(node, None), Request::Remove(node)]);
             if self.offer.can_leave() {
-                changes.push(DrawnChange::Leave(node));
+                changes.push(Request::Leave(node));
             }
-            changes.push(DrawnChange::ForceRemove(node));
+            changes.push(Request::ForceRemove(node));
             changes.extend(self.failed_joins_of(node));
         }
         let is_drawn = |it: &&NamedProcedure| !it.is_for_survey() || self.given_change.is_some();
         let procedures = self.procedures.iter().filter(is_drawn);
-        changes.extend(procedures.map(|procedure| DrawnChange::Procedure(node, *procedure)));
+        changes.extend(procedures.map(|procedure| Request::Procedure(node, *procedure)));
         if let Some(given) = self.given_change {
-            changes.retain(|change| given.allows(*change));
+            changes.retain(|change| given.allows(change));
         }
         changes.into_iter()
     }
 
-    fn failed_joins_of(&self, node: usize) -> impl Iterator<Item = DrawnChange> {
+    fn failed_joins_of(&self, node: usize) -> impl Iterator<Item = Request> {
         let ways = self.join_failures.iter();
-        ways.map(move |fail_by| DrawnChange::Join(node, Some(*fail_by)))
+        ways.map(move |fail_by| Request::Join(node, Some(*fail_by)))
     }
 
     /// Draws whether a fault of this kind targets a single process, and which. Returns the kind with that option.
@@ -220,20 +220,5 @@ impl Vocabulary {
             .filter(|narrowed| self.fits(narrowed, target))
             .collect();
         fitting.choose(rng).map_or(kind, String::as_str).to_owned()
-    }
-
-    /// The episode as a scenario, still without the conditions that say when it has failed. `None` if the vocabulary
-    /// does not offer the episode.
-    pub fn scenario(&self, episode: &Episode) -> Option<ScenarioFile> {
-        if !self.offers(episode) {
-            return None;
-        }
-        let setting = self.setting(episode)?;
-        Some(ScenarioFile {
-            title: episode.describe(&self.nodes),
-            options: setting.options.clone(),
-            steps: episode.steps(setting.initial, &self.nodes),
-            ..ScenarioFile::default()
-        })
     }
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use harness_core::campaign::{CampaignPlan, CampaignRun};
-use harness_report::{campaign::page, number, text};
+use harness_report::{number, text};
 use harness_run::{
     files,
     load::LoadedRun,
@@ -272,8 +272,7 @@ impl Exporter<'_> {
             Failure::usage(format!("the campaign cannot be read without its secrets: {failure}; a marked value, or a text of --redact, must not be a word that the files' format uses"))
         })?;
         let summary = copy.write_reports_with("")?;
-        let page = page::render(&summary, &|_| None)
-            .map_err(|error| Failure::because("the page cannot be made", &error))?;
+        let page = copy.page(&summary, &|_| None, "")?;
         let notes = self.all_notes();
         let mut markdown = fs::read_to_string(folder.join(SUMMARY)).map_err(temporary_failure)?;
         markdown += "\n### The exported files\n\n";

@@ -13,7 +13,7 @@ use harness_config::{
 use harness_core::{sync::Lock, text::Position};
 use harness_lab::inventory;
 use harness_run::scenario::{Scenario, unknown};
-use harness_workloads::systems;
+use harness_workloads::{scenario::ScenarioFile, systems};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -26,7 +26,7 @@ use crate::{
 /// Name and text of each file in `workloads/scenarios`.
 pub const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 /// The default `time-limit` of a scenario with steps, whose load ends with the last one.
-const STEPS_TIME_LIMIT: &str = "10m";
+pub(crate) const STEPS_TIME_LIMIT: &str = "10m";
 /// Options that only the command line may give.
 const NOT_IN_FILES: [&str; 3] = ["scenario", "variant", "results"];
 
@@ -94,6 +94,16 @@ impl NamedScenario {
         Ok(Self {
             source: source.to_owned(),
             scenario,
+            layers: Arc::default(),
+        })
+    }
+
+    /// A scenario that the engine has written, and that has no file yet.
+    pub(crate) fn of_written(source: &str, file: &ScenarioFile) -> Result<Self, Failure> {
+        let text = serde_yaml::to_string(file).map_err(Failure::harness_of)?;
+        Ok(Self {
+            source: source.to_owned(),
+            scenario: Scenario::parse(Document::from_text(source, &text)?)?,
             layers: Arc::default(),
         })
     }

@@ -56,6 +56,13 @@ impl ChosenSystem {
         from_file::of(self.descriptor).map_or(self.descriptor.name, |loaded| &loaded.key)
     }
 
+    /// The folders of the user's checks.
+    pub(crate) fn check_folders(&self) -> Vec<PathBuf> {
+        let mut pairs = self.arguments.as_chunks().0.iter();
+        let given = pairs.find(|[flag, _]| flag.trim_start_matches('-') == declared::CHECKS);
+        check_folders(self.descriptor, given.map(|[_, folders]| folders.as_str()))
+    }
+
     /// Whether its clusters can be saved and restored, as `sweep` and `trace --only` need.
     fn can_restore(&self) -> bool {
         self.configured.offer().can_restore
@@ -80,10 +87,14 @@ pub(super) fn register_checks(
     system: &SystemDescriptor,
     values: &Values,
 ) -> Result<Vec<PathBuf>, Failure> {
-    let given = BuildPaths::parse(values.text(declared::CHECKS).unwrap_or_default());
-    let folders = check::folders_of(system, given.map(absolute).into());
+    let folders = check_folders(system, values.text(declared::CHECKS));
     check::tour::register(system, &folders)?;
     Ok(folders)
+}
+
+fn check_folders(system: &SystemDescriptor, given: Option<&str>) -> Vec<PathBuf> {
+    let given = BuildPaths::parse(given.unwrap_or_default());
+    check::folders_of(system, given.map(absolute).into())
 }
 
 fn restorable_systems() -> impl Iterator<Item = &'static str> {

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::{
     Pool,
-    child::{Child, ChildEnd, ChildTask, Finished, POLL},
+    child::{Child, ChildEnd, ChildTask, POLL},
     slots::Claim,
 };
 use crate::{builds::BuildPaths, failure::Failure, observer, request::RunRequest};
@@ -24,7 +24,7 @@ const POLL_WITH_LABS: Duration = Duration::from_millis(50);
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What differs between the commands that make many runs. An error stops the pool.
-pub trait Series {
+pub(crate) trait Series {
     /// Identifies a run while it is being made.
     type Key;
 
@@ -32,17 +32,6 @@ pub trait Series {
     fn next(&mut self, running: &[&Self::Key]) -> Option<(Self::Key, RunRequest)>;
 
     /// Is called once for each run that was started, also if it was cut short.
-    fn record(&mut self, key: Self::Key, end: Finished) -> Result<(), Failure>;
-
-    fn status(&self, running: &[&Self::Key]) -> String;
-}
-
-/// A [`Series`] that also learns the class of each run's failure.
-pub(crate) trait ClassifiedSeries {
-    type Key;
-
-    fn next(&mut self, running: &[&Self::Key]) -> Option<(Self::Key, RunRequest)>;
-
     fn record(&mut self, key: Self::Key, end: ChildEnd) -> Result<(), Failure>;
 
     fn status(&self, running: &[&Self::Key]) -> String;
@@ -54,22 +43,6 @@ pub(crate) trait ClassifiedSeries {
 
     /// Is called for each stretch of time in which a run has built an image, or has waited for one.
     fn record_image_time(&mut self, _time: Duration) {}
-}
-
-impl<S: Series> ClassifiedSeries for S {
-    type Key = <S as Series>::Key;
-
-    fn next(&mut self, running: &[&Self::Key]) -> Option<(Self::Key, RunRequest)> {
-        Series::next(self, running)
-    }
-
-    fn record(&mut self, key: Self::Key, end: ChildEnd) -> Result<(), Failure> {
-        Series::record(self, key, end.finished)
-    }
-
-    fn status(&self, running: &[&Self::Key]) -> String {
-        Series::status(self, running)
-    }
 }
 
 enum Activity<K> {
@@ -101,7 +74,7 @@ impl<K> Slot<'_, K> {
     /// Moves on if its child has exited, and returns whether it has.
     fn poll(
         &mut self,
-        series: &mut impl ClassifiedSeries<Key = K>,
+        series: &mut impl Series<Key = K>,
         level: CancelLevel,
     ) -> Result<bool, Failure> {
         let ended = match &mut self.activity {
@@ -158,11 +131,7 @@ fn is_image_awaited<K>(slots: &mut [Slot<'_, K>]) -> bool {
 }
 
 /// Cuts the runs that the series no longer wants, and reports to it whether the `elapsed` time went into an image.
-fn supervise<S: ClassifiedSeries>(
-    slots: &mut [Slot<'_, S::Key>],
-    series: &mut S,
-    elapsed: Duration,
-) {
+fn supervise<S: Series>(slots: &mut [Slot<'_, S::Key>], series: &mut S, elapsed: Duration) {
     if is_image_awaited(slots) {
         series.record_image_time(elapsed);
     }
@@ -174,7 +143,7 @@ fn supervise<S: ClassifiedSeries>(
 }
 
 /// Gives free slots a run each, until `jobs` runs go on. Returns false if the series has none now.
-fn fill<S: ClassifiedSeries>(
+fn fill<S: Series>(
     slots: &mut [Slot<'_, S::Key>],
     series: &mut S,
     jobs: usize,
@@ -209,16 +178,7 @@ fn best_slot<'a, 'b, K>(
 impl Pool {
     /// Makes the runs of the series until it has no more, or the pool is stopped. When the budget ends, the runs heal
     /// and exit without a verdict. No child is left when this returns.
-    pub fn drive<S: Series>(
-        &self,
-        series: &mut S,
-        budget: Option<Duration>,
-    ) -> Result<(), Failure> {
-        self.drive_classified(series, budget)
-    }
-
-    /// As [`Self::drive`], for a series that asks why a run failed.
-    pub(crate) fn drive_classified<S: ClassifiedSeries>(
+    pub(crate) fn run_series<S: Series>(
         &self,
         series: &mut S,
         budget: Option<Duration>,
@@ -288,20 +248,7 @@ impl Pool {
 
     /// Makes these tries, and calls `on_end` with the index of each that ends. The results are in the requests' order;
     /// those that a stopped pool did not start are missing at the end. `title` begins the status.
-    pub fn run_all(
-        &self,
-        title: &str,
-        requests: &[RunRequest],
-        on_end: &mut dyn FnMut(usize, &Finished),
-    ) -> Result<Vec<Finished>, Failure> {
-        let ends = self.run_all_classified(title, requests, &mut |index, end| {
-            on_end(index, &end.finished);
-        })?;
-        Ok(ends.into_iter().map(|end| end.finished).collect())
-    }
-
-    /// As [`Self::run_all`], with the class of each try's failure.
-    pub(crate) fn run_all_classified(
+    pub(crate) fn run_listed(
         &self,
         title: &str,
         requests: &[RunRequest],
@@ -313,7 +260,7 @@ impl Pool {
             on_end,
             ends: Vec::new(),
         };
-        self.drive_classified(&mut list, None)?;
+        self.run_series(&mut list, None)?;
         Ok(list.ends.into_iter().flatten().collect())
     }
 }
@@ -326,7 +273,7 @@ struct ListedRuns<'a> {
     ends: Vec<Option<ChildEnd>>,
 }
 
-impl ClassifiedSeries for ListedRuns<'_> {
+impl Series for ListedRuns<'_> {
     type Key = usize;
 
     fn next(&mut self, _running: &[&usize]) -> Option<(usize, RunRequest)> {

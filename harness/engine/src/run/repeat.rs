@@ -283,7 +283,7 @@ mod tests {
         // The second run finds the lab up, and does not name its file.
         let mut without_file = request.clone();
         without_file.options.remove("lab");
-        let second = PreparedRun::on_lab(&without_file, first.lab.clone().unwrap()).unwrap();
+        let second = PreparedRun::on_lab(&without_file, None, first.lab.clone().unwrap()).unwrap();
         std::fs::remove_file(path("mine.yaml")).unwrap();
         for run in [first, second] {
             let folder = results::store(top.path()).create("run", 1).unwrap();

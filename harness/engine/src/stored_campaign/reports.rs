@@ -1,6 +1,7 @@
 //! What is made from a campaign's record: its summaries, its page, and its entry in the history of signatures.
 
 use std::{
+    collections::BTreeMap,
     fs::File,
     path::{Path, PathBuf},
 };
@@ -12,14 +13,32 @@ use harness_core::{
 use harness_report::campaign::{CampaignSummary, KnownAs, SignatureHistory, page, text};
 use harness_run::files::{self, FileOwner};
 use rustix::fs::{FlockOperation, flock};
+use serde::Deserialize;
 
 use super::{CAMPAIGNS, HISTORY, StoredCampaign, read_json, write_json};
 use crate::{
     failure::{Failure, unwritable},
-    paths::absolute,
+    paths::{self, absolute},
     results::{self, PAGE},
     secrets::{ConfigurationFiles, Secrets},
 };
+
+/// What the page shows of `survey.json`.
+#[derive(Deserialize)]
+struct SurveyedSteps {
+    situations: Vec<SurveyedSituation>,
+}
+
+#[derive(Deserialize)]
+struct SurveyedSituation {
+    tried: Option<StoppedStep>,
+}
+
+#[derive(Deserialize)]
+struct StoppedStep {
+    signatures: Vec<String>,
+    why: Option<String>,
+}
 
 fn history_path(plan: &CampaignPlan, results: &Path) -> PathBuf {
     plan.history
@@ -73,10 +92,31 @@ impl StoredCampaign {
             .secrets(&summary)?
             .redact_markdown(&text::markdown(&summary));
         self.write("summary.md", &comment)?;
-        let page = page::render_with(&summary, &report_of, results_flag)
-            .map_err(|error| Failure::because("the page cannot be made", &error))?;
-        self.write(PAGE, &page)?;
+        self.write(PAGE, &self.page(&summary, &report_of, results_flag)?)?;
         Ok(summary)
+    }
+
+    pub(crate) fn page(
+        &self,
+        summary: &CampaignSummary,
+        report_of: &dyn Fn(&CampaignRun) -> Option<String>,
+        results_flag: &str,
+    ) -> Result<String, Failure> {
+        page::render_with_steps(summary, report_of, results_flag, &self.failed_steps())
+            .map_err(|error| Failure::because("the page cannot be made", &error))
+    }
+
+    /// Where the survey's situations have stopped, by the ids of their signatures. Empty without a readable survey.
+    fn failed_steps(&self) -> BTreeMap<String, String> {
+        let survey = read_json::<SurveyedSteps>(&self.folder.join(paths::SURVEY_REPORT), "");
+        let situations = survey.into_iter().flat_map(|survey| survey.situations);
+        let mut steps = BTreeMap::new();
+        for tried in situations.filter_map(|situation| situation.tried) {
+            if let Some(why) = tried.why {
+                steps.extend(tried.signatures.into_iter().map(|id| (id, why.clone())));
+            }
+        }
+        steps
     }
 
     /// The secrets of the options, and of the runs that a summary quotes.

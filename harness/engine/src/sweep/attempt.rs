@@ -27,8 +27,6 @@ use crate::{results, run::RunEnd};
 const ERROR_LINES: usize = 40;
 /// How much of that reason is shown.
 const ERROR_CHARS: usize = 240;
-/// The number of the sweep's fault in the plan of a point's run, which has no other.
-const PLANNED_FAULT: u32 = 1;
 
 /// The state in which a point has left the cluster.
 struct Aftermath {
@@ -61,7 +59,7 @@ pub(super) async fn attempt(
     let aftermath = aftermath(plan, cell, run, &end).await?;
 
     let mut faults = run.faults.iter();
-    let fault = faults.find(|fault| fault.planned == Some(PLANNED_FAULT));
+    let fault = faults.find(|fault| fault.planned.is_some() && fault.planned == done.planned_fault);
     let was_injected = fault.is_some_and(|fault| fault.observed_ns.is_some());
     let repairs = match plan.is_on_holdings() {
         true => Vec::from_iter(repair_in_audit(run, &end, &aftermath)),
@@ -97,7 +95,7 @@ async fn aftermath(
     run: &LoadedRun,
     end: &RunEnd,
 ) -> Result<Aftermath, SweepError> {
-    if plan.has_fixed_members() || plan.is_on_holdings() {
+    if plan.has_fixed_members() || plan.is_on_holdings() || plan.swept.check().is_some() {
         let left = damage(run, end);
         return Ok(Aftermath {
             agrees: left.is_clean(),
@@ -138,7 +136,10 @@ async fn repairs(
     aftermath: &Aftermath,
     was_injected: bool,
 ) -> Result<Vec<RepairAttempt>, SweepError> {
-    let change = context.plan.change.name;
+    // The final phases of a check's run have tried the repairs.
+    let Some(change) = context.plan.swept.change() else {
+        return Ok(Vec::new());
+    };
     if let Some(retry) = retry_in_run(change, done) {
         return Ok(vec![RepairAttempt {
             kind: RepairKind::Retry,

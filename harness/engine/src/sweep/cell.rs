@@ -59,7 +59,7 @@ impl Cell {
     /// The target of the fault. A leader or a follower is looked up anew for each point.
     pub(super) async fn victim(&self, plan: &SweepPlan) -> Result<Node, SweepError> {
         let subject = plan.subject(&self.nodes);
-        match (&plan.victim, &plan.change.node) {
+        match (&plan.victim, plan.swept.node()) {
             (VictimChoice::Named(name), _) | (VictimChoice::Issuer, Some(name)) => {
                 self.node_shown_as(name).cloned()
             }

@@ -14,13 +14,12 @@ use harness_nemesis::{
     targeting::Selector,
 };
 use harness_run::conduct::PointSetup;
-use harness_workloads::{
-    holdings,
-    systems::{self, from_file},
-    workload::membership::{ChangeName, NamedChange},
-};
+use harness_workloads::{holdings, systems, workload::membership::ChangeName};
 
-use super::plan::{parse_change, parse_fault, subject_word};
+use super::{
+    plan::{parse_fault, subject_word},
+    swept::Swept,
+};
 use crate::{
     builds::BuildPaths,
     failure::Failure,
@@ -84,13 +83,13 @@ impl SweepChoice<'_> {
         system: &ChosenSystem,
         lab: &LabChoice,
     ) -> Result<SweepHead, Failure> {
-        let change = self.change()?;
-        let workload = data_workload(change.name, system)?;
-        let fail_by = self.join_failure(change.name, system)?;
+        let swept = self.swept(system)?;
+        let workload = data_workload(&swept, system)?;
+        let fail_by = self.join_failure(&swept, system)?;
         let (fault, process) = self.lane()?.without_process();
-        self.check_release(change.name)?;
+        self.check_release(&swept)?;
         let named = self.points.map(names_in).transpose()?.unwrap_or_default();
-        let default_members = default_members(change.name, workload.is_some(), system);
+        let default_members = default_members(&swept, workload.is_some(), system);
         let unchanged = PointSetup::with_timing(system.configured.offer().timing).unchanged;
         let mut head = SweepHead {
             format_version: FORMAT_VERSION,
@@ -110,11 +109,14 @@ impl SweepChoice<'_> {
             victim: Victim::Subject,
             fault: SweepFault::Kill,
         };
-        head.set_change(&change.to_string(), workload);
+        match &swept {
+            Swept::Change(change) => head.set_change(&change.to_string(), workload),
+            Swept::Check(check) => head.set_change(&check.name, workload),
+        }
         let target = match fault.target.selector() {
             Some(Selector::Subject) => fault
                 .target
-                .with_selector(Selector::named(subject_word(change.name))),
+                .with_selector(Selector::named(subject_word(&swept))),
             _ => fault.target.clone(),
         };
         head.set_nemesis(
@@ -125,13 +127,17 @@ impl SweepChoice<'_> {
         Ok(head)
     }
 
-    fn change(&self) -> Result<NamedChange, Failure> {
-        let mut change = parse_change(self.op)?;
+    fn swept(&self, system: &ChosenSystem) -> Result<Swept, Failure> {
+        let mut swept = Swept::parse(self.op, system)?;
         // `join:n2` with `--fail-by` is a failed join, as in a run. A plain `join` with it is refused, as released.
-        if change.name == ChangeName::Join && change.node.is_some() && self.fail_by.is_some() {
+        if let Swept::Change(change) = &mut swept
+            && change.name == ChangeName::Join
+            && change.node.is_some()
+            && self.fail_by.is_some()
+        {
             change.name = ChangeName::FailedJoin;
         }
-        Ok(change)
+        Ok(swept)
     }
 
     fn is_at_files(&self) -> Result<bool, Failure> {
@@ -158,22 +164,22 @@ impl SweepChoice<'_> {
 
     fn join_failure(
         &self,
-        change: ChangeName,
+        swept: &Swept,
         system: &ChosenSystem,
     ) -> Result<Option<FailBy>, Failure> {
-        match (change, self.fail_by) {
-            (ChangeName::FailedJoin, given) => {
+        match (swept.change(), self.fail_by) {
+            (Some(ChangeName::FailedJoin), given) => {
                 Ok(Some(change::join_failure(system.descriptor, given)?))
             }
             (_, None) => Ok(None),
             (_, Some(_)) => Err(Failure::usage(format!(
-                "fail-by: a {change} is expected to succeed; leave it out, or use --only failed-join"
+                "fail-by: a {swept} is expected to succeed; leave it out, or use --only failed-join"
             ))),
         }
     }
 
-    fn check_release(&self, change: ChangeName) -> Result<(), Failure> {
-        let is_upgrade = change.as_str() == Procedure::Upgrade.as_str();
+    fn check_release(&self, swept: &Swept) -> Result<(), Failure> {
+        let is_upgrade = swept.to_string() == Procedure::Upgrade.as_str();
         match (is_upgrade, self.upgrade_to) {
             (true, None) => Err(Failure::usage(
                 "only: upgrade needs a release; add --upgrade-to",
@@ -213,30 +219,32 @@ impl SweepChoice<'_> {
 }
 
 /// The workload whose data judges the points, if the change leaves the members as they are.
-fn data_workload(
-    change: ChangeName,
-    system: &ChosenSystem,
-) -> Result<Option<&'static str>, Failure> {
+fn data_workload(swept: &Swept, system: &ChosenSystem) -> Result<Option<&'static str>, Failure> {
     let system = system.descriptor;
-    change::check_offered(system, change)?;
-    if change.is_judged_by_data() || change::has_fixed_members(system) {
+    if let Some(change) = swept.change() {
+        change::check_offered(system, change)?;
+    }
+    if swept.change().is_some_and(ChangeName::is_judged_by_data)
+        || change::has_fixed_members(system)
+    {
         return Ok(change::default_data_workload(system));
     }
     Ok(None)
 }
 
-fn default_members(change: ChangeName, are_fixed: bool, system: &ChosenSystem) -> usize {
-    if are_fixed {
-        // The processes of a system's file may need more nodes.
-        return match from_file::of(system.descriptor).map(|loaded| loaded.definition) {
-            Some(file) if file.check_nodes(MEMBERS).is_err() => file.fewest_nodes(),
-            _ => MEMBERS,
-        };
+fn default_members(swept: &Swept, are_fixed: bool, system: &ChosenSystem) -> usize {
+    let offer = system.configured.offer();
+    if are_fixed && offer.check_nodes(MEMBERS).is_err() {
+        return offer.fewest_nodes;
     }
-    match (change, change.procedure()) {
+    if let Some(listed) = swept.check().and_then(|check| check.circumstances.first()) {
+        return listed.members;
+    }
+    match (swept.change(), swept.procedure()) {
+        _ if are_fixed => MEMBERS,
         (_, Some(procedure)) => MEMBERS.max(procedure.members_min),
-        (ChangeName::Form, _) => 1,
-        (ChangeName::Remove, _) => MEMBERS_BEFORE_REMOVE,
+        (Some(ChangeName::Form), _) => 1,
+        (Some(ChangeName::Remove), _) => MEMBERS_BEFORE_REMOVE,
         _ => MEMBERS,
     }
 }

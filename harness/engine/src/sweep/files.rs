@@ -28,7 +28,7 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
         context.check_cancelled()?;
         observer::status(&format!(
             "trace: a {}, {number} of {}",
-            context.plan.change.name,
+            context.plan.swept,
             trace::TRACES
         ));
         cell.restore(&context.plan).await?;

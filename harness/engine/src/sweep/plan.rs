@@ -16,11 +16,9 @@ use harness_nemesis::{
     targeting::{NodeAlias, Selector, Target},
 };
 use harness_run::conduct::SingleStart;
-use harness_workloads::{
-    systems::System,
-    workload::membership::{ChangeName, NamedChange},
-};
+use harness_workloads::{systems::System, workload::membership::ChangeName};
 
+use super::swept::Swept;
 use crate::{
     failure::{Failure, chain},
     options::ChosenSystem,
@@ -43,7 +41,7 @@ pub(super) enum VictimChoice {
 }
 
 pub(super) struct SweepPlan {
-    pub change: NamedChange,
+    pub swept: Swept,
     /// The fault with its options and its target as written. It has no trigger.
     pub fault: Lane,
     pub victim: VictimChoice,
@@ -61,12 +59,12 @@ pub(super) struct SweepPlan {
 
 impl SweepPlan {
     pub fn of(head: &SweepHead, system: &ChosenSystem) -> Result<Self, Failure> {
-        let change = parse_change(head.change())?;
+        let swept = Swept::parse(head.change(), system)?;
         let fault = parse_fault(&format!("{}:{}", head.nemesis(), head.target()))?;
         let capabilities = system.configured.offer().capabilities;
         check_process(&capabilities, head.process())?;
         let mut plan = Self {
-            change,
+            swept,
             victim: VictimChoice::Subject,
             fault,
             members: head.members,
@@ -86,22 +84,27 @@ impl SweepPlan {
     }
 
     pub fn nodes_per_cluster(&self) -> usize {
-        let joiners = usize::from(self.change.name.is_join());
-        self.members.saturating_add(joiners)
+        let further = match self.swept.check() {
+            Some(_) if self.has_fixed_members() => 0,
+            // The workload `membership` needs a node that can join, and the canary.
+            Some(check) => check.growth().most.max(1).unsigned_abs() + 1,
+            None => usize::from(self.swept.is_join()),
+        };
+        self.members.saturating_add(further)
     }
 
     /// Whether the change begins on empty nodes.
     pub fn forms(&self) -> bool {
-        self.change.name == ChangeName::Form
+        self.swept.change() == Some(ChangeName::Form)
     }
 
     pub fn restarts(&self) -> bool {
-        self.change.name == ChangeName::Restart
+        self.swept.change() == Some(ChangeName::Restart)
     }
 
     /// Whether the run writes data before the change, while a trace is watching already.
     pub fn follows_data(&self) -> bool {
-        self.has_fixed_members() && !self.forms()
+        self.swept.check().is_some() || (self.has_fixed_members() && !self.forms())
     }
 
     pub fn has_fixed_members(&self) -> bool {
@@ -110,35 +113,39 @@ impl SweepPlan {
 
     /// Whether the product's commands do the work of the change, while its daemon is down.
     pub fn is_done_by_commands(&self) -> bool {
-        let procedure = self.change.name.procedure();
+        let procedure = self.swept.procedure();
         procedure.is_some_and(|procedure| procedure.reconfigures())
     }
 
     /// Whether the change is a request about instances, which leaves the members as they are.
     pub fn is_on_holdings(&self) -> bool {
-        let procedure = self.change.name.procedure();
+        let procedure = self.swept.procedure();
         procedure.is_some_and(|procedure| procedure.needs_holdings())
     }
 
     /// Whether the subject is the only member after the change.
     pub fn leaves_subject_alone(&self) -> bool {
-        let procedure = self.change.name.procedure();
+        let procedure = self.swept.procedure();
         let drops_others =
             procedure.is_some_and(|procedure| procedure.has(ClusterChange::DropsOthers));
         drops_others || (self.forms() && !self.has_fixed_members())
     }
 
     /// The `f` of the change in the history.
-    pub fn operation_kind(&self) -> &'static str {
-        match self.change.name {
-            ChangeName::Restart => SingleStart::RESTART,
-            ChangeName::FailedJoin => ChangeName::Join.as_str(),
-            name => name.as_str(),
+    pub fn operation_kind(&self) -> String {
+        match self.swept.change() {
+            Some(ChangeName::Restart) => SingleStart::RESTART.to_owned(),
+            Some(ChangeName::FailedJoin) => ChangeName::Join.to_string(),
+            _ => self.swept.to_string(),
         }
     }
 
-    /// The node of a cell that joins, is removed, forms the cluster, or that a procedure is about.
+    /// The node of a cell that joins, is removed, forms the cluster, or that a procedure is about. A check is about
+    /// the first node, which leads a restored cluster.
     pub fn subject<'a>(&self, nodes: &'a [Node]) -> &'a Node {
+        if self.swept.check().is_some() {
+            return self.first_host(nodes);
+        }
         if !self.has_fixed_members() {
             return &nodes[self.nodes_per_cluster() - 1];
         }
@@ -165,14 +172,14 @@ impl SweepPlan {
         match self.victim {
             VictimChoice::Leader => true,
             VictimChoice::Follower => !self.forms(),
-            VictimChoice::Issuer => self.change.node.is_none(),
+            VictimChoice::Issuer => self.swept.node().is_none(),
             VictimChoice::Subject | VictimChoice::First | VictimChoice::Named(_) => false,
         }
     }
 
     /// The victims that this change has, with their words, besides `subject` and the names of nodes.
     fn victims(&self) -> Vec<(&'static str, VictimChoice)> {
-        let subject = (subject_word(self.change.name), VictimChoice::Subject);
+        let subject = (subject_word(&self.swept), VictimChoice::Subject);
         let follower = (NodeAlias::Follower.as_str(), VictimChoice::Follower);
         if self.leaves_subject_alone() {
             return vec![subject];
@@ -181,7 +188,7 @@ impl SweepPlan {
             return vec![subject, follower];
         }
         let mut victims = vec![subject, ("leader", VictimChoice::Leader), follower];
-        if self.change.name.is_join() {
+        if self.swept.is_join() {
             victims.push((NodeAlias::Issuer.as_str(), VictimChoice::Issuer));
         }
         victims.push((NodeAlias::First.as_str(), VictimChoice::First));
@@ -209,11 +216,7 @@ impl SweepPlan {
             None if !target.needs_leader() => format!(
                 "a sweep tries the crash points of one node, the same for each point, and {target} is not such a node"
             ),
-            _ => format!(
-                "a {} has no {}",
-                self.change.name,
-                written.unwrap_or_default()
-            ),
+            _ => format!("a {} has no {}", self.swept, written.unwrap_or_default()),
         };
         Err(Failure::usage(format!(
             "nemesis: {problem}; there are {}, or the name of a node",
@@ -223,18 +226,13 @@ impl SweepPlan {
 }
 
 /// The word by which a sweep's results name the node that the change is about.
-pub(super) fn subject_word(change: ChangeName) -> &'static str {
-    match change {
-        ChangeName::Join | ChangeName::FailedJoin => NodeAlias::Joiner.as_str(),
-        ChangeName::Remove => NodeAlias::Removed.as_str(),
-        ChangeName::Form => NodeAlias::First.as_str(),
+pub(super) fn subject_word(swept: &Swept) -> &'static str {
+    match swept.change() {
+        Some(ChangeName::Join | ChangeName::FailedJoin) => NodeAlias::Joiner.as_str(),
+        Some(ChangeName::Remove) => NodeAlias::Removed.as_str(),
+        Some(ChangeName::Form) => NodeAlias::First.as_str(),
         _ => "subject",
     }
-}
-
-pub(super) fn parse_change(text: &str) -> Result<NamedChange, Failure> {
-    let change = text.parse::<NamedChange>();
-    change.map_err(|problem| Failure::usage(format!("only: {problem}")))
 }
 
 /// Reads the one fault of a sweep. Without a target, it goes to the subject.

@@ -10,7 +10,7 @@ use harness_core::{
     membership::FailBy,
     meta::FunctionEntry,
     sweep::{ACKNOWLEDGED, CrashPoint, OpEnd},
-    trigger::{Moment, OperationPhase, Trigger},
+    trigger::{FILE_POINT, Moment, OperationPhase, Trigger},
 };
 use harness_lab::{Node, provider::LabSpec};
 use harness_nemesis::{
@@ -23,14 +23,29 @@ use harness_run::{
     conduct::{self, PointSetup, RunSetup, SettleOutcome},
     live::LiveProgress,
     load::LoadedRun,
+    scenario::outcome::StepLog,
 };
 use harness_workloads::workload::membership::{self, ChangeName};
 
-use super::{Cell, SweepContext, SweepError, SweepPlan, SweepRequest, plan::VictimChoice};
+use super::{Cell, SweepContext, SweepError, SweepPlan, SweepRequest, plan::VictimChoice, swept};
 use crate::{
-    failure::Failure, lab::Afterwards, options::SAMPLE_INTERVAL_MIN, recorded::lanes_text,
-    request::RunRequest, results, run::PreparedRun,
+    failure::Failure,
+    lab::Afterwards,
+    options::{
+        SAMPLE_INTERVAL_MIN,
+        scenario::{NamedScenario, STEPS_TIME_LIMIT},
+    },
+    recorded::lanes_text,
+    request::RunRequest,
+    results,
+    run::PreparedRun,
+    steps::step,
 };
+
+/// The number of the sweep's fault in the plan of a change's run, which has no other.
+const PLANNED_FAULT: u32 = 1;
+/// The fewest clients that the workload `membership` takes.
+const CLIENTS_BESIDE_STEPS: usize = 4;
 
 /// A finished run of the change.
 pub(super) struct OperationRun {
@@ -38,6 +53,8 @@ pub(super) struct OperationRun {
     pub settled: Option<SettleOutcome>,
     pub run: LoadedRun,
     pub operation: OpEnd,
+    /// The number of the sweep's fault in the ledger.
+    pub planned_fault: Option<u32>,
     /// When the change was invoked, in nanoseconds since the run started.
     pub invoked_ns: u64,
     /// `None` if the change never completed.
@@ -61,7 +78,7 @@ pub(super) fn schedule(
     nth: u64,
 ) -> Schedule {
     let phase = |moment| OperationPhase {
-        f: plan.operation_kind().to_owned(),
+        f: plan.operation_kind(),
         moment,
         delay_ms: 0,
     };
@@ -91,20 +108,12 @@ pub(super) fn schedule(
 /// The run of the change without faults, on the system with its default options.
 /// `node` issues the token, or the change is about it.
 fn run_request(request: &SweepRequest, plan: &SweepPlan, node: Option<&str>) -> RunRequest {
-    let change = match plan.change.name {
-        // The option `fail-by` below makes it fail.
-        ChangeName::FailedJoin => ChangeName::Join,
-        name => name,
-    };
-    let only = node.map_or_else(|| change.to_string(), |node| format!("{change}:{node}"));
     // A sweep accepts shorter times than a run does, so they are raised to the least of a run.
     let time = |time: Duration| length::write(time.max(SAMPLE_INTERVAL_MIN));
     let mut run = RunRequest::default()
         .with("system", request.system.key())
-        .with("only", only)
         .with("saved-cluster", !plan.forms())
         .with("seed", 0)
-        .with("time-limit", time(request.fault_on))
         .with("change-timeout", time(request.op_timeout))
         .with_given("fail-by", request.head.fails_by().map(|by| by.as_str()));
     run = match plan.data_workload.as_deref() {
@@ -112,9 +121,28 @@ fn run_request(request: &SweepRequest, plan: &SweepPlan, node: Option<&str>) -> 
         None => run
             .with("workload", membership::DESCRIPTOR.name)
             .with("initial", plan.members)
-            .with("concurrency", 1)
+            .with(
+                "concurrency",
+                plan.swept.check().map_or(1, |_| CLIENTS_BESIDE_STEPS),
+            )
             .with("sample-interval", time(request.sample_interval)),
     };
+    if plan.swept.check().is_some() {
+        run = run.with("time-limit", STEPS_TIME_LIMIT);
+        if plan.has_fixed_members() {
+            run.options.remove("change-timeout");
+        }
+    } else {
+        // The option `fail-by` makes a failed join fail.
+        let change = match plan.swept.is_join() {
+            true => ChangeName::Join.to_string(),
+            false => plan.swept.to_string(),
+        };
+        let only = node.map_or_else(|| change.clone(), |node| format!("{change}:{node}"));
+        run = run
+            .with("only", only)
+            .with("time-limit", time(request.fault_on));
+    }
     if let Some((name, release)) = request.options().find(|(name, _)| *name == "upgrade-to") {
         run = run.with(name, release);
     }
@@ -140,6 +168,7 @@ fn prepare(
     lab: &LabSpec,
     plain: &RunRequest,
     schedule: &Schedule,
+    scenario: Option<NamedScenario>,
 ) -> Result<PreparedPoint, Failure> {
     let system = &request.system;
     let is_of_system = |name: &str| {
@@ -155,7 +184,7 @@ fn prepare(
         is_drawn: false,
     };
     whole.lanes = lanes_text(&schedule.to_plan().faults, &BTreeMap::from([(0, lane)]));
-    if let Ok(run) = PreparedRun::on_lab(&whole, lab.clone())
+    if let Ok(run) = PreparedRun::on_lab(&whole, scenario.clone(), lab.clone())
         && run.config.configured.stored == system.configured.stored
     {
         return Ok(PreparedPoint {
@@ -163,7 +192,7 @@ fn prepare(
             is_repeatable: true,
         });
     }
-    let mut run = PreparedRun::on_lab(plain, lab.clone())?;
+    let mut run = PreparedRun::on_lab(plain, scenario, lab.clone())?;
     run.config.configured = system.configured.clone();
     Ok(PreparedPoint {
         run,
@@ -178,12 +207,42 @@ pub(super) fn prepare_without_fault(
     lab: &LabSpec,
 ) -> Result<(), Failure> {
     let plain = run_request(request, plan, None);
-    prepare(request, lab, &plain, &Schedule::default()).map(drop)
+    let scenario = scenario(request, plan, None)?;
+    prepare(request, lab, &plain, &Schedule::default(), scenario).map(drop)
+}
+
+/// The scenario of a swept check, with the fault on this node at this point. `None` for a change.
+fn scenario(
+    request: &SweepRequest,
+    plan: &SweepPlan,
+    at: Option<(&Node, &CrashPoint)>,
+) -> Result<Option<NamedScenario>, Failure> {
+    let Some(check) = plan.swept.check() else {
+        return Ok(None);
+    };
+    let fault = at.map(|(victim, point)| {
+        let (lane, name) = (&plan.fault, point.function.as_str());
+        let target = lane
+            .target
+            .with_selector(Selector::named(victim.name.as_str()));
+        let trigger = match name {
+            ACKNOWLEDGED => String::new(),
+            _ if name.starts_with(FILE_POINT) => format!("@{name}"),
+            _ => format!("@fn={name}"),
+        };
+        let fault = format!("{}{}:{target}{trigger}", lane.kind, lane.options);
+        let duration = length::write(request.fault_on);
+        (
+            name,
+            step!(fault: fault, duration: duration, r#as: swept::POINT),
+        )
+    });
+    NamedScenario::of_written(&check.name, &swept::scenario(check, fault)).map(Some)
 }
 
 /// The node of this cell that issues the token or that the change is about, if the sweep chooses one.
 fn chosen_node(plan: &SweepPlan, cell: &Cell, victim: &Node) -> Result<Option<Node>, SweepError> {
-    Ok(match &plan.change.node {
+    Ok(match plan.swept.node() {
         Some(name) => Some(cell.node_shown_as(name)?.clone()),
         None if plan.restarts() || plan.victim == VictimChoice::Issuer => Some(victim.clone()),
         None if plan.follows_data() => Some(plan.subject(&cell.nodes).clone()),
@@ -218,8 +277,10 @@ pub(super) async fn conduct(
         _ => None,
     };
     let schedule_on = |victim: &str| match point {
-        Some(point) => schedule(request, plan, victim, &point.function, point.nth),
-        None => Schedule::default(),
+        Some(point) if plan.swept.check().is_none() => {
+            schedule(request, plan, victim, &point.function, point.nth)
+        }
+        _ => Schedule::default(),
     };
     let shown_chosen = chosen.as_ref().map(|node| cell.shown_name(node));
     let PreparedPoint {
@@ -230,6 +291,7 @@ pub(super) async fn conduct(
         &context.lab_of_point,
         &run_request(request, plan, shown_chosen),
         &schedule_on(cell.shown_name(&victim)),
+        scenario(request, plan, point.map(|point| (&victim, point)))?,
     )?;
 
     let folder = results::store(&context.folder).create(name, clock::wall_ns())?;
@@ -251,16 +313,29 @@ pub(super) async fn conduct(
     context.check_cancelled()?;
 
     let run = tokio::task::spawn_blocking(move || LoadedRun::load(folder)).await??;
-    let mut operations = run.history.operations.iter();
-    let change = operations
-        .find(|operation| *operation.f == *plan.operation_kind())
-        .ok_or_else(|| SweepError::Refused("the operation is not in the history".to_owned()))?;
+    let steps = StepLog::read(&run.folder)?;
+    let end = match &steps {
+        Some(steps) => swept::end_of_steps(steps),
+        None => end_of_change(plan, &run),
+    };
+    let not_begun = || SweepError::Refused(format!("the {} has not begun", plan.swept));
+    let (operation, invoked_ns, completed_ns) = end.ok_or_else(not_begun)?;
     Ok(OperationRun {
         prepared,
         settled: conducted.settled,
-        operation: OpEnd::of(change),
-        invoked_ns: change.invoked_ns,
-        completed_ns: change.completed_ns,
+        operation,
+        planned_fault: steps
+            .as_ref()
+            .map_or(Some(PLANNED_FAULT), swept::planned_fault),
+        invoked_ns,
+        completed_ns,
         run,
     })
+}
+
+/// How the change has ended, when it was invoked, and when it completed.
+fn end_of_change(plan: &SweepPlan, run: &LoadedRun) -> Option<(OpEnd, u64, Option<u64>)> {
+    let mut operations = run.history.operations.iter();
+    let change = operations.find(|operation| *operation.f == *plan.operation_kind())?;
+    Some((OpEnd::of(change), change.invoked_ns, change.completed_ns))
 }

@@ -44,7 +44,7 @@ pub(super) async fn try_repairs(
     mut failed_start: Option<&String>,
 ) -> Result<Vec<RepairAttempt>, SweepError> {
     let plan = &context.plan;
-    let (wanted, retry) = match plan.change.name.is_join() {
+    let (wanted, retry) = match plan.swept.is_join() {
         true => (SubjectStatus::In, Repair::JoinUnwiped),
         false => (SubjectStatus::Out, Repair::Remove { force: false }),
     };

@@ -138,7 +138,14 @@ impl SweepRequest {
         };
         let spec = lab::spec_for(&self.lab, &self.system.configured)?;
         let nodes = spec.node_names().len();
-        let count = given.unwrap_or((nodes / needed).max(1));
+        // The steps of a check may name nodes, which only the first cluster has.
+        let most = plan.swept.check().map_or(usize::MAX, |_| 1);
+        let count = given.unwrap_or((nodes / needed).clamp(1, most));
+        if count > most {
+            return Err(Failure::usage(format!(
+                "{flag}: the steps of a check run on one cluster; leave it out"
+            )));
+        }
         if count == 0 {
             return Err(Failure::usage(format!(
                 "{flag}: 0 is too few; use at least 1, or leave it out"
@@ -148,7 +155,7 @@ impl SweepRequest {
             return Err(Failure::usage(format!(
                 "nodes: a sweep of {} with {} members, {count} at once, needs {} nodes ({needed} for each cluster), and the lab has {nodes}; \
                  use a larger lab, a smaller --{flag}, or a smaller --initial",
-                plan.change.name,
+                plan.swept,
                 plan.members,
                 needed.saturating_mul(count)
             )));
@@ -165,7 +172,7 @@ impl SweepRequest {
         if nodes < needed {
             return Err(Failure::usage(format!(
                 "nodes: a {} with {} members needs {needed}; the lab has {nodes}",
-                plan.change.name, plan.members
+                plan.swept, plan.members
             )));
         }
         support::check_change(self, &plan, &spec)?;

@@ -6,7 +6,6 @@ use harness_nemesis::{
     exec::{PrepareError, check_capabilities},
     faults::LAYER_OPTION,
 };
-use harness_workloads::systems::from_file;
 
 use super::{SweepPlan, SweepRequest, plan::VictimChoice, point};
 use crate::{failure::Failure, options::faults::lacking_option};
@@ -23,12 +22,11 @@ pub(super) fn check_change(
     plan: &SweepPlan,
     lab: &LabSpec,
 ) -> Result<(), Failure> {
-    if let Some(loaded) = from_file::of(request.system.descriptor) {
-        loaded.definition.check_nodes(plan.nodes_per_cluster())?;
-    }
+    let offer = request.system.configured.offer();
+    offer.check_nodes(plan.nodes_per_cluster())?;
     let mut members = first_cell(plan, lab);
     members.truncate(plan.members);
-    if let Some(node) = &plan.change.node
+    if let Some(node) = plan.swept.node()
         && !members.contains(node)
     {
         return Err(Failure::usage(format!(
@@ -36,8 +34,8 @@ pub(super) fn check_change(
             members.join(", ")
         )));
     }
-    if plan.change.name.procedure().is_some() {
-        // A run knows what each procedure needs.
+    if plan.swept.procedure().is_some() || plan.swept.check().is_some() {
+        // A run knows what each procedure and each step needs.
         point::prepare_without_fault(request, plan, lab)?;
     }
     Ok(())
@@ -96,7 +94,7 @@ fn check_named_victim<'a>(
     }
     Err(Failure::usage(format!(
         "nemesis: {name:?} is neither a target nor a node that takes part in the {}; there are {}, or {}",
-        plan.change.name,
+        plan.swept,
         plan.victim_words().join(", "),
         candidates.join(", ")
     )))

@@ -112,7 +112,7 @@ pub(super) async fn on_all_nodes(
         tracer.learn_idle(&cell.nodes).await?;
     }
     tracer
-        .restore(&format!("the {}", context.plan.change.name))
+        .restore(&format!("the {}", context.plan.swept))
         .await?;
     tracer.operation(&cell.nodes, TRACE_PREFIX).await
 }
@@ -136,12 +136,12 @@ pub(super) async fn points(context: &SweepContext, cell: &Cell) -> Result<Trace,
     let mut traces = Vec::new();
     for number in 1..=TRACES {
         tracer
-            .restore(&format!("the {}, {number} of {TRACES}", plan.change.name))
+            .restore(&format!("the {}, {number} of {TRACES}", plan.swept))
             .await?;
         let (victim, name) = (cell.victim(plan).await?, format!("{TRACE_PREFIX}-{number}"));
         let traced = tracer.operation(&[victim], &name).await?;
         if traced.outcome.kind.as_deref() == Some(NoAnswer::NotAllowed.as_str()) {
-            let (op, why) = (plan.change.name, traced.outcome.message.unwrap_or_default());
+            let (op, why) = (&plan.swept, traced.outcome.message.unwrap_or_default());
             return Err(SweepError::Refused(format!(
                 "only: the {op} could not begin, so it has no points: {why}"
             )));
@@ -414,7 +414,7 @@ fn part_in_change(
 ) -> &'static str {
     let plan = &context.plan;
     if node.name == plan.subject(&cell.nodes).name {
-        return subject_word(plan.change.name);
+        return subject_word(&plan.swept);
     }
     if leader.is_some_and(|leader| leader.name == node.name) {
         "leader"

@@ -16,7 +16,7 @@ use crate::{
     failure::Failure,
     observer,
     paired::{SIDES, Side, round_of_turn},
-    pool::{ChildEnd, ClassifiedSeries, Labs, Pool},
+    pool::{ChildEnd, Labs, Pool, series::Series},
     request::RunRequest,
 };
 
@@ -69,7 +69,7 @@ pub fn compare(
         on_change: Vec::new(),
         on_base: Vec::new(),
     };
-    pool.drive_classified(&mut turns, None)?;
+    pool.run_series(&mut turns, None)?;
     let exit = if pool.is_interrupted() {
         Exit::Interrupted
     } else {
@@ -86,7 +86,7 @@ pub fn compare(
     })
 }
 
-impl ClassifiedSeries for Turns<'_> {
+impl Series for Turns<'_> {
     type Key = usize;
 
     fn next(&mut self, running: &[&usize]) -> Option<(usize, RunRequest)> {

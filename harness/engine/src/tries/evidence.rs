@@ -8,13 +8,12 @@ use std::{collections::BTreeMap, fmt};
 use harness_core::{
     campaign::comparison::{Answer, Comparison},
     exit::Exit,
-    rate::Rate,
     signature::Signature,
 };
 use harness_run::shrink::search::Recurrence;
 use serde::Serialize;
 
-use crate::paired::{PairedTries, Side};
+use crate::paired::{Level, PairedTries, Side};
 
 /// For each undecided try that the change has more than the base, "fixed" needs this many decided tries. An undecided
 /// try may be a failure in disguise, so such tries must stay a small share.
@@ -36,7 +35,7 @@ impl fmt::Display for OtherFailure {
 }
 
 struct Turn {
-    side: Side,
+    number: usize,
     outcome: Recurrence,
     signatures: Vec<Signature>,
 }
@@ -51,7 +50,7 @@ impl TryEvidence {
     pub fn record(&mut self, turn: usize, outcome: Recurrence, signatures: Vec<Signature>) {
         self.tries.record(turn, outcome);
         self.turns.push(Turn {
-            side: Side::of_turn(turn),
+            number: turn,
             outcome,
             signatures,
         });
@@ -62,18 +61,24 @@ impl TryEvidence {
     }
 
     fn on(&self, side: Side) -> impl Iterator<Item = &Turn> {
-        self.turns.iter().filter(move |turn| turn.side == side)
+        self.turns
+            .iter()
+            .filter(move |turn| Side::of_turn(turn.number) == side)
     }
 
-    /// How often this side has the signature. An undecided try counts only if it has the signature.
-    fn rate_of(&self, id: &str, side: Side) -> Rate {
-        let mut rate = Rate::default();
-        for turn in self.on(side) {
+    /// The same tries, judged by whether they have this signature. An undecided try counts only if it has it.
+    fn tries_of(&self, id: &str) -> PairedTries {
+        let mut tries = PairedTries::default();
+        for turn in &self.turns {
             let has_it = turn.signatures.iter().any(|signature| signature.id == id);
-            rate.seen += usize::from(has_it);
-            rate.tries += usize::from(has_it || turn.outcome != Recurrence::Undecided);
+            let outcome = match turn.outcome {
+                _ if has_it => Recurrence::Reproduced,
+                Recurrence::Undecided => Recurrence::Undecided,
+                _ => Recurrence::Missed,
+            };
+            tries.record(turn.number, outcome);
         }
-        rate
+        tries
     }
 
     /// The signatures of a try that reproduced the scenario are taken for the scenario's own.
@@ -85,10 +90,10 @@ impl TryEvidence {
             }
         }
         let only_with_change = by_id.into_iter().filter_map(|(id, signature)| {
-            let (change, base) = (self.rate_of(id, Side::Change), self.rate_of(id, Side::Base));
-            (base.seen == 0).then(|| OtherFailure {
+            let comparison = self.tries_of(id).compare(Level::alone(false));
+            (comparison.base.seen == 0).then(|| OtherFailure {
                 signature: signature.clone(),
-                comparison: Comparison::of_finding(change, base, false),
+                comparison,
             })
         });
         only_with_change.collect()
@@ -96,8 +101,7 @@ impl TryEvidence {
 
     /// Compares the two sides by the scenario's own failure.
     pub fn comparison(&self) -> Comparison {
-        let comparison =
-            Comparison::of_scenario(self.tries.rate(Side::Change), self.tries.rate(Side::Base));
+        let comparison = self.tries.compare_scenario();
         if comparison.answer == Answer::Fixed && self.may_hide_failure() {
             return comparison.undecided();
         }
@@ -106,10 +110,7 @@ impl TryEvidence {
 
     /// Whether the tries with the change may lack the scenario's failure only because something else goes wrong.
     fn may_hide_failure(&self) -> bool {
-        let undecided = |side| {
-            let is_undecided = |turn: &&Turn| turn.outcome == Recurrence::Undecided;
-            self.on(side).filter(is_undecided).count()
-        };
+        let undecided = |side| self.tries.undecided(side);
         let excess = undecided(Side::Change).saturating_sub(undecided(Side::Base));
         let decided = self.tries.rate(Side::Change).tries;
         decided < excess * DECIDED_PER_UNDECIDED || !self.other_failures().is_empty()

@@ -21,6 +21,7 @@ const CSS: &str = include_str!("../../assets/campaign.css");
 struct CampaignPage<'a> {
     summary: &'a CampaignSummary,
     results_flag: &'a str,
+    failed_steps: &'a BTreeMap<String, String>,
     policy: String,
     css: &'static str,
     tone: Verdict,
@@ -73,6 +74,17 @@ pub fn render_with(
     report_of: &dyn Fn(&CampaignRun) -> Option<String>,
     results_flag: &str,
 ) -> Result<String, RenderError> {
+    render_with_steps(summary, report_of, results_flag, &BTreeMap::new())
+}
+
+/// As [`render_with`]. `failed_steps` has the place and the answer of the step of a check, by the id of its signature.
+#[doc(hidden)]
+pub fn render_with_steps(
+    summary: &CampaignSummary,
+    report_of: &dyn Fn(&CampaignRun) -> Option<String>,
+    results_flag: &str,
+    failed_steps: &BTreeMap<String, String>,
+) -> Result<String, RenderError> {
     let links = summary.runs.iter().map(|run| RunLink {
         run,
         glyph: run.verdict.map_or("!", Verdict::glyph),
@@ -121,6 +133,7 @@ pub fn render_with(
         line_notes: line_notes.map(|note| capital(&note)).collect(),
         summary,
         results_flag,
+        failed_steps,
         policy: crate::runs::policy_with(None, CSS),
         css: CSS,
         spent: duration(summary.spent_ms),

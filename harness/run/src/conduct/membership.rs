@@ -118,13 +118,12 @@ impl MembershipRun {
             if !system.has_clients() && data::chosen(&*setup.workload).is_none() {
                 settings.is_without_data = true;
             }
-            if let Some(point) = &setup.point {
-                settings.settle_ms = Some(length::ms(point.unchanged));
-            } else {
-                let settle_ms = self.timing.settle.as_nanos().div_ceil(1_000_000);
-                settings.settle_ms = Some(u64::try_from(settle_ms).unwrap_or(u64::MAX));
-                settings.rest = self.timing.rest;
-            }
+            let settle = setup
+                .single_change()
+                .map_or(self.timing.settle, |point| point.unchanged);
+            let settle_ms = settle.as_nanos().div_ceil(1_000_000);
+            settings.settle_ms = Some(u64::try_from(settle_ms).unwrap_or(u64::MAX));
+            settings.rest = self.timing.rest;
         });
     }
 

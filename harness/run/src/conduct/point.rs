@@ -1,11 +1,13 @@
 //! The run of a single change, as at a crash point: one operation, with a fault at a function entry.
 //!
 //! ```text
-//! arm ──► operation ──► heal ──► every member accepts a write ──► all sources stay unchanged ──► collect
+//! arm ──► operation ──► heal ──► every member accepts a write ──► settle ──► collect
 //! ```
 //!
 //! 1. The operation starts only after the probe is armed.
-//! 2. Settling is measured: after the heal, every source must stay unchanged for the required time.
+//! 2. Settling is measured: after the heal, the cluster must be at rest, or every source must stay unchanged for the
+//!    required time.
+//! 3. A sweep of a check has steps in place of the operation. Its run has all final phases.
 
 use std::time::{Duration, Instant};
 
@@ -15,10 +17,13 @@ use harness_nemesis::{
     exec::{HealReport, Stage},
     plan::Planned,
 };
-use harness_workloads::systems::{System, SystemTiming};
+use harness_workloads::{
+    systems::{System, SystemTiming},
+    workload,
+};
 use tokio::time::sleep;
 
-use super::{ActiveRun, ConductError, form, interrupt};
+use super::{ActiveRun, ConductError, RunSetup, form, interrupt, membership::MembershipRun};
 use crate::recorder::Recorder;
 
 /// Timeout for arming the probe, from the start of the load.
@@ -27,8 +32,6 @@ const ARM_LIMIT: Duration = Duration::from_secs(60);
 const LATE_LIMIT: Duration = Duration::from_secs(5);
 /// How often to check whether the probe is armed.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How often to check whether the sources changed.
-const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Heartbeats over which all sources must be unchanged.
 const UNCHANGED_HEARTBEATS: u32 = 2;
@@ -67,10 +70,17 @@ impl PointSetup {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SettleOutcome {
-    /// Whether all sources stayed unchanged for the required time.
+    /// Whether the cluster came to rest, or all sources stayed unchanged for the required time.
     pub unchanged: bool,
     /// Time since the end of recovery.
     pub took: Duration,
+}
+
+impl RunSetup {
+    /// Set if the load is one operation.
+    pub(super) fn single_change(&self) -> Option<&PointSetup> {
+        self.point.as_ref().filter(|_| self.script.steps.is_empty())
+    }
 }
 
 impl ActiveRun<'_> {
@@ -79,24 +89,36 @@ impl ActiveRun<'_> {
             Some(nodes) => {
                 form::record_versions(&mut self.meta, &*self.setup.system, nodes);
                 self.meta.nodes.clone_from(nodes);
+                if self.setup.single_change().is_none() {
+                    let count = self
+                        .membership
+                        .as_ref()
+                        .map_or(nodes.len(), MembershipRun::initial);
+                    let RunSetup {
+                        system,
+                        nodes,
+                        workload,
+                        ..
+                    } = &self.setup;
+                    workload::prepare(system, &nodes[..count], workload).await?;
+                }
             }
             None => self.form_unless_interrupted().await?,
         }
         let (recorder, heal) = self.load_and_heal().await?;
         if !self.was_load_interrupted {
             let signal = self.signal_after_load();
-            let ended = interrupt::unless(&signal, self.finish_point(&setup, &recorder)).await;
+            let ended = interrupt::unless(&signal, self.finish_point(&recorder)).await;
             self.is_phase_cut = ended.transpose()?.is_none();
         }
         self.end(&recorder).await?;
         Ok(heal)
     }
 
-    async fn finish_point(
-        &mut self,
-        setup: &PointSetup,
-        recorder: &Recorder,
-    ) -> Result<(), ConductError> {
+    async fn finish_point(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
+        if self.setup.single_change().is_none() {
+            return self.final_phases(recorder).await;
+        }
         if let Some(start) = self.single_start() {
             return self.finish_start(start, recorder).await;
         }
@@ -107,7 +129,7 @@ impl ActiveRun<'_> {
         self.recover(recorder).await?;
         self.inspect_members(recorder).await?;
         self.audit_holdings(recorder).await?;
-        self.settle_until_unchanged(setup).await
+        self.settle(recorder).await
     }
 
     /// Waits until the first faults of the plan are armed or injected, or the nemesis has given up on them.
@@ -159,25 +181,5 @@ impl ActiveRun<'_> {
         {
             sleep(POLL_INTERVAL).await;
         }
-    }
-
-    async fn settle_until_unchanged(&mut self, setup: &PointSetup) -> Result<(), ConductError> {
-        self.begin_phase("settle", Some(setup.settle_limit))?;
-        let began = Instant::now();
-        let mut unchanged = false;
-        while let Some(sampler) = &self.sampler {
-            unchanged =
-                sampler.unchanged_for() >= setup.unchanged && began.elapsed() >= setup.unchanged;
-            if unchanged || began.elapsed() >= setup.settle_limit {
-                break;
-            }
-            sleep(SETTLE_POLL_INTERVAL).await;
-        }
-        self.settled = Some(SettleOutcome {
-            unchanged,
-            took: began.elapsed(),
-        });
-        self.sample_completely().await;
-        Ok(())
     }
 }

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     client::{Completion, Invocation},
     systems::{Configured, System, SystemError, save_restore::SaveRestore, supervised},
-    workload::{Workload, WorkloadDescriptor, lock, unique_ids::GENERATE},
+    workload::{Workload, WorkloadDescriptor, lock, stream, unique_ids::GENERATE},
 };
 
 mod processes;
@@ -301,6 +301,14 @@ fn examples(workload: &str) -> Vec<(&'static str, Value, ClientOutcome)> {
             echoed(lock::RELEASE, json!(0)),
         ],
         "unique-ids" => vec![returns(GENERATE, json!(ANY_VALUE))],
+        "stream" => Vec::from(
+            [
+                (stream::SEEK, json!({"0": null, "1": null})),
+                (stream::SEND, json!([["send", 0, "first"]])),
+                (stream::POLL, json!([["poll"]])),
+            ]
+            .map(|(f, value)| (f, value, Ok(json!(ANY_VALUE)))),
+        ),
         _ => Vec::new(),
     }
 }

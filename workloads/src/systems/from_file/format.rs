@@ -5,16 +5,13 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-mod whole;
+#[macro_use]
+mod released;
 
-pub use whole::{
-    EvidenceDefinition, FurtherFields, IMAGE, PROCEDURES, ProcedureDefinition, WholeFile,
-};
+pub const IMAGE: &str = "image";
+pub const PROCEDURES: &str = "procedures";
 
-/// A clustered product, as commands.
-#[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct SystemFile {
+system_file! {
     /// The system's name in runs and signatures: up to 32 lower-case letters, digits and dashes.
     pub name: String,
     /// A few words for `--help` and reports.
@@ -156,6 +153,51 @@ pub struct SystemFile {
     /// `force-remove-stranger` and `remove-last`. Each runs the steps of its change, up to the first `start` or `stop`.
     #[serde(default)]
     pub checker_options: crate::promise::CheckerOptions,
+
+    further:
+
+    /// The product's container image, in place of `packages`: a name in a registry, an archive from `docker save`, or an
+    /// OCI folder. The file's commands then run in its root.
+    pub image: Option<String>,
+    /// Up to 64 procedures that only this product has, by their names for `--changes` and `--only`. A name is written
+    /// like the system's, and cannot be that of one of the harness's operations, or of its procedures other than those
+    /// about instances.
+    #[serde(default)]
+    pub procedures: BTreeMap<String, ProcedureDefinition>,
+}
+
+/// An action on one member, after which the members and the data are as before. It may be repeated after a failure.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename = "Procedure")]
+#[non_exhaustive]
+pub struct ProcedureDefinition {
+    /// A few words for `--help`.
+    #[serde(default)]
+    pub description: String,
+    /// The steps, on one member. `{via}` is another member.
+    pub steps: Vec<StepDefinition>,
+    /// How the product shows that the steps took effect.
+    pub evidence: EvidenceDefinition,
+}
+
+/// A command that is repeated on the member for up to 10 s, until it shows the effect.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename = "Evidence")]
+#[non_exhaustive]
+pub struct EvidenceDefinition {
+    /// The command, with the values that the steps have captured. It must exit with 0, whether or not it finds the
+    /// effect.
+    pub run: String,
+    /// A pattern that its output matches only if the effect is there.
+    pub shows: String,
+}
+
+impl FurtherFields {
+    /// The steps of each procedure, as [`SystemFile::operations`] has the others.
+    pub(crate) fn operations(&self) -> impl Iterator<Item = (&'static str, &[StepDefinition])> {
+        let all = self.procedures.values();
+        all.map(|procedure| (PROCEDURES, &procedure.steps[..]))
+    }
 }
 
 /// One of several processes on a node. They share `{data}` and `{run}`.

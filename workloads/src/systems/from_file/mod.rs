@@ -323,6 +323,22 @@ impl System for FileSystem {
             .has_client_for(crate::workload::set::DESCRIPTOR.name)
     }
 
+    fn promise(&self) -> crate::promise::Promise {
+        self.definition.promise()
+    }
+
+    fn has_slow_writes(&self) -> bool {
+        true
+    }
+
+    fn fewest_nodes(&self) -> usize {
+        self.definition.fewest_nodes()
+    }
+
+    fn check_nodes(&self, count: usize) -> Result<(), harness_config::yaml::YamlError> {
+        self.definition.check_nodes(count)
+    }
+
     fn has_fresh_reads(&self) -> bool {
         self.file
             .client

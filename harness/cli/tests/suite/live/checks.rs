@@ -46,9 +46,10 @@ fn a_wrong_answer_fails_the_survey_with_its_line_and_both_answers() {
             .path()
             .join("report.html"),
     );
+    let of_survey = read(&folder.path().join("results/campaigns/latest/report.html"));
     for part in ["colours/3/all-up", "mine/colours.yaml:5", "blue", "red"] {
         assert!(text.contains(part), "{part}: {text}");
-        assert!(page.contains(part), "{part}");
+        assert!(page.contains(part) && of_survey.contains(part), "{part}");
     }
 }
 
@@ -64,4 +65,27 @@ fn a_recorded_answer_replaces_the_wrong_one_and_then_passes() {
         "{recorded}"
     );
     printed(&folder, "scenario ask colours", 0);
+}
+
+#[test]
+fn a_sweep_kills_a_joiner_within_a_check_that_changes_the_members() {
+    let folder = with_check(
+        "\
+title: A joiner has the rows that were written before it came
+steps:
+  - ask: CREATE TABLE colours (name TEXT)
+  - {join: outsider, via: leader}
+  - {ask: SELECT name FROM colours, via: each, equals: []}
+",
+    );
+    let line = "sweep --system=dqlite --only=colours --nemesis=kill:n4 --match=Client..Add$ --interval=2s --json";
+    let mut command = harness();
+    command.args(line.split(' ')).arg("--checks=mine");
+    let output = command.current_dir(folder.path()).output().unwrap();
+    let sweep: serde_json::Value = serde_json::from_str(&stdout(&output)).unwrap();
+    assert_eq!(sweep["op"], "colours");
+    assert_eq!(sweep["trace"]["outcome"]["type"], "ok");
+    let point = &sweep["results"][0];
+    assert_eq!(point["struck"], true, "{point}");
+    assert_ne!(point["verdict"], "unknown", "{point}");
 }

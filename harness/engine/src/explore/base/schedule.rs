@@ -12,21 +12,16 @@ use harness_run::unformed;
 
 use super::{
     Case, MAX_CASES,
-    evidence::{Level, evidence},
     share::{Claim, SearchTime},
     unknown,
 };
 use crate::{
     explore::{finding::SearchFinding, trial::Trial},
-    paired::{SIDES, Side},
+    paired::{Level, SIDES, Side, turns_after},
 };
 
 /// The rounds that a case gets at first. Those of a new failure are urgent.
 const FIRST_ROUNDS: usize = 2;
-/// Each failure earns a case this many more rounds, so a case goes on while it fails about once in this many tries.
-const ROUNDS_PER_FAILURE: usize = 6;
-/// Enough to decide a failure that comes in a fifth of the tries.
-const MAX_ROUNDS: usize = 60;
 /// A case is closed if a side has this many tries that could not be judged, and none that could.
 const MAX_UNJUDGED_TRIES: usize = 3;
 /// A case is reliable while at most one in this many of its tries with the change has missed. Another takes three times
@@ -96,7 +91,7 @@ impl Case {
     /// Whether the change is likely enough to be the cause that the case should be decided before the search goes on.
     fn is_suspect(&self, is_old: bool) -> bool {
         let has_recurred = if is_old {
-            evidence(&self.tries) >= STRONG_EVIDENCE
+            self.tries.evidence() >= STRONG_EVIDENCE
         } else {
             self.tries.rate(Side::Change).seen > 0
         };
@@ -111,7 +106,7 @@ impl SearchFinding {
         let failures = case.tries.rate(Side::Change).seen;
         let of_variants = self.variants_tried().min(self.cases.len() - 1);
         let sightings = if is_old { 0 } else { of_variants };
-        SIDES * MAX_ROUNDS.min(FIRST_ROUNDS + ROUNDS_PER_FAILURE * (failures + sightings))
+        turns_after(FIRST_ROUNDS, failures + sightings)
     }
 
     fn variants_tried(&self) -> usize {
@@ -312,7 +307,7 @@ impl Demand {
                 let change = case.tries.rate(Side::Change);
                 case.is_open(finding.is_old())
                     && change.seen == change.tries
-                    && evidence(&case.tries) >= STRONG_EVIDENCE
+                    && case.tries.evidence() >= STRONG_EVIDENCE
             };
             demand.new_failures += usize::from(finding.is_new_failure());
             demand.likely_regressions += finding.cases.iter().filter(is_likely).count();

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use harness_core::{
-    campaign::comparison::{Answer, Comparison},
-    seed::Seed,
-};
+use harness_core::{campaign::comparison::Answer, seed::Seed};
 use harness_run::shrink::search::Recurrence;
 use rand::{Rng, seq::SliceRandom as _};
 
@@ -160,11 +157,11 @@ fn a_failure_that_always_comes_gets_all_labs_and_is_decided_by_ten_tries() {
     let mut tries = PairedTries::default();
     let level = search.findings[0].cases[0].level.unwrap();
     for turn in 0..10 {
-        assert!(!level.is_met_by(&tries));
+        assert!(!tries.blames(Side::Change, level));
         let outcomes = [Recurrence::Missed, Recurrence::Reproduced];
         tries.record(turn, outcomes[turn % 2]);
     }
-    assert!(level.is_met_by(&tries));
+    assert!(tries.blames(Side::Change, level));
 }
 
 #[test]
@@ -257,22 +254,26 @@ fn a_harmless_change_is_blamed_in_at_most_one_of_a_hundred_searches() {
     assert!(100 * blamed <= SEARCHES, "{blamed}");
 }
 
-/// Whether `scenario run --base` blames a change whose tries fail at this rate.
-fn is_blamed_by_scenario(rate: f64, seed: u64) -> bool {
+/// Whether `scenario run --base` blames a change if the base and the change fail at these rates.
+fn is_blamed_by_scenario(rates: [f64; 2], seed: u64) -> bool {
     let mut rng = Seed(seed).stream("simulation").draw(0);
     let mut tries = PairedTries::default();
     loop {
-        let (change, base) = (tries.rate(Side::Change), tries.rate(Side::Base));
-        let (answer, turn) = (
-            Comparison::of_scenario(change, base).answer,
-            tries.next_turn(&[]),
-        );
+        let (answer, turn) = (tries.compare_scenario().answer, tries.next_turn(&[]));
         if answer != Answer::Undecided || turn >= tries.turns() {
             return answer == Answer::Introduced;
         }
-        let has_failed = Side::of_turn(turn) == Side::Change && rng.random_bool(rate);
+        let has_failed = rng.random_bool(rates[turn % 2]);
         let outcomes = [Recurrence::Missed, Recurrence::Reproduced];
         tries.record(turn, outcomes[usize::from(has_failed)]);
+    }
+}
+
+#[test]
+fn a_scenario_seldom_blames_a_change_for_an_old_race() {
+    for rate in [0.2, 0.3, 0.4, 0.5] {
+        let blamed = (0..2000).filter(|seed| is_blamed_by_scenario([rate; 2], *seed));
+        assert!(blamed.count() <= 20, "{rate}");
     }
 }
 
@@ -288,7 +289,7 @@ fn row_of_power(percent: u32) -> String {
         search.is_touched = true;
         search.run(seed).is_blamed()
     });
-    let of_scenario = power(&|seed| is_blamed_by_scenario(rate, seed));
+    let of_scenario = power(&|seed| is_blamed_by_scenario([0.0, rate], seed));
     format!("| {percent} % | {new} % | {known} % | {of_scenario} % |\n")
 }
 

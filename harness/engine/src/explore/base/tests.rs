@@ -14,8 +14,9 @@ use super::{
 use crate::{
     explore::{
         random::{
-            episode::{Cue, DrawnChange, Episode, EpisodeFault, Victim},
+            episode::{Cue, Episode, EpisodeFault, Victim},
             feedback::Point,
+            request::Request,
             tests::{play, vocabulary},
         },
         survey::{Survey, Walk},
@@ -299,7 +300,7 @@ pub(in crate::explore) fn accepted_title(trial: &Trial, vocabulary: &Vocabulary)
 #[test]
 fn an_episode_is_varied_in_every_way_and_first_gets_its_skipped_phases_back() {
     let vocabulary = vocabulary("microcluster");
-    let mut episode = Episode::plain(DrawnChange::Join(3, None));
+    let mut episode = Episode::plain(Request::Join(3, None));
     episode.rounds[0].faults.push(EpisodeFault {
         kind: "kill".to_owned(),
         target: Victim::Leader,

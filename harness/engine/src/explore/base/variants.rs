@@ -3,7 +3,10 @@
 
 use super::{Case, site::Site};
 use crate::explore::{
-    random::episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim},
+    random::{
+        episode::{Cue, Episode, EpisodeFault, Round, Victim},
+        request::Request,
+    },
     trial::{Trial, edit::Edit},
     vocabulary::{DURATIONS_MS, Vocabulary, with_process},
 };
@@ -81,7 +84,7 @@ fn with_fault_retimed(episode: &Episode) -> impl Iterator<Item = Episode> {
     if let Some((round, last)) = episode.faults().last() {
         let delays_ms = match last.cue {
             // An idle round has no operation that a fault could wait for.
-            _ if episode.rounds[round].change == DrawnChange::Idle => Vec::new(),
+            _ if episode.rounds[round].change == Request::Idle => Vec::new(),
             Cue::During(delay_ms) => vec![delay_ms / 2, delay_ms.saturating_mul(2)],
             _ => DELAYS_MS.to_vec(),
         };

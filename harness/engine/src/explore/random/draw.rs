@@ -14,15 +14,16 @@ mod special;
 
 pub(super) use self::special::weight_of_write_error;
 use super::{
-    episode::{
-        ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, MAX_FAULTS, MAX_ROUNDS, Victim,
-    },
+    episode::{Cue, Episode, EpisodeFault, MAX_FAULTS, MAX_ROUNDS, Victim},
     feedback::Point,
     knowledge::{KeptEpisode, Knowledge},
     weights::{Weights, draw_weighted},
 };
-use crate::explore::vocabulary::{
-    DURATIONS_MS, MAX_DELAY_MS, Vocabulary, is_write_error, split_process, with_process,
+use crate::explore::{
+    random::request::{Request, RequestFamily},
+    vocabulary::{
+        DURATIONS_MS, MAX_DELAY_MS, Vocabulary, is_write_error, split_process, with_process,
+    },
 };
 
 /// After this many unusable draws in a row, the drawing falls back to a simpler kind of episode.
@@ -68,11 +69,11 @@ const SHARES_BY_FAULT_COUNT: [f64; MAX_FAULTS + 1] = [0.55, 0.3, 0.12, 0.03];
 
 /// The share of the variations that go to kept episodes whose last change is of this family. Joins are the most
 /// common change in use, and procedures are slow and rare.
-fn share_of_family(family: ChangeFamily) -> f64 {
+fn share_of_family(family: RequestFamily) -> f64 {
     match family {
-        ChangeFamily::Join => 0.35,
-        ChangeFamily::FailedJoin | ChangeFamily::Removal => 0.25,
-        ChangeFamily::ProcedureOrIdle => 0.15,
+        RequestFamily::Join => 0.35,
+        RequestFamily::FailedJoin | RequestFamily::Removal => 0.25,
+        RequestFamily::Other => 0.15,
     }
 }
 
@@ -81,7 +82,7 @@ fn share_of_family(family: ChangeFamily) -> f64 {
 const SHARE_OF_HOLDINGS: f64 = 1.5;
 
 /// An episode's number of faults, the family of its last change, and whether that change is about instances.
-type EpisodeClass = (usize, ChangeFamily, bool);
+type EpisodeClass = (usize, RequestFamily, bool);
 
 /// The best point is chosen among this many random points. Rare points usually win, yet every point has a chance.
 const POINTS_COMPARED: usize = 6;
@@ -151,7 +152,7 @@ impl<R: Rng> Drawing<'_, R> {
 
     fn ordinary_random(&mut self) -> Episode {
         let drawn = (0..MAX_ATTEMPTS).find_map(|_| self.try_random());
-        drawn.unwrap_or_else(|| Episode::plain(DrawnChange::Idle))
+        drawn.unwrap_or_else(|| Episode::plain(Request::Idle))
     }
 
     /// Draws an episode that the vocabulary offers, usually by varying a kept episode.
@@ -192,7 +193,7 @@ impl<R: Rng> Drawing<'_, R> {
         }
         for _ in 0..self.rng.random_range(RANDOM_FAULTS) {
             let round = self.rng.random_range(0..episode.rounds.len());
-            let change = episode.rounds[round].change;
+            let change = &episode.rounds[round].change;
             let fault = match self.draw_known_point(change) {
                 Some(point) if self.rng.random_bool(CHANCE_OF_POINT) => {
                     self.try_fault_at(&episode, &point)?
@@ -205,12 +206,12 @@ impl<R: Rng> Drawing<'_, R> {
     }
 
     /// Draws a point that this change has led to in earlier episodes, and that an idle cluster does not pass.
-    fn draw_known_point(&mut self, change: DrawnChange) -> Option<Point> {
+    fn draw_known_point(&mut self, change: &Request) -> Option<Point> {
         let points: Vec<&Point> = self
             .knowledge
             .points
             .iter()
-            .filter(|(_, record)| record.changes.contains(&change))
+            .filter(|(_, record)| record.changes.contains(change))
             .map(|(point, _)| point)
             .filter(|point| !self.knowledge.is_routine(point))
             .collect();
@@ -223,7 +224,7 @@ impl<R: Rng> Drawing<'_, R> {
         let mut classes: BTreeMap<EpisodeClass, Vec<(usize, &KeptEpisode)>> = BTreeMap::new();
         for (index, kept) in self.knowledge.kept.iter().enumerate() {
             let fault_count = kept.episode.faults().count().min(MAX_FAULTS);
-            let change = kept.episode.rounds.last()?.change;
+            let change = &kept.episode.rounds.last()?.change;
             let class = (fault_count, change.family(), change.is_on_holdings());
             classes.entry(class).or_default().push((index, kept));
         }
@@ -284,7 +285,7 @@ impl<R: Rng> Drawing<'_, R> {
     }
 
     fn try_add_timed_fault(&mut self, mut episode: Episode) -> Option<Episode> {
-        let fault = self.try_timed_fault(&episode, episode.rounds.last()?.change)?;
+        let fault = self.try_timed_fault(&episode, &episode.rounds.last()?.change)?;
         episode.rounds.last_mut()?.faults.push(fault);
         Some(episode)
     }
@@ -293,9 +294,9 @@ impl<R: Rng> Drawing<'_, R> {
     fn try_add_round(&mut self, episode: Episode) -> Option<Episode> {
         let nodes = 0..self.vocabulary.nodes.len();
         let changes = nodes.flat_map(|node| self.vocabulary.changes_of(node));
-        let mut families: BTreeMap<ChangeFamily, Vec<Episode>> = BTreeMap::new();
-        for change in changes.chain([DrawnChange::Idle]) {
-            let longer = episode.clone().then(change);
+        let mut families: BTreeMap<RequestFamily, Vec<Episode>> = BTreeMap::new();
+        for change in changes.chain([Request::Idle]) {
+            let longer = episode.clone().then(change.clone());
             if self.vocabulary.offers(&longer) {
                 families.entry(change.family()).or_default().push(longer);
             }
@@ -328,11 +329,7 @@ impl<R: Rng> Drawing<'_, R> {
     }
 
     /// Draws a fault that comes before, during or after the change.
-    pub fn try_timed_fault(
-        &mut self,
-        episode: &Episode,
-        change: DrawnChange,
-    ) -> Option<EpisodeFault> {
+    pub fn try_timed_fault(&mut self, episode: &Episode, change: &Request) -> Option<EpisodeFault> {
         let any_node = self.rng.random_range(0..self.vocabulary.nodes.len());
         let target = match draw_weighted(TIMED_AIM_WEIGHTS, &mut self.rng) {
             TimedAim::Subject => Victim::Node(change.subject().unwrap_or(any_node)),
@@ -345,7 +342,7 @@ impl<R: Rng> Drawing<'_, R> {
         };
         let cue = match draw_weighted(TIME_WEIGHTS, &mut self.rng) {
             // An idle round has no operation that a fault could wait for.
-            _ if change == DrawnChange::Idle => Cue::Before,
+            _ if *change == Request::Idle => Cue::Before,
             TimeInChange::Before => Cue::Before,
             TimeInChange::After => Cue::After,
             TimeInChange::During => Cue::During(self.draw_delay_ms()),

@@ -30,10 +30,13 @@ use self::{
     special::Specials,
 };
 use super::{
-    play::{Move, Play, PlayRequest},
+    play::{Move, Play},
     weights::{Weights, draw_weighted},
 };
-use crate::explore::vocabulary::{KILL, PARTITION, Vocabulary, is_write_error};
+use crate::explore::{
+    random::request::Request,
+    vocabulary::{KILL, PARTITION, Vocabulary, is_write_error},
+};
 
 /// The length of a play: enough for several changes of leader, and short enough to replay and shrink.
 const MOVES_PER_PLAY: usize = 16;
@@ -252,7 +255,7 @@ impl<'a> PlayDrawing<'a> {
         if self.can_transfer() && self.chance(CHANCE_OF_OPENING_TRANSFERS) {
             // The first node comes last, so that it leads again afterwards.
             let voters = self.cluster.voters().iter().rev().copied().collect();
-            self.add_request(PlayRequest::Transfer(voters));
+            self.add_request(Request::Transfer(voters));
         }
         let chance_of_stall = match style {
             PlayStyle::Mixed => CHANCE_OF_OPENING_STALL,
@@ -267,7 +270,7 @@ impl<'a> PlayDrawing<'a> {
             self.add_move_if_it_fits(MoveKind::Assign);
         }
         if self.play.can_send() && self.cluster.has_quorum() {
-            self.add_request(PlayRequest::Write(self.burst_of_writes()));
+            self.add_request(Request::Write(self.burst_of_writes()));
         }
     }
 
@@ -278,7 +281,7 @@ impl<'a> PlayDrawing<'a> {
         }
     }
 
-    fn add_request(&mut self, request: PlayRequest) {
+    fn add_request(&mut self, request: Request) {
         self.play.moves.push(Move::Request(request));
     }
 

@@ -1,19 +1,18 @@
 //! An episode: a few changes of membership, each with its faults.
 //!
-//! `permitted` decides which episodes an operator could cause, and `steps` writes an episode as a scenario.
+//! `permitted` decides which episodes an operator could cause, and `text` names its faults as `--nemesis` does.
 //!
 //! These types are stored in `search.json`, so their fields and variants keep their names. A node is named by its
 //! position in the lab, so that an episode can be carried to another lab.
 
-use harness_core::{membership::FailBy, trigger::MemberCondition, view::Source};
+use harness_core::{trigger::MemberCondition, view::Source};
 use serde::{Deserialize, Serialize};
 
-use crate::explore::vocabulary::{DURATIONS_MS, given::TargetText, procedure::NamedProcedure};
+use super::request::Request;
+use crate::explore::vocabulary::{DURATIONS_MS, given::TargetText};
 
 mod permitted;
-mod steps;
-
-pub use self::steps::{LINGER_MS, wait};
+mod text;
 
 /// Three rounds are enough for a failed change, its repair and a second attempt.
 pub const MAX_ROUNDS: usize = 3;
@@ -35,32 +34,8 @@ pub struct Episode {
 /// One change with its faults. The faults are armed before the change, and healed after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
-    pub change: DrawnChange,
+    pub change: Request,
     pub faults: Vec<EpisodeFault>,
-}
-
-/// A change of membership that an episode or a play requests, with the node that it is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum DrawnChange {
-    /// No change: only the data operations run.
-    Idle,
-    /// With a [`FailBy`], the join is made to fail in that way.
-    Join(usize, Option<FailBy>),
-    Remove(usize),
-    /// The member is asked to remove itself.
-    Leave(usize),
-    ForceRemove(usize),
-    Procedure(usize, NamedProcedure),
-}
-
-/// The search divides its time among these families, however many changes each family has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ChangeFamily {
-    Join,
-    FailedJoin,
-    Removal,
-    ProcedureOrIdle,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,33 +81,6 @@ pub enum Cue {
     View(Source, usize, MemberCondition),
 }
 
-impl DrawnChange {
-    /// The node that the change is about. An idle round has none.
-    pub fn subject(self) -> Option<usize> {
-        match self {
-            Self::Idle => None,
-            Self::Join(node, _)
-            | Self::Remove(node)
-            | Self::Leave(node)
-            | Self::ForceRemove(node)
-            | Self::Procedure(node, _) => Some(node),
-        }
-    }
-
-    pub fn family(self) -> ChangeFamily {
-        match self {
-            Self::Join(_, None) => ChangeFamily::Join,
-            Self::Join(_, Some(_)) => ChangeFamily::FailedJoin,
-            Self::Remove(_) | Self::Leave(_) | Self::ForceRemove(_) => ChangeFamily::Removal,
-            Self::Procedure(..) | Self::Idle => ChangeFamily::ProcedureOrIdle,
-        }
-    }
-
-    pub fn is_on_holdings(self) -> bool {
-        matches!(self, Self::Procedure(_, procedure) if procedure.is_on_holdings())
-    }
-}
-
 impl EpisodeFault {
     /// Whether it is meant to outlast the product's own timeouts.
     pub fn is_long(&self) -> bool {
@@ -155,7 +103,7 @@ impl EpisodeFault {
 
 impl Episode {
     /// An episode of one change without faults, in the setting with this label.
-    pub fn of(setting: &str, change: DrawnChange) -> Self {
+    pub fn of(setting: &str, change: Request) -> Self {
         let empty = Self {
             setting: setting.to_owned(),
             rounds: Vec::new(),
@@ -164,13 +112,13 @@ impl Episode {
     }
 
     /// An episode of one change without faults, in the plain setting.
-    pub fn plain(change: DrawnChange) -> Self {
+    pub fn plain(change: Request) -> Self {
         Self::of(PLAIN_SETTING, change)
     }
 
     /// Appends a round without faults.
     #[must_use]
-    pub fn then(mut self, change: DrawnChange) -> Self {
+    pub fn then(mut self, change: Request) -> Self {
         self.rounds.push(Round {
             change,
             faults: Vec::new(),

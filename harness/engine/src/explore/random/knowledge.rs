@@ -14,9 +14,10 @@ use harness_core::{
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 use super::{
-    episode::{Cue, DrawnChange, Episode},
+    episode::{Cue, Episode},
     feedback::{Point, RunFeedback},
 };
+use crate::explore::random::request::Request;
 
 pub const FORMAT_VERSION: u32 = 1;
 
@@ -68,7 +69,7 @@ pub struct Reached {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct PointRecord {
     /// The changes during which the point was passed.
-    pub changes: BTreeSet<DrawnChange>,
+    pub changes: BTreeSet<Request>,
     /// How many rounds have passed the point.
     pub seen: u32,
     /// How many episodes were given a fault at the point.
@@ -141,7 +142,7 @@ impl Knowledge {
         }
 
         let episode = feedback.episode;
-        if episode == Episode::plain(DrawnChange::Idle) {
+        if episode == Episode::plain(Request::Idle) {
             let cues = feedback.points.iter().map(|(_, point)| &point.cue);
             self.routine = cues.filter_map(text_of).take(MAX_POINTS).cloned().collect();
         }
@@ -166,7 +167,7 @@ impl Knowledge {
         let known = self.points.len();
         for (round, point) in points {
             if let Some(record) = self.record_of(point.clone()) {
-                record.changes.insert(episode.rounds[*round].change);
+                record.changes.insert(episode.rounds[*round].change.clone());
                 record.seen = record.seen.saturating_add(1);
             }
         }

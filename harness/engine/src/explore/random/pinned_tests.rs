@@ -4,19 +4,36 @@
 //! copy the new digests from the failure's message.
 
 use harness_workloads::membership::digest;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::tests::{play, search, vocabulary};
 use crate::explore::{trial::Trial, vocabulary::Vocabulary};
 
 const TRIALS_OF_EACH_KIND: u8 = 100;
 
-/// The digest of the trials as they are stored, and of their scenarios' titles, steps and lanes.
+/// Puts each change of membership under the key `change`, as the plays of earlier releases have it.
+fn nest_changes(stored: &mut Value) {
+    let changes = ["join", "remove", "leave", "force-remove", "procedure"];
+    if changes.iter().any(|key| stored.get(key).is_some()) {
+        *stored = json!({ "change": stored });
+    } else if let Some(items) = stored.as_array_mut() {
+        items.iter_mut().for_each(nest_changes);
+    } else if let Some(fields) = stored.as_object_mut() {
+        fields.values_mut().for_each(nest_changes);
+    }
+}
+
+/// The digest of the trials as the last release has stored them, and of their scenarios' titles, steps and lanes.
 fn digest_of(trials: impl Iterator<Item = Trial>, vocabulary: &Vocabulary) -> String {
     let texts: Vec<String> = trials
         .map(|trial| {
             let scenario = trial.scenario(vocabulary).unwrap();
-            json!([trial, scenario.title, scenario.steps, scenario.lanes]).to_string()
+            let mut released = json!(trial);
+            released.get_mut("moves").into_iter().for_each(nest_changes);
+            for stored in [json!(trial), released.clone()] {
+                assert_eq!(serde_json::from_value::<Trial>(stored).unwrap(), trial);
+            }
+            json!([released, scenario.title, scenario.steps, scenario.lanes]).to_string()
         })
         .collect();
     digest(&texts.join("\n"))

@@ -9,21 +9,14 @@
 
 use std::collections::BTreeMap;
 
-use harness_core::view::Role;
-use harness_workloads::{
-    scenario::ScenarioFile,
-    workload::{
-        membership::{self, data},
-        set,
-    },
+use harness_workloads::workload::{
+    membership::{self, data},
+    set,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-mod writer;
-
-use self::writer::ScenarioWriter;
-use super::episode::{DrawnChange, Victim};
+use super::{episode::Victim, request::Request};
 use crate::explore::vocabulary::{KILL, PAUSE, Vocabulary, split_process};
 
 /// How long a run of lanes lasts: long enough for the longest fault of a lane to start, end and be recovered from.
@@ -55,7 +48,7 @@ pub enum Move {
     Partition {
         side: Vec<Victim>,
         /// Sent to the leader at once, before the leader can notice the partition.
-        request: Option<PlayRequest>,
+        request: Option<Request>,
         /// Whether the nodes without a fault should still have a majority, so that an election is worth waiting for.
         elects: bool,
     },
@@ -74,9 +67,9 @@ pub enum Move {
         target: Victim,
     },
     Heal(FaultSlot),
-    Request(PlayRequest),
+    Request(Request),
     /// Sends the requests, and then keeps all faults in force until the product's longest timeout has passed.
-    Outlast(Vec<PlayRequest>),
+    Outlast(Vec<Request>),
     /// A fault that repeats on a schedule for the whole run.
     Lane {
         kind: String,
@@ -84,24 +77,6 @@ pub enum Move {
         target: Option<Victim>,
         duration_s: u64,
     },
-}
-
-/// What a play asks of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum PlayRequest {
-    /// Sends this many writes to the leader.
-    Write(usize),
-    /// Begins a write whose transaction stays open during the next move.
-    OpenTransaction,
-    Vacuum,
-    /// Transfers the leadership to each of these nodes in turn.
-    Transfer(Vec<usize>),
-    /// Gives each of these nodes the role.
-    Assign(Vec<usize>, Role),
-    Change(DrawnChange),
-    /// Removes the node by a request to raft, which bypasses the product's own procedure.
-    RemoveDirectly(usize),
 }
 
 /// A play has at most one fault in force in each slot. A new fault replaces the fault in its slot.
@@ -116,7 +91,7 @@ pub enum FaultSlot {
 
 impl FaultSlot {
     /// The slot's word in the titles of plays and in the names of steps.
-    fn as_str(self) -> &'static str {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Partition => "cut",
             Self::Fault => "fault",
@@ -136,31 +111,6 @@ impl Play {
         matches!(self.moves.first(), None | Some(Move::Lane { .. }))
     }
 
-    /// The play as a scenario, still without the conditions that say when it has failed.
-    ///
-    /// Returns `None` if the play uses something that the vocabulary lacks. That can happen to a play that was read
-    /// from the file of another exploration.
-    pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
-        let mut writer = ScenarioWriter::new(vocabulary, self, self.options(vocabulary)?);
-        let mut parts = self.variations.clone();
-        let kind = if self.has_lanes() {
-            parts.extend(self.workload.clone());
-            if self.has_changes {
-                parts.push("joins and removals".to_owned());
-            }
-            parts.extend(writer.add_lanes()?);
-            "lanes"
-        } else {
-            parts.push(match self.rate {
-                Some(rate) => format!("rate {rate}"),
-                None => "no load".to_owned(),
-            });
-            parts.extend(writer.add_steps()?);
-            "play"
-        };
-        Some(writer.finish(format!("{kind}: {}", parts.join("; "))))
-    }
-
     fn lanes_time_limit_s(&self) -> u64 {
         let needed_s = self.moves.iter().map(|lane| match lane {
             Move::Lane { duration_s, .. } => duration_s.saturating_add(AROUND_LANE_FAULT_S),
@@ -170,7 +120,7 @@ impl Play {
     }
 
     /// The options of the run, except those that only a fault needs.
-    fn options(&self, vocabulary: &Vocabulary) -> Option<BTreeMap<String, Value>> {
+    pub(super) fn options(&self, vocabulary: &Vocabulary) -> Option<BTreeMap<String, Value>> {
         let mut options = vocabulary.settings.first()?.options.clone();
         for label in &self.variations {
             let of_themes = vocabulary.themes.iter().map(|themed| &themed.variation);

@@ -8,7 +8,7 @@ use harness_workloads::scenario::Condition;
 use super::{
     draw::Drawing,
     draw_play::PlayDrawing,
-    episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim},
+    episode::{Cue, Episode, EpisodeFault, Round, Victim},
     feedback::{Point, RunFeedback},
     knowledge::Knowledge,
     play::{Move, Play},
@@ -16,6 +16,7 @@ use super::{
 use crate::{
     explore::{
         finding::{FindingTry, SearchFinding},
+        random::request::Request,
         trial::{Trial, next_kind},
         vocabulary::procedure::NamedProcedure,
         *,
@@ -36,11 +37,11 @@ fn entry(name: &str) -> Cue {
 }
 
 /// Each change with the functions at which its subject is killed.
-type Rounds<'a> = &'a [(DrawnChange, &'a [&'a str])];
+type Rounds<'a> = &'a [(Request, &'a [&'a str])];
 
 fn episode(rounds: Rounds<'_>) -> Episode {
-    let round = |(change, functions): &(DrawnChange, &[&str])| Round {
-        change: *change,
+    let round = |(change, functions): &(Request, &[&str])| Round {
+        change: change.clone(),
         faults: Vec::from_iter(functions.iter().map(|name| EpisodeFault {
             kind: "kill".to_owned(),
             target: Victim::Node(change.subject().unwrap_or(0)),
@@ -64,7 +65,7 @@ fn observe(episode: &Episode, function: &str) -> RunFeedback {
         ..RunFeedback::default()
     };
     seen.functions.insert(function.to_owned());
-    if matches!(episode.rounds[0].change, DrawnChange::Join(..)) {
+    if matches!(episode.rounds[0].change, Request::Join(..)) {
         seen.functions.insert(name.to_owned());
         seen.points.extend(cues.map(|cue| (0, Point::new(3, cue))));
     }
@@ -106,33 +107,31 @@ pub fn search(
 
 #[test]
 fn only_what_an_operator_may_do_is_permitted() {
-    let (join, rename) = (
-        DrawnChange::Join(3, None),
-        DrawnChange::Procedure(0, NamedProcedure::find("rename").unwrap()),
-    );
+    let join = || Request::Join(3, None);
+    let rename = || Request::Procedure(0, NamedProcedure::find("rename").unwrap());
     let cases: [(Rounds<'_>, bool); 9] = [
         (
-            &[(join, &[]), (DrawnChange::Remove(3), &[]), (join, &[])],
+            &[(join(), &[]), (Request::Remove(3), &[]), (join(), &[])],
             true,
         ),
         (
             &[
-                (join, &["f"]),
-                (DrawnChange::ForceRemove(3), &[]),
-                (join, &[]),
+                (join(), &["f"]),
+                (Request::ForceRemove(3), &[]),
+                (join(), &[]),
             ],
             true,
         ),
-        (&[(join, &[]), (rename, &["f"])], true),
-        (&[(join, &["f"]), (join, &[])], false),
-        (&[(DrawnChange::ForceRemove(2), &[])], false),
+        (&[(join(), &[]), (rename(), &["f"])], true),
+        (&[(join(), &["f"]), (join(), &[])], false),
+        (&[(Request::ForceRemove(2), &[])], false),
         (
-            &[(DrawnChange::Remove(2), &[]), (DrawnChange::Remove(1), &[])],
+            &[(Request::Remove(2), &[]), (Request::Remove(1), &[])],
             false,
         ),
-        (&[(join, &["f"]), (rename, &[])], false),
-        (&[(rename, &[]), (join, &[])], false),
-        (&[(DrawnChange::Join(4, None), &[])], false),
+        (&[(join(), &["f"]), (rename(), &[])], false),
+        (&[(rename(), &[]), (join(), &[])], false),
+        (&[(Request::Join(4, None), &[])], false),
     ];
     for (rounds, expected) in cases {
         assert_eq!(episode(rounds).is_permitted(3, 4), expected, "{rounds:?}");
@@ -241,7 +240,7 @@ fn the_kept_set_is_bounded_and_is_carried_without_what_a_build_lacks() {
         BTreeSet::from_iter(faults.map(|(_, it)| it.cue.clone()))
     };
     assert!(cues(&carried).contains(&entry("main.join")));
-    let mut seen = observe(&Episode::of("", DrawnChange::Idle), "7");
+    let mut seen = observe(&Episode::of("", Request::Idle), "7");
     seen.watched.insert("main.other".to_owned());
     assert!(!carried.learn(seen, false, 1));
     assert!(!carried.kept.is_empty() && !cues(&carried).contains(&entry("main.join")));
@@ -250,7 +249,7 @@ fn the_kept_set_is_bounded_and_is_carried_without_what_a_build_lacks() {
 #[test]
 fn text_from_a_node_or_a_file_cannot_become_syntax() {
     let vocabulary = vocabulary("dqlite");
-    let with = |name| episode(&[(DrawnChange::Join(3, None), &[name])]);
+    let with = |name| episode(&[(Request::Join(3, None), &[name])]);
     assert!(vocabulary.offers(&with("a/b.(*C).d")));
     for name in ["f,kill:all", "f#2", "$name", "f g", "", "io=write:db"] {
         assert!(!vocabulary.offers(&with(name)), "{name}");
@@ -259,12 +258,12 @@ fn text_from_a_node_or_a_file_cannot_become_syntax() {
 
 #[test]
 fn a_finding_is_shrunk_to_the_fault_that_matters() {
-    let (vocabulary, join) = (vocabulary("microcluster"), DrawnChange::Join(3, None));
-    let needed = episode(&[(join, &["main.needed"])]);
+    let (vocabulary, join) = (vocabulary("microcluster"), Request::Join(3, None));
+    let needed = episode(&[(join.clone(), &["main.needed"])]);
     let rounds: [(_, &[_]); 3] = [
-        (DrawnChange::Idle, &["main.a"]),
+        (Request::Idle, &["main.a"]),
         (join, &["main.needed", "main.b"]),
-        (DrawnChange::Remove(3), &[]),
+        (Request::Remove(3), &[]),
     ];
     let fails = |trial: &Trial| matches!(trial, Trial::Episode(tried) if tried.faults().any(|(_, fault)| fault.cue == entry("main.needed")));
     assert_shrinks(

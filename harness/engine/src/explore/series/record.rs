@@ -125,7 +125,7 @@ impl Explorer<'_> {
     fn read_feedback(&mut self, trial: &Trial, run: &LoadedRun) -> RunFeedback {
         let feedback = match trial.as_episode() {
             Some(episode) => {
-                let scenario = self.vocabulary.scenario(episode).unwrap_or_default();
+                let scenario = episode.scenario(&self.vocabulary).unwrap_or_default();
                 RunFeedback::of_episode(episode, &scenario.steps, run)
             }
             None => RunFeedback::of_play(run),

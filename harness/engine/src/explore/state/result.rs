@@ -187,7 +187,7 @@ mod tests {
 
     use super::*;
     use crate::explore::{
-        random::episode::{DrawnChange, Episode},
+        random::{episode::Episode, request::Request},
         trial::Trial,
     };
 
@@ -198,7 +198,7 @@ mod tests {
             is_known,
             found_ms: 0,
             versions: String::new(),
-            trial: Trial::Episode(Episode::plain(DrawnChange::Idle)),
+            trial: Trial::Episode(Episode::plain(Request::Idle)),
             tries: Vec::new(),
             cases: Vec::new(),
         };

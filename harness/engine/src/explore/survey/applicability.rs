@@ -13,7 +13,7 @@ use harness_workloads::{
     workload::set,
 };
 
-use super::situation::{Growth, SurveySituation, wrong_requests_of};
+use super::situation::{SurveySituation, wrong_requests_of};
 use crate::explore::vocabulary::{KILL, Variation, Vocabulary, procedure::NamedProcedure};
 
 /// The kind of fault that stops a member gracefully.
@@ -87,7 +87,7 @@ impl<'a> Candidate<'a> {
 
     /// The members, the nodes that join, and the canary.
     pub fn needed_nodes(&self) -> usize {
-        let others = Growth::of(self.check).most.unsigned_abs() + usize::from(self.has_changes());
+        let others = self.check.growth().most.unsigned_abs() + usize::from(self.has_changes());
         self.situation.at.members.saturating_add(others)
     }
 
@@ -112,7 +112,7 @@ impl<'a> Candidate<'a> {
             Some(members) >= smallest,
             "the system forms no cluster of so few members",
         )?;
-        let removed = Growth::of(self.check).least.unsigned_abs();
+        let removed = self.check.growth().least.unsigned_abs();
         require(members > removed, "the check would remove every member")?;
         let available = match vocabulary.can_add_nodes {
             true => MAX_NODES.max(lab_size),

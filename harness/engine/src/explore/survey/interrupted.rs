@@ -11,12 +11,17 @@ use rand::{Rng, seq::IndexedRandom as _};
 use serde::{Deserialize, Serialize};
 
 use super::{Survey, outcome::Stage, situation::SurveySituation, steps::WalkStep, walk::Walk};
-use crate::explore::{
-    random::{
-        draw::Drawing,
-        episode::{Cue, DrawnChange, Episode, EpisodeFault, LINGER_MS, wait},
+use crate::{
+    explore::{
+        random::{
+            draw::Drawing,
+            episode::{Cue, Episode, EpisodeFault},
+            request::Request,
+            writer::LINGER_MS,
+        },
+        vocabulary::{MAX_DELAY_MS, Vocabulary, is_write_error, procedure::NamedProcedure},
     },
-    vocabulary::{MAX_DELAY_MS, Vocabulary, is_write_error, procedure::NamedProcedure},
+    steps::{step, wait},
 };
 
 /// The name of the interrupted step, unless it has one.
@@ -64,7 +69,7 @@ impl InterruptedCheck {
                 situation,
                 request: drawing.rng.random_range(0..requests.max(1)),
                 delay_ms: drawing.draw_delay_ms(),
-                fault: drawing.try_timed_fault(&Episode::default(), DrawnChange::Idle)?,
+                fault: drawing.try_timed_fault(&Episode::default(), &Request::Idle)?,
             };
             drawn.scenario(drawing.vocabulary).map(|_| drawn)
         })
@@ -72,7 +77,7 @@ impl InterruptedCheck {
 
     /// `None` if it cannot run on this system and lab.
     pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
-        let mut alone = Episode::plain(DrawnChange::Idle);
+        let mut alone = Episode::plain(Request::Idle);
         alone.rounds[0].faults.push(self.fault.clone());
         // A write error needs a restart afterwards, which only an episode makes.
         let is_plain = self.fault.cue == Cue::Before && !is_write_error(&self.fault.kind);
@@ -82,9 +87,12 @@ impl InterruptedCheck {
         let position = *requests_of(&self.situation, vocabulary).get(self.request)?;
         let mut scenario = Walk::of_survey(vec![self.situation.clone()]).scenario(vocabulary)?;
         scenario.steps.truncate(position + 1);
-        let request = without_expectation(scenario.steps.pop()?);
+        let request = WrittenStep {
+            expect: Some(Expected::Any),
+            ..scenario.steps.pop()?.without_assertion()
+        };
         let name = request.r#as.clone().unwrap_or_else(|| REQUEST.to_owned());
-        let fault = self.fault.text(DrawnChange::Idle, &vocabulary.nodes);
+        let fault = self.fault.text(&Request::Idle, &vocabulary.nodes);
         scenario.title = format!(
             "{} with {fault}, {} ms into its request {}",
             self.situation.name(),
@@ -99,21 +107,13 @@ impl InterruptedCheck {
             },
             wait(self.delay_ms),
             WrittenStep {
-                fault: Some(fault),
-                duration: Some(format!("{}ms", self.fault.duration_ms)),
                 // Its node may be down already, or no member.
                 optional: true,
-                ..WrittenStep::default()
+                ..step!(fault: fault, duration: format!("{}ms", self.fault.duration_ms))
             },
             wait(self.fault.duration_ms + LINGER_MS),
-            WrittenStep {
-                heal: Some("all".to_owned()),
-                ..WrittenStep::default()
-            },
-            WrittenStep {
-                r#await: Some(name),
-                ..WrittenStep::default()
-            },
+            step!(heal: "all"),
+            step!(r#await: name),
         ]);
         Some(scenario)
     }
@@ -142,18 +142,4 @@ fn requests_of(situation: &SurveySituation, vocabulary: &Vocabulary) -> Vec<usiz
         .filter(|(_, step)| is_request(step))
         .map(|(position, _)| position)
         .collect()
-}
-
-fn without_expectation(step: WrittenStep) -> WrittenStep {
-    WrittenStep {
-        expect: Some(Expected::Any),
-        assert: None,
-        status: None,
-        matches: None,
-        shows: None,
-        lacks: None,
-        equals: None,
-        from: None,
-        ..step
-    }
 }

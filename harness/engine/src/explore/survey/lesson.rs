@@ -22,8 +22,9 @@ use super::{
 };
 use crate::explore::{
     random::{
-        episode::{DrawnChange, Episode, FIRST_LEADER},
+        episode::{Episode, FIRST_LEADER},
         feedback::RunFeedback,
+        request::Request,
     },
     vocabulary::{EpisodeSetting, Vocabulary, procedure::NamedProcedure, setting_of_label},
 };
@@ -64,23 +65,23 @@ impl SurveySituation {
 }
 
 /// The change of an episode that is like this step, in a cluster of so many members.
-fn change_of(step: &WrittenStep, members: usize) -> Option<DrawnChange> {
+fn change_of(step: &WrittenStep, members: usize) -> Option<Request> {
     let (joiner, follower) = (members, members.checked_sub(1)?);
     if step.join.is_some() {
-        return Some(DrawnChange::Join(
+        return Some(Request::Join(
             joiner,
             step.fail_by.as_deref().and_then(FailBy::from_word),
         ));
     }
     if let Some((procedure, member)) = NamedProcedure::of_step(step) {
         let is_alike = member != "leader" && procedure.as_str() != WRONG_REQUEST;
-        return is_alike.then_some(DrawnChange::Procedure(follower, procedure));
+        return is_alike.then_some(Request::Procedure(follower, procedure));
     }
     match (step.remove.as_deref()?, step.via.as_deref()?) {
         _ if step.force => None,
-        ("follower", "itself") => Some(DrawnChange::Leave(follower)),
-        ("follower", _) => Some(DrawnChange::Remove(follower)),
-        ("leader", "follower") => Some(DrawnChange::Remove(FIRST_LEADER)),
+        ("follower", "itself") => Some(Request::Leave(follower)),
+        ("follower", _) => Some(Request::Remove(follower)),
+        ("leader", "follower") => Some(Request::Remove(FIRST_LEADER)),
         _ => None,
     }
 }
@@ -102,7 +103,7 @@ impl WalkEnd {
             {
                 // The join after a failed join is no part of its episode.
                 let end_ns = match episode.rounds[0].change {
-                    DrawnChange::Join(_, Some(_)) => request_end_ns,
+                    Request::Join(_, Some(_)) => request_end_ns,
                     _ => ended.span_ns.end,
                 };
                 let order = self.nodes_in_order_of_episode(walk, index);

@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{
     failure::Failure,
+    paths::SURVEY_REPORT as FILE,
     stored_campaign::{StoredCampaign, read_json},
 };
 
-const FILE: &str = "survey.json";
 const FORMAT_VERSION: u32 = 1;
 /// How much of a step's answer a line shows. The run has all of it.
 const ANSWER_CHARS: usize = 400;

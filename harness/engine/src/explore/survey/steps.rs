@@ -14,10 +14,13 @@ use harness_workloads::{
 use super::{
     applicability::{self, Candidate, STOP},
     outcome::{SituationOutcome, Stage},
-    situation::{Growth, SurveySituation},
+    situation::SurveySituation,
     walk::Walk,
 };
-use crate::explore::vocabulary::{KILL, Vocabulary, procedure::NamedProcedure};
+use crate::{
+    explore::vocabulary::{KILL, Vocabulary, procedure::NamedProcedure},
+    steps::{step, with_any_outcome},
+};
 
 /// The time between the starts of two members that are started in turn. Each has then tried to reach the others.
 const START_GAP: &str = "3s";
@@ -91,13 +94,6 @@ fn name_after_stage(step: &mut WalkStep, difference: SituationOutcome) {
     if difference == SituationOutcome::Completed && !written.is_assertion() {
         written.expect = Some(Expected::Any);
     }
-}
-
-/// A step with these fields, each of which is a text.
-macro_rules! step {
-    ($($field:ident: $text:expr),*) => {
-        WrittenStep { $($field: Some($text.to_string()),)* ..WrittenStep::default() }
-    };
 }
 
 struct WalkWriter<'a> {
@@ -187,10 +183,9 @@ impl WalkWriter<'_> {
         } else {
             EACH
         };
-        self.push(WrittenStep {
-            expect: Some(Expected::Any),
-            ..step!(send: "add", via: via, within: SEND_DEADLINE)
-        });
+        self.push(with_any_outcome(
+            step!(send: "add", via: via, within: SEND_DEADLINE),
+        ));
         match state {
             ClusterState::AllUp => {}
             ClusterState::LeaderDown => self.end(KILL, LEADER),
@@ -285,7 +280,7 @@ impl WalkWriter<'_> {
             written.from = place.clone().filter(|_| written.is_assertion());
             self.push_from(written, place);
         }
-        self.members = self.members.saturating_add_signed(Growth::of(check).last);
+        self.members = self.members.saturating_add_signed(check.growth().last);
     }
 
     /// Leaves a settled cluster in which all members run.
@@ -311,7 +306,7 @@ impl WalkWriter<'_> {
         // One join shows that a node can try again. A finding's short walk has it too.
         if self.situation == 0
             && steps().any(|step| step.fail_by.is_some())
-            && Growth::of(candidate.check).last == 0
+            && candidate.check.growth().last == 0
         {
             self.settle();
             self.join();

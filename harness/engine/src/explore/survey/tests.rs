@@ -14,7 +14,7 @@ use super::{outcome::Stage, steps::WalkStep, walk::WalkPurpose, *};
 use crate::{
     explore::{
         open, plan,
-        random::{draw::Drawing, episode::DrawnChange, knowledge::Knowledge},
+        random::{draw::Drawing, knowledge::Knowledge, request::Request},
         trial::{Trial, edit::JUDGING_PHASES},
     },
     request::RunRequest,
@@ -516,10 +516,10 @@ fn the_nodes_of_a_situation_are_renumbered_as_its_episode_has_them() {
     let [removal, join] = &Vec::from_iter(episodes)[..] else {
         panic!("each has an episode");
     };
-    assert_eq!(*removal, Episode::plain(DrawnChange::Remove(2)));
-    assert_eq!(*join, Episode::of("initial 2", DrawnChange::Join(2, None)));
+    assert_eq!(*removal, Episode::plain(Request::Remove(2)));
+    assert_eq!(*join, Episode::of("initial 2", Request::Join(2, None)));
     let remaining = survey.episodes_not_shown(&vocabulary);
-    assert!(!remaining.contains(removal) && remaining.contains(&Episode::plain(DrawnChange::Idle)));
+    assert!(!remaining.contains(removal) && remaining.contains(&Episode::plain(Request::Idle)));
 
     let end = walked(&walk, &vocabulary, None);
     assert_eq!(

@@ -10,12 +10,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Trial;
-use crate::explore::{
-    random::{
-        episode::{DrawnChange, Episode, EpisodeFault},
-        play::ends_stall,
+use crate::{
+    explore::{
+        random::{
+            episode::{Episode, EpisodeFault},
+            play::ends_stall,
+            request::Request,
+        },
+        vocabulary::{Vocabulary, WIPE},
     },
-    vocabulary::{Vocabulary, WIPE},
+    steps::step,
 };
 
 /// These limits keep an edited run within a few times the length of its original.
@@ -199,30 +203,26 @@ fn add_fault(
     fault: &EpisodeFault,
     vocabulary: &Vocabulary,
 ) -> Option<String> {
-    let mut alone = Episode::plain(DrawnChange::Idle);
+    let mut alone = Episode::plain(Request::Idle);
     alone.rounds[0].faults.push(fault.clone());
     // The fault can come at any time, so it must work beside a stall.
     if !vocabulary.offers(&alone) || ends_stall(&fault.kind) || has_wipe(scenario) {
         return None;
     }
-    let text = fault.text(DrawnChange::Idle, &vocabulary.nodes);
+    let text = fault.text(&Request::Idle, &vocabulary.nodes);
     let duration = format!("{}ms", fault.duration_ms);
     if scenario.steps.is_empty() {
         scenario.lanes.push(json!({
             "fault": fault.kind,
             "target": fault.target.text(&vocabulary.nodes)?,
-            "trigger": fault.cue.trigger(DrawnChange::Idle, &vocabulary.nodes)?,
+            "trigger": fault.cue.trigger(&Request::Idle, &vocabulary.nodes)?,
             "duration": duration,
             "interval": LANE_INTERVAL,
         }));
     } else {
         let steps = scenario.steps.iter().enumerate();
         let (position, _) = steps.filter(|(_, step)| step.phase.is_some()).nth(phase)?;
-        let step = WrittenStep {
-            fault: Some(text.clone()),
-            duration: Some(duration),
-            ..WrittenStep::default()
-        };
+        let step = step!(fault: text, duration: duration);
         scenario.steps.insert(position + 1, step);
     }
     Some(format!("and {text}"))

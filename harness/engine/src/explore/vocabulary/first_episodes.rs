@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use harness_core::order::OrderBy;
 
 use super::{EpisodeSetting, KILL, LONGEST_FAULT_MS, Vocabulary};
-use crate::explore::random::episode::{
-    ChangeFamily, Cue, DrawnChange, Episode, EpisodeFault, FIRST_LEADER, Victim,
+use crate::explore::random::{
+    episode::{Cue, Episode, EpisodeFault, FIRST_LEADER, Victim},
+    request::{Request, RequestFamily},
 };
 
 /// A procedure on the members is slow, and rare in use. So it counts as this many turns of its group.
@@ -18,7 +19,7 @@ const TURNS_OF_PROCEDURE: usize = 4;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum EpisodeGroup {
     /// The episodes of the plain setting whose first change is of this family.
-    Plain(ChangeFamily),
+    Plain(RequestFamily),
     OtherSettings,
 }
 
@@ -33,8 +34,8 @@ impl Vocabulary {
         if self.offer.has_holdings && self.given_change.is_none() {
             // A search without holdings tries the changes of members. Here they are left to the draws.
             episodes.retain(|episode| {
-                let change = episode.rounds[0].change;
-                change == DrawnChange::Idle || change.is_on_holdings()
+                let change = &episode.rounds[0].change;
+                *change == Request::Idle || change.is_on_holdings()
             });
         }
         episodes.retain(|episode| self.offers(episode));
@@ -45,15 +46,15 @@ impl Vocabulary {
     fn episodes_of_plain_setting(&self) -> Vec<Episode> {
         let joiner = self.initial_members();
         let follower = joiner - 1;
-        let join = |node| DrawnChange::Join(node, None);
-        let removal = Episode::plain(DrawnChange::Remove(follower));
-        let mut removal_of_dead = removal.clone().then(DrawnChange::ForceRemove(follower));
+        let join = |node| Request::Join(node, None);
+        let removal = Episode::plain(Request::Remove(follower));
+        let mut removal_of_dead = removal.clone().then(Request::ForceRemove(follower));
         let kill = longest_fault(KILL.to_owned(), Victim::Node(follower));
         removal_of_dead.rounds[0].faults.push(kill);
 
         let mut episodes = vec![
-            Episode::plain(DrawnChange::Idle),
-            Episode::plain(DrawnChange::Remove(FIRST_LEADER)),
+            Episode::plain(Request::Idle),
+            Episode::plain(Request::Remove(FIRST_LEADER)),
             removal_of_dead.clone(),
             removal.then(join(follower)),
         ];
@@ -61,7 +62,7 @@ impl Vocabulary {
         episodes.extend(each_change.map(Episode::plain));
         episodes.push(removal_of_dead.then(join(follower)));
         if let Some(failed_join) = self.failed_joins_of(joiner).next() {
-            let repaired = Episode::plain(failed_join).then(DrawnChange::ForceRemove(joiner));
+            let repaired = Episode::plain(failed_join).then(Request::ForceRemove(joiner));
             episodes.push(repaired.then(join(joiner)));
         }
         episodes
@@ -82,14 +83,14 @@ impl Vocabulary {
     }
 
     /// A join, each failed join, and a removal of the leader.
-    fn changes_to_try(&self, setting: &EpisodeSetting, plain: &EpisodeSetting) -> Vec<DrawnChange> {
+    fn changes_to_try(&self, setting: &EpisodeSetting, plain: &EpisodeSetting) -> Vec<Request> {
         let joiner = setting.initial;
-        let mut changes = vec![DrawnChange::Join(joiner, None)];
+        let mut changes = vec![Request::Join(joiner, None)];
         // A setting with other faults has the data layer. That does not change what the system does, so the join
         // is enough to show the file operations.
         if setting.faults == plain.faults {
             changes.extend(self.failed_joins_of(joiner));
-            changes.push(DrawnChange::Remove(FIRST_LEADER));
+            changes.push(Request::Remove(FIRST_LEADER));
         }
         changes
     }
@@ -100,7 +101,7 @@ impl Vocabulary {
             let setting = self.settings.iter().find(|setting| setting.has(&kind))?;
             let given = self.given_faults.first_fixed(&kind);
             let target = given.unwrap_or(Victim::Node(FIRST_LEADER));
-            let mut episode = Episode::of(&setting.label, DrawnChange::Idle);
+            let mut episode = Episode::of(&setting.label, Request::Idle);
             episode.rounds[0].faults.push(longest_fault(kind, target));
             Some(episode)
         })
@@ -122,7 +123,7 @@ fn interleaved(episodes: Vec<Episode>) -> Vec<Episode> {
     let mut turns_taken: BTreeMap<EpisodeGroup, usize> = BTreeMap::new();
     let mut numbered = Vec::new();
     for episode in episodes {
-        let first_change = episode.rounds[0].change;
+        let first_change = &episode.rounds[0].change;
         let group = if episode.has_plain_setting() {
             EpisodeGroup::Plain(first_change.family())
         } else {
@@ -130,7 +131,7 @@ fn interleaved(episodes: Vec<Episode>) -> Vec<Episode> {
         };
         let turn = turns_taken.entry(group).or_default();
         *turn += match first_change {
-            DrawnChange::Procedure(..) if !first_change.is_on_holdings() => TURNS_OF_PROCEDURE,
+            Request::Procedure(..) if !first_change.is_on_holdings() => TURNS_OF_PROCEDURE,
             _ => 1,
         };
         numbered.push((*turn, episode));

@@ -20,7 +20,7 @@ pub use self::{
 use super::Vocabulary;
 use crate::{
     explore::{
-        random::episode::{DrawnChange, FIRST_LEADER},
+        random::{episode::FIRST_LEADER, request::Request},
         survey,
     },
     failure::Failure,
@@ -56,7 +56,7 @@ pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
     if let Some(change) = vocabulary.given_change {
         let episodes = vocabulary.first_episodes();
         let mut rounds = episodes.iter().flat_map(|episode| &episode.rounds);
-        if rounds.all(|round| round.change == DrawnChange::Idle) {
+        if rounds.all(|round| round.change == Request::Idle) {
             return Err(Failure::usage(format!(
                 "only: the lab is too small for a {} that leaves enough members; give it more with --nodes",
                 change.name

@@ -14,7 +14,10 @@ use super::{
     DURATIONS_MS, EpisodeSetting, MAX_DELAY_MS, Vocabulary, given,
     kinds::{PARTITION, WIPE, acts_at_entries, split_process},
 };
-use crate::explore::random::episode::{Cue, DrawnChange, Episode, EpisodeFault, Round, Victim};
+use crate::explore::random::{
+    episode::{Cue, Episode, EpisodeFault, Round, Victim},
+    request::Request,
+};
 
 /// Characters that have a meaning in `--nemesis` or in a scenario, and so must not be in a function's name.
 const SYNTAX: [char; 5] = [',', '$', '#', '@', '"'];
@@ -33,19 +36,20 @@ impl Vocabulary {
 
     fn offers_round(&self, setting: &EpisodeSetting, round: &Round) -> bool {
         let is_offered = |fault: &EpisodeFault| {
-            self.offers_fault(setting, fault) && self.is_as_given(fault, round.change)
+            self.offers_fault(setting, fault) && self.is_as_given(fault, &round.change)
         };
-        self.offers_change(setting, round.change) && round.faults.iter().all(is_offered)
+        self.offers_change(setting, &round.change) && round.faults.iter().all(is_offered)
     }
 
-    fn offers_change(&self, setting: &EpisodeSetting, change: DrawnChange) -> bool {
+    fn offers_change(&self, setting: &EpisodeSetting, change: &Request) -> bool {
         match change.subject() {
             // Any other change would test only the base.
             subject if setting.forms_on_base() => {
-                self.given_change.is_none() && subject.and_then(Self::upgrade_of) == Some(change)
+                self.given_change.is_none()
+                    && subject.and_then(Self::upgrade_of).as_ref() == Some(change)
             }
-            Some(node) => self.changes_of(node).any(|offered| offered == change),
-            None => true,
+            Some(node) => self.changes_of(node).any(|offered| offered == *change),
+            None => *change == Request::Idle,
         }
     }
 
@@ -59,8 +63,8 @@ impl Vocabulary {
     }
 
     /// Whether a round with this change may have the fault, under the user's `--nemesis` and `--only`.
-    fn is_as_given(&self, fault: &EpisodeFault, change: DrawnChange) -> bool {
-        let misses_given_change = self.given_change.is_some() && change == DrawnChange::Idle;
+    fn is_as_given(&self, fault: &EpisodeFault, change: &Request) -> bool {
+        let misses_given_change = self.given_change.is_some() && *change == Request::Idle;
         !misses_given_change && self.given_faults.allows(&fault.kind, fault.target, change)
     }
 

@@ -9,7 +9,7 @@ use harness_workloads::systems::OptionValues;
 use super::{EpisodeSetting, Variation, Vocabulary, procedure::NamedProcedure};
 use crate::{
     builds::BuildPaths,
-    explore::random::episode::{DrawnChange, Episode},
+    explore::random::{episode::Episode, request::Request},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,9 +73,9 @@ impl Vocabulary {
     }
 
     /// The change that upgrades this member.
-    pub fn upgrade_of(node: usize) -> Option<DrawnChange> {
+    pub fn upgrade_of(node: usize) -> Option<Request> {
         let upgrade = NamedProcedure::find(Procedure::Upgrade.as_str())?;
-        Some(DrawnChange::Procedure(node, upgrade))
+        Some(Request::Procedure(node, upgrade))
     }
 
     /// The upgrade of all members from the base to the change, without a fault. It begins with a follower.

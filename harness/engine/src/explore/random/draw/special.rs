@@ -8,7 +8,8 @@ use rand::{Rng, seq::IndexedRandom as _};
 use super::{CHANCE_OF_POINT, Drawing, MAX_ATTEMPTS};
 use crate::explore::{
     random::{
-        episode::{Cue, DrawnChange, Episode, EpisodeFault, PLAIN_SETTING},
+        episode::{Cue, Episode, EpisodeFault, PLAIN_SETTING},
+        request::Request,
         weights::{Weights, draw_weighted},
     },
     vocabulary::{
@@ -95,7 +96,7 @@ impl<R: Rng> Drawing<'_, R> {
         let duration_ms = self.vocabulary.long_fault_ms?;
         let mut episode = self.try_one_change(PLAIN_SETTING)?;
         let fault = self.try_any_fault(&episode)?;
-        let is_idle = episode.rounds[0].change == DrawnChange::Idle;
+        let is_idle = episode.rounds[0].change == Request::Idle;
         let has_request = fault.cue != Cue::After && !(is_idle && self.vocabulary.has_changes);
         let silences = [PARTITION, PAUSE]
             .iter()
@@ -121,14 +122,14 @@ impl<R: Rng> Drawing<'_, R> {
             }
             // Only a joiner has to get the whole database.
             Theme::LargeDatabase if self.vocabulary.given_change.is_none() => {
-                Episode::of(&setting.label, DrawnChange::Join(setting.initial, None))
+                Episode::of(&setting.label, Request::Join(setting.initial, None))
             }
             _ => self.try_one_change(&setting.label)?,
         };
         // A user who names the change wants to see it disturbed.
         let has_given_change = self.vocabulary.given_change.is_some();
         if has_given_change || self.rng.random_bool(CHANCE_OF_FAULT_IN_THEME) {
-            let fault = self.try_timed_fault(&episode, episode.rounds[0].change)?;
+            let fault = self.try_timed_fault(&episode, &episode.rounds[0].change)?;
             episode.rounds[0].faults.push(fault);
         }
         Some(episode)
@@ -143,7 +144,7 @@ impl<R: Rng> Drawing<'_, R> {
 
     /// A fault for the episode's only round, at a known point or at a time.
     fn try_any_fault(&mut self, episode: &Episode) -> Option<EpisodeFault> {
-        let change = episode.rounds[0].change;
+        let change = &episode.rounds[0].change;
         match self.draw_known_point(change) {
             Some(point) if self.rng.random_bool(CHANCE_OF_POINT) => {
                 self.try_fault_at(episode, &point)

@@ -4,14 +4,14 @@
 //! the cluster. Otherwise it updates that state, so the caller must add the move to the play.
 
 use harness_core::view::Role;
-use harness_workloads::systems::from_file;
 use rand::{Rng, seq::IndexedRandom as _};
 
 use super::{MOVES_PER_PLAY, PlayDrawing, expected::CORE_VOTERS};
 use crate::explore::{
     random::{
-        episode::{DrawnChange, FIRST_LEADER, Victim},
-        play::{ALL_FILES, FaultSlot, Move, PlayRequest, ends_stall},
+        episode::{FIRST_LEADER, Victim},
+        play::{ALL_FILES, FaultSlot, Move, ends_stall},
+        request::Request,
         weights::{Weights, draw_weighted},
     },
     vocabulary::{KILL, PARTITION, STALL, WIPE, is_power_cut},
@@ -116,7 +116,6 @@ const CHANCE_OF_SPARE: f64 = 0.6;
 const CHANCE_OF_BURST: f64 = 0.6;
 /// Enough writes to cause a snapshot in a variation with frequent snapshots.
 const WRITES_PER_BURST: usize = 10;
-/// A system that is described by a file may start a client program for each write, which is slow.
 const WRITES_PER_SLOW_BURST: usize = 2;
 
 fn is_crash(kind: &str) -> bool {
@@ -135,8 +134,8 @@ impl PlayDrawing<'_> {
             MoveKind::Assign => self.draw_assignment().map(Move::Request),
             MoveKind::Change if self.specials.upgrades => self.draw_upgrade().map(Move::Request),
             MoveKind::Change => self.draw_change().map(Move::Request),
-            MoveKind::OpenTransaction => self.draw_sql(PlayRequest::OpenTransaction),
-            MoveKind::Vacuum => self.draw_sql(PlayRequest::Vacuum),
+            MoveKind::OpenTransaction => self.draw_sql(Request::OpenTransaction),
+            MoveKind::Vacuum => self.draw_sql(Request::Vacuum),
         }
     }
 
@@ -148,7 +147,7 @@ impl PlayDrawing<'_> {
             return None;
         }
         let request = match draw_weighted(LAST_REQUEST_WEIGHTS, self.rng) {
-            LastRequest::Write if has_leader && self.play.can_send() => Some(PlayRequest::Write(1)),
+            LastRequest::Write if has_leader && self.play.can_send() => Some(Request::Write(1)),
             LastRequest::Reconfiguration if has_leader && self.vocabulary.exposes_raft() => {
                 self.draw_reconfiguration()
             }
@@ -184,13 +183,13 @@ impl PlayDrawing<'_> {
     }
 
     /// A change of raft's configuration for a leader that is cut off: a removal, or a demotion if members are fixed.
-    fn draw_reconfiguration(&mut self) -> Option<PlayRequest> {
+    fn draw_reconfiguration(&mut self) -> Option<Request> {
         if self.play.has_changes {
-            return self.draw_leaver().map(PlayRequest::RemoveDirectly);
+            return self.draw_leaver().map(Request::RemoveDirectly);
         }
         let last_member = *self.cluster.members.last()?;
         let role = self.draw_lower_role();
-        Some(PlayRequest::Assign(vec![last_member], role))
+        Some(Request::Assign(vec![last_member], role))
     }
 
     fn draw_fault(&mut self) -> Option<Move> {
@@ -250,26 +249,26 @@ impl PlayDrawing<'_> {
         Some(Move::Heal(slot))
     }
 
-    fn draw_write(&mut self) -> Option<PlayRequest> {
+    fn draw_write(&mut self) -> Option<Request> {
         if !self.play.can_send() {
             return None;
         }
         // Without a quorum, each write would wait for its deadline.
         let is_burst = self.cluster.has_quorum() && self.chance(CHANCE_OF_BURST);
         let count = if is_burst { self.burst_of_writes() } else { 1 };
-        Some(PlayRequest::Write(count))
+        Some(Request::Write(count))
     }
 
-    fn draw_transfer(&mut self) -> Option<PlayRequest> {
+    fn draw_transfer(&mut self) -> Option<Request> {
         if !self.can_transfer() || !self.cluster.has_quorum() {
             return None;
         }
-        Some(PlayRequest::Transfer(vec![self.draw_member_or_focus()]))
+        Some(Request::Transfer(vec![self.draw_member_or_focus()]))
     }
 
     /// Makes all members voters, or goes back to three voters. A play with changes has no such move, because the
     /// invariants of membership would blame the system for the roles that the play has assigned.
-    fn draw_assignment(&mut self) -> Option<PlayRequest> {
+    fn draw_assignment(&mut self) -> Option<Request> {
         if !self.vocabulary.exposes_raft() || self.play.has_changes || !self.cluster.has_quorum() {
             return None;
         }
@@ -281,27 +280,27 @@ impl PlayDrawing<'_> {
             Role::Voter
         };
         let further_members = self.cluster.members[CORE_VOTERS..].to_vec();
-        Some(PlayRequest::Assign(further_members, role))
+        Some(Request::Assign(further_members, role))
     }
 
-    fn draw_change(&mut self) -> Option<PlayRequest> {
+    fn draw_change(&mut self) -> Option<Request> {
         // A change could wait for a stalled leader until its deadline, and hold up the play. Episodes try that case.
         if !self.play.has_changes || !self.cluster.has_quorum() || self.cluster.is_stalled() {
             return None;
         }
         let change = match draw_weighted(CHANGE_WEIGHTS, self.rng) {
-            ChangeRequest::Removal => DrawnChange::Remove(self.draw_leaver()?),
+            ChangeRequest::Removal => Request::Remove(self.draw_leaver()?),
             ChangeRequest::UnusualRemoval if self.vocabulary.exposes_raft() => {
-                return self.draw_leaver().map(PlayRequest::RemoveDirectly);
+                return self.draw_leaver().map(Request::RemoveDirectly);
             }
             ChangeRequest::UnusualRemoval if self.vocabulary.offer.can_leave() => {
-                DrawnChange::Leave(self.draw_leaver()?)
+                Request::Leave(self.draw_leaver()?)
             }
             ChangeRequest::UnusualRemoval | ChangeRequest::Join => {
-                DrawnChange::Join(self.add_joiner()?, None)
+                Request::Join(self.add_joiner()?, None)
             }
         };
-        Some(PlayRequest::Change(change))
+        Some(change)
     }
 
     /// Adds the next unused node to the expected members. No node joins twice: a join wipes the node, which is
@@ -359,9 +358,9 @@ impl PlayDrawing<'_> {
     }
 
     pub(super) fn burst_of_writes(&self) -> usize {
-        match from_file::of(self.vocabulary.plain_run.config.system) {
-            Some(_) => WRITES_PER_SLOW_BURST,
-            None => WRITES_PER_BURST,
+        match self.vocabulary.offer.has_slow_writes {
+            true => WRITES_PER_SLOW_BURST,
+            false => WRITES_PER_BURST,
         }
     }
 }

@@ -12,7 +12,8 @@ use crate::explore::{
     random::{
         draw::weight_of_write_error,
         episode::Victim,
-        play::{FaultSlot, Move, PlayRequest},
+        play::{FaultSlot, Move},
+        request::Request,
         weights::{Weights, draw_weighted},
     },
     vocabulary::{KILL, PARTITION, Theme, Vocabulary, is_write_error, storage_option},
@@ -152,14 +153,14 @@ impl PlayDrawing<'_> {
     /// Adds the move that must come right after the last one, if there is such a move.
     pub(super) fn add_what_follows(&mut self) {
         let next = match self.play.moves.last() {
-            Some(Move::Request(PlayRequest::OpenTransaction)) => self.draw_deposal(),
+            Some(Move::Request(Request::OpenTransaction)) => self.draw_deposal(),
             Some(Move::Partition { .. } | Move::Fault { stays: true, .. }) => self.draw_outlast(),
             _ => None,
         };
         self.play.moves.extend(next);
     }
 
-    pub(super) fn draw_sql(&self, request: PlayRequest) -> Option<Move> {
+    pub(super) fn draw_sql(&self, request: Request) -> Option<Move> {
         let fits = self.play.can_send() && self.cluster.has_quorum();
         fits.then_some(Move::Request(request))
     }
@@ -176,7 +177,7 @@ impl PlayDrawing<'_> {
             // The leader is not known here, and a transfer to the leader itself does nothing.
             Deposal::Transfer => {
                 let voters = self.cluster.voters().choose_multiple(self.rng, 2);
-                Move::Request(PlayRequest::Transfer(voters.copied().collect()))
+                Move::Request(Request::Transfer(voters.copied().collect()))
             }
             Deposal::CutOff => {
                 self.cluster.inject(FaultSlot::Partition, &[Victim::Leader]);
@@ -199,24 +200,24 @@ impl PlayDrawing<'_> {
             _ => None,
         })?;
         self.specials.wants_long_fault = false;
-        let mut requests = vec![PlayRequest::Write(self.burst_of_writes())];
+        let mut requests = vec![Request::Write(self.burst_of_writes())];
         if self.vocabulary.exposes_raft() && !self.play.has_changes {
             // The member has to catch up for its promotion, and cannot.
             let roles = [Role::Spare, Role::Voter];
-            requests.extend(roles.map(|role| PlayRequest::Assign(vec![member], role)));
+            requests.extend(roles.map(|role| Request::Assign(vec![member], role)));
         } else if self.can_transfer() {
-            requests.push(PlayRequest::Transfer(vec![member]));
+            requests.push(Request::Transfer(vec![member]));
         }
         Some(Move::Outlast(requests))
     }
 
     /// Upgrades a member that still has the base. An operator does that only while all is well.
-    pub(super) fn draw_upgrade(&mut self) -> Option<PlayRequest> {
+    pub(super) fn draw_upgrade(&mut self) -> Option<Request> {
         let member = self.draw_member_or_focus();
         if !self.cluster.faults.is_empty() || self.specials.upgraded.contains(&member) {
             return None;
         }
         self.specials.upgraded.push(member);
-        Vocabulary::upgrade_of(member).map(PlayRequest::Change)
+        Vocabulary::upgrade_of(member)
     }
 }

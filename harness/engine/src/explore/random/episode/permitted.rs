@@ -6,7 +6,7 @@
 //! 3. A removal or a procedure leaves at least two other members.
 //! 4. A procedure needs as many members as it says, and no node in doubt. It comes last, so that the run can finish it.
 
-use super::{DrawnChange, Episode, MAX_FAULTS, MAX_ROUNDS};
+use super::{Episode, MAX_FAULTS, MAX_ROUNDS, Request};
 
 /// The members that must remain besides the subject of a removal or a procedure.
 const MIN_OTHER_MEMBERS: usize = 2;
@@ -34,11 +34,11 @@ impl Episode {
                 continue;
             };
             let is_last = index + 1 == self.rounds.len();
-            if node >= nodes || !may_request(round.change, standings[node], &standings, is_last) {
+            if node >= nodes || !may_request(&round.change, standings[node], &standings, is_last) {
                 return false;
             }
             standings[node] = if round.faults.is_empty() {
-                standing_after(round.change)
+                standing_after(&round.change)
             } else {
                 ExpectedStanding::InDoubt
             };
@@ -49,7 +49,7 @@ impl Episode {
 
 /// `subject` is the standing of the change's node, and `all` has the standings of all nodes.
 fn may_request(
-    change: DrawnChange,
+    change: &Request,
     subject: ExpectedStanding,
     all: &[ExpectedStanding],
     is_last_round: bool,
@@ -60,26 +60,22 @@ fn may_request(
     let needs_repair = subject == ExpectedStanding::InDoubt && members > 0;
     let has_doubt = all.contains(&ExpectedStanding::InDoubt);
     match change {
-        DrawnChange::Idle => true,
-        DrawnChange::Join(..) => subject == ExpectedStanding::Out,
-        DrawnChange::Remove(_) => can_be_spared || needs_repair,
-        DrawnChange::ForceRemove(_) => needs_repair,
-        DrawnChange::Leave(_) => can_be_spared,
-        DrawnChange::Procedure(_, procedure) => {
+        Request::Join(..) => subject == ExpectedStanding::Out,
+        Request::Remove(_) => can_be_spared || needs_repair,
+        Request::ForceRemove(_) => needs_repair,
+        Request::Leave(_) => can_be_spared,
+        Request::Procedure(_, procedure) => {
             can_be_spared && members >= procedure.members_min() && !has_doubt && is_last_round
         }
+        _ => false,
     }
 }
 
 /// The standing of the change's node if no fault disturbs the change.
-fn standing_after(change: DrawnChange) -> ExpectedStanding {
+fn standing_after(change: &Request) -> ExpectedStanding {
     match change {
-        DrawnChange::Join(_, Some(_)) => ExpectedStanding::InDoubt,
-        DrawnChange::Remove(_) | DrawnChange::ForceRemove(_) | DrawnChange::Leave(_) => {
-            ExpectedStanding::Out
-        }
-        DrawnChange::Join(_, None) | DrawnChange::Procedure(..) | DrawnChange::Idle => {
-            ExpectedStanding::In
-        }
+        Request::Join(_, Some(_)) => ExpectedStanding::InDoubt,
+        Request::Remove(_) | Request::ForceRemove(_) | Request::Leave(_) => ExpectedStanding::Out,
+        _ => ExpectedStanding::In,
     }
 }

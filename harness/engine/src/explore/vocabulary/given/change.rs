@@ -3,7 +3,7 @@
 use harness_core::membership::{FailBy, procedure::Procedure};
 use harness_workloads::workload::membership::{ChangeName, NamedChange};
 
-use crate::{explore::random::episode::DrawnChange, failure::Failure, request::RunRequest};
+use crate::{explore::random::request::Request, failure::Failure, request::RunRequest};
 
 /// The options of an exploration that choose its change. They are not passed on to its runs.
 pub const CHANGE_OPTIONS: [&str; 2] = ["only", "fail-by"];
@@ -71,11 +71,11 @@ impl GivenChange {
         Ok(Some(Self { name, fail_by }))
     }
 
-    pub fn allows(self, change: DrawnChange) -> bool {
+    pub fn allows(self, change: &Request) -> bool {
         match (self.name, change) {
-            (ChangeName::Join, DrawnChange::Join(_, by)) => by.is_none(),
-            (ChangeName::FailedJoin, DrawnChange::Join(_, by)) => {
-                by.is_some() && (self.fail_by.is_none() || self.fail_by == by)
+            (ChangeName::Join, Request::Join(_, by)) => by.is_none(),
+            (ChangeName::FailedJoin, Request::Join(_, by)) => {
+                by.is_some() && (self.fail_by.is_none() || self.fail_by == *by)
             }
             // A member may also be removed through itself, or by force.
             (name, change) => change.operation() == Some(name.as_str()),

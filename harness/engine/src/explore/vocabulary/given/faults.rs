@@ -16,8 +16,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::{
     explore::{
         random::{
-            episode::{Cue, DrawnChange, FIRST_LEADER, Victim},
+            episode::{Cue, FIRST_LEADER, Victim},
             play::{Move, Play},
+            request::Request,
         },
         vocabulary::{PARTITION, STALL, split_process},
     },
@@ -108,7 +109,7 @@ impl GivenTarget {
         })
     }
 
-    fn allows(self, target: Victim, change: DrawnChange) -> bool {
+    fn allows(self, target: Victim, change: &Request) -> bool {
         match self {
             // Other texts come from a file, and must not reach a scenario.
             Self::Any => !matches!(target, Victim::Given(_)),
@@ -185,7 +186,7 @@ impl GivenFaults {
     }
 
     /// Whether a round with this change may inject the kind into the target.
-    pub fn allows(&self, kind: &str, target: Victim, change: DrawnChange) -> bool {
+    pub fn allows(&self, kind: &str, target: Victim, change: &Request) -> bool {
         match self.targets_of(kind) {
             [] => GivenTarget::Any.allows(target, change),
             given => given.iter().any(|given| given.allows(target, change)),
@@ -193,11 +194,11 @@ impl GivenFaults {
     }
 
     /// The first kind with a target such as `joiner` that none of `changes` has.
-    pub(super) fn kind_without_subject(&self, changes: &[DrawnChange]) -> Option<&str> {
+    pub(super) fn kind_without_subject(&self, changes: &[Request]) -> Option<&str> {
         let has_subject = |target: &GivenTarget| match *target {
             GivenTarget::Subject { victim, .. } => changes.iter().any(|change| {
                 let subject = change.subject().map(victim);
-                subject.is_some_and(|subject| target.allows(subject, *change))
+                subject.is_some_and(|subject| target.allows(subject, change))
             }),
             _ => true,
         };

@@ -80,7 +80,7 @@ fn plays(vocabulary: &Vocabulary) -> Vec<Play> {
 /// The scenarios of some episodes and plays.
 fn scenarios(vocabulary: &Vocabulary) -> Vec<ScenarioFile> {
     let (episodes, plays) = (episodes(vocabulary), plays(vocabulary));
-    let of_episodes = episodes.iter().map(|it| vocabulary.scenario(it));
+    let of_episodes = episodes.iter().map(|it| it.scenario(vocabulary));
     let of_plays = plays.iter().map(|it| it.scenario(vocabulary));
     of_episodes.chain(of_plays).map(Option::unwrap).collect()
 }
@@ -144,11 +144,11 @@ fn only_the_given_change_is_made_and_its_subject_gets_the_faults() {
     assert_eq!(exploration.kinds, [RunKind::Episodes]);
     let mut faults = 0;
     for episode in episodes(&vocabulary) {
-        let options = vocabulary.scenario(&episode).unwrap().options;
+        let options = episode.scenario(&vocabulary).unwrap().options;
         assert!(CHANGE_OPTIONS.iter().all(|it| !options.contains_key(*it)));
         for round in &episode.rounds {
-            let DrawnChange::Join(joiner, by) = round.change else {
-                assert_eq!((round.change, round.faults.len()), (DrawnChange::Idle, 0));
+            let Request::Join(joiner, by) = round.change else {
+                assert_eq!((&round.change, round.faults.len()), (&Request::Idle, 0));
                 continue;
             };
             assert_eq!(by, Some(FailBy::PortTaken));

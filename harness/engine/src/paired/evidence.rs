@@ -1,17 +1,19 @@
-//! Decides whether the tries of a case blame the change, so that a whole search blames a harmless change with a chance
-//! of at most 1 %.
+//! Decides whether tries blame one side for a failure, so that a command blames a harmless change with a chance of at
+//! most 1 %.
 //!
-//! 1. The evidence is a likelihood ratio: of "only the change fails" to "both sides fail alike". If both sides do fail
+//! 1. The evidence is a likelihood ratio: of "only this side fails" to "both sides fail alike". If both sides do fail
 //!    alike, at whatever rate, no round can be expected to raise it. So it ever reaches `1 / level` with a chance of at
 //!    most `level`, however the tries are stopped (Ville's inequality).
-//! 2. Each case gets its level before its first try, and the levels of all cases add up to less than 1 %. So the bound
-//!    holds for any number of findings, cases and variants.
+//! 2. A search compares many cases. Each gets its level before its first try, and the levels of all cases add up to less
+//!    than 1 %. So the bound holds for any number of findings, cases and variants.
 //! 3. The run that found a case is not among its tries, because it was chosen for having failed.
 
 use serde::{Deserialize, Serialize};
 
-use crate::paired::PairedTries;
+use super::{PairedTries, Side};
 
+/// The level of a failure that is compared alone.
+const TOTAL: f64 = 0.01;
 /// What the levels of all cases of new failures add up to.
 const TOTAL_FOR_NEW: f64 = 0.008;
 /// The same for old failures. They get less, because most changes that meet an old failure did not cause it.
@@ -32,6 +34,14 @@ pub struct Level {
 }
 
 impl Level {
+    /// The level of a failure that shares the total with no other.
+    pub fn alone(is_for_old: bool) -> Self {
+        Self {
+            chance: if is_for_old { TOTAL_FOR_OLD } else { TOTAL },
+            is_for_old,
+        }
+    }
+
     /// The level of the next case, after `earlier` cases of its class. The shards of a search share the total.
     pub fn after(earlier: usize, is_for_old: bool, shards: usize) -> Self {
         let total = if is_for_old {
@@ -45,34 +55,37 @@ impl Level {
             is_for_old,
         }
     }
+}
 
-    /// Whether the evidence has reached the level after some round. The caller checks that the base never failed.
-    pub fn is_met_by(self, tries: &PairedTries) -> bool {
-        evidence_by_round(tries).any(|evidence| evidence * self.chance >= 1.0)
+impl PairedTries {
+    /// Whether only this side has failed, and the evidence against it has reached the level after some round.
+    pub fn blames(&self, side: Side, level: Level) -> bool {
+        let has_level = |evidence: f64| evidence * level.chance >= 1.0;
+        self.rate(side.other()).seen == 0 && self.evidence_by_round(side).any(has_level)
+    }
+
+    /// The evidence against the change after all rounds so far. It is 1 before the first round.
+    pub fn evidence(&self) -> f64 {
+        self.evidence_by_round(Side::Change).last().unwrap_or(1.0)
+    }
+
+    fn evidence_by_round(&self, side: Side) -> impl Iterator<Item = f64> {
+        let mut by_rate = WEIGHTS_OF_RATES;
+        self.rounds_against(side).map(move |has_failed| {
+            for (rate, weighted) in &mut by_rate {
+                *weighted *= ratio_of_round(*rate, has_failed);
+            }
+            by_rate.iter().map(|(_, weighted)| weighted).sum::<f64>()
+        })
     }
 }
 
-/// The evidence after all rounds so far. It is 1 before the first round.
-pub fn evidence(tries: &PairedTries) -> f64 {
-    evidence_by_round(tries).last().unwrap_or(1.0)
-}
-
-fn evidence_by_round(tries: &PairedTries) -> impl Iterator<Item = f64> {
-    let mut by_rate = WEIGHTS_OF_RATES;
-    tries.rounds_that_base_passed().map(move |has_failed| {
-        for (rate, weighted) in &mut by_rate {
-            *weighted *= ratio_of_round(*rate, has_failed);
-        }
-        by_rate.iter().map(|(_, weighted)| weighted).sum::<f64>()
-    })
-}
-
-/// How much likelier a round that the base has passed is if only the change fails, at this rate, than if both sides
+/// How much likelier a round that the other side has passed is if only this side fails, at this rate, than if both sides
 /// fail at half of the rate. Of all rates that both sides could share, that half explains the round best on average.
-fn ratio_of_round(rate: f64, has_change_failed: bool) -> f64 {
-    let chance_on_change = |rate: f64| if has_change_failed { rate } else { 1.0 - rate };
+fn ratio_of_round(rate: f64, has_failed: bool) -> f64 {
+    let chance_of_outcome = |rate: f64| if has_failed { rate } else { 1.0 - rate };
     let shared = rate / 2.0;
-    chance_on_change(rate) / (chance_on_change(shared) * (1.0 - shared))
+    chance_of_outcome(rate) / (chance_of_outcome(shared) * (1.0 - shared))
 }
 
 #[cfg(test)]

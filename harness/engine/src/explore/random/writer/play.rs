@@ -1,30 +1,29 @@
-//! Writes the moves of a play as the steps or the lanes of a scenario.
+//! Writes the moves of a play as the phases of a scenario, or as its lanes.
 //!
-//! A function that adds a move returns the move's description, which goes into the scenario's title. It returns
-//! `None` if the move names a node or a fault that the vocabulary lacks.
+//! A function that adds a move returns the move's description, which goes into the scenario's title.
 
-use std::collections::BTreeMap;
+use harness_workloads::scenario::{Pick, ScenarioFile, WrittenStep};
+use serde_json::json;
 
-use harness_workloads::scenario::{Expected, Pick, ScenarioFile, WrittenStep};
-use serde_json::{Value, json};
-
-mod special;
-
-use super::{ALL_FILES, FaultSlot, Move, Play, PlayRequest, ends_stall};
-use crate::explore::{
-    random::episode::Victim,
-    vocabulary::{PARTITION, STALL, Vocabulary, is_power_cut, is_write_error, storage_option},
+use super::{
+    BRIEF_DEADLINE, LEADER_VARIABLE, READ, ROLE_CHANGE_DEADLINE, ScenarioWriter, WRITE, name_of,
 };
-
-/// The scenario's variable for the leader that was found last.
-const LEADER_VARIABLE: &str = "leader";
+use crate::{
+    explore::{
+        random::{
+            episode::Victim,
+            play::{ALL_FILES, FaultSlot, Move, Play, ends_stall},
+            request::Request,
+        },
+        vocabulary::{
+            KILL, PARTITION, STALL, Vocabulary, is_power_cut, is_write_error, storage_option,
+        },
+    },
+    steps::{step, with_any_outcome},
+};
 
 /// The deadline for finding a new leader: twice the longest election timeout that a built-in system draws.
 const ELECTION_DEADLINE: &str = "12s";
-/// The deadline of a request that may never be answered. It is short, since the play waits for it.
-const BRIEF_DEADLINE: &str = "500ms";
-/// The deadline of a transfer or a change of role on a cluster that should be able to serve it.
-const ROLE_CHANGE_DEADLINE: &str = "3s";
 
 /// The wait after the leader alone was cut off. It is short, since the other nodes have elected a leader already.
 const WAIT_AFTER_ELECTION: &str = "700ms..1500ms";
@@ -41,14 +40,14 @@ const WAIT_FOR_REPLICATION: &str = "1s";
 
 /// The number of writes at the start of a play, and after each of its last heals.
 const FRAMING_WRITES: usize = 2;
-/// The operations of the workload `set`.
-const WRITE: &str = "add";
-const READ: &str = "read";
 
 /// A lane starts once the load has written something. The start varies, so that two lanes overlap in different ways.
 const LANE_START: &str = "2s..5s";
 /// The time between two faults of a lane, in which the cluster can recover.
 const LANE_INTERVAL: &str = "4s";
+/// The time from the end of a lane's write errors to the restart, and how long the restart keeps the nodes down.
+const LANE_RESTART_DELAY: &str = "1s..2s";
+const LANE_RESTART_DURATION: &str = "1s";
 
 /// How long a step looks for the leader.
 #[derive(Clone, Copy)]
@@ -75,60 +74,67 @@ struct InjectedFault {
     name: String,
 }
 
-pub(super) struct ScenarioWriter<'a> {
+struct PlayWriter<'a> {
+    writer: ScenarioWriter<'a>,
     vocabulary: &'a Vocabulary,
-    play: &'a Play,
     /// All faults so far, including those that have been healed.
     faults: Vec<InjectedFault>,
     /// The target of the write error that is in force. It is restarted after the heal.
     with_write_error: Option<Victim>,
-    file: ScenarioFile,
 }
 
-impl<'a> ScenarioWriter<'a> {
-    pub fn new(
-        vocabulary: &'a Vocabulary,
-        play: &'a Play,
-        options: BTreeMap<String, Value>,
-    ) -> Self {
-        Self {
+impl Play {
+    /// The play as a scenario, still without the conditions that say when it has failed.
+    pub fn scenario(&self, vocabulary: &Vocabulary) -> Option<ScenarioFile> {
+        let mut moves = PlayWriter {
+            writer: ScenarioWriter::new(vocabulary, self.options(vocabulary)?, self.can_send()),
             vocabulary,
-            play,
             faults: Vec::new(),
             with_write_error: None,
-            file: ScenarioFile {
-                options,
-                ..ScenarioFile::default()
-            },
-        }
-    }
-
-    pub fn finish(self, title: String) -> ScenarioFile {
-        ScenarioFile { title, ..self.file }
-    }
-
-    pub fn add_lanes(&mut self) -> Option<Vec<String>> {
-        let lanes = &self.play.moves;
-        lanes.iter().map(|lane| self.add_move(lane)).collect()
-    }
-
-    /// Adds the first writes, a phase for each move, and a phase that heals all faults.
-    pub fn add_steps(&mut self) -> Option<Vec<String>> {
-        if self.play.rate.is_none() {
-            self.push(WrittenStep {
-                load: Some("off".into()),
-                ..WrittenStep::default()
+        };
+        let mut parts = self.variations.clone();
+        let kind = if self.has_lanes() {
+            parts.extend(self.workload.clone());
+            if self.has_changes {
+                parts.push("joins and removals".to_owned());
+            }
+            for lane in &self.moves {
+                parts.push(moves.add_move(lane)?);
+            }
+            "lanes"
+        } else {
+            parts.push(match self.rate {
+                Some(rate) => format!("rate {rate}"),
+                None => "no load".to_owned(),
             });
+            parts.extend(moves.add_steps(self)?);
+            "play"
+        };
+        Some(ScenarioFile {
+            title: format!("{kind}: {}", parts.join("; ")),
+            ..moves.writer.file
+        })
+    }
+}
+
+impl PlayWriter<'_> {
+    /// Adds the first writes, a phase for each move, and a phase that heals all faults.
+    fn add_steps(&mut self, play: &Play) -> Option<Vec<String>> {
+        if play.rate.is_none() {
+            self.writer.push(step!(load: "off"));
         }
         self.find_leader(LeaderSearch::AwaitElection);
-        self.send(WRITE, FRAMING_WRITES, ELECTION_DEADLINE);
+        self.writer.send(WRITE, FRAMING_WRITES, ELECTION_DEADLINE);
 
         let mut descriptions = Vec::new();
-        for next in &self.play.moves {
-            let first_step = self.file.steps.len();
+        for next in &play.moves {
+            let first_step = self.writer.file.steps.len();
             // The description is for a person, so it says `leader` where a step says `$leader`.
             let description = self.add_move(next)?.replace('$', "");
-            self.file.steps.insert(first_step, phase(&description));
+            self.writer
+                .file
+                .steps
+                .insert(first_step, step!(phase: description));
             descriptions.push(description);
         }
         self.add_ending();
@@ -138,7 +144,7 @@ impl<'a> ScenarioWriter<'a> {
     /// Heals the stall last, so that the stalled node meets the entries of the reunited cluster. Writes follow the
     /// heals, because a node learns of a conflict in its log only from new entries.
     fn add_ending(&mut self) {
-        self.push(phase("end"));
+        self.writer.push(step!(phase: "end"));
         self.heal(FaultSlot::Fault);
         for (slot, search) in [
             (FaultSlot::Partition, LeaderSearch::Brief),
@@ -146,8 +152,8 @@ impl<'a> ScenarioWriter<'a> {
         ] {
             self.heal(slot);
             self.find_leader(search);
-            self.send(WRITE, FRAMING_WRITES, BRIEF_DEADLINE);
-            self.wait(WAIT_FOR_REPLICATION);
+            self.writer.send(WRITE, FRAMING_WRITES, BRIEF_DEADLINE);
+            self.writer.push(step!(wait: WAIT_FOR_REPLICATION));
         }
     }
 
@@ -167,15 +173,15 @@ impl<'a> ScenarioWriter<'a> {
             Move::Stall { class, target } => self.add_stall(class, *target),
             Move::Heal(slot) => {
                 self.heal(*slot);
-                self.wait(WAIT_AFTER_HEAL);
+                self.writer.push(step!(wait: WAIT_AFTER_HEAL));
                 self.find_leader(LeaderSearch::Brief);
                 Some(format!("end the {}", slot.as_str()))
             }
             Move::Request(request) => {
-                let description = self.add_request(request, ROLE_CHANGE_DEADLINE)?;
+                let description = self.writer.add_request(request, ROLE_CHANGE_DEADLINE)?;
                 let may_change_leader = !matches!(
                     request,
-                    PlayRequest::Write(_) | PlayRequest::OpenTransaction | PlayRequest::Vacuum
+                    Request::Write(_) | Request::OpenTransaction | Request::Vacuum
                 );
                 if may_change_leader {
                     self.find_leader(LeaderSearch::Brief);
@@ -194,10 +200,13 @@ impl<'a> ScenarioWriter<'a> {
     fn add_partition(
         &mut self,
         side: &[Victim],
-        request: Option<&PlayRequest>,
+        request: Option<&Request>,
         elects: bool,
     ) -> Option<String> {
-        let names: Option<Vec<String>> = side.iter().map(|node| self.name_of(*node)).collect();
+        let names: Option<Vec<String>> = side
+            .iter()
+            .map(|node| name_of(*node, self.vocabulary))
+            .collect();
         let names = names?.join("+");
         let wait = wait_after_partition(side, elects, self.faults.len());
         // The old partition is healed only after the new one is in force, so the cluster is never whole in between.
@@ -206,14 +215,14 @@ impl<'a> ScenarioWriter<'a> {
         self.inject(FaultSlot::Partition, PARTITION, &format!(":{names}"))?;
         let mut description = format!("cut {names}");
         if let Some(request) = request {
-            description += &format!(" and {}", self.add_request(request, BRIEF_DEADLINE)?);
+            description += &format!(" and {}", self.writer.add_request(request, BRIEF_DEADLINE)?);
         }
-        self.file.steps.extend(heal_of_old);
+        self.writer.file.steps.extend(heal_of_old);
 
         let majority_side = elects.then(|| format!("not {names}"));
         self.find_leader_via(majority_side, LeaderSearch::after_fault(elects));
-        self.wait(wait);
-        self.send(READ, 1, BRIEF_DEADLINE);
+        self.writer.push(step!(wait: wait));
+        self.writer.send(READ, 1, BRIEF_DEADLINE);
         Some(description)
     }
 
@@ -224,14 +233,16 @@ impl<'a> ScenarioWriter<'a> {
         stays: bool,
         elects: bool,
     ) -> Option<String> {
-        let name = self.name_of(target)?;
+        let name = name_of(target, self.vocabulary)?;
         self.heal(FaultSlot::Fault);
         if ends_stall(kind) {
             self.heal(FaultSlot::Stall);
         }
         self.inject(FaultSlot::Fault, kind, &format!(":{name}"))?;
         if is_write_error(kind) {
-            self.meet_write_error(target);
+            // A play may have no load, and only a write runs into the fault.
+            self.with_write_error = Some(target);
+            self.writer.send(WRITE, FRAMING_WRITES, BRIEF_DEADLINE);
         }
         let mut description = format!("{kind} {name}");
         if !stays {
@@ -251,7 +262,7 @@ impl<'a> ScenarioWriter<'a> {
             ALL_FILES => "*".to_owned(),
             word => format!("*{word}*"),
         };
-        let name = self.name_of(target)?;
+        let name = name_of(target, self.vocabulary)?;
         self.heal(FaultSlot::Stall);
         self.inject(FaultSlot::Stall, STALL, &format!("/file={files}:{name}"))?;
         Some(format!("stall {files} on {name}"))
@@ -261,11 +272,11 @@ impl<'a> ScenarioWriter<'a> {
         self.add_options_for(kind)?;
         let victim = target.unwrap_or(Victim::All);
         let target = match target {
-            Some(given @ Victim::Given(_)) => self.name_of(given)?,
+            Some(given @ Victim::Given(_)) => name_of(given, self.vocabulary)?,
             Some(target) => target.text(&self.vocabulary.all_nodes)?,
             None => "random".to_owned(),
         };
-        self.file.lanes.push(json!({
+        self.writer.file.lanes.push(json!({
             "fault": kind,
             "target": target,
             "start": LANE_START,
@@ -278,111 +289,33 @@ impl<'a> ScenarioWriter<'a> {
         Some(format!("{kind}:{target} for {duration_s} s"))
     }
 
-    /// `deadline` applies to transfers and changes of role. Joins and removals keep the run's own deadline.
-    fn add_request(&mut self, request: &PlayRequest, deadline: &str) -> Option<String> {
-        let nodes = &self.vocabulary.all_nodes;
-        match request {
-            PlayRequest::Write(count) => {
-                self.send(WRITE, *count, BRIEF_DEADLINE);
-                Some(format!("write {count}"))
-            }
-            PlayRequest::OpenTransaction => self.add_open_transaction(),
-            PlayRequest::Vacuum => self.add_vacuum(),
-            PlayRequest::Transfer(members) => {
-                let names = self.names_of(members)?;
-                for name in &names {
-                    self.push(WrittenStep {
-                        transfer: Some(name.clone()),
-                        ..any_outcome_within(deadline)
-                    });
-                }
-                Some(format!("transfer to {}", names.join(", ")))
-            }
-            PlayRequest::Assign(members, role) => {
-                let names = self.names_of(members)?;
-                for name in &names {
-                    self.push(WrittenStep {
-                        assign: Some(name.clone()),
-                        role: Some(*role),
-                        via: self.name_of(Victim::Leader),
-                        ..any_outcome_within(deadline)
-                    });
-                }
-                Some(format!("make {} {}", names.join("+"), role.as_str()))
-            }
-            PlayRequest::Change(change) => {
-                if change.subject()? >= nodes.len() || self.lacks_release_for(*change) {
-                    return None;
-                }
-                self.push(WrittenStep {
-                    expect: Some(Expected::Any),
-                    ..change.step(nodes)?
-                });
-                Some(change.describe(nodes))
-            }
-            PlayRequest::RemoveDirectly(node) => {
-                let name = nodes.get(*node)?;
-                self.push(WrittenStep {
-                    remove: Some(name.clone()),
-                    direct: true,
-                    via: self.name_of(Victim::Leader),
-                    expect: Some(Expected::Any),
-                    ..WrittenStep::default()
-                });
-                Some(format!("remove {name} directly"))
-            }
+    /// Limits the lane that was added last to one fault, and adds a lane that restarts its target afterwards.
+    fn add_restart_after_lane(&mut self, target: Victim) {
+        let lanes = &mut self.writer.file.lanes;
+        let name = format!("errors-{}", lanes.len());
+        if let Some(errors) = lanes.last_mut() {
+            (errors["name"], errors["count"]) = (json!(name), json!(1));
         }
+        lanes.push(json!({
+            "fault": KILL,
+            "target": target.restarted(&self.vocabulary.all_nodes),
+            "start": {"with": name, "when": "healed", "after": LANE_RESTART_DELAY},
+            "duration": LANE_RESTART_DURATION,
+            "count": 1,
+        }));
     }
 
-    /// The target as a step names it. If the system does not report its leader, the first node stands in for it.
-    fn name_of(&self, target: Victim) -> Option<String> {
-        let nodes = &self.vocabulary.all_nodes;
-        match target {
-            Victim::Leader if self.vocabulary.reports_leader() => {
-                Some(format!("${LEADER_VARIABLE}"))
-            }
-            Victim::Leader => nodes.first().cloned(),
-            // Such a text comes from a file, and must not reach the scenario.
-            Victim::Given(text) if !self.vocabulary.given_faults.has_text(text) => None,
-            _ => target.text(nodes),
+    /// The client gives up on each request soon, but the leader goes on working at it.
+    fn add_outlast(&mut self, requests: &[Request]) -> Option<String> {
+        let duration_s = self.vocabulary.long_fault_ms?.div_ceil(1000);
+        let mut parts = Vec::new();
+        for request in requests {
+            parts.push(self.writer.add_request(request, ROLE_CHANGE_DEADLINE)?);
         }
-    }
-
-    fn names_of(&self, nodes: &[usize]) -> Option<Vec<String>> {
-        let names = &self.vocabulary.all_nodes;
-        nodes.iter().map(|node| names.get(*node).cloned()).collect()
-    }
-
-    fn push(&mut self, step: WrittenStep) {
-        self.file.steps.push(step);
-    }
-
-    fn wait(&mut self, time: &str) {
-        self.push(WrittenStep {
-            wait: Some(time.into()),
-            ..WrittenStep::default()
-        });
-    }
-
-    /// Sends the operation to the leader `count` times, if the workload lets steps send operations.
-    fn send(&mut self, operation: &str, count: usize, deadline: &str) {
-        if !self.play.can_send() {
-            return;
-        }
-        let once = WrittenStep {
-            send: Some(operation.into()),
-            via: self.name_of(Victim::Leader),
-            ..any_outcome_within(deadline)
-        };
-        if count == 1 {
-            self.push(once);
-        } else {
-            self.push(WrittenStep {
-                repeat: Some(count),
-                steps: vec![once],
-                ..WrittenStep::default()
-            });
-        }
+        self.writer.push(step!(wait: format!("{duration_s}s")));
+        self.find_leader(LeaderSearch::Brief);
+        parts.push(format!("wait {duration_s} s"));
+        Some(parts.join(" and "))
     }
 
     fn find_leader(&mut self, search: LeaderSearch) {
@@ -397,14 +330,13 @@ impl<'a> ScenarioWriter<'a> {
             LeaderSearch::Brief => (BRIEF_DEADLINE, BRIEF_DEADLINE),
         };
         if self.vocabulary.reports_leader() {
-            self.push(WrittenStep {
+            self.writer.push(WrittenStep {
                 pick: Some(Pick::Leader),
-                r#as: Some(LEADER_VARIABLE.into()),
                 via,
-                ..any_outcome_within(deadline)
+                ..with_any_outcome(step!(r#as: LEADER_VARIABLE, within: deadline))
             });
         } else {
-            self.wait(blind_wait);
+            self.writer.push(step!(wait: blind_wait));
         }
     }
 
@@ -419,12 +351,15 @@ impl<'a> ScenarioWriter<'a> {
         if !first_with_fault.is_plain() {
             let option = storage_option(kind)?;
             let value = first_with_fault.options.get(option)?.clone();
-            self.file.options.insert(option.into(), value);
+            self.writer.file.options.insert(option.into(), value);
         }
         // A file that forming left unsynced would keep a node down for the rest of every play with a power cut.
         // Episodes run without this option, so they still find such files.
         if is_power_cut(kind) {
-            self.file.options.insert("sync-formed".into(), true.into());
+            self.writer
+                .file
+                .options
+                .insert("sync-formed".into(), true.into());
         }
         Some(())
     }
@@ -433,11 +368,9 @@ impl<'a> ScenarioWriter<'a> {
     fn inject(&mut self, slot: FaultSlot, kind: &str, suffix: &str) -> Option<()> {
         self.add_options_for(kind)?;
         let name = format!("{}-{}", slot.as_str(), self.faults.len() + 1);
-        self.push(WrittenStep {
-            fault: Some(format!("{kind}{suffix}")),
-            r#as: Some(name.clone()),
+        self.writer.push(WrittenStep {
             optional: true,
-            ..WrittenStep::default()
+            ..step!(fault: format!("{kind}{suffix}"), r#as: name)
         });
         self.faults.push(InjectedFault { slot, name });
         Some(())
@@ -445,9 +378,13 @@ impl<'a> ScenarioWriter<'a> {
 
     fn heal(&mut self, slot: FaultSlot) {
         let step = self.heal_step(slot);
-        self.file.steps.extend(step);
-        if slot == FaultSlot::Fault {
-            self.restart_after_write_error();
+        self.writer.file.steps.extend(step);
+        if let Some(target) = self.with_write_error.take_if(|_| slot == FaultSlot::Fault) {
+            // The nodes first get some writes, which show what the errors have left in their memory.
+            self.writer.push(step!(wait: WAIT_AFTER_HEAL));
+            self.find_leader(LeaderSearch::Brief);
+            self.writer.send(WRITE, FRAMING_WRITES, BRIEF_DEADLINE);
+            self.writer.restart(target);
         }
     }
 
@@ -456,13 +393,7 @@ impl<'a> ScenarioWriter<'a> {
     fn heal_step(&self, slot: FaultSlot) -> Option<WrittenStep> {
         let in_slot = self.faults.iter().filter(|fault| fault.slot == slot);
         let names: Vec<&str> = in_slot.map(|fault| fault.name.as_str()).collect();
-        if names.is_empty() {
-            return None;
-        }
-        Some(WrittenStep {
-            heal: Some(names.join("+")),
-            ..WrittenStep::default()
-        })
+        (!names.is_empty()).then(|| step!(heal: names.join("+")))
     }
 }
 
@@ -475,21 +406,5 @@ fn wait_after_partition(side: &[Victim], elects: bool, earlier_faults: usize) ->
         WAIT_FOR_SEVERAL_ELECTIONS
     } else {
         WAIT_FOR_ELECTION
-    }
-}
-
-fn phase(name: &str) -> WrittenStep {
-    WrittenStep {
-        phase: Some(name.to_owned()),
-        ..WrittenStep::default()
-    }
-}
-
-/// The common fields of a step that may end in any way without stopping the scenario.
-fn any_outcome_within(deadline: &str) -> WrittenStep {
-    WrittenStep {
-        within: Some(deadline.into()),
-        expect: Some(Expected::Any),
-        ..WrittenStep::default()
     }
 }
