@@ -18,7 +18,7 @@ use harness_workloads::{
 
 use crate::{
     elevate,
-    failure::Failure,
+    failure::{ClassifiedFailure, Failure},
     options::declared,
     request::RunRequest,
     run::{PreparedRun, RunEnd},
@@ -81,7 +81,9 @@ impl Registry {
         }
         let _turn = lab.map(|_| LAB.locked());
         let mut last = None;
-        let exit = prepared.execute(1, &mut |end| last = Some(end))?;
+        let exit = prepared
+            .execute_classified(1, &mut |end| last = Some(end))
+            .map_err(ClassifiedFailure::into_failure)?;
         last.ok_or_else(|| Failure {
             exit,
             message: "interrupted before the run began".to_owned(),
@@ -128,6 +130,7 @@ impl Registry {
             require_free("fault", fault.name, fault, faults::named(fault.name))?;
             faults::FAULTS.add(fault);
         }
+        procedures::register_built_in();
         for &added in &self.procedures {
             let holder =
                 procedures::named(added.name).filter(|it| !it.needs_holdings() && !it.is_own());
@@ -140,15 +143,7 @@ impl Registry {
             }
             if holder.is_none() {
                 require_possible_changes(added)?;
-                operation::ADDED.add(Box::leak(Box::new(added.kind())));
-            }
-            PROCEDURES.add(added);
-        }
-        for known in PROCEDURES.all() {
-            procedure::NAMES.add(&known.name);
-            let mut described = operation::ADDED.all().iter();
-            if known.needs_holdings() && !described.any(|kind| kind.f == known.name) {
-                operation::ADDED.add(Box::leak(Box::new(known.kind())));
+                procedures::register(added);
             }
         }
         for &checker in &self.checkers {

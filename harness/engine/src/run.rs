@@ -300,12 +300,6 @@ impl PreparedRun {
 
     /// Makes `repeat` runs on one lab, with consecutive seeds, and returns the worst of their exit codes. It ends early
     /// on a signal, or if the harness fails or leaves a fault. For containers the process must be root.
-    pub fn execute(&self, repeat: u32, on_end: &mut dyn FnMut(RunEnd)) -> Result<Exit, Failure> {
-        self.execute_classified(repeat, on_end)
-            .map_err(ClassifiedFailure::into_failure)
-    }
-
-    /// As [`Self::execute`]. A failure also says whether the system could not be tested at all.
     pub fn execute_classified(
         &self,
         repeat: u32,

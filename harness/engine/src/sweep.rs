@@ -184,7 +184,7 @@ async fn run_points(
     let trace = match journal.trace() {
         Some(trace) => trace.clone(),
         None => {
-            let mut trace = if context.request.head.is_at_files() {
+            let mut trace = if context.plan.sweep.is_at_files {
                 files::points(&context, &cells[0]).await?
             } else {
                 trace::points(&context, &cells[0]).await?

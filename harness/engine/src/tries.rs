@@ -3,6 +3,7 @@
 pub mod base;
 mod ended;
 mod evidence;
+mod released;
 
 use std::{
     path::{Path, PathBuf},
@@ -21,6 +22,7 @@ use harness_run::{
 };
 use serde_json::Value;
 
+pub use self::released::run_all;
 use crate::{
     builds::BuildPaths,
     checkout::{BaseCommit, Checkout, CheckoutBuilder},
@@ -148,12 +150,6 @@ impl ScenarioTries {
         BaseCommit::find(self.checkout.as_ref(), reference)
     }
 
-    /// Builds the checkout of `source` if there is one, and this base of it.
-    pub fn build(&mut self, reference: Option<&str>) -> Result<Option<Base>, Failure> {
-        self.build_with(&mut CheckoutBuilder::default(), reference)
-            .map_err(ClassifiedFailure::into_failure)
-    }
-
     fn build_with(
         &mut self,
         builder: &mut CheckoutBuilder,
@@ -219,17 +215,7 @@ pub fn build_all<'a>(
 }
 
 /// Runs these rounds of these scenarios. Also returns an exit code that outranks their outcomes, if there is one.
-pub fn run_all(
-    planned: &[(&ScenarioTries, u64)],
-    options: &TryOptions,
-    on_end: &mut dyn FnMut(&ScenarioTries, &EndedTry, Duration),
-) -> Result<(Vec<EndedTry>, Option<Exit>), Failure> {
-    let (signed, exit) =
-        run_all_signed(planned, options, on_end).map_err(ClassifiedFailure::into_failure)?;
-    Ok((signed.into_iter().map(|one| one.ended).collect(), exit))
-}
-
-/// As [`run_all`], with the signatures of each try. If no try could be made, the failure has the class of the first.
+/// If no try could be made, the failure has the class of the first.
 pub fn run_all_signed(
     planned: &[(&ScenarioTries, u64)],
     options: &TryOptions,

@@ -189,11 +189,12 @@ pub fn register(system: &SystemDescriptor, folders: &[PathBuf]) -> Result<(), Ya
         }
         // The built-in tours are many, and a search would spend its time on them.
         let is_drawn = check.origin == CheckOrigin::User && check.fits_plain_setting();
-        let (name, title) = (check.name.clone().leak(), check.title.clone().leak());
-        match is_drawn {
-            true => own::register(name, title),
-            false => own::register_for_survey(name, title),
-        }
+        let procedure = own::OwnProcedure {
+            name: check.name.clone().leak(),
+            summary: check.title.clone().leak(),
+            is_for_survey: !is_drawn,
+        };
+        procedure.register();
         REGISTERED.locked().push((system.name, Arc::new(tour)));
     }
     done.push(key);

@@ -29,12 +29,15 @@ pub mod own;
 mod readdress;
 mod rebuild;
 mod recover;
+mod released;
 mod rename;
 mod rotate_certificate;
 mod upgrade;
 mod work;
 pub mod wrong;
 
+#[doc(hidden)]
+pub use released::{register, register_built_in};
 pub use work::{Operator, Work};
 
 /// In the order in which a load begins them.

@@ -12,16 +12,15 @@ use std::{
 use async_trait::async_trait;
 use harness_core::{
     membership::{
-        procedure::{EVIDENCE, NAMES, ProcedureValue},
+        procedure::{EVIDENCE, ProcedureValue},
         refusal::NoAnswer,
     },
-    operation,
     sync::Lock,
 };
 use harness_lab::Node;
 use serde_json::json;
 
-use super::{PROCEDURES, ProcedureDescriptor, ProcedureResult, Work, named, steps_of};
+use super::{ProcedureDescriptor, ProcedureResult, Work, named, steps_of};
 use crate::{
     check::tour,
     client::{Client, Clients, Completion, Invocation, OpenError},
@@ -43,37 +42,30 @@ pub(crate) fn is_free(name: &str) -> bool {
     }
 }
 
-/// Makes the name known to this process, unless the program has a procedure or an operation of that name.
-pub(crate) fn register(name: &'static str, summary: &'static str) {
-    add(descriptor(name, summary));
+pub(crate) struct OwnProcedure {
+    pub name: &'static str,
+    pub summary: &'static str,
+    /// Whether a search draws it only if `--only` names it.
+    pub is_for_survey: bool,
 }
 
-/// As [`register`], for a procedure that a search draws only if `--only` names it.
-pub(crate) fn register_for_survey(name: &'static str, summary: &'static str) {
-    add(ProcedureDescriptor {
-        is_for_survey: true,
-        ..descriptor(name, summary)
-    });
-}
-
-fn descriptor(name: &'static str, summary: &'static str) -> ProcedureDescriptor {
-    ProcedureDescriptor {
-        is_own: true,
-        ..ProcedureDescriptor::new(name, summary, |work| Box::pin(among_changes(work)))
+impl OwnProcedure {
+    /// Makes the name known to this process, unless the program has a procedure or an operation of that name.
+    pub fn register(self) {
+        // Another thread must not add the name after the check.
+        static TURN: Mutex<()> = Mutex::new(());
+        let _turn = TURN.locked();
+        if is_own(self.name) || !is_free(self.name) {
+            return;
+        }
+        super::register(Box::leak(Box::new(ProcedureDescriptor {
+            is_own: true,
+            is_for_survey: self.is_for_survey,
+            ..ProcedureDescriptor::new(self.name, self.summary, |work| {
+                Box::pin(among_changes(work))
+            })
+        })));
     }
-}
-
-fn add(descriptor: ProcedureDescriptor) {
-    // Another thread must not add the name after the check.
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.locked();
-    if is_own(descriptor.name) || !is_free(descriptor.name) {
-        return;
-    }
-    let descriptor: &ProcedureDescriptor = Box::leak(Box::new(descriptor));
-    operation::ADDED.add(Box::leak(Box::new(descriptor.kind())));
-    NAMES.add(&descriptor.name);
-    PROCEDURES.add(descriptor);
 }
 
 async fn among_changes(work: &Work<'_>) -> ProcedureResult {

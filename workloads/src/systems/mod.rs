@@ -33,6 +33,7 @@ use crate::{
     check::{interface::Interface, tour},
     client::Clients,
     holdings::Holdings,
+    procedures::own::OwnProcedure,
     promise::Promise,
     replicas::ReplicatedDatabase,
     workload::Workload,
@@ -81,21 +82,33 @@ pub static SOFTWARE: Registered<Software> =
 /// The default of `sweep` and `trace --only`.
 pub static DEFAULT_OF_SWEEPS: &SystemDescriptor = &lxd::DESCRIPTOR;
 
-/// The first is the default of the other commands.
-static BUILT_IN: &[&SystemDescriptor] = &[
-    &dqlite::DESCRIPTOR,
-    &lxd::DESCRIPTOR,
-    &incus::DESCRIPTOR,
-    &microcluster::DESCRIPTOR,
-    &sim::DESCRIPTOR,
-];
+/// A system whose driver is written in Rust.
+struct Driver {
+    descriptor: &'static SystemDescriptor,
+    own_procedures: Vec<OwnProcedure>,
+}
 
-/// What registers the own procedures of a system in that list. Its descriptor is released, and has no field for it.
-static OWN_PROCEDURES: &[(&SystemDescriptor, fn())] =
-    &[(&microcluster::DESCRIPTOR, microcluster::register_procedures)];
+/// The first is the default of the other commands.
+fn drivers() -> [Driver; 5] {
+    let plain = |descriptor| Driver {
+        descriptor,
+        own_procedures: Vec::new(),
+    };
+    [
+        plain(&dqlite::DESCRIPTOR),
+        plain(&lxd::DESCRIPTOR),
+        plain(&incus::DESCRIPTOR),
+        Driver {
+            descriptor: &microcluster::DESCRIPTOR,
+            own_procedures: microcluster::own_procedures().collect(),
+        },
+        plain(&sim::DESCRIPTOR),
+    ]
+}
 
 fn built_in() -> impl Iterator<Item = &'static SystemDescriptor> {
-    BUILT_IN.iter().copied().chain(from_file::built_in())
+    let in_rust = drivers().map(|driver| driver.descriptor);
+    in_rust.into_iter().chain(from_file::built_in())
 }
 
 /// The system that a value of `--system` means: as for [`named`], or the path of its file.
@@ -111,9 +124,12 @@ pub fn given(value: &str) -> Result<&'static SystemDescriptor, OptionError> {
 /// Options may name the system's own procedures, and are read before the system is configured.
 fn register_procedures(system: &SystemDescriptor) {
     from_file::of(system).inspect(|loaded| loaded.register_procedures());
-    for (owner, register) in OWN_PROCEDURES {
-        if owner.name == system.name {
-            register();
+    for driver in drivers() {
+        if driver.descriptor.name == system.name {
+            driver
+                .own_procedures
+                .into_iter()
+                .for_each(OwnProcedure::register);
         }
     }
     tour::register(system, &[]).expect("a test reads the built-in checks");

@@ -27,9 +27,8 @@ pub fn sweep(mut args: SweepArgs) -> Result<Exit, Failure> {
     let system = resumed.as_ref().map_or(&args.system, |stored| {
         let head = stored.journal.head();
         // The journal has only the digests of binary files. If they are gone, the upload says so.
-        let pairs = head.system_arguments.as_chunks().0.iter();
-        for [_, path] in
-            pairs.filter(|[flag, path]| flag == "--system" && std::path::Path::new(path).is_file())
+        if let Some(path) = head.parameters().option("system")
+            && std::path::Path::new(path).is_file()
         {
             let _ = from_file::load(path);
         }
@@ -63,11 +62,10 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
         args.change
             .checks
             .add_to_values(&mut values, args.choice.source.as_deref());
-        let stored = resumed
-            .iter()
-            .flat_map(|stored| stored.journal.head().system_arguments.as_chunks().0);
-        for [_, folders] in stored.filter(|[flag, _]| flag == "--checks") {
-            values.set_default("checks", folders.as_str());
+        if let Some(stored) = resumed
+            && let Some(folders) = stored.journal.head().parameters().option("checks")
+        {
+            values.set_default("checks", folders);
         }
         args.change.choice().add_implied_options(name, &mut values);
         if with_layer {
@@ -120,25 +118,25 @@ fn print_plan(
     as_json: bool,
 ) -> Result<Exit, Failure> {
     let (lab, jobs) = request.lab_for(clusters)?;
-    let head = &request.head;
-    let at = if head.is_at_files() {
+    let sweep = request.head.parameters();
+    let at = if sweep.is_at_files {
         "files"
     } else {
         "functions"
     };
     let options = json!({
-        "system": head.system, "only": head.change(), "fail-by": head.fail_by, "initial": head.members,
-        "nemesis": format!("{}:{}", head.nemesis(), head.target()), "interval": length::write(request.fault_on),
+        "system": sweep.system, "only": sweep.change, "fail-by": sweep.fail_by, "initial": sweep.members,
+        "nemesis": sweep.nemesis(), "interval": length::write(request.fault_on),
         "change-timeout": length::write(request.op_timeout), "settle-limit": length::write(request.settle_limit),
         "sample-interval": length::write(request.sample_interval), "no-repairs": !request.try_repairs,
-        "at": at, "match": head.pattern, "first": request.first, "jobs": jobs,
+        "at": at, "match": sweep.pattern, "first": request.first, "jobs": jobs,
     });
     let mut options = options.as_object().cloned().unwrap_or_default();
     options.retain(|_, value| !value.is_null());
     for (name, value) in request.options() {
         options.entry(name).or_insert(value.into());
     }
-    let named = &head.named[..head.named.len().min(request.first.unwrap_or(usize::MAX))];
+    let named = &sweep.named[..sweep.named.len().min(request.first.unwrap_or(usize::MAX))];
     if as_json {
         crate::json::print(json!({ "options": options, "lab": lab.summary(), "points": named }));
         return Ok(Exit::Valid);
@@ -151,7 +149,7 @@ fn print_plan(
     terminal::print(&match named {
         [] => format!(
             "points: from a trace of the {} on the lab",
-            head.change_name()
+            sweep.change_name()
         ),
         _ => format!("points: {}", named.join(", ")),
     });

@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness_core::{
     event::ANSWERED_ERROR,
     exit::Exit,
-    sweep::{OpEnd, SweepHead},
+    sweep::{OpEnd, SweepParameters},
 };
 use harness_engine::{
     failure::Failure,
@@ -38,15 +38,16 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
     let mut request = SweepRequest::new(system, &choice, args.lab.clone().into())?;
     request.op_timeout = args.change.timeout()?;
     sweep::trace(request, args.keep_idle, &mut |head, traced| {
+        let sweep = &head.parameters();
         if args.json {
-            print_json(head, traced);
+            print_json(sweep, traced);
         } else {
             print_table(traced);
         }
-        for line in remarks(head, traced) {
+        for line in remarks(sweep, traced) {
             terminal::eprint(&line);
         }
-        if has_intended_outcome(head.change_name(), &traced.outcome) {
+        if has_intended_outcome(sweep.change_name(), &traced.outcome) {
             Exit::Valid
         } else {
             Exit::Unknown
@@ -85,10 +86,10 @@ fn print_table(traced: &OperationTrace) {
     }
 }
 
-fn print_json(head: &SweepHead, traced: &OperationTrace) {
+fn print_json(sweep: &SweepParameters, traced: &OperationTrace) {
     let about = json!({
-        "format_version": crate::json::FORMAT_VERSION, "system": head.system, "system_versions": head.system_versions,
-        "op": head.change_name(), "members": head.members, "pattern": head.pattern, "nodes": traced.nodes,
+        "format_version": crate::json::FORMAT_VERSION, "system": sweep.system, "system_versions": sweep.system_versions,
+        "op": sweep.change_name(), "members": sweep.members, "pattern": sweep.pattern, "nodes": traced.nodes,
         "outcome": traced.outcome, "took_ms": traced.took_ns.map(ms),
         "watched": traced.functions, "idle": traced.idle,
     });
@@ -103,7 +104,7 @@ fn print_json(head: &SweepHead, traced: &OperationTrace) {
 }
 
 /// Notes to print on stderr after the table.
-fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
+fn remarks(sweep: &SweepParameters, traced: &OperationTrace) -> Vec<String> {
     let of: Vec<String> = traced
         .nodes
         .iter()
@@ -117,7 +118,7 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
     let mut lines = vec![
         format!(
             "{} on {}: {}{took}{why}",
-            head.change_name(),
+            sweep.change_name(),
             of.join(", "),
             traced.outcome.end
         ),
@@ -147,10 +148,10 @@ fn remarks(head: &SweepHead, traced: &OperationTrace) -> Vec<String> {
             }
         }
     }
-    if !has_intended_outcome(head.change_name(), &traced.outcome) {
+    if !has_intended_outcome(sweep.change_name(), &traced.outcome) {
         lines.push(format!(
             "the {} had an unexpected outcome; the trace shows what happened instead",
-            head.change_name()
+            sweep.change_name()
         ));
     }
     lines

@@ -283,7 +283,7 @@ const RELEASED_NAMES: [(&str, &str); 5] = [
         "pub workload_options: String",
     ),
     ("harness/report/src/model/rest.rs", "record::to_text("),
-    ("harness/report/src/model/rest.rs", "record::from_text("),
+    ("harness/report/src/model/released.rs", "record::from_text("),
 ];
 
 /// The lines of a file's production code that see the record as JSON, each with its place.

@@ -18,11 +18,14 @@ pub use crate::membership::FailBy;
 use crate::{history::Outcome, named::words, order::OrderBy, verdict::Verdict};
 
 mod fold;
-mod head;
+mod parameters;
+mod released;
 mod remains;
 
 pub use fold::{PointRange, PointSummary, fold};
-pub use head::{AT_FILES, RESTART, SweepFault, SweepHead, SweepOp, Victim};
+#[doc(hidden)]
+pub use parameters::SweepParameters;
+pub use released::{AT_FILES, RESTART, SweepFault, SweepHead, SweepOp, Victim};
 pub use remains::{
     LabelledSource, ListedOn, Remains, SubjectEntry, SubjectStatus, SweepNode, remains,
 };

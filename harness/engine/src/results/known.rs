@@ -11,15 +11,15 @@
 //! | `observed` | examines a stored run |
 //! | `needs`, `needed_operation`, `symptom` | whether a witness has the cause that an entry needs |
 //! | `releases` | compares versions |
-//! | `stored_form` | how a campaign stores what was observed |
+//! | `released` | how a campaign stores what was observed |
 
 mod alternatives;
 mod entry;
 mod needed_operation;
 mod needs;
 mod observed;
+mod released;
 mod releases;
-mod stored_form;
 mod symptom;
 #[cfg(test)]
 mod tests;

@@ -71,7 +71,7 @@ pub(super) async fn attempt(
     Ok(PointResult {
         point: point.clone(),
         struck: was_injected,
-        evidence: evidence(fault, context.request.head.fault.is_simulated_cut()),
+        evidence: evidence(fault, context.plan.sweep.is_simulated_cut()),
         outcome: done.operation.clone(),
         // With fixed members, there are no sources to wait for.
         settled: done

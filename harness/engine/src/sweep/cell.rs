@@ -39,7 +39,7 @@ pub(super) struct Cell {
 
 impl Cell {
     pub(super) fn members(&self, plan: &SweepPlan) -> &[Node] {
-        &self.nodes[..plan.members.min(self.nodes.len())]
+        &self.nodes[..plan.sweep.members.min(self.nodes.len())]
     }
 
     /// The members other than the subject of the change.
@@ -108,7 +108,7 @@ impl Cell {
             system,
             copies: needed("way to restore a cluster", &**system, system.save_restore())?,
             nodes: &self.nodes,
-            members: plan.members,
+            members: plan.sweep.members,
         })
     }
 
@@ -222,9 +222,9 @@ async fn ready(context: &SweepContext, mut cell: Cell) -> Result<Cell, SweepErro
     context.check_cancelled()?;
     observer::status(&format!(
         "form: a cluster of {} on {}",
-        plan.members,
+        plan.sweep.members,
         names(&cell.nodes)
     ));
-    saved.create(&key, plan.unchanged).await?;
+    saved.create(&key, plan.unchanged()).await?;
     Ok(cell)
 }

@@ -1,4 +1,4 @@
-//! Turns the flags of `harness sweep` and `harness trace` into the head of a new sweep, with its defaults.
+//! Turns the flags of `harness sweep` and `harness trace` into the parameters of a new sweep, with its defaults.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -6,7 +6,7 @@ use harness_config::{options::Values, yaml::read_text};
 use harness_core::{
     length,
     membership::{FailBy, procedure::Procedure},
-    sweep::{AT_FILES, FORMAT_VERSION, SweepFault, SweepHead, SweepOp, Victim},
+    sweep::{SweepHead, SweepParameters},
 };
 use harness_nemesis::{
     faults::{self, LAYER_OPTION},
@@ -57,7 +57,8 @@ pub struct SweepChoice<'a> {
 
 /// Whether the system of a stored sweep must be configured with `--data-layer`.
 pub fn needs_layer(head: &SweepHead) -> Result<bool, Failure> {
-    Ok(head.is_at_files() || acts_through_layer(&parse_fault(&head.nemesis())?))
+    let sweep = head.parameters();
+    Ok(sweep.is_at_files || acts_through_layer(&parse_fault(&sweep.nemesis())?))
 }
 
 fn acts_through_layer(fault: &Lane) -> bool {
@@ -78,11 +79,11 @@ impl SweepChoice<'_> {
         }
     }
 
-    pub(super) fn head(
+    pub(super) fn parameters(
         &self,
         system: &ChosenSystem,
         lab: &LabChoice,
-    ) -> Result<SweepHead, Failure> {
+    ) -> Result<SweepParameters, Failure> {
         let swept = self.swept(system)?;
         let workload = data_workload(&swept, system)?;
         let fail_by = self.join_failure(&swept, system)?;
@@ -91,40 +92,32 @@ impl SweepChoice<'_> {
         let named = self.points.map(names_in).transpose()?.unwrap_or_default();
         let default_members = default_members(&swept, workload.is_some(), system);
         let unchanged = PointSetup::with_timing(system.configured.offer().timing).unchanged;
-        let mut head = SweepHead {
-            format_version: FORMAT_VERSION,
-            system: system.descriptor.name.to_owned(),
-            system_arguments: self.stored_arguments(system, lab)?,
-            system_config: system.configured.stored.clone(),
-            system_versions: BTreeMap::new(),
-            suite: String::new(),
-            fail_by,
-            members: self.members.unwrap_or(default_members),
-            pattern: self.pattern.filter(|_| named.is_empty()).map(str::to_owned),
-            named,
-            started_wall_ns: 0,
-            unchanged_ms: length::ms(unchanged),
-            // The two calls below set these three.
-            op: SweepOp::Join,
-            victim: Victim::Subject,
-            fault: SweepFault::Kill,
-        };
-        match &swept {
-            Swept::Change(change) => head.set_change(&change.to_string(), workload),
-            Swept::Check(check) => head.set_change(&check.name, workload),
-        }
         let target = match fault.target.selector() {
             Some(Selector::Subject) => fault
                 .target
                 .with_selector(Selector::named(subject_word(&swept))),
             _ => fault.target.clone(),
         };
-        head.set_nemesis(
-            &format!("{}{}", fault.kind, fault.options),
-            process.as_deref(),
-            &target.to_string(),
-        );
-        Ok(head)
+        Ok(SweepParameters {
+            system: system.descriptor.name.to_owned(),
+            options: self.stored_options(system, lab),
+            system_config: system.configured.stored.clone(),
+            system_versions: BTreeMap::new(),
+            change: match &swept {
+                Swept::Change(change) => change.to_string(),
+                Swept::Check(check) => check.name.clone(),
+            },
+            fail_by,
+            workload: workload.map(str::to_owned),
+            fault: format!("{}{}", fault.kind, fault.options),
+            process,
+            target: target.to_string(),
+            is_at_files: self.is_at_files()?,
+            members: self.members.unwrap_or(default_members),
+            pattern: self.pattern.filter(|_| named.is_empty()).map(str::to_owned),
+            named,
+            unchanged_ms: length::ms(unchanged),
+        })
     }
 
     fn swept(&self, system: &ChosenSystem) -> Result<Swept, Failure> {
@@ -192,17 +185,14 @@ impl SweepChoice<'_> {
     }
 
     /// Crash points are specific to a build, so the commands that a sweep prints repeat the flags that chose it.
-    fn stored_arguments(
-        &self,
-        system: &ChosenSystem,
-        lab: &LabChoice,
-    ) -> Result<Vec<String>, Failure> {
-        let mut arguments = system.arguments.clone();
+    fn stored_options(&self, system: &ChosenSystem, lab: &LabChoice) -> Vec<(String, String)> {
+        let mut options = Vec::new();
         let mut add = |name: &str, value: Option<&str>| {
-            if let Some(value) = value {
-                arguments.extend([format!("--{name}"), value.to_owned()]);
-            }
+            options.extend(value.map(|value| (name.to_owned(), value.to_owned())));
         };
+        for [flag, value] in system.arguments.as_chunks().0 {
+            add(flag.trim_start_matches('-'), Some(value));
+        }
         if let Some(file) = &lab.lab {
             add("lab", Some(&absolute(file).to_string_lossy()));
         }
@@ -212,9 +202,8 @@ impl SweepChoice<'_> {
             let build = BuildPaths::from_iter([absolute(path)]);
             add(BuildPaths::OPTION, Some(&build.to_string()));
         }
-        add("at", self.is_at_files()?.then_some(AT_FILES[1]));
         add("upgrade-to", self.upgrade_to);
-        Ok(arguments)
+        options
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use harness_core::sweep::{Sweep, SweepHead};
+use harness_core::sweep::{Sweep, SweepHead, SweepParameters};
 use harness_report::{model::warning, sweep::page_with_warnings, text::shell_word};
 use harness_run::{
     files::{self, FileOwner},
@@ -19,7 +19,7 @@ use crate::{
     results::{self, PAGE},
 };
 
-const LAB_FLAGS: [&str; 4] = ["--lab", "--provider", "--suite", "--with-file"];
+const LAB_OPTIONS: [&str; 4] = ["lab", "provider", "suite", "with-file"];
 
 pub struct StoredSweep {
     pub folder: PathBuf,
@@ -47,7 +47,8 @@ impl StoredSweep {
     pub(super) fn create(results: &Path, head: SweepHead) -> Result<Self, Failure> {
         let owner = FileOwner::from_sudo();
         let root = results.join(SWEEPS);
-        let below = Path::new(&folder_name(&head)).join(utc::compact(head.started_wall_ns));
+        let below =
+            Path::new(&folder_name(&head.parameters())).join(utc::compact(head.started_wall_ns));
         let folder = root.join(&below);
         let make = || -> std::io::Result<PathBuf> {
             files::make_folder(&folder, owner)?;
@@ -71,16 +72,11 @@ impl StoredSweep {
 }
 
 /// The folder that holds all sweeps of this sort, such as `lxd-join-joiner-kill`.
-fn folder_name(head: &SweepHead) -> String {
-    let fault = match head.fault_with_options() {
-        // Folders of these faults keep their released names.
-        fault if fault == head.fault.as_nemesis() => head.fault.as_str(),
-        fault => fault.split('/').next().unwrap_or(fault),
-    };
-    let mut parts = vec![head.system.as_str(), head.change_name()];
-    parts.extend(head.fails_by().map(|by| by.as_str()));
-    parts.extend([head.target(), fault]);
-    parts.extend(head.is_at_files().then_some("files"));
+fn folder_name(sweep: &SweepParameters) -> String {
+    let mut parts = vec![sweep.system.as_str(), sweep.change_name()];
+    parts.extend(sweep.fail_by.map(|by| by.as_str()));
+    parts.extend([&sweep.target, sweep.fault_in_folder_name()]);
+    parts.extend(sweep.is_at_files.then_some("files"));
     parts.join("-").replace([':', '/'], "-")
 }
 
@@ -118,9 +114,9 @@ pub fn warnings(folder: &Path, sweep: &Sweep) -> Vec<String> {
 /// A resumed sweep takes its lab from the command, never from the folder, so the command names the lab again.
 pub fn resume_command(folder: &Path, head: &SweepHead) -> String {
     let mut command = format!("harness sweep --resume {}", results::path_word(folder));
-    for [flag, value] in head.system_arguments.as_chunks().0 {
-        if LAB_FLAGS.contains(&flag.as_str()) {
-            command += &format!(" {flag} {}", shell_word(value));
+    for (name, value) in &head.parameters().options {
+        if LAB_OPTIONS.contains(&name.as_str()) {
+            command += &format!(" --{name} {}", shell_word(value));
         }
     }
     command

@@ -1,6 +1,6 @@
 //! The change, the fault and the victim of a sweep as typed values.
 //!
-//! A head stores them in the words of `harness run`, and the parsers of `harness run` read them here. A new sweep and
+//! The parameters have them in the words of `harness run`, and the parsers of `harness run` read them here. A new sweep and
 //! a resumed one therefore pass the same checks.
 
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use harness_capabilities::Capabilities;
 use harness_core::{
     operation::ClusterChange,
-    sweep::{SweepFault, SweepHead},
+    sweep::{SweepFault, SweepParameters},
 };
 use harness_lab::Node;
 use harness_nemesis::{
@@ -41,46 +41,40 @@ pub(super) enum VictimChoice {
 }
 
 pub(super) struct SweepPlan {
+    pub sweep: SweepParameters,
     pub swept: Swept,
     /// The fault with its options and its target as written. It has no trigger.
     pub fault: Lane,
     pub victim: VictimChoice,
-    /// The size of the cluster before the change.
-    pub members: usize,
-    /// Set if the members stay as they are, so that a point is judged by the data of this workload.
-    pub data_workload: Option<String>,
-    /// The named process that has the points; `None` for the first or only one.
-    pub process: Option<String>,
-    /// How long all sources must stay unchanged to count as settled.
-    pub unchanged: Duration,
     /// The positions in a cell of the nodes that run that process.
     hosts: Vec<usize>,
 }
 
 impl SweepPlan {
-    pub fn of(head: &SweepHead, system: &ChosenSystem) -> Result<Self, Failure> {
-        let swept = Swept::parse(head.change(), system)?;
-        let fault = parse_fault(&format!("{}:{}", head.nemesis(), head.target()))?;
+    pub fn of(sweep: SweepParameters, system: &ChosenSystem) -> Result<Self, Failure> {
+        let swept = Swept::parse(&sweep.change, system)?;
+        let fault = parse_fault(&sweep.nemesis())?;
         let capabilities = system.configured.offer().capabilities;
-        check_process(&capabilities, head.process())?;
+        check_process(&capabilities, sweep.process.as_deref())?;
+        let process = capabilities.process(sweep.process.as_deref());
         let mut plan = Self {
             swept,
             victim: VictimChoice::Subject,
             fault,
-            members: head.members,
-            data_workload: head.workload().map(str::to_owned),
-            process: head.process().map(str::to_owned),
-            unchanged: Duration::from_millis(head.unchanged_ms),
+            sweep,
             hosts: Vec::new(),
         };
         plan.victim = plan.choose_victim()?;
-        let process = capabilities.process(head.process());
         let has_points = |at: &usize| process.as_ref().is_none_or(|process| process.runs_on(*at));
         let positions = 0..plan
             .nodes_per_cluster()
             .min(harness_lab::provider::MAX_NODES);
         plan.hosts = positions.filter(has_points).collect();
         Ok(plan)
+    }
+
+    pub fn unchanged(&self) -> Duration {
+        Duration::from_millis(self.sweep.unchanged_ms)
     }
 
     pub fn nodes_per_cluster(&self) -> usize {
@@ -90,7 +84,7 @@ impl SweepPlan {
             Some(check) => check.growth().most.max(1).unsigned_abs() + 1,
             None => usize::from(self.swept.is_join()),
         };
-        self.members.saturating_add(further)
+        self.sweep.members.saturating_add(further)
     }
 
     /// Whether the change begins on empty nodes.
@@ -108,7 +102,7 @@ impl SweepPlan {
     }
 
     pub fn has_fixed_members(&self) -> bool {
-        self.data_workload.is_some()
+        self.sweep.workload.is_some()
     }
 
     /// Whether the product's commands do the work of the change, while its daemon is down.
@@ -164,7 +158,7 @@ impl SweepPlan {
     /// The system's capabilities for the process that has the points.
     pub fn watched(&self, system: &dyn System) -> Capabilities {
         let all = system.capabilities();
-        all.narrowed(all.process(self.process.as_deref()).as_ref())
+        all.narrowed(all.process(self.sweep.process.as_deref()).as_ref())
     }
 
     /// Whether the system must name its leader for the victim to be found.

@@ -115,12 +115,12 @@ fn run_request(request: &SweepRequest, plan: &SweepPlan, node: Option<&str>) -> 
         .with("saved-cluster", !plan.forms())
         .with("seed", 0)
         .with("change-timeout", time(request.op_timeout))
-        .with_given("fail-by", request.head.fails_by().map(|by| by.as_str()));
-    run = match plan.data_workload.as_deref() {
+        .with_given("fail-by", plan.sweep.fail_by.map(|by| by.as_str()));
+    run = match plan.sweep.workload.as_deref() {
         Some(data) => run.with("workload", data).with("concurrency", "1n"),
         None => run
             .with("workload", membership::DESCRIPTOR.name)
-            .with("initial", plan.members)
+            .with("initial", plan.sweep.members)
             .with(
                 "concurrency",
                 plan.swept.check().map_or(1, |_| CLIENTS_BESIDE_STEPS),
@@ -143,9 +143,7 @@ fn run_request(request: &SweepRequest, plan: &SweepPlan, node: Option<&str>) -> 
             .with("only", only)
             .with("time-limit", time(request.fault_on));
     }
-    if let Some((name, release)) = request.options().find(|(name, _)| *name == "upgrade-to") {
-        run = run.with(name, release);
-    }
+    run = run.with_given("upgrade-to", plan.sweep.option("upgrade-to"));
     if let Some(file) = &request.lab.lab {
         run = run.with("lab", file.to_string_lossy());
     }
@@ -272,7 +270,7 @@ pub(super) async fn conduct(
     let (request, plan) = (&context.request, &context.plan);
     let victim = cell.victim(plan).await?;
     let chosen = chosen_node(plan, cell, &victim)?;
-    let unreachable = match request.head.fails_by() {
+    let unreachable = match plan.sweep.fail_by {
         Some(FailBy::UnreachableMember) => Some(cell.leader(plan).await?),
         _ => None,
     };
@@ -304,7 +302,7 @@ pub(super) async fn conduct(
     name_nodes_of_cell(&mut setup, chosen.as_ref(), unreachable.as_ref());
     setup.point = Some(PointSetup {
         ready: Some(cell.described.clone()),
-        unchanged: plan.unchanged,
+        unchanged: plan.unchanged(),
         settle_limit: request.settle_limit,
     });
     setup.active_ledger = cell.active_ledger.clone();

@@ -90,7 +90,7 @@ async fn try_repair(
     let subject = plan.subject(&cell.nodes).name.as_str();
     let completion = perform(cell, subject, &repair.operation(subject)).await?;
     let timing = cell.system.timing();
-    let heartbeat = timing.map_or(plan.unchanged, |timing| timing.heartbeat);
+    let heartbeat = timing.map_or(plan.unchanged(), |timing| timing.heartbeat);
     let heartbeats = match completion {
         Completion::Ok(_) => HEARTBEATS_OK,
         _ => HEARTBEATS_FAILED,

@@ -65,13 +65,13 @@ impl SweepRequest {
         choice: &SweepChoice<'_>,
         lab: LabChoice,
     ) -> Result<Self, Failure> {
-        let head = choice.head(&system, &lab)?;
+        let head = choice.parameters(&system, &lab)?.into();
         Self::of_head(system, head, lab)
     }
 
     /// The sweep that a journal began.
     pub fn of_head(system: ChosenSystem, head: SweepHead, lab: LabChoice) -> Result<Self, Failure> {
-        check_members(&SweepPlan::of(&head, &system)?)?;
+        check_members(&SweepPlan::of(head.parameters(), &system)?)?;
         let points = match &head.pattern {
             _ if !head.named.is_empty() => PointSelection::Named(head.named.clone()),
             None => PointSelection::Own,
@@ -119,7 +119,7 @@ impl SweepRequest {
     }
 
     pub(super) fn plan(&self) -> Result<SweepPlan, Failure> {
-        SweepPlan::of(&self.head, &self.system)
+        SweepPlan::of(self.head.parameters(), &self.system)
     }
 
     /// The lab of a sweep, and the number of its clusters.
@@ -156,7 +156,7 @@ impl SweepRequest {
                 "nodes: a sweep of {} with {} members, {count} at once, needs {} nodes ({needed} for each cluster), and the lab has {nodes}; \
                  use a larger lab, a smaller --{flag}, or a smaller --initial",
                 plan.swept,
-                plan.members,
+                plan.sweep.members,
                 needed.saturating_mul(count)
             )));
         }
@@ -172,7 +172,7 @@ impl SweepRequest {
         if nodes < needed {
             return Err(Failure::usage(format!(
                 "nodes: a {} with {} members needs {needed}; the lab has {nodes}",
-                plan.swept, plan.members
+                plan.swept, plan.sweep.members
             )));
         }
         support::check_change(self, &plan, &spec)?;
@@ -182,15 +182,15 @@ impl SweepRequest {
 
 fn check_members(plan: &SweepPlan) -> Result<(), Failure> {
     let forms_alone = plan.forms() && !plan.has_fixed_members();
-    if forms_alone && plan.members != 1 {
+    if forms_alone && plan.sweep.members != 1 {
         return Err(Failure::usage(
             "initial: form makes a cluster of one; leave it out",
         ));
     }
-    if !forms_alone && plan.members < SINGLE_CHANGE_MEMBERS_MIN {
+    if !forms_alone && plan.sweep.members < SINGLE_CHANGE_MEMBERS_MIN {
         return Err(Failure::usage(format!(
             "initial: {} is too few; use at least {SINGLE_CHANGE_MEMBERS_MIN}",
-            plan.members
+            plan.sweep.members
         )));
     }
     Ok(())

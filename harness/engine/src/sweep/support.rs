@@ -25,7 +25,7 @@ pub(super) fn check_change(
     let offer = request.system.configured.offer();
     offer.check_nodes(plan.nodes_per_cluster())?;
     let mut members = first_cell(plan, lab);
-    members.truncate(plan.members);
+    members.truncate(plan.sweep.members);
     if let Some(node) = plan.swept.node()
         && !members.contains(node)
     {
@@ -63,7 +63,7 @@ pub(super) fn check_fault(
         _ => None,
     };
     // The points are not known before the trace, and any point of the same sort needs the same capabilities.
-    let any_point = match request.head.is_at_files() {
+    let any_point = match plan.sweep.is_at_files {
         true => format!("{FILE_POINT}write:*"),
         false => "main".to_owned(),
     };

@@ -210,7 +210,7 @@ impl<'a> Tracer<'a> {
         )?;
         observer::status("trace: reading the program");
         // A fresh node has the programs of all processes.
-        if context.plan.process.is_some() {
+        if context.plan.sweep.process.is_some() {
             system.wipe(&cell.nodes[0]).await?;
         }
         let program = context
@@ -275,7 +275,7 @@ impl<'a> Tracer<'a> {
         for node in nodes {
             watches.push(self.watch(node, 1).await?);
         }
-        let until = Instant::now() + plan.unchanged;
+        let until = Instant::now() + plan.unchanged();
         while Instant::now() < until {
             self.context.check_cancelled()?;
             if let Some(sources) = &capabilities.sources {

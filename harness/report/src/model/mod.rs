@@ -19,6 +19,7 @@ pub mod membership;
 pub mod near;
 pub mod node;
 pub mod operation;
+mod released;
 pub mod rest;
 pub mod scenario;
 pub mod sentence;
@@ -31,7 +32,7 @@ pub mod witness;
 use harness_core::{
     fault::FaultRecord,
     history::History,
-    meta::{Meta, Plan, record::RunSettings},
+    meta::{Meta, Plan},
     verdict::{LogText, Verdict, VerdictFile},
     view::View,
 };
@@ -206,10 +207,9 @@ impl Model {
             .filter(|check| self.headline.of_a_run && check.name.ends_with("append"));
         let mut figures = checks.flat_map(|check| &check.figures);
         let checked = figures.find(|(name, _)| name == "model");
-        checked.map(|(_, model)| model.clone()).or_else(|| {
-            let promise = RunSettings::of(&self.rest.record()).promise?;
-            Some(crate::text::clip(&promise.model?, 60))
-        })
+        checked
+            .map(|(_, model)| model.clone())
+            .or_else(|| Some(crate::text::clip(&self.rest.record().promised_model?, 60)))
     }
 
     /// [`headline::Headline::line`], with the consistency model.

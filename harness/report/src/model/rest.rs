@@ -7,8 +7,6 @@ use crate::{number, text};
 
 /// Longest configuration that is shown, in bytes.
 const CONFIG_BYTES: usize = 64 * 1024;
-/// Longest record that is shown, in characters.
-const RECORD_CHARS: usize = 2_000;
 /// Files that are shown.
 const FILE_LIMIT: usize = 200;
 
@@ -31,17 +29,6 @@ pub struct RunDetails {
 }
 
 impl RunDetails {
-    /// A `Meta` with only the run's record. The model is a released type, so it can keep that only as text.
-    pub(crate) fn record(&self) -> Meta {
-        record::from_text(&self.workload_options)
-    }
-
-    /// The record without its samples, which are plotted. `None` if the run has no record.
-    pub(crate) fn shown_options(&self) -> Option<String> {
-        let shown = record::without_samples(self.record());
-        (!shown.is_null()).then(|| text::value(&shown, RECORD_CHARS))
-    }
-
     pub(super) fn new(input: &ReportInput<'_>) -> Self {
         let meta = input.meta;
         let mut facts = vec![

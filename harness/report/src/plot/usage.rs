@@ -36,7 +36,7 @@ const PANELS: [(&str, &str, &str, UsageMeasure); 3] = [
 ];
 
 pub(super) fn rows(model: &Model, behind: &str) -> Vec<ChartRow> {
-    let usage = Observed::of_run(&model.rest.record()).usage;
+    let usage = model.rest.record().observed.usage;
     let row = |(id, title, unit, measure): (_, _, &str, UsageMeasure)| {
         let top = usage
             .values()

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use harness_core::sweep::{
-    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepFault, SweepHead,
+    CrashPoint, PointRange, PointResult, PointSummary, RepairKind, Sweep, SweepHead,
+    SweepParameters,
 };
 
 use crate::text::shell_word;
@@ -47,19 +48,20 @@ fn numbers(range: &PointRange) -> String {
 
 /// One line about what was swept.
 pub fn title(head: &SweepHead) -> String {
-    let version = crate::model::headline::own_version(&head.system, &head.system_versions);
-    let at = if head.is_at_files() { " at files" } else { "" };
-    let members = crate::number::counted(head.members as u64, "member");
-    let by = head
-        .fails_by()
+    let sweep = head.parameters();
+    let version = crate::model::headline::own_version(&sweep.system, &sweep.system_versions);
+    let at = if sweep.is_at_files { " at files" } else { "" };
+    let members = crate::number::counted(sweep.members as u64, "member");
+    let by = sweep
+        .fail_by
         .map_or_else(String::new, |by| format!(" by {by}"));
     format!(
         "{} {} · {}{by} · {}{at} · {} of {members}",
-        head.system,
+        sweep.system,
         version.map_or("", String::as_str),
-        head.change(),
-        head.nemesis(),
-        head.target(),
+        sweep.change,
+        sweep.fault_with_process(),
+        sweep.target,
     )
 }
 
@@ -88,7 +90,7 @@ fn distinct(sweep: &Sweep) -> Vec<&PointResult> {
 /// For each distinct outcome, a comment that describes it and a command that repeats it.
 pub fn minimal(sweep: &Sweep) -> String {
     let mut out = String::new();
-    if sweep.head.fault.is_simulated_cut() {
+    if sweep.head.parameters().is_simulated_cut() {
         out = format!("# {SIMULATED_CUT}\n");
     }
     for result in distinct(sweep) {
@@ -117,23 +119,24 @@ const SIMULATED_CUT: &str = "The power cut is simulated. POSIX allows what it lo
 an outcome is a defect only once --provider qemu --nemesis power-cut has shown it.";
 
 /// The command that tries a point of a simulated cut with a real one.
-fn confirmation(head: &SweepHead, point: &CrashPoint) -> Option<String> {
-    let pairs = head
-        .system_arguments
-        .chunks(2)
-        .filter(|pair| !["--provider", "--lab"].contains(&&*pair[0]));
-    let provider = ["--provider", "qemu"].map(str::to_owned);
-    let mut real = SweepHead {
-        system_arguments: pairs.flatten().cloned().chain(provider).collect(),
-        ..head.clone()
-    };
-    let power_cut = SweepFault::PowerCut.as_nemesis();
-    real.set_nemesis(power_cut, head.process(), head.target());
-    head.fault.is_simulated_cut().then(|| command(&real, point))
+fn confirmation(sweep: &SweepParameters, point: &CrashPoint) -> Option<String> {
+    let mut real = sweep.clone();
+    real.options
+        .retain(|(name, _)| name != "provider" && name != "lab");
+    real.options
+        .push(("provider".to_owned(), "qemu".to_owned()));
+    real.fault = "power-cut".to_owned();
+    sweep
+        .is_simulated_cut()
+        .then(|| command_of_point(&real, point))
 }
 
 /// The command that sweeps one point.
 pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
+    command_of_point(&head.parameters(), point)
+}
+
+fn command_of_point(sweep: &SweepParameters, point: &CrashPoint) -> String {
     let mut pattern = String::from("^");
     for letter in point.function.chars() {
         if ".()*+?[]{}|^$\\".contains(letter) {
@@ -142,23 +145,20 @@ pub fn command(head: &SweepHead, point: &CrashPoint) -> String {
         pattern.push(letter);
     }
     pattern.push('$');
-    let by = head
-        .fails_by()
+    let by = sweep
+        .fail_by
         .map_or_else(String::new, |by| format!(" --fail-by {by}"));
-    let words: Vec<_> = head
-        .other_arguments()
-        .flatten()
-        .map(|word| shell_word(word))
-        .collect();
+    let arguments = sweep.arguments();
+    let words: Vec<_> = arguments.iter().map(|word| shell_word(word)).collect();
     let system = match words.is_empty() {
-        true => format!("--system {}", head.system),
+        true => format!("--system {}", sweep.system),
         false => words.join(" "),
     };
     format!(
         "harness sweep {system} --only {}{by} --nemesis {} --initial {} --match {}",
-        shell_word(head.change()),
-        shell_word(&format!("{}:{}", head.nemesis(), head.target())),
-        head.members,
+        shell_word(&sweep.change),
+        shell_word(&sweep.nemesis()),
+        sweep.members,
         shell_word(&pattern)
     )
 }
@@ -341,7 +341,7 @@ violated at 1–2, 3, 4: no-pending
         }
         assert!(
             page.contains(
-                "--system lxd --at files --provider qemu --only join --nemesis power-cut:joiner"
+                "--system lxd --provider qemu --at files --only join --nemesis power-cut:joiner"
             ),
             "{page}"
         );

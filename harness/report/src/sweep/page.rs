@@ -1,9 +1,9 @@
 //! The page of a sweep: one file, no network, no script.
 
 use askama::Template;
-use harness_core::sweep::{PointResult, PointSummary, Sweep};
+use harness_core::sweep::{PointResult, PointSummary, Sweep, SweepParameters};
 
-use super::{command, left, minimal, numbers, repaired_by, title};
+use super::{command_of_point, left, minimal, numbers, repaired_by, title};
 use crate::RenderError;
 
 const CSS: &str = include_str!("../../assets/sweep.css");
@@ -15,6 +15,7 @@ struct SweepPage<'a> {
     policy: String,
     css: &'static str,
     sweep: &'a Sweep,
+    parameters: &'a SweepParameters,
     versions: String,
     caveat: Option<&'static str>,
     warnings: &'a [String],
@@ -79,15 +80,15 @@ pub fn page_with_warnings(sweep: &Sweep, warnings: &[String]) -> Result<String, 
         invalid: range.invalid.join(", "),
         struck: range.came.struck,
     });
+    let parameters = &sweep.head.parameters();
     let page = SweepPage {
+        parameters,
         title: title(&sweep.head),
         policy: crate::runs::policy_with(None, CSS),
         css: CSS,
         sweep,
         versions: versions.join(", "),
-        caveat: sweep
-            .head
-            .fault
+        caveat: parameters
             .is_simulated_cut()
             .then_some(super::SIMULATED_CUT),
         warnings,
@@ -96,14 +97,14 @@ pub fn page_with_warnings(sweep: &Sweep, warnings: &[String]) -> Result<String, 
         points: sweep
             .results
             .iter()
-            .map(|result| row(sweep, result))
+            .map(|result| row(parameters, result))
             .collect(),
         minimal: minimal(sweep),
     };
     Ok(page.render()?)
 }
 
-fn row<'a>(sweep: &Sweep, result: &'a PointResult) -> PointRow<'a> {
+fn row<'a>(sweep: &SweepParameters, result: &'a PointResult) -> PointRow<'a> {
     let came = PointSummary::of(result);
     let mends = result.mends.iter().map(|mend| RepairRow {
         kind: mend.kind.as_str(),
@@ -127,8 +128,8 @@ fn row<'a>(sweep: &Sweep, result: &'a PointResult) -> PointRow<'a> {
         message: result.outcome.message.as_deref().unwrap_or_default(),
         mends: mends.collect(),
         invalid: result.invalid.join(", "),
-        command: command(&sweep.head, &result.point),
-        confirmation: super::confirmation(&sweep.head, &result.point),
+        command: command_of_point(sweep, &result.point),
+        confirmation: super::confirmation(sweep, &result.point),
         run_address: crate::text::in_address(&result.run),
         came,
         result,

@@ -13,7 +13,7 @@ const COLUMN_LIMIT: usize = 60;
 pub fn table(sweep: &Sweep) -> String {
     let mut out = format!("{}\n", title(&sweep.head));
     let trace = &sweep.trace;
-    let found = if sweep.head.is_at_files() {
+    let found = if sweep.head.parameters().is_at_files {
         "at file operations and the acknowledgement".to_owned()
     } else {
         format!(
@@ -31,7 +31,7 @@ pub fn table(sweep: &Sweep) -> String {
         sweep.results.len(),
         counted(super::distinct(sweep).len() as u64, "distinct outcome")
     );
-    if sweep.head.fault.is_simulated_cut() {
+    if sweep.head.parameters().is_simulated_cut() {
         let _ = writeln!(out, "{}", super::SIMULATED_CUT);
     }
     let chance: Vec<String> = trace

@@ -345,7 +345,12 @@ impl Loaded {
     /// Makes the file's own procedures known to this process.
     pub(crate) fn register_procedures(&self) {
         for (name, procedure) in &self.definition.further.procedures {
-            own::register(name, &procedure.description);
+            let own = own::OwnProcedure {
+                name,
+                summary: &procedure.description,
+                is_for_survey: false,
+            };
+            own.register();
         }
     }
 

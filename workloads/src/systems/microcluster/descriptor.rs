@@ -218,7 +218,7 @@ fn daemon_options(values: &mut Values) -> Result<DaemonOptions, OptionError> {
 }
 
 fn configured(options: MicroclusterOptions) -> Configured {
-    upgrades::register_procedures();
+    upgrades::own_procedures().for_each(|procedure| procedure.register());
     // A build of the user's may be of the other version. Its first answer then corrects this.
     let is_v3 = options
         .release

@@ -53,7 +53,7 @@ mod wrong;
 
 pub use descriptor::DESCRIPTOR;
 use options::MicroclusterOptions;
-pub(crate) use upgrades::register_procedures;
+pub(crate) use upgrades::own_procedures;
 
 const PROCESS: Supervised = Supervised {
     program: "microcluster",

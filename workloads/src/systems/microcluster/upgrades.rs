@@ -89,13 +89,12 @@ impl Upgrade {
     }
 }
 
-pub(crate) fn register_procedures() {
-    for upgrade in &UPGRADES {
-        match upgrade.is_slow {
-            true => own::register_for_survey(upgrade.name, upgrade.summary),
-            false => own::register(upgrade.name, upgrade.summary),
-        }
-    }
+pub(crate) fn own_procedures() -> impl Iterator<Item = own::OwnProcedure> {
+    UPGRADES.iter().map(|upgrade| own::OwnProcedure {
+        name: upgrade.name,
+        summary: upgrade.summary,
+        is_for_survey: upgrade.is_slow,
+    })
 }
 
 fn path_of(file: &str) -> PathBuf {

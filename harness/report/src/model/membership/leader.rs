@@ -58,7 +58,7 @@ pub(crate) fn of_run(model: &Model) -> Vec<ValueInterval<TermLeaders>> {
     let end_ns = load
         .and_then(|load| load.end_ns)
         .map_or(model.axis.end_ns, i64::unsigned_abs);
-    let changes = Observed::of_run(&model.rest.record()).leaders;
+    let changes = model.rest.record().observed.leaders;
     let ends_ns = changes.iter().skip(1).map(|(at_ns, _)| *at_ns);
     let intervals = changes.iter().zip(ends_ns.chain([end_ns])).take(LIMIT);
     Vec::from_iter(intervals.map(|((from_ns, leader), to_ns)| ValueInterval {

@@ -1,14 +1,14 @@
-//! The parameters of a sweep, as its journal stores them.
+//! The head of a sweep's journal, and its conversions from and to [`SweepParameters`], which the harness works with.
 //!
-//! A sweep takes its change, fault and target in the words of `harness run`. [`SweepOp`], [`SweepFault`] and [`Victim`]
-//! are released and name only some of those. So a head whose `--only` or `--nemesis` they cannot express keeps that
-//! flag among its arguments, and has a stand-in in the field. Ask [`SweepHead::change`], [`SweepHead::nemesis`] and
-//! [`SweepHead::target`], which know both forms. The keys `op`, `fault` and `victim` of a file never hold a stand-in.
+//! [`SweepOp`], [`SweepFault`] and [`Victim`] name only some changes, faults and targets. So a head whose `--only` or
+//! `--nemesis` they cannot express keeps that flag among its arguments, and has a stand-in in the field. The keys `op`,
+//! `fault` and `victim` of a file never hold a stand-in.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::{FORMAT_VERSION, SweepParameters};
 use crate::{
     membership::{
         FailBy,
@@ -125,7 +125,7 @@ impl SweepFault {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct SweepHead {
-    /// [`FORMAT_VERSION`](super::FORMAT_VERSION).
+    /// [`FORMAT_VERSION`].
     pub format_version: u32,
     /// The system under test.
     pub system: String,
@@ -217,7 +217,64 @@ fn nearest_victim(target: &str) -> Victim {
     Victim::from_word(target).unwrap_or(Victim::Subject)
 }
 
+impl From<SweepParameters> for SweepHead {
+    fn from(sweep: SweepParameters) -> Self {
+        let mut head = Self {
+            format_version: FORMAT_VERSION,
+            system_arguments: sweep.arguments(),
+            op: nearest_op(sweep.change_name()),
+            victim: nearest_victim(&sweep.target),
+            fault: SweepFault::nearest(&sweep.fault),
+            system: sweep.system,
+            system_config: sweep.system_config,
+            system_versions: sweep.system_versions,
+            suite: String::new(),
+            fail_by: sweep.fail_by,
+            members: sweep.members,
+            pattern: sweep.pattern,
+            named: sweep.named,
+            started_wall_ns: 0,
+            unchanged_ms: sweep.unchanged_ms,
+        };
+        head.set_change(&sweep.change, sweep.workload.as_deref());
+        head.set_nemesis(&sweep.fault, sweep.process.as_deref(), &sweep.target);
+        head
+    }
+}
+
+impl SweepParameters {
+    /// The fault in the name of a sweep's folder, which keeps the released words.
+    pub fn fault_in_folder_name(&self) -> &str {
+        SweepFault::of_nemesis(&self.fault).map_or(self.fault_kind(), |fault| fault.as_str())
+    }
+}
+
 impl SweepHead {
+    #[doc(hidden)]
+    pub fn parameters(&self) -> SweepParameters {
+        let options = self
+            .other_arguments()
+            .filter(|pair| **pair != AT_FILES)
+            .map(|[flag, value]| (flag.trim_start_matches('-').to_owned(), value.clone()));
+        SweepParameters {
+            system: self.system.clone(),
+            options: options.collect(),
+            system_config: self.system_config.clone(),
+            system_versions: self.system_versions.clone(),
+            change: self.change().to_owned(),
+            fail_by: self.fails_by(),
+            workload: self.workload().map(str::to_owned),
+            fault: self.fault_with_options().to_owned(),
+            process: self.process().map(str::to_owned),
+            target: self.target().to_owned(),
+            is_at_files: self.is_at_files(),
+            members: self.members,
+            pattern: self.pattern.clone(),
+            named: self.named.clone(),
+            unchanged_ms: self.unchanged_ms,
+        }
+    }
+
     fn argument(&self, flag: &str) -> Option<&str> {
         let mut pairs = self.system_arguments.as_chunks().0.iter();
         pairs.find_map(|[own, value]| (own == flag).then_some(value.as_str()))
@@ -293,11 +350,7 @@ impl SweepHead {
 
     /// The value of `--nemesis`, without the target.
     pub fn nemesis(&self) -> String {
-        let fault = self.fault_with_options();
-        match self.process() {
-            Some(name) => format!("{fault}/process={name}"),
-            None => fault.to_owned(),
-        }
+        self.parameters().fault_with_process()
     }
 
     /// The target of `--nemesis`, such as `leader` or `mute:n2`.
@@ -369,6 +422,7 @@ mod tests {
             assert_eq!(["op", "fault", "victim"].map(|key| &stored[key]), keys);
             let read: SweepHead = serde_json::from_value(stored).expect("a head");
             assert_eq!(read, head);
+            assert_eq!(SweepHead::from(read.parameters()), head);
             assert_eq!(
                 (read.change(), read.nemesis(), read.target()),
                 (change, format!("{fault}/process=proxy"), target)
