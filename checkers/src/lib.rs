@@ -17,6 +17,8 @@ pub mod counter;
 pub mod crashes;
 mod damage;
 pub mod descriptor;
+#[doc(hidden)]
+pub mod digests;
 pub mod faults;
 pub mod final_reads;
 pub mod generate;
@@ -38,6 +40,8 @@ pub mod registry;
 pub mod replicas;
 mod reply;
 pub mod requests;
+#[doc(hidden)]
+pub mod revisions;
 pub mod selftest;
 pub mod service;
 pub mod set_full;
@@ -84,6 +88,8 @@ const ALL: &[descriptor::CheckerInfo] = &[
     logs::CHECKER,
     sql_errors::CHECKER,
     replicas::CHECKER,
+    digests::CHECKER,
+    revisions::CHECKER,
     raft::CHECKER,
     faults::CHECKER,
     membership::descriptor::CHECKER,

@@ -167,6 +167,10 @@ impl Functions for LinePoints {
         }
     }
 
+    async fn symbols(&self, node: &Node, program: &Path) -> Option<Arc<crate::symbols::Symbols>> {
+        self.functions.symbols(node, program).await
+    }
+
     fn in_server(&self, pid_file: &Path) -> Option<Arc<dyn Functions>> {
         Some(Arc::new(Self {
             functions: self.functions.in_server(pid_file)?,

@@ -134,6 +134,12 @@ pub trait Functions: Send + Sync {
         Err(line_points::refusal(place, LineProblem::OutsideRun))
     }
 
+    /// The functions of a program, if these can read it.
+    #[doc(hidden)]
+    async fn symbols(&self, _node: &Node, _program: &Path) -> Option<Arc<Symbols>> {
+        None
+    }
+
     /// Arms points that only the server of the supervised process with this `pid_file` hits. `None` if these cannot
     /// tell the processes of a program apart.
     fn in_server(&self, _pid_file: &Path) -> Option<Arc<dyn Functions>> {
@@ -152,6 +158,10 @@ impl Functions for Programs {
         keep: Option<Keep>,
     ) -> Result<ArmedPoint, PointError> {
         self.arm_kept(node, program, function, fire, keep).await
+    }
+
+    async fn symbols(&self, node: &Node, program: &Path) -> Option<Arc<Symbols>> {
+        Some(self.read(node, program).await.ok()?.symbols)
     }
 
     fn in_server(&self, pid_file: &Path) -> Option<Arc<dyn Functions>> {

@@ -35,6 +35,7 @@ matrix:
       - { system: microcluster@v2.2.1, suite: trixie }
       - { system: microcluster@v2.2.4, suite: trixie }
       - { system: rabbitmq }
+      - { system: galera, suite: trixie }
   - system: [etcd, ovsdb, nats, valkey]
     suite: [trixie, forky]
     priority: 1

@@ -1,9 +1,9 @@
 //! Selects a run's checkers from `meta.json` alone, so that a stored run is judged the same way.
 
 use harness_checkers::{
-    growth, holdings, linear, membership, raft,
+    digests, growth, holdings, linear, membership, raft,
     registry::{RegistryError, checker},
-    replicas, requests, service,
+    replicas, requests, revisions, service,
 };
 use harness_core::{
     membership::{procedure, wrong::WRONG_REQUEST},
@@ -11,6 +11,7 @@ use harness_core::{
         Meta, RecordedChecker,
         record::{Measurements, MembershipSettings, RunSettings},
     },
+    operation::ClusterChange,
     verdict::{COMPLETENESS, Checker},
 };
 use serde::Deserialize;
@@ -139,6 +140,16 @@ pub fn checker_options(meta: &Meta) -> Checkers {
         all.push((membership::spread::NAME, Value::Null));
     }
     all.extend(raft);
+    let measured = Measurements::of(meta);
+    if !measured.digests.is_empty() {
+        all.push((digests::NAME, Value::Null));
+    }
+    // The survivor of a recovery may lack the newest revisions.
+    if measured.has_revisions
+        && !procedure::planned_changes(meta).contains(&ClusterChange::DropsOthers)
+    {
+        all.push((revisions::NAME, Value::Null));
+    }
     if !meta.replicas.is_empty() {
         all.push((replicas::NAME, Value::Null));
     }

@@ -6,7 +6,10 @@ suites: [forky, trixie]
 program: etcd
 ports: [2380, 2379]
 files: [client.py, bbolt.py]
-options: {election-ms: 1000, snapshot-count: 100000}
+options: {election-ms: 1000, snapshot-count: 100000, compaction-batch: 1000}
+settings:
+  # A short run then makes snapshots, and its compactions take several batches.
+  - set: {snapshot-count: 50, compaction-batch: 10}
 lists:
   founders: {of: members, each: "{node}=http://{address}:2380"}
 
@@ -15,6 +18,7 @@ start: >-
   --listen-peer-urls http://{address}:2380 --initial-advertise-peer-urls http://{address}:2380
   --listen-client-urls http://{address}:2379 --advertise-client-urls http://{address}:2379
   --election-timeout {election-ms} --snapshot-count {snapshot-count} --experimental-watch-progress-notify-interval 200ms
+  --experimental-compaction-batch-limit {compaction-batch}
 write: curl -fsS http://{address}:2379/v3/kv/put -d '{"key":"cHJvYmU=","value":"MQ=="}'
 # A joiner also gives up if it reaches no member, or if the members have changed since it was added.
 # "discovery failed" alone is the message for every error at start.
@@ -71,6 +75,7 @@ rename: [stop: true, start: true]
 procedures:
   compact:
     description: discards all but the newest revision
+    not-with: [stream]
     steps:
       - run: etcdctl --endpoints {address}:2379 endpoint status --write-out fields
         capture: {revision: '^"Revision" : (\d+)'}
@@ -107,8 +112,14 @@ list:
   roles: {"false": voter, "true": pending}
 leader: curl -fsS http://{address}:2379/v3/maintenance/status -d '{}' | sed -n 's/.*"leader":"\([0-9]*\)".*/\1/p'
 settle: 6s
+digests:
+  # The revision, that of the last compaction, and the hash of all keys between the two.
+  hashkv: |
+    etcdctl --endpoints {address}:2379 endpoint hashkv --write-out json | grep -oE '"(revision|compact_revision|hash)":-?[0-9]+' | xargs
+revisions: true
 
-crash-points: 'etcd/server/(v3/)?(etcdserver(/api/(membership|snap))?\.|wal\.(Create|\(\*WAL\)\.(renameWAL|SaveSnapshot))|.*(backend\..*[dD]efrag|mvcc\..*[cC]ompact))'
+# The server, its storage and its watches, without the comparisons and accessors that run for each key.
+crash-points: 'etcd/server/(v3/)?(etcdserver(/api/(membership|snap))?\.|(storage/)?(wal|(mvcc/)?backend)\.|(storage/)?mvcc\.\(\*(store|watch)|.*v3rpc\.\(\*serverWatch)'
 client:
   run: python3 -IS {files}/client.py
   workloads: [register, set, append, lock, unique-ids, stream]

@@ -8,6 +8,12 @@ ports: [6222, 4222, 8222]
 files: [client.py, peers.py]
 # The product's default is 2m, with which a power cut loses acknowledged messages.
 options: {sync-interval: always}
+settings:
+  - set: {sync-interval: 2m}
+# A replicated stream is meant to outlive the damaged store of one server.
+survives: {"bitflip/file=*.blk/rejoin=no": true, "truncate/file=*.blk/rejoin=no": true}
+# The streams have three replicas.
+fewest-members: 3
 lists:
   routes: {of: members, each: '"nats://{address}:6222"'}
   names: {of: nodes, each: "{node}"}

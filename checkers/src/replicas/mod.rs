@@ -123,7 +123,13 @@ fn quote(text: &str) -> String {
 }
 
 /// A witness at the start of `collect`, when the dumps were taken.
-fn witness(meta: &Meta, kind: &str, title: &str, story: String, nodes: Vec<String>) -> Witness {
+pub(crate) fn witness(
+    meta: &Meta,
+    kind: &str,
+    title: &str,
+    story: String,
+    nodes: Vec<String>,
+) -> Witness {
     let start_ns = meta.phase("collect").map_or(0, |phase| phase.start_ns);
     let at_ns = u64::try_from(start_ns).unwrap_or(0);
     Witness {

@@ -154,6 +154,7 @@ mod tests {
             "HARNESS_ADDRESS",
             "HARNESS_DATA",
             "HARNESS_SYSTEM_LOGS",
+            "HARNESS_THREAD",
             "HARNESS_ONE",
             "HARNESS_TWO",
             "HARNESS_DAEMON",

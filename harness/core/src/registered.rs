@@ -26,6 +26,15 @@ impl<T> Registered<T> {
         all.get_or_insert_with(|| (self.built_in)().leak())
     }
 
+    /// Takes a built-in value out, so that a program which is older than it can keep using its name.
+    #[doc(hidden)]
+    pub fn remove(&self, value: &T) {
+        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = all.map_or_else(self.built_in, <[_]>::to_vec);
+        list.retain(|known| !ptr::eq(*known, value));
+        *all = Some(list.leak());
+    }
+
     /// Appends the value, unless this very one is in the list. The caller checks that its name is free.
     pub fn add(&self, value: &'static T) {
         let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);

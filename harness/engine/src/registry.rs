@@ -4,14 +4,10 @@ use std::{ptr, sync::Mutex};
 
 use harness_checkers::{descriptor::CheckerInfo, registry as checkers};
 use harness_config::options::OptionSpec;
-use harness_core::{
-    membership::procedure,
-    operation::{self, ClusterChange},
-    sync::Lock,
-};
+use harness_core::{operation::ClusterChange, sync::Lock};
 use harness_nemesis::{fault::Fault, faults};
 use harness_workloads::{
-    procedures::{self, PROCEDURES, ProcedureDescriptor},
+    procedures::{self, ProcedureDescriptor},
     systems::{self, SystemDescriptor},
     workload::{self, WorkloadDescriptor},
 };
@@ -110,6 +106,7 @@ impl Registry {
         }
         for &system in &self.systems {
             for name in system.names() {
+                systems::yield_name(name);
                 require_free("system", name, system, systems::named(name).ok())?;
             }
             require_same_types(system.options)?;
@@ -127,6 +124,9 @@ impl Registry {
                 .for_each(|it| systems::SOFTWARE.add(it));
         }
         for &fault in &self.faults {
+            if fault.name == faults::delay::FAULT.name {
+                faults::FAULTS.remove(&faults::delay::FAULT);
+            }
             require_free("fault", fault.name, fault, faults::named(fault.name))?;
             faults::FAULTS.add(fault);
         }
@@ -148,9 +148,8 @@ impl Registry {
         }
         for &checker in &self.checkers {
             let holder = checkers::info(checkers::resolve(checker.name).0);
-            // A program may be older than the built-in checker of holdings.
             let is_newer = |holder: &&CheckerInfo| {
-                holder.name == harness_checkers::holdings::NAME
+                NEWER_CHECKERS.contains(&holder.name)
                     && !checkers::ADDED
                         .all()
                         .iter()
@@ -167,6 +166,9 @@ impl Registry {
         Ok(())
     }
 }
+
+/// A program may be older than these built-in checkers, so it may use their names.
+const NEWER_CHECKERS: [&str; 4] = ["holdings", "stream", "revisions", "digests"];
 
 /// A name becomes part of flags and of the names of folders.
 fn require_free<T>(kind: &str, name: &str, value: &T, holder: Option<&T>) -> Result<(), Failure> {

@@ -50,7 +50,7 @@ impl Damage {
 /// The part of a run that a file holds, if checkers read it.
 fn part_of(name: &str) -> Option<RunPart> {
     match name {
-        HISTORY => Some(RunPart::History),
+        HISTORY | harness_checkers::revisions::FILE => Some(RunPart::History),
         VIEWS | raft::FILE | harness_checkers::processor::FILE => Some(RunPart::Views),
         LEDGER => Some(RunPart::Ledger),
         _ => Path::new(name).starts_with(LOGS).then_some(RunPart::Logs),

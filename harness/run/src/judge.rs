@@ -18,6 +18,7 @@ use harness_checkers::{
     membership::procedures,
     processor, raft,
     registry::{self, RegistryError},
+    revisions,
     verify::Verification,
 };
 use harness_core::{
@@ -345,6 +346,7 @@ fn further_files(checker: &str) -> impl Iterator<Item = &'static str> + use<> {
     let files = [
         reads_folders.then_some(raft::FILE),
         processor::is_read_by(checker).then_some(processor::FILE),
+        (checker == revisions::NAME).then_some(revisions::FILE),
         (checker == procedures::NAME).then_some(procedures::STEPS_FILE),
     ];
     files.into_iter().flatten()

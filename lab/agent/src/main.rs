@@ -16,6 +16,8 @@
 
 mod clock;
 mod connect;
+#[cfg(target_arch = "x86_64")]
+mod delay;
 mod echo;
 mod exec;
 mod file;
@@ -71,6 +73,8 @@ fn main() -> ExitCode {
         Some(
             command @ (clock::SHIFT | clock::LOOK | clock::RESTORE | clock::CHECK | clock::TRIAL),
         ) => clock::main(command, rest),
+        #[cfg(target_arch = "x86_64")]
+        Some(delay::COMMAND) => delay::main(rest),
         Some(FIND_SERVER) => server::main(rest),
         Some(FIND) => image::main_find(rest),
         Some(ENTER) => image::main_enter(rest),

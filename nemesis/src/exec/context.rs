@@ -357,6 +357,7 @@ impl LaneContext {
                 options: planned.options.clone(),
                 nodes,
                 cut,
+                thread: None,
                 cluster: Arc::clone(&self.cluster),
             },
             point: Mutex::default(),

@@ -44,10 +44,11 @@ use crate::{
         signal::{confirm, effect, state},
     },
     error::PrepareError,
-    fault::{AtFunction, NodeAbsence, Observation},
+    fault::{AtFunction, NodeAbsence, Observation, StoppedThread},
     file_points,
     plan::Planned,
     points::{Functions, PointError},
+    symbols::GoRuntime,
 };
 
 /// How long finding and trying a function on all nodes may take before the run.
@@ -169,12 +170,19 @@ pub(super) async fn inject(
         let why = "there is no program with functions to watch".to_owned();
         return (Err(why), ProbeOutcome::NotArmed);
     };
+    let node = &context.cluster.nodes[at];
+    // The program is read before the probe is armed, so that the process stands still only briefly.
+    let symbols = match fault.injection.kind.acts_on_thread() {
+        true => context.functions.symbols(node, &program.program()).await,
+        false => None,
+    };
     let site = CrashSite {
         context,
         fault,
         entry,
         program,
-        node: &context.cluster.nodes[at],
+        node,
+        go: symbols.and_then(|symbols| symbols.go_runtime()),
         kills_commands: progress.is_done_by_commands() && signal(fault) == ProbeSignal::Kill,
     };
     let armed = tokio::select! {
@@ -292,6 +300,7 @@ struct CrashSite<'a> {
     entry: &'a FunctionEntry,
     program: &'a dyn Program,
     node: &'a Node,
+    go: Option<GoRuntime>,
     /// Whether a hit counts in any process of the program.
     kills_commands: bool,
 }
@@ -489,7 +498,12 @@ impl CrashSite<'_> {
         }
         let method = fault.injection.kind.method.0;
         self.context.live.stage(fault.head.id, Stage::Injecting);
-        let injected = method.inject(&fault.injection).await;
+        let mut injection = fault.injection.clone();
+        injection.thread = method.acts_on_thread().then(|| StoppedThread {
+            id: hit.tid,
+            go: self.go.clone(),
+        });
+        let injected = method.inject(&injection).await;
         if fault.injection.kind.keeps_node_down {
             // The heal resumes the process, if there still is one.
             evidence.extend(injected?);

@@ -20,6 +20,7 @@ use self::{
 use crate::{
     cluster::{FaultCluster, action::ProcessAction, report::HealOutcome},
     error::PrepareError,
+    symbols::GoRuntime,
     targeting::{
         Target, Targets,
         cut::Cut,
@@ -154,6 +155,12 @@ impl Fault {
         capabilities: &'a Capabilities,
     ) -> BoxFuture<'a, Vec<(String, Offer)>> {
         self.method.0.offers(self, nodes, capabilities)
+    }
+
+    /// Whether it acts on the thread that reaches a function or a line, and so needs such a trigger.
+    #[doc(hidden)]
+    pub fn acts_on_thread(&self) -> bool {
+        self.method.0.acts_on_thread()
     }
 
     /// Its shell scripts, if it is a scripted fault.
@@ -315,6 +322,15 @@ pub(crate) struct Injection {
     pub nodes: Vec<usize>,
     pub cut: Cut,
     pub cluster: Arc<FaultCluster>,
+    /// Set while a fault that acts on a thread is injected.
+    pub thread: Option<StoppedThread>,
+}
+
+/// The thread that has reached a crash point.
+#[derive(Clone)]
+pub(crate) struct StoppedThread {
+    pub id: u32,
+    pub go: Option<GoRuntime>,
 }
 
 /// Proof that a fault took effect, or the reason why it does not count.
@@ -324,6 +340,10 @@ pub(crate) type Observation = Result<Vec<Evidence>, String>;
 /// [`OnProcess`] instead of implementing it. Every call must end by itself, even if a node hangs.
 #[async_trait]
 pub(crate) trait Method: Sync {
+    fn acts_on_thread(&self) -> bool {
+        false
+    }
+
     /// Before the run: refuses a lab in which the fault cannot work.
     async fn check(&self, _nodes: &[Node]) -> Result<(), PrepareError> {
         Ok(())

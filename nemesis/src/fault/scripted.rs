@@ -50,6 +50,9 @@ const TRAFFIC_LIMIT: Duration = Duration::from_secs(1);
 /// The size of generated traffic; more than the burst of a rate-limited class.
 const TRAFFIC_BYTES: usize = 16 << 10;
 
+/// For an inject script: the stopped thread, as the arguments of the agent's command `delay`.
+pub(crate) const THREAD_VARIABLE: &str = "HARNESS_THREAD";
+
 // Options that this module implements for every fault that lists them.
 pub(crate) const KILL: OptionInfo = option(
     "kill",
@@ -255,6 +258,16 @@ async fn inject_node(
         let logs = system.log_files(&cluster.nodes[at]);
         let logs = Vec::from_iter(logs.iter().map(|log| log.to_string_lossy()));
         inject.env.push((met::LOGS.to_owned(), logs.join("\n")));
+    }
+    if let Some(thread) = &fault.thread {
+        let go = thread
+            .go
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        inject
+            .env
+            .push((THREAD_VARIABLE.to_owned(), format!("{} {go}", thread.id)));
     }
     let output = run(&cluster.nodes[at], inject).await;
     let output = output.map_err(|trouble| trouble.text)?.stdout_text();

@@ -4,6 +4,8 @@ pub mod bitflip;
 pub mod clock;
 pub mod corrupt;
 pub mod cpu;
+#[doc(hidden)]
+pub mod delay;
 pub mod disk_full;
 pub mod duplicate;
 pub mod fds;
@@ -69,6 +71,7 @@ static BUILT_IN: &[&Fault] = &[
     &truncate::FAULT,
     &remove::FAULT,
     &clock::FAULT,
+    &delay::FAULT,
 ];
 
 pub fn named(name: &str) -> Option<&'static Fault> {

@@ -25,7 +25,7 @@
 
 use std::fmt;
 
-use harness_core::suggest::nearest;
+use harness_core::{suggest::nearest, trigger::FILE_POINT};
 use thiserror::Error;
 
 use super::trigger::{TriggerError, TriggerSpec, parse_trigger};
@@ -176,6 +176,10 @@ pub enum ParseError {
         "{part:?} targets the issuer of a token, but any member may issue one; choose the issuer with --only join:NODE, or with via in a scenario's join, and name that node"
     )]
     NoIssuer { part: String },
+    #[error(
+        "{kind} acts on the thread that reaches a function or a line; name one, as in {kind}:n1@fn=NAME"
+    )]
+    NoThread { kind: &'static str },
 }
 
 /// What supplies the node of the target `subject`.
@@ -284,6 +288,16 @@ pub(super) fn parse_part_with(whole: &str, subject: SubjectFrom) -> Result<Lane,
 /// Checks that the lane's fault and target can be used at a crash point.
 pub fn check_crash_point(lane: &Lane) -> Result<(), ParseError> {
     check_entry(lane.kind, &lane.target, &lane.to_string())
+}
+
+fn check_thread(lane: &Lane) -> Result<(), ParseError> {
+    let is_in_code = matches!(&lane.trigger, Some(TriggerSpec::Entry(entry)) if !entry.name.starts_with(FILE_POINT));
+    if lane.kind.acts_on_thread() && !is_in_code {
+        return Err(ParseError::NoThread {
+            kind: lane.kind.name,
+        });
+    }
+    Ok(())
 }
 
 fn check_entry(kind: &'static Fault, target: &Target, part: &str) -> Result<(), ParseError> {
@@ -419,6 +433,7 @@ pub fn check_nodes(lanes: &[Lane], nodes: &[&str]) -> Result<(), ParseError> {
                 nodes: nodes.join(", "),
             });
         }
+        check_thread(lane)?;
         if let Some(alias) = lane.target.alias(nodes) {
             check_alias(lane, alias, nodes.len())?;
             continue;

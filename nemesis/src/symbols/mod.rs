@@ -19,6 +19,7 @@
 mod demangle;
 mod dwarf;
 mod elf;
+mod go_runtime;
 pub mod lines;
 mod pclntab;
 mod xz;
@@ -29,6 +30,8 @@ use harness_core::{order::OrderBy, suggest::nearest};
 use regex::Regex;
 use serde::Serialize;
 use thiserror::Error;
+
+pub(crate) use self::go_runtime::GoRuntime;
 
 use elf::Elf;
 

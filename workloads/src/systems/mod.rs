@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use harness_capabilities::{Capabilities, CapabilityError};
-use harness_checkers::{membership::RestRule, service::ServiceBounds};
+use harness_checkers::{membership::RestRule, revisions::AnsweredRevision, service::ServiceBounds};
 use harness_config::{options::OptionError, yaml::YamlError};
 use harness_core::{
     meta::{
@@ -161,6 +161,16 @@ pub fn named(name: &str) -> Result<&'static SystemDescriptor, OptionError> {
             format!("there is no system {name:?}; there are {names}, or name a YAML file"),
         )
     })
+}
+
+/// Drops the built-in system of this name, if a program that adds its own may be older than it.
+#[doc(hidden)]
+pub fn yield_name(name: &str) {
+    const NEWER: [&str; 1] = ["galera"];
+    for system in from_file::built_in().filter(|it| it.name == name && NEWER.contains(&name)) {
+        SYSTEMS.remove(system);
+        system.software.iter().for_each(|it| SOFTWARE.remove(it));
+    }
 }
 
 /// Everything that an image can hold.
@@ -394,6 +404,25 @@ pub trait System: Send + Sync {
     #[doc(hidden)]
     fn promise(&self) -> Promise {
         Promise::default()
+    }
+
+    /// What a search may try beside a data workload.
+    #[doc(hidden)]
+    fn search_scope(&self) -> offer::SearchScope {
+        offer::SearchScope::default()
+    }
+
+    /// The values on which all members must agree at rest, by their names, as this member has them now. An error says
+    /// why a value could not be read.
+    #[doc(hidden)]
+    async fn digests(&self, _member: &Node) -> BTreeMap<String, Result<String, String>> {
+        BTreeMap::new()
+    }
+
+    /// Takes the revisions that its clients' answers have carried since `origin`, which is time 0 of the history.
+    #[doc(hidden)]
+    fn take_revisions(&self, _origin: std::time::Instant) -> Vec<AnsweredRevision> {
+        Vec::new()
     }
 
     /// Whether a single write is slow, as when a program starts for it.

@@ -24,6 +24,31 @@ pub const FEATURES: [(&str, &str); 6] = [
     ("holdings", "instances"),
 ];
 
+/// What a system says about the runs that a search may draw for it.
+#[derive(Clone, Default)]
+pub struct SearchScope {
+    /// Its procedures that can run beside a data workload, each with the workloads that it does not go with.
+    pub procedures: BTreeMap<&'static str, &'static [String]>,
+    /// By the kind of a fault, whether the product promises to survive it.
+    pub survives: BTreeMap<String, bool>,
+    /// The size of the smallest cluster that it forms.
+    pub fewest_members: usize,
+}
+
+impl SearchScope {
+    pub fn permits(&self, kind: &str) -> bool {
+        self.survives.get(kind.split('/').next().unwrap_or(kind)) != Some(&false)
+    }
+
+    pub fn procedures_beside(&self, workload: &str) -> Vec<&'static str> {
+        let fitting = self
+            .procedures
+            .iter()
+            .filter(|(_, others)| others.iter().all(|other| other != workload));
+        fitting.map(|(name, _)| *name).collect()
+    }
+}
+
 #[derive(Clone)]
 pub struct SystemOffer {
     /// The system without nodes.
@@ -40,6 +65,7 @@ pub struct SystemOffer {
     pub has_clients: bool,
     pub has_slow_writes: bool,
     pub promise: Promise,
+    pub search_scope: SearchScope,
     pub fewest_nodes: usize,
     pub has_holdings: bool,
     /// Whether a cluster can be saved and restored.
@@ -79,6 +105,7 @@ impl Configured {
             has_clients: system.has_clients(),
             has_slow_writes: system.has_slow_writes(),
             promise,
+            search_scope: system.search_scope(),
             fewest_nodes: system.fewest_nodes(),
             has_holdings: system.holdings().is_some(),
             can_restore: copies.is_some(),

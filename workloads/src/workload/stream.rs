@@ -43,8 +43,8 @@ const KEYS: [&str; 2] = ["0", "1"];
 const CHANCE_OF_SECOND_KEY: f64 = 0.03;
 const CHANCE_OF_POLL: f64 = 0.4;
 const CHANCE_OF_POLL_IF_SLOW: f64 = 0.02;
-const CHANCE_OF_SEEK: f64 = 0.01;
-const CHANCE_OF_TRIM: f64 = 0.005;
+const CHANCE_OF_SEEK: f64 = 0.03;
+const CHANCE_OF_TRIM: f64 = 0.01;
 const CHANCE_OF_DELETE: f64 = 0.2;
 const CHANCE_OF_BATCH: f64 = 0.2;
 const BATCH_ENTRIES: usize = 3;
@@ -65,9 +65,14 @@ impl Positions {
         self.trimmed.max(1)
     }
 
+    /// Half of the draws are the two ends of the stream, where an error by one would show.
     fn draw(self, rng: &mut impl Rng) -> i64 {
         let newest = self.last.into_iter().fold(self.oldest(), i64::max);
-        rng.random_range(self.oldest()..=newest)
+        match rng.random_range(0..4) {
+            0 => self.oldest(),
+            1 => newest,
+            _ => rng.random_range(self.oldest()..=newest),
+        }
     }
 }
 

@@ -41,6 +41,8 @@ class Etcd:
         self.address = address
         self.until = time.monotonic() + timeout_ms / 1000
         self.has_sent_a_write = False
+        # Of the last read or write of keys.
+        self.revision: dict[str, Json] = {}
 
     def call(self, path: str, request: Json, *, writes: bool) -> Json:
         body = json.dumps(request)
@@ -50,6 +52,8 @@ class Etcd:
             link.sendall(f"{head}\r\n\r\n{body}".encode())
             answer = json.loads(link.makefile("rb").read().partition(b"\r\n\r\n")[2])
         if "header" in answer.get("result", answer):
+            if path in ("kv/range", "kv/put", "kv/txn"):
+                self.revision = {"revision": int(answer["header"]["revision"]), "wrote": writes}
             return answer
         if any(text in str(answer) for text in REFUSALS):
             raise NoEffect("refused", answer.get("message", str(answer)))
@@ -252,7 +256,7 @@ def outcome(facts: Json, request: Json) -> Json:
     etcd = Etcd(facts["address"], request["timeout_ms"])
     try:
         operate = getattr(etcd, facts["workload"].replace("-", "_"))
-        return {"type": "ok", "value": operate(request["f"], request["value"]), "local": True}
+        return {"type": "ok", "value": operate(request["f"], request["value"]), "local": True, **etcd.revision}
     except NoEffect as error:
         return {"type": "fail", "error": error.args[0], "message": error.args[1]}
     except (OSError, json.JSONDecodeError) as error:

@@ -19,7 +19,7 @@ const ABOUT: &str = "\
 Search for defects; it chooses the changes, faults and moments
 
 An exploration begins with the survey. It then makes many short runs, each in a lab of its own, and varies those that \
-reached something new. It replays and shrinks each new failure, and writes it as a scenario. --nemesis and \
+reached something new. It replays and shrinks each new failure, and writes it as a scenario. --workload, --nemesis and \
 --only narrow the search.";
 
 const HEADINGS: [Heading; 7] = [
@@ -28,6 +28,8 @@ const HEADINGS: [Heading; 7] = [
         &[
             "system",
             "checks",
+            "workload",
+            "rate",
             "nemesis",
             "only",
             "fail_by",
@@ -93,6 +95,7 @@ Examples:
   harness explore --system incus --only remove --nemesis kill:leader,partition
   harness explore --system dqlite@app --with-file my-build/ --stop-at-first
   harness explore --system ./mydb.yaml --kept kept.json --fail-on new
+  harness explore --system etcd --workload stream --set snapshot-count=50
   harness explore --resume latest --budget 1h
   harness explore --system incus --shard 1/2 --results one
 
@@ -112,7 +115,7 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue a search: its folder, its id or "latest"
-    #[arg(long, value_name = "SEARCH", conflicts_with_all = ["strategy", "nemesis", "faults", "only", "checks", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
+    #[arg(long, value_name = "SEARCH", conflicts_with_all = ["strategy", "workload", "rate", "nemesis", "faults", "only", "checks", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
     pub resume: Option<PathBuf>,
     /// Try each failure on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]
@@ -129,6 +132,12 @@ pub struct ExploreArgs {
     /// How the runs are chosen
     #[arg(long, value_enum, default_value_t = StrategyChoice::Guided, value_name = "HOW")]
     pub strategy: StrategyChoice,
+    /// Search only with this workload [default: all that the system offers]
+    #[arg(of_run())]
+    pub workload: Option<String>,
+    /// Operations per second in lanes and plays [default: drawn for each run]
+    #[arg(of_run(), value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub rate: Option<u32>,
     /// The faults to use, the most wanted first, as in harness run but without triggers. A fault with a target, such
     /// as kill:leader, goes only there [default: kill, partition, pause, stop, stall-io, lose-writes and power-cut,
     /// where offered]

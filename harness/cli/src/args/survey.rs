@@ -147,6 +147,8 @@ impl SurveyArgs {
             choice: self.choice,
             output: self.output,
             system_options: self.system_options,
+            workload: None,
+            rate: None,
             resume: None,
             overtime: None,
             strategy: StrategyChoice::Guided,

@@ -29,6 +29,8 @@ const HEADINGS: [Heading; 6] = [
             "upgrade_to",
             "initial",
             "change_timeout",
+            "workload",
+            "rate",
         ],
     ),
     (
@@ -92,6 +94,12 @@ pub struct SweepArgs {
     pub system: String,
     #[command(flatten)]
     pub change: ChangeFlags,
+    /// The workload whose data judges a restart or a procedure of the product's own [default: set]
+    #[arg(of_run())]
+    pub workload: Option<String>,
+    /// Operations per second of that workload, which goes on during a procedure [default: 100 for a procedure of a system's file]
+    #[arg(of_run(), value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub rate: Option<u32>,
     /// The fault at each point, with its options, as in harness run. The target is the node whose points are swept:
     /// subject (the node that the change is about), leader, follower, issuer (of a join's token), or a node's name.
     /// FAULT/process=NAME sweeps that process [default: kill:subject; lose-writes:subject with --at files]
@@ -126,7 +134,7 @@ pub struct SweepArgs {
     pub no_repairs: bool,
     /// Resume an interrupted sweep with its stored parameters: its folder, or "latest"
     #[arg(long, value_name = "DIR", conflicts_with_all = [
-        "only", "op", "at", "fail_by", "upgrade_to", "nemesis", "victim", "pattern", "points", "initial", "members", "first", "dry_run"
+        "only", "op", "at", "fail_by", "upgrade_to", "nemesis", "victim", "pattern", "points", "initial", "members", "first", "dry_run", "workload", "rate"
     ])]
     pub resume: Option<PathBuf>,
     #[command(flatten)]

@@ -150,6 +150,8 @@ fn with_further_options(request: RunRequest, args: &ExploreArgs) -> Result<RunRe
         .to_owned();
     let request = args.system_options.add_to(request, &system)?;
     Ok(request
+        .with_given("workload", args.workload.clone())
+        .with_given("rate", args.rate)
         .with_given("only", args.only.clone())
         .with_given("fail-by", args.fail_by.clone())
         .with_given("upgrade-to", args.upgrade_to.clone())

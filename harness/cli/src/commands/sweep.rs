@@ -98,7 +98,9 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
             points: args.points.as_deref(),
             ..args.change.choice()
         };
-        return SweepRequest::new(system(&args.system, choice.needs_layer()?)?, &choice, lab);
+        let request =
+            SweepRequest::new(system(&args.system, choice.needs_layer()?)?, &choice, lab)?;
+        return request.with_load(args.workload.as_deref(), args.rate);
     };
     let head = stored.journal.head();
     let mut system = system(&args.system, needs_layer(head)?)?;

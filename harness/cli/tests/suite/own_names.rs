@@ -79,7 +79,22 @@ fn with_own_checker_of_holdings() {
         .with("workload", "set")
         .with("time-limit", "200ms")
         .with("results", results.path().to_str());
-    let end = Registry::default().checker(&OWN).run(&request).unwrap();
+    static SCRIPTS: Scripted = Scripted::new(|_| String::new(), |_, _, _| unreachable!());
+    static DELAY: Fault = Fault::of_scripts("delay", &SCRIPTS);
+    static GALERA: SystemDescriptor = SystemDescriptor::new("galera", "mine", |_| unreachable!());
+    let own = Registry::default()
+        .checker(&OWN)
+        .fault(&DELAY)
+        .system(&GALERA);
+    let end = own.run(&request).unwrap();
+    assert!(std::ptr::eq(
+        harness_nemesis::faults::named("delay").unwrap(),
+        &DELAY
+    ));
+    assert!(std::ptr::eq(
+        harness_workloads::systems::named("galera").unwrap(),
+        &GALERA
+    ));
 
     let stored = harness_run::load::LoadedRun::load(end.folder).unwrap();
     let checker = registry::checker("holdings", &serde_json::Value::Null).unwrap();
@@ -97,7 +112,7 @@ fn with_own_checker_of_holdings() {
 }
 
 #[test]
-fn a_programs_checker_may_be_named_holdings() {
+fn a_program_may_use_the_name_of_a_newer_checker_fault_or_system() {
     let mut helper = std::process::Command::new(std::env::current_exe().unwrap());
     helper.args([
         "--ignored",

@@ -76,6 +76,26 @@ fn an_error_names_file_line_and_field() {
             "name: dqlite",
             "mine.yaml:1:1: name: is taken",
         ),
+        (
+            "write:",
+            "settings: [set: {baet: 5}]\nwrite:",
+            "settings[0].set.baet: is no option",
+        ),
+        (
+            "write:",
+            "settings: [{set: {beat: 5}, model: strict}]\nwrite:",
+            "settings[0].model: no model is called",
+        ),
+        (
+            "write:",
+            "digests: {sum: 'mine sum {baet}'}\nwrite:",
+            "digests.sum: {baet} has no value",
+        ),
+        (
+            "write:",
+            "cold-start: {position: mine last, steps: []}\nwrite:",
+            "cold-start.steps: never starts the server",
+        ),
         ("write:", "wriet:", "mine.yaml:5:1:"),
         ("(\\w+)'", "\\w+'", "join[0].capture.token: has 0 groups"),
         (

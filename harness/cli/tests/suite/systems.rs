@@ -93,6 +93,8 @@ fn images_of_released_systems_keep_their_names() {
 const EXEMPT: &[(&str, &str)] = &[
     // The list itself.
     ("workloads/src/systems/mod.rs", "::DESCRIPTOR"),
+    ("workloads/src/systems/mod.rs", "::own_procedures()"),
+    ("workloads/src/systems/mod.rs", "const NEWER"),
     // A released field of --lxd-options.
     (
         "workloads/src/systems/lxd_family/options.rs",

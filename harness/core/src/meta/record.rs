@@ -38,7 +38,7 @@ use serde_json::Value;
 pub use self::{
     config::{RecordedConfig, RecordedScenario, RecordedWorkload, SettingOrigin},
     entries::MalformedKey,
-    measurements::{DrainState, Measurements, RoleReadings, RoleSettings},
+    measurements::{DigestReadings, DrainState, Measurements, RoleReadings, RoleSettings},
     settings::{
         Account, DataSettings, MembershipSettings, ReadMode, RecordedBounds, RecordedPromise,
         RecordedStart, RestRule, RunSettings,

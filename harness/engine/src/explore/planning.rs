@@ -72,7 +72,11 @@ pub fn plan(given: &RunRequest, mut exploration: Exploration) -> Result<Campaign
     for name in given::CHANGE_OPTIONS {
         request = request.with_given(name, given.options.get(name).cloned());
     }
-    let mut plan = plan_of(request, &prepared, exploration);
+    let mut plan = plan_of(
+        given::GivenLoad::store(given, request),
+        &prepared,
+        exploration,
+    );
     // Opening the plan and the file of `--kept` refuses a mistake before any lab is made.
     let (mut exploration, vocabulary) = open(&plan)?;
     if let Some(file) = &exploration.kept_file {

@@ -4,7 +4,7 @@
 //! vocabulary ──► draw ──► episode ──► run ──► feedback ──► knowledge ──► draw …
 //! ```
 //!
-//! Besides episodes, there are plays and runs of lanes, which `draw_play` draws without feedback. All consist of the
+//! Besides episodes, there are plays and runs of lanes, which `draw_play` draws. All consist of the
 //! same `request`s, and `writer` makes a scenario of each.
 //!
 //! 1. The drawn runs know no defect. Functions, log lines, files and states come from the search's own runs, and known
@@ -13,11 +13,14 @@
 //!
 //! The feedback follows Mallory (arXiv 2305.02601), but on a program that is not instrumented.
 
+#[cfg(test)]
+mod data_tests;
 pub mod draw;
 pub mod draw_play;
 pub mod episode;
 pub mod feedback;
 pub mod knowledge;
+pub mod load_functions;
 #[cfg(test)]
 mod pinned_tests;
 pub mod play;

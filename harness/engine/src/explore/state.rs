@@ -20,8 +20,10 @@ use super::{
     random::{
         episode::Episode,
         knowledge::{FORMAT_VERSION, Knowledge},
+        load_functions::LoadFunctions,
     },
     survey::SurveyProgress,
+    trial::RecentNews,
 };
 use crate::{
     failure::{Failure, unwritable},
@@ -61,6 +63,10 @@ pub struct SearchState {
     pub notes: Vec<String>,
     #[serde(default)]
     pub spent: BTreeMap<RunKind, Spending>,
+    #[serde(default)]
+    pub news: RecentNews,
+    #[serde(default)]
+    pub load_functions: LoadFunctions,
     /// For each situation of raft, the number of runs that reached it. The key is the name of the checker's figure.
     /// Empty if no run had its raft logs checked.
     #[serde(default)]

@@ -34,6 +34,14 @@ const SHARES_WITH_HOLDINGS: [(RunKind, u64); 3] = [
     (RunKind::Episodes, 50),
     (RunKind::Plays, 0),
 ];
+/// In a product that stores its data itself, most code is about that data, which only the loads of lanes reach.
+const SHARES_WITH_DATA: [(RunKind, u64); 3] = [
+    (RunKind::Lanes, 60),
+    (RunKind::Plays, 20),
+    (RunKind::Episodes, 20),
+];
+/// How many of a kind's last runs decide whether it still brings something new.
+const RECENT_RUNS: usize = 8;
 
 /// The time that a run is assumed to take, until a run of its kind has ended.
 pub const ASSUMED_RUN_MS: u64 = 30_000;
@@ -91,15 +99,36 @@ impl Trial {
     }
 }
 
+/// For the last runs of each kind, whether they reached a new function or showed a new signature.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RecentNews(BTreeMap<RunKind, Vec<bool>>);
+
+impl RecentNews {
+    pub fn add(&mut self, kind: RunKind, is_news: bool) {
+        let recent = self.0.entry(kind).or_default();
+        recent.insert(0, is_news);
+        recent.truncate(RECENT_RUNS);
+    }
+
+    /// The share of a kind doubles if all its last runs have brought something new.
+    fn raise(&self, kind: RunKind, percent: u64) -> u64 {
+        let news = self.0.get(&kind).into_iter().flatten().filter(|it| **it);
+        percent + percent * news.count() as u64 / RECENT_RUNS as u64
+    }
+}
+
 /// The kind that is furthest behind its share of the time. If `wanted` names some kinds, only they are considered.
 pub fn next_kind(
     vocabulary: &Vocabulary,
     wanted: &[RunKind],
     spent: &BTreeMap<RunKind, Spending>,
+    news: &RecentNews,
     running: &[RunKind],
 ) -> RunKind {
     let shares = if vocabulary.offer.has_holdings {
         SHARES_WITH_HOLDINGS
+    } else if vocabulary.data.is_wanted {
+        SHARES_WITH_DATA
     } else if vocabulary.join_failures.is_empty() {
         USUAL_SHARES
     } else {
@@ -111,7 +140,7 @@ pub fn next_kind(
         .min_by_key(|(kind, percent)| {
             let ended = spent.get(kind).copied().unwrap_or_default();
             let running_count = running.iter().filter(|other| *other == kind).count();
-            charged_ms(ended, running_count as u64) / percent.max(&1)
+            charged_ms(ended, running_count as u64) / news.raise(*kind, *percent).max(1)
         });
     furthest_behind.map_or(RunKind::Episodes, |(kind, _)| kind)
 }

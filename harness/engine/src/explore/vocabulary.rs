@@ -3,7 +3,7 @@
 //!
 //! `discovery` finds those parts, `offers` decides whether an episode consists only of them, and `first_episodes`
 //! try each part once. `kinds` reads and writes the text of a kind of fault, and `themes` has the options that only a
-//! share of the runs get. `given` has what the user has narrowed the search to.
+//! share of the runs get. `given` has what the user has narrowed the search to, and `data` what lanes vary.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,6 +16,7 @@ use harness_workloads::{check::Catalog, systems::offer::SystemOffer};
 use rand::{Rng, RngCore, seq::IndexedRandom as _};
 use serde_json::Value;
 
+mod data;
 mod discovery;
 mod first_episodes;
 pub mod given;
@@ -28,15 +29,15 @@ mod themes;
 pub use self::{
     discovery::with_options,
     kinds::{
-        BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, STALL, WIPE, fault_of, is_power_cut,
-        is_write_error, split_process, storage_option, with_process,
+        BROKEN_DISK, FULL_DISK, KILL, PARTITION, PAUSE, STALL, WIPE, acts_on_thread, fault_of,
+        is_power_cut, is_write_error, split_process, storage_option, with_process,
     },
     offers::is_writable,
     survey_settings::{SurveySettings, setting_of_label},
     themes::{Theme, ThemedOptions},
 };
 use self::{
-    given::{GivenChange, GivenFaults},
+    given::{GivenChange, GivenFaults, GivenLoad},
     kinds::DEFAULT_FAULTS,
     procedure::NamedProcedure,
 };
@@ -128,7 +129,9 @@ pub struct Vocabulary {
     pub themes: Vec<ThemedOptions>,
     /// The duration of a fault that outlasts the product's longest timeout, if the system states one.
     pub long_fault_ms: Option<u64>,
+    pub data: data::DataSearch,
     pub given_faults: GivenFaults,
+    pub given_load: GivenLoad,
     /// Set if `--only` limits the search to one change.
     pub given_change: Option<GivenChange>,
     /// A run of the plain setting. It has the system and the lab that all runs share.

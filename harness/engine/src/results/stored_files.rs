@@ -9,13 +9,14 @@ use harness_workloads::systems;
 use super::PAGE;
 use crate::failure::Failure;
 
-const RUN_FILES: [&str; 16] = [
+const RUN_FILES: [&str; 17] = [
     "meta.json",
     "plan.json",
     "history.jsonl",
     "views.jsonl",
     harness_checkers::raft::FILE,
     harness_checkers::processor::FILE,
+    harness_checkers::revisions::FILE,
     "ledger.jsonl",
     "verdict.json",
     "steps.json",

@@ -6,6 +6,10 @@ use harness_core::{campaign::Configuration, seed::Seed};
 
 use crate::request::RunRequest;
 
+/// The keys of a search's `--workload` and `--rate`. Its options `workload` and `rate` are those of the survey and the episodes.
+pub(crate) const GIVEN_WORKLOAD: &str = "given-workload";
+pub(crate) const GIVEN_RATE: &str = "given-rate";
+
 /// The options that name files, the lab among them.
 pub fn files(configuration: &Configuration, lab: Option<&Path>) -> BTreeMap<String, String> {
     let lab = lab.filter(|_| !configuration.simulated);
@@ -20,6 +24,7 @@ pub fn request(configuration: &Configuration, seed: u64, lab: Option<&Path>) -> 
         .options
         .clone()
         .into_iter()
+        .filter(|(name, _)| name != GIVEN_WORKLOAD && name != GIVEN_RATE)
         .chain(files(configuration, lab));
     let request = RunRequest {
         options: options.map(|(name, text)| (name, text.into())).collect(),

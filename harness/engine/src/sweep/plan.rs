@@ -111,6 +111,11 @@ impl SweepPlan {
         procedure.is_some_and(|procedure| procedure.reconfigures())
     }
 
+    /// Whether the load goes on during the change.
+    pub fn is_under_load(&self) -> bool {
+        self.sweep.option("rate").is_some() && self.swept.procedure().is_some()
+    }
+
     /// Whether the change is a request about instances, which leaves the members as they are.
     pub fn is_on_holdings(&self) -> bool {
         let procedure = self.swept.procedure();

@@ -86,7 +86,8 @@ pub(super) fn schedule(
         name: point.to_owned(),
         nth,
         // A probe may hit the product's commands only if its trigger names the procedure that runs them.
-        after: plan.is_done_by_commands().then(|| phase(Moment::Invoked)),
+        // Under load, it must not fire before the procedure has begun.
+        after: (plan.is_done_by_commands() || plan.is_under_load()).then(|| phase(Moment::Invoked)),
     };
     let (lane, on_ms) = (&plan.fault, length::ms(request.fault_on));
     let mut schedule =
@@ -287,7 +288,9 @@ pub(super) async fn conduct(
     } = prepare(
         request,
         &context.lab_of_point,
-        &run_request(request, plan, shown_chosen),
+        // A trace has no load beside the change, so that it finds the functions of the change alone.
+        &run_request(request, plan, shown_chosen)
+            .with_given("rate", point.and(plan.sweep.option("rate"))),
         &schedule_on(cell.shown_name(&victim)),
         scenario(request, plan, point.map(|point| (&victim, point)))?,
     )?;

@@ -17,6 +17,8 @@ use crate::{
 
 /// The default of `--change-timeout`. It is shorter than a run's, because many points make the change hang.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
+/// The default of `--rate`, at which a procedure nearly always meets a write that is under way.
+const RATE: u32 = 100;
 /// The default of `--interval`.
 const FAULT_ON: Duration = Duration::from_secs(20);
 /// The default of `--sample-interval`.
@@ -91,6 +93,29 @@ impl SweepRequest {
             first: None,
             try_repairs: true,
         })
+    }
+
+    /// Sets the workload whose data judges the points, and its rate. A procedure of the product's is swept under load
+    /// even without them.
+    #[doc(hidden)]
+    pub fn with_load(mut self, workload: Option<&str>, rate: Option<u32>) -> Result<Self, Failure> {
+        let mut sweep = self.head.parameters();
+        let procedures = self.system.configured.offer().search_scope.procedures;
+        if workload.is_none() && rate.is_none() && !procedures.contains_key(sweep.change_name()) {
+            return Ok(self);
+        }
+        if sweep.workload.is_none() {
+            return Err(Failure::usage(format!(
+                "only: a sweep of {} is judged by its members, and has no load; leave --workload and --rate out",
+                sweep.change
+            )));
+        }
+        sweep.workload = workload.map(str::to_owned).or(sweep.workload);
+        sweep
+            .options
+            .push(("rate".to_owned(), rate.unwrap_or(RATE).to_string()));
+        self.head = sweep.into();
+        Ok(self)
     }
 
     /// The options that have no field in the head, by name: those of the system, its lab, its build, and `upgrade-to`.

@@ -67,6 +67,9 @@ findings! {
     "sql-vacuum-refused", ["sql-errors"], "The server refused VACUUM, although its release supports it.";
     "diverged-table", ["replica-divergence"], "A table differs between nodes that applied the same log.";
     "corrupt-database", ["replica-divergence"], "A node's copy of the database fails SQLite's integrity check.";
+    "digests-differ", ["digests"], "Members at rest have different values of a digest, such as the checksum of their data.";
+    "revision-went-back", ["revisions"], "An answer had a lower revision than an earlier one, or a write did not raise it.";
+    "revision-reused", ["revisions"], "Two concurrent writes got the same revision.";
     "malformed-log", ["raft-rules"], "A node's raft files overlap, have a gap, contradict each other or cannot be loaded.";
     "logs-differ", ["raft-rules"], "Two raft logs have an entry with the same index and term, but are not equal up to it.";
     "committed-entry-lost", ["raft-rules"], "A committed entry left a raft log, or the log of a later term lacks it.";

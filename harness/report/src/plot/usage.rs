@@ -1,6 +1,6 @@
 //! The panels of each daemon's memory, descriptors and data: a line for each process.
 
-use harness_core::meta::observed::{Observed, Usage};
+use harness_core::meta::observed::Usage;
 
 use super::{
     backend::{X_UNITS, Y_UNITS_PER_PX},

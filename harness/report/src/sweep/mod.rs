@@ -148,7 +148,10 @@ fn command_of_point(sweep: &SweepParameters, point: &CrashPoint) -> String {
     let by = sweep
         .fail_by
         .map_or_else(String::new, |by| format!(" --fail-by {by}"));
-    let arguments = sweep.arguments();
+    let mut arguments = sweep.arguments();
+    if let (Some(workload), Some(_)) = (&sweep.workload, sweep.option("rate")) {
+        arguments.extend(["--workload".to_owned(), workload.clone()]);
+    }
     let words: Vec<_> = arguments.iter().map(|word| shell_word(word)).collect();
     let system = match words.is_empty() {
         true => format!("--system {}", sweep.system),

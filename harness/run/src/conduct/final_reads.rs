@@ -35,6 +35,11 @@ const ROUNDS_MAX: u64 = 20;
 impl ActiveRun<'_> {
     pub(super) async fn final_reads(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         self.audit_holdings(recorder).await?;
+        self.read_all_data(recorder).await?;
+        self.record_digests(recorder).await
+    }
+
+    async fn read_all_data(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let (system, workload) = (self.setup.system.clone(), self.setup.workload.clone());
         if self.membership.is_some() && !system.has_clients() && data::chosen(&*workload).is_none()
         {

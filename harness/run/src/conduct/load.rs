@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use harness_checkers::revisions;
 use harness_lab::Node;
 use harness_nemesis::{
     exec::{Executor, GuardSetting, Setup},
@@ -125,15 +126,31 @@ impl ActiveRun<'_> {
         }
     }
 
+    pub(super) fn store_revisions(&mut self, clock: RunClock) -> Result<(), ConductError> {
+        let answered = self.setup.system.take_revisions(clock.origin());
+        if !answered.is_empty() {
+            let lines = String::from_iter(
+                answered
+                    .iter()
+                    .map(|line| format!("{}\n", serde_json::json!(line))),
+            );
+            self.setup.folder.write(revisions::FILE, lines.as_bytes())?;
+            self.record_measurement(|measured| measured.has_revisions = true);
+        }
+        Ok(())
+    }
+
     /// Runs clients and faults concurrently, starting at the same time.
     pub(super) async fn load(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         let is_timed = self.setup.script.steps.is_empty();
         self.begin_phase("load", is_timed.then_some(self.setup.time_limit))?;
-        if self
-            .single_start()
-            .is_some_and(|start| start != SingleStart::Form)
-        {
-            self.write_data(recorder).await?;
+        match self.single_start() {
+            None | Some(SingleStart::Form) => {}
+            Some(SingleStart::Procedure(..)) if self.has_given_rate() => {
+                workload::prepare(&self.setup.system, &self.setup.nodes, &self.setup.workload)
+                    .await?;
+            }
+            Some(_) => self.write_data(recorder).await?,
         }
         let (load_ended, faults_end) = watch::channel(false);
         let faults = self

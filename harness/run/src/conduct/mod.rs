@@ -72,6 +72,7 @@ use crate::{
 
 mod bootstrap;
 mod daemons;
+mod digests;
 mod drain;
 mod exit_causes;
 mod final_reads;
@@ -550,6 +551,7 @@ impl<'a> ActiveRun<'a> {
             probes.finish(&self.meta).write(&self.setup.folder)?;
         }
         self.changes = recorder.changes();
+        self.store_revisions(recorder.clock())?;
         if let Some(watch) = self.line_watch.take() {
             let hits = watch.finish().await;
             let capabilities = self.setup.system.capabilities();

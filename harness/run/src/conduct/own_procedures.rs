@@ -5,21 +5,28 @@
 use std::{sync::Arc, time::Duration};
 
 use harness_core::{
-    generator::{BoxGenerator, Combine, OpSpec, reserve},
+    generator::{BoxGenerator, Combine, OpSpec, reserve, sleep},
     length,
     membership::procedure::{self, ProcedureValue},
-    meta::record::MembershipSettings,
+    meta::record::{MembershipSettings, SettingOrigin},
 };
+use harness_lab::patience::scaled;
 use harness_workloads::{
     client::Clients,
     procedures::own::WithOwnProcedures,
-    workload::membership::{
-        CHANGE_INTERVAL, CHANGE_TIMEOUT, MembershipParameters, procedures::WithProcedures,
+    workload::{
+        Load,
+        membership::{
+            CHANGE_INTERVAL, CHANGE_TIMEOUT, MembershipParameters, procedures::WithProcedures,
+        },
     },
 };
 
-use super::{ActiveRun, InterpreterCall};
+use super::{ActiveRun, InterpreterCall, single_start::DATA_TIME};
 use crate::{cancel::Cancel, recorder::Recorder};
+
+/// How long the load goes on after the procedure of `--only` has begun.
+const LOAD_BESIDE_PROCEDURE: Duration = Duration::from_secs(3);
 
 impl ActiveRun<'_> {
     /// The value of an option of the workload `membership` that such a run takes too.
@@ -87,10 +94,28 @@ impl ActiveRun<'_> {
         recorder: &Recorder,
     ) -> InterpreterCall {
         let value = ProcedureValue::of(self.setup.nodes[at].name.as_str());
-        InterpreterCall {
-            cancel: self.cancel.clone(),
-            ..self.operator_call(OpSpec::new(name, value).once().boxed(), recorder)
+        let procedure = OpSpec::new(name, value).once();
+        if !self.has_given_rate() {
+            return InterpreterCall {
+                cancel: self.cancel.clone(),
+                ..self.operator_call(procedure.boxed(), recorder)
+            };
         }
+        let load = Load {
+            time_limit: scaled(DATA_TIME + LOAD_BESIDE_PROCEDURE),
+            ..self.load_parameters()
+        };
+        let later = sleep(scaled(DATA_TIME)).then(procedure);
+        self.with_operator(self.load_call(&load, recorder), later.boxed())
+    }
+
+    /// With `--rate`, the load goes on during the procedure of `--only`.
+    pub(super) fn has_given_rate(&self) -> bool {
+        let origin = self.meta.settings.get("rate").map(|rate| rate.origin());
+        !matches!(
+            origin,
+            None | Some(SettingOrigin::Default | SettingOrigin::Implied)
+        )
     }
 
     /// Adds a thread for the procedures of `--changes` to the load of a data workload.
@@ -105,7 +130,10 @@ impl ActiveRun<'_> {
             .unwrap_or(CHANGE_INTERVAL);
         let procedures =
             WithProcedures::on_fixed_members(&names, interval, &self.load_parameters());
-        let procedures = procedures.time_limit(self.setup.time_limit).boxed();
+        self.with_operator(load, procedures.time_limit(self.setup.time_limit).boxed())
+    }
+
+    fn with_operator(&self, load: InterpreterCall, procedures: BoxGenerator) -> InterpreterCall {
         InterpreterCall {
             generator: reserve([(load.concurrency, load.generator)], procedures).boxed(),
             clients: self.clients_with_operator(load.concurrency),

@@ -6,6 +6,7 @@
 //! ```
 //!
 //! A procedure of a system's file takes the place of the restart, and is repeated after the heal if it has not succeeded.
+//! With `--rate`, the data is written before and during the procedure.
 //!
 //! The checkers are those of an ordinary run, so lost data, a second cluster and a process that no longer starts are invalid.
 
@@ -44,7 +45,7 @@ use crate::{
 };
 
 /// How long the workload runs in order to write the data that the start must not lose.
-const DATA_TIME: Duration = Duration::from_secs(2);
+pub(super) const DATA_TIME: Duration = Duration::from_secs(2);
 /// A cluster that is not ready within this time is taken to be unformed, and is formed again.
 const FORMED_LIMIT: Duration = Duration::from_secs(10);
 

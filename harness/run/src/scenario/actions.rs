@@ -116,7 +116,7 @@ impl StepCluster {
         let mut nodes = Vec::new();
         for name in text.split('+') {
             let name = match name {
-                LEADER => match self.poll(WITHIN, || self.leader(&members)).await? {
+                LEADER => match self.poll(WITHIN, || self.leader_or_first(&members)).await? {
                     (Outcome::Ok, leader) => leader,
                     (_, why) => return Err(why),
                 },
@@ -178,16 +178,17 @@ impl StepCluster {
     async fn pick_once(&self, pick: Pick, among: &[Node], taken: &[&str]) -> StepAttempt {
         let mut leader = None;
         if pick != Pick::Member {
-            match self.leader(among).await? {
+            match self.leader_or_first(among).await? {
                 (Outcome::Ok, name) => leader = Some(name),
                 failed => return Ok(failed),
             }
         }
         let mut voters = None;
-        if matches!(pick, Pick::Follower | Pick::NonVoter)
-            && let Some(system) = self.system.capabilities().leader
-        {
-            voters = system.voters(&self.current_members()).await;
+        if matches!(pick, Pick::Follower | Pick::NonVoter) {
+            voters = match self.system.capabilities().leader {
+                Some(system) => system.voters(&self.current_members()).await,
+                None => Some(self.current_members()),
+            };
         }
         let fits = |name: &&str| {
             let leads = leader.as_deref() == Some(*name);

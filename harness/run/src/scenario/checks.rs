@@ -42,6 +42,20 @@ pub(super) async fn read_stores(
 }
 
 impl StepCluster {
+    /// The node that the role `leader` stands for. In a system that names none, the first running node takes its place.
+    pub(super) async fn leader_or_first(&self, asked: &[Node]) -> StepAttempt {
+        let capabilities = self.system.capabilities();
+        let (None, Some(start)) = (capabilities.leader, capabilities.start) else {
+            return self.leader(asked).await;
+        };
+        for node in asked {
+            if start.is_running(node).await.unwrap_or(false) {
+                return Ok((Outcome::Ok, node.name.to_string()));
+            }
+        }
+        Ok((Outcome::Fail, "no member runs".to_owned()))
+    }
+
     /// The name of the leader that these nodes follow, if that node agrees.
     pub(super) async fn leader(&self, asked: &[Node]) -> StepAttempt {
         let system = self

@@ -105,7 +105,7 @@ impl<'a> Roles<'a> {
     pub async fn followers(&self) -> Result<Vec<Node>, String> {
         let cluster = self.cluster;
         let leader = match cluster
-            .poll(WITHIN, || cluster.leader(&self.running))
+            .poll(WITHIN, || cluster.leader_or_first(&self.running))
             .await?
         {
             (Outcome::Ok, leader) => leader,

@@ -102,7 +102,11 @@ fn errors_list_the_alternatives() {
     for (text, fragments) in [
         (
             "",
-            &["part 1", "partition, kill, stop, pause, ", "clock, none"][..],
+            &[
+                "part 1",
+                "partition, kill, stop, pause, ",
+                "clock, delay, none",
+            ][..],
         ),
         ("kill,,stop", &["part 2", "\"kill,,stop\""]),
         ("packet,stop", &["use --nemesis slow,"]),

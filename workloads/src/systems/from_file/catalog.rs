@@ -222,6 +222,7 @@ fn describe(definition: Definition, key: String, is_built_in: bool) -> &'static 
         .map(|(kind, pattern)| (kind.as_str(), &*format!("(?-u){pattern}").leak()));
     let descriptor = SystemDescriptor {
         options: OPTIONS,
+        settings: definition.settings_as_options(),
         software: vec![software].leak(),
         workloads: &definition.workloads,
         sample_interval_per_node: SAMPLE_INTERVAL_PER_NODE,

@@ -94,10 +94,11 @@ impl ProgramClients {
             "nodes": Value::from_iter(all),
             "options": self.system.settings.options,
         });
-        started
-            .map_err(not_started)?
-            .greet(facts, scaled(START_TIMEOUT))
-            .await
+        let mut client = started.map_err(not_started)?;
+        if self.system.definition.further.revisions {
+            client.revisions = Some(self.system.revisions.clone());
+        }
+        client.greet(facts, scaled(START_TIMEOUT)).await
     }
 
     fn write_files(&self) -> io::Result<(TempDir, Cleanup)> {

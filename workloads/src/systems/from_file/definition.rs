@@ -13,7 +13,10 @@ use regex_lite::{Regex, RegexBuilder};
 
 use self::files::{Binary, Files};
 use super::{
-    format::{FurtherFields, PROCEDURES, ProcessDefinition, StepDefinition, SystemFile, WholeFile},
+    format::{
+        COLD_START, DIGESTS, FurtherFields, PROCEDURES, ProcessDefinition, SETTINGS,
+        StepDefinition, SystemFile, WholeFile,
+    },
     template,
     validation::Validation,
 };
@@ -111,6 +114,9 @@ impl Definition {
         check.commands()?;
         check.operations()?;
         check.own_procedures()?;
+        check.settings()?;
+        check.digests()?;
+        check.cold_start()?;
         check.readers()?;
         service_bounds(&document, &file)?;
         let files = check.files(add)?;
@@ -129,10 +135,19 @@ impl Definition {
             file,
             further,
         };
-        definition.check_promise().map_err(|error| {
-            let field = [error.option.as_str().into()];
-            definition.document.error(&field, &error.message)
-        })?;
+        definition
+            .check_promise(&definition.promise())
+            .map_err(|error| {
+                let field = [error.option.as_str().into()];
+                definition.document.error(&field, &error.message)
+            })?;
+        for (index, setting) in definition.further.settings.iter().enumerate() {
+            let promise = definition.promise_with(&setting.set);
+            definition.check_promise(&promise).map_err(|error| {
+                let field = [SETTINGS.into(), index.into(), error.option.as_str().into()];
+                definition.document.error(&field, &error.message)
+            })?;
+        }
         Ok(definition)
     }
 
@@ -152,8 +167,7 @@ impl Definition {
         promise
     }
 
-    fn check_promise(&self) -> Result<(), OptionError> {
-        let promise = self.promise();
+    fn check_promise(&self, promise: &Promise) -> Result<(), OptionError> {
         promise.check_names(&self.workloads)?;
         super::wrong::check_promised(&self.file)?;
         for workload in &self.workloads {
@@ -206,6 +220,18 @@ impl Definition {
         }
         let procedures = self.further.procedures.values();
         all.extend(procedures.map(|procedure| (PROCEDURES, &procedure.evidence.run)));
+        all.extend(
+            self.further
+                .digests
+                .values()
+                .map(|command| (DIGESTS, command)),
+        );
+        all.extend(
+            self.further
+                .cold_start
+                .iter()
+                .map(|it| (COLD_START, &it.position)),
+        );
         all.extend(file.sources.iter().map(|reader| ("sources", &reader.run)));
         all.extend(file.list.iter().map(|reader| ("list", &reader.run)));
         all.into_iter()
@@ -287,8 +313,9 @@ impl SystemFile {
 
 /// A system's name becomes part of paths and flags.
 pub fn check_name(name: &str) -> Result<(), String> {
-    let mut taken = crate::systems::BUILT_IN
-        .iter()
+    let mut taken = crate::systems::drivers()
+        .into_iter()
+        .map(|driver| driver.descriptor)
         .map(|system| system.name)
         .chain(RESERVED_NAMES);
     if !template::is_name(name) || name.len() > NAME_CHARS {

@@ -10,6 +10,9 @@ mod released;
 
 pub const IMAGE: &str = "image";
 pub const PROCEDURES: &str = "procedures";
+pub(super) const COLD_START: &str = "cold-start";
+pub(super) const DIGESTS: &str = "digests";
+pub(super) const SETTINGS: &str = "settings";
 
 system_file! {
     /// The system's name in runs and signatures: up to 32 lower-case letters, digits and dashes.
@@ -164,6 +167,56 @@ system_file! {
     /// about instances.
     #[serde(default)]
     pub procedures: BTreeMap<String, ProcedureDefinition>,
+    /// Up to 16 values of `options` that a search tries besides the defaults, each with what the product promises then.
+    #[serde(default)]
+    pub settings: Vec<SettingDefinition>,
+    /// Whether the product promises to survive a fault, as in `{lose-writes: false, "bitflip/file=*.log": true}`. Without
+    /// `--nemesis`, a search leaves out those with `false`, and also tries those with `true`, on one member and alone.
+    #[serde(default)]
+    pub survives: BTreeMap<String, bool>,
+    /// The size of the smallest cluster that a search forms. The default is 1.
+    pub fewest_members: Option<usize>,
+    /// Up to 16 values on which all members must agree at the end of a run, as a map from a name to a command. An example
+    /// is a checksum of the member's own data. A command that fails or prints nothing makes the run unknown.
+    #[serde(default)]
+    pub digests: BTreeMap<String, String>,
+    /// If true, the client's answers may carry a `revision`, which must never go back.
+    #[serde(default)]
+    pub revisions: bool,
+    /// What an operator does after all members were down, if starting them is not enough.
+    pub cold_start: Option<ColdStartDefinition>,
+}
+
+/// Its promises replace those of the file in every run whose options have these values, also by `--set`.
+#[doc(hidden)]
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename = "Setting", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct SettingDefinition {
+    /// The value of each option that it changes.
+    pub set: BTreeMap<String, String>,
+    /// The consistency model that the product promises with these values.
+    pub model: Option<String>,
+    /// Further options by checker.
+    #[serde(default)]
+    pub checker_options: crate::promise::CheckerOptions,
+    /// The faults that a search leaves out with these values, as in `{lose-writes: false}`.
+    #[serde(default)]
+    pub survives: BTreeMap<String, bool>,
+}
+
+/// No member is started until the faults of all are healed. Then the most advanced member takes the steps, and the others
+/// start as usual.
+#[doc(hidden)]
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename = "ColdStart")]
+#[schemars(title = "Cold start")]
+#[non_exhaustive]
+pub struct ColdStartDefinition {
+    /// A command that prints how far the data of a stopped member goes, as a whole number.
+    pub position: String,
+    /// The steps that start the member with the highest position.
+    pub steps: Vec<StepDefinition>,
 }
 
 /// An action on one member, after which the members and the data are as before. It may be repeated after a failure.
@@ -178,6 +231,9 @@ pub struct ProcedureDefinition {
     pub steps: Vec<StepDefinition>,
     /// How the product shows that the steps took effect.
     pub evidence: EvidenceDefinition,
+    /// The workloads whose data it would change. A search does not run it beside those.
+    #[serde(default, rename = "not-with")]
+    pub not_with: Vec<String>,
 }
 
 /// A command that is repeated on the member for up to 10 s, until it shows the effect.
@@ -193,10 +249,12 @@ pub struct EvidenceDefinition {
 }
 
 impl FurtherFields {
-    /// The steps of each procedure, as [`SystemFile::operations`] has the others.
+    /// The steps of each procedure and of the cold start, as [`SystemFile::operations`] has the others.
     pub(crate) fn operations(&self) -> impl Iterator<Item = (&'static str, &[StepDefinition])> {
         let all = self.procedures.values();
+        let cold_start = self.cold_start.iter().map(|it| (COLD_START, &it.steps[..]));
         all.map(|procedure| (PROCEDURES, &procedure.steps[..]))
+            .chain(cold_start)
     }
 }
 

@@ -38,6 +38,7 @@ mod captured;
 mod catalog;
 pub mod check;
 mod clients;
+mod cold_start;
 mod command;
 mod data;
 mod definition;
@@ -52,6 +53,7 @@ mod process;
 pub mod protocol;
 mod reader;
 mod roles;
+mod settings;
 mod sources;
 mod steps;
 pub(super) mod template;
@@ -67,7 +69,9 @@ pub use draft::{draft, draft_for_image};
 
 /// Limit for a script of the harness that waits for nothing.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Limit for one that copies large files.
+/// A longer digest is stored as its hash.
+const DIGEST_BYTES: usize = 200;
+/// Limit for a script that copies large files.
 const COPY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A system from a file on the nodes of a lab. Cheap to clone.
@@ -92,6 +96,9 @@ struct FileSystemInner {
     stopped: Mutex<BTreeSet<(String, u32)>>,
     /// The processes that got their image's stop signal, as node, pid and signal.
     signalled: Mutex<BTreeSet<(String, u32, i32)>>,
+    /// The members whose faults are healed, while all members are down.
+    waiting_for_start: tokio::sync::Mutex<BTreeSet<String>>,
+    revisions: protocol::Revisions,
     /// The commands that ran, while `system check` wants them.
     transcript: Mutex<Option<Vec<check::Exchange>>>,
 }
@@ -124,6 +131,8 @@ impl FileSystem {
             captured: Mutex::default(),
             stopped: Mutex::default(),
             signalled: Mutex::default(),
+            waiting_for_start: tokio::sync::Mutex::default(),
+            revisions: protocol::Revisions::default(),
             transcript: Mutex::default(),
         }))
     }
@@ -324,7 +333,35 @@ impl System for FileSystem {
     }
 
     fn promise(&self) -> crate::promise::Promise {
-        self.definition.promise()
+        self.definition.promise_with(&self.settings.options)
+    }
+
+    fn search_scope(&self) -> super::offer::SearchScope {
+        self.definition.search_scope(&self.settings.options)
+    }
+
+    async fn digests(&self, member: &Node) -> BTreeMap<String, Result<String, String>> {
+        let (server, mut digests) = (self.host_for(None, member), BTreeMap::new());
+        for (name, command) in &self.definition.further.digests {
+            let field = format!("{}.{name}", format::DIGESTS);
+            let value = match self.ask(&field, &server, command, SCRIPT_TIMEOUT).await {
+                Err(error) => Err(error.message),
+                Ok(answer) => match answer.stdout.trim() {
+                    "" => Err(format!("{field} printed nothing")),
+                    long if long.len() > DIGEST_BYTES => Ok(crate::membership::digest(long)),
+                    short => Ok(short.to_owned()),
+                },
+            };
+            digests.insert(name.clone(), value);
+        }
+        digests
+    }
+
+    fn take_revisions(
+        &self,
+        origin: std::time::Instant,
+    ) -> Vec<harness_checkers::revisions::AnsweredRevision> {
+        self.revisions.take_since(origin)
     }
 
     fn has_slow_writes(&self) -> bool {
@@ -340,10 +377,7 @@ impl System for FileSystem {
     }
 
     fn has_fresh_reads(&self) -> bool {
-        self.file
-            .client
-            .as_ref()
-            .is_some_and(|client| client.fresh_reads)
+        self.promise().fresh_reads == Some(true)
     }
 
     fn clients(&self, nodes: &[Node], workload: &Arc<dyn Workload>) -> Arc<dyn Clients> {

@@ -211,6 +211,9 @@ impl FileSystem {
 #[async_trait]
 impl Start for FileSystem {
     async fn start(&self, node: &Node) -> Acted {
+        if let Some(cold_start) = &self.definition.further.cold_start {
+            return self.start_or_wait_for_others(node, cold_start).await;
+        }
         let mut results = Vec::new();
         for process in self.processes_on(node) {
             results.push((process.name(), process.start(node).await));

@@ -23,11 +23,12 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-pub(super) use self::cleanup::Cleanup;
+pub(super) use self::{cleanup::Cleanup, revisions::Revisions};
 use super::command::excerpt;
 use crate::client::{Client, Completion, FinalRead, Invocation, OpenError};
 
 mod cleanup;
+mod revisions;
 
 pub const VERSION: u64 = 1;
 const LINE_BYTES: u64 = 64 << 20;
@@ -59,6 +60,11 @@ struct Reply {
     /// before this key existed may use it for a value of any type.
     #[serde(default)]
     local: Value,
+    /// These two are read only if the system's file has `revisions`, for the same reason.
+    #[serde(default)]
+    revision: Value,
+    #[serde(default)]
+    wrote: Value,
 }
 
 /// Kills the process with its group when it is dropped.
@@ -94,6 +100,8 @@ pub struct ProgramClient {
     _process: Option<(ProcessGroup, Cleanup)>,
     line: Vec<u8>,
     last_id: u64,
+    /// Set if its replies may carry revisions.
+    pub(super) revisions: Option<Revisions>,
 }
 
 impl ProgramClient {
@@ -163,6 +171,7 @@ impl ProgramClient {
             _process: None,
             line: Vec::new(),
             last_id: 0,
+            revisions: None,
         }
     }
 
@@ -286,10 +295,16 @@ impl ProgramClient {
 #[async_trait]
 impl Client for ProgramClient {
     async fn invoke(&mut self, invocation: Invocation<'_>) -> Completion {
-        match self.request(invocation, false).await {
-            Ok(reply) => self.completion(invocation, reply),
-            Err(completion) => completion,
+        let reply = match self.request(invocation, false).await {
+            Ok(reply) => reply,
+            Err(completion) => return completion,
+        };
+        if let Some(revisions) = &self.revisions
+            && let Err(expected) = revisions.add(invocation.process, &reply)
+        {
+            return Completion::info("garbage", self.garbage(expected));
         }
+        self.completion(invocation, reply)
     }
 
     async fn read_final(&mut self, invocation: Invocation<'_>) -> FinalRead {

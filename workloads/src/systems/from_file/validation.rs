@@ -326,7 +326,9 @@ impl<'a> Validation<'a> {
         let (is_right, message) = if is_procedure(operation) {
             let message = "has only one of `stop: true` and `start: true`; add the other";
             (starts == stops, message)
-        } else if makes_a_member(operation) || operation == "rejoin" {
+        } else if makes_a_member(operation)
+            || ["rejoin", super::format::COLD_START].contains(&operation)
+        {
             (
                 starts,
                 "never starts the server; add the step `start: true`",

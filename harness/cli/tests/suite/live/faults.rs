@@ -45,7 +45,8 @@ fn needs(fault: &str) -> &'static [&'static str] {
 }
 
 /// Faults that `runs`, `nodes` and `virtual_machines` test.
-const ELSEWHERE: [&str; 10] = [
+const ELSEWHERE: [&str; 11] = [
+    "delay",
     "power-cut",
     "freeze",
     "partition",

@@ -2,6 +2,7 @@
 
 mod campaign;
 mod checks;
+mod data;
 mod defects;
 mod detached;
 mod end_of_run;

@@ -127,9 +127,11 @@ fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
                 ["supervisor-gave-up", "uncaught-exception"].contains(&witness.kind.as_str())
             });
             let newer_checkers = [
+                "digests",
                 "holdings",
                 "raft-rules",
                 "requests",
+                "revisions",
                 "service",
                 "sql-errors",
                 "wrong-requests",

@@ -47,9 +47,25 @@ stored_struct! {
         pub exit_causes: BTreeMap<String, String> = "exit_causes",
         /// What the cluster held before the load. `None` unless it has holdings.
         pub first_holdings: Option<FirstHoldings> = "first_holdings",
+        /// The values on which the members must agree, by their names.
+        pub digests: BTreeMap<String, DigestReadings> = "digests",
+        /// Whether answers carried revisions, which are in `revisions.jsonl`.
+        pub has_revisions: bool = "has_revisions",
     }
 }
 part_of_record!(Measurements);
+
+/// What the running members said about one digest at the end of a run.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DigestReadings {
+    /// The value of each member that answered.
+    pub values: BTreeMap<String, String>,
+    /// The error of each other member.
+    pub errors: BTreeMap<String, String>,
+    /// Whether no value has changed for the settle time.
+    pub has_settled: bool,
+}
 
 impl Meta {
     /// The name of the process that exited, if the system names its processes.

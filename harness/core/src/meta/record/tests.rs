@@ -46,6 +46,8 @@ fn full_record() -> Value {
         "queue_drained": false,
         "shell_steps_ns": [[1, 2]],
         "exit_causes": {"n1 1": "Error: full"},
+        "digests": {"sum": {"values": {"n1": "7"}, "errors": {"n2": "busy"}, "has_settled": true}},
+        "has_revisions": true,
         "interventions_ns": [[3, 4]],
         "step_facts": {"role_requests": [{"member": "n2", "role": "voter", "start_ns": 3, "end_ns": 4, "end": {"refused": "busy"}}],
             "expected_failures_ns": [[3, 4]], "settled_ns": [[5, 6]]},

@@ -1,12 +1,12 @@
-//! Draws plays and runs of lanes. These draws use no feedback from earlier runs, except the names of files to stall.
+//! Draws plays and runs of lanes. These draws use no feedback from earlier runs, except files and functions to aim at.
 //!
 //! 1. Most faults of a play go to the leader or to one chosen node, the focus, so that the faults meet.
 //! 2. Half of the plays leave out about half of the kinds of moves, so that the remaining kinds come in longer
 //!    sequences (swarm testing: Groce et al., ISSTA 2012). Some plays consist of partitions only.
 //! 3. The drawing tracks the state that the cluster should be in, and avoids moves that would do nothing there.
 //!
-//! This file draws the outline of a play, `moves` draws a single move, and `lanes` draws a run of lanes. `special`
-//! draws what only some plays have, such as write errors or an upgrade. To add a
+//! This file draws the outline of a play, `moves` draws a single move, and `lanes` draws a run of lanes, which `data`
+//! varies. `special` draws what only some plays have, such as write errors or an upgrade. To add a
 //! kind of move, give it a variant of `MoveKind`, a weight here, and a function in `moves`.
 //!
 //! The order of the draws decides which play a seed gives, so a condition that draws must keep its place.
@@ -19,6 +19,7 @@ use rand::{
     seq::{IndexedRandom as _, SliceRandom as _},
 };
 
+mod data;
 mod expected;
 mod lanes;
 mod moves;
@@ -169,6 +170,7 @@ impl<'a> PlayDrawing<'a> {
 
     /// The drawn play, with the targets that `--nemesis` names.
     fn finish(mut self) -> Play {
+        self.play.rate = self.vocabulary.given_load.rate.or(self.play.rate);
         let given = &self.vocabulary.given_faults;
         given.aim_play(&mut self.play, self.rng);
         self.play
@@ -208,6 +210,10 @@ impl<'a> PlayDrawing<'a> {
             let mut options = variation.options.keys();
             if options.all(|name| varied_options.insert(name)) {
                 self.play.variations.push(variation.label.clone());
+                if vocabulary.given_faults.kinds.is_empty() {
+                    self.fault_kinds
+                        .retain(|kind| variation.offer.search_scope.permits(kind));
+                }
                 max_voters = max_voters.max(variation.offer.max_voters());
             }
         }

@@ -23,6 +23,8 @@ use crate::explore::vocabulary::{KILL, PAUSE, Vocabulary, split_process};
 const LANES_TIME_LIMIT_S: u64 = 24;
 /// A fault that outlasts the product's timeouts may need more: its own duration, and this much around it.
 const AROUND_LANE_FAULT_S: u64 = 6;
+/// Often enough that each procedure meets each member of a small cluster.
+const PROCEDURE_INTERVAL: &str = "1s";
 /// The class of a [`Move::Stall`] that stalls every file. Each file's name contains the empty word.
 pub const ALL_FILES: &str = "";
 
@@ -37,6 +39,12 @@ pub struct Play {
     pub has_changes: bool,
     /// Operations per second of the background load. `None` if the load is off.
     pub rate: Option<u32>,
+    /// The size of the cluster, if it is smaller than the lab.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<usize>,
+    /// The product's own procedures that an operator repeats beside the load.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub procedures: Vec<String>,
     pub moves: Vec<Move>,
 }
 
@@ -76,6 +84,9 @@ pub enum Move {
         /// `None` lets the lane draw a target each time.
         target: Option<Victim>,
         duration_s: u64,
+        /// Each fault waits until the target enters this function.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        function: Option<String>,
     },
 }
 
@@ -149,6 +160,16 @@ impl Play {
                 options.retain(|name, _| !is_option_of_membership(name));
                 options.insert("workload".into(), workload.into());
             }
+        }
+        if let Some(nodes) = self.nodes {
+            if !vocabulary.small_clusters().contains(&nodes) {
+                return None;
+            }
+            options.insert("nodes".into(), nodes.into());
+        }
+        if !self.procedures.is_empty() {
+            options.insert("changes".into(), self.procedures.join(",").into());
+            options.insert("change-interval".into(), PROCEDURE_INTERVAL.into());
         }
         Some(options)
     }

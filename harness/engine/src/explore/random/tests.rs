@@ -76,7 +76,7 @@ pub fn play(vocabulary: &Vocabulary, number: u8, has_lanes: bool) -> Play {
     let mut rng = Seed(1).stream("explore").draw(number.into());
     let drawing = PlayDrawing::new(vocabulary, &["log".to_owned()].into(), 1, &mut rng);
     if has_lanes {
-        drawing.lanes(number.into())
+        drawing.lanes(number.into(), &mut Default::default())
     } else {
         drawing.play()
     }
@@ -329,7 +329,7 @@ fn assert_shrinks(
 fn slow_runs_get_no_more_than_their_share_and_lanes_cover_every_workload() {
     let (vocabulary, mut spent) = (vocabulary("dqlite"), BTreeMap::new());
     for _ in 0..80 {
-        let kind = next_kind(&vocabulary, &[], &spent, &[]);
+        let kind = next_kind(&vocabulary, &[], &spent, &Default::default(), &[]);
         spent.entry(kind).or_default().add(
             1,
             if kind == RunKind::Episodes {

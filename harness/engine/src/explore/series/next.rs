@@ -25,6 +25,8 @@ use crate::explore::{
 
 /// Shrinking gets at most a third of the labs and of their time, so that a noisy system cannot bring the search to a halt.
 const TRIES_GET_ONE_IN: usize = 3;
+/// The survey's share of the labs in a search of data. It is about members, and can take longer than the whole budget.
+const WALKS_GET_ONE_IN: usize = 4;
 /// Until the first episodes have tried the plain setting, few points are known, so only one episode in four is drawn.
 const EARLY_DRAWN_ONE_IN: usize = 4;
 /// After that, the rest of the first episodes and the drawn ones take turns.
@@ -55,6 +57,15 @@ impl Explorer<'_> {
         let share_ms = budget_ms.saturating_mul(labs as u64) / TRIES_GET_ONE_IN as u64;
         let needed_ms = self.state.tries_ms + self.longest_run_ms * (running_tries as u64 + 1);
         running_tries < labs.div_ceil(TRIES_GET_ONE_IN) && needed_ms <= share_ms
+    }
+
+    /// Whether the survey may have one more lab. Only a search of data holds it back, and not while that tests a change.
+    fn has_share_for_walk(&self, searching: &[&Trial]) -> bool {
+        let walks = searching.iter().filter_map(|trial| trial.as_walk());
+        !self.vocabulary.data.is_wanted
+            || self.exploration.base.is_some()
+            || survey::is_alone(&self.exploration)
+            || walks.count() * WALKS_GET_ONE_IN <= searching.len()
     }
 
     /// The next try of the new finding that has had the fewest tries.
@@ -96,7 +107,8 @@ impl Explorer<'_> {
             .map(|task| task.trial())
             .collect();
         let run_seed = self.exploration.seed.wrapping_add(number as u64);
-        let trial = match self.next_walk(running) {
+        let walk = self.next_walk(running);
+        let trial = match walk.filter(|_| self.has_share_for_walk(&searching)) {
             Some(walk) => {
                 self.state.survey.has_begun = true;
                 Trial::Walk(walk)
@@ -123,7 +135,13 @@ impl Explorer<'_> {
         let is_about_check = !self.vocabulary.only_situations.is_empty();
         let kind = match is_about_check {
             true => RunKind::Episodes,
-            false => next_kind(&self.vocabulary, wanted, &state.spent, &running_kinds),
+            false => next_kind(
+                &self.vocabulary,
+                wanted,
+                &state.spent,
+                &state.news,
+                &running_kinds,
+            ),
         };
         let turn = self.started_runs_of(kind, &running_kinds);
         let stream = Seed(self.exploration.seed).stream("explore");
@@ -144,7 +162,7 @@ impl Explorer<'_> {
         let file_classes = &self.state.knowledge.file_classes;
         let drawing = PlayDrawing::new(&self.vocabulary, file_classes, run_seed, &mut rng);
         Trial::Play(if kind == RunKind::Lanes {
-            drawing.lanes(turn)
+            drawing.lanes(turn, &mut self.state.load_functions)
         } else {
             drawing.play()
         })

@@ -71,12 +71,14 @@ impl Explorer<'_> {
         let walk_end = walked.and_then(|(walk, loaded)| self.learn_from_walk(walk, loaded));
         if let Some(loaded) = &loaded {
             self.state.line_counts.count(loaded);
+            self.learn_load_functions(&trial, loaded);
         }
         let feedback = loaded.map(|loaded| self.read_feedback(&trial, &loaded));
         let feedback = feedback.unwrap_or_default();
         let effective = feedback.episode.clone();
         let at_ms = self.recorder.spent_ms();
         let is_failing = run.verdict == Some(Verdict::Invalid);
+        self.record_news(&trial, &feedback, &run);
         let knowledge = &mut self.state.knowledge;
         let has_new_coverage = knowledge.learn(feedback, is_failing, at_ms / 1000);
 
@@ -105,6 +107,34 @@ impl Explorer<'_> {
             self.recorder.forget_errors();
         }
         added
+    }
+
+    fn learn_load_functions(&mut self, trial: &Trial, run: &LoadedRun) {
+        if let Trial::Play(play) = trial
+            && self.vocabulary.data.is_wanted
+            && play.has_lanes()
+            && !play.has_changes
+        {
+            let server = self.vocabulary.offer.capabilities.process(None);
+            self.state
+                .load_functions
+                .learn(play, run, server.map(|it| it.name()));
+        }
+    }
+
+    fn record_news(&mut self, trial: &Trial, feedback: &RunFeedback, run: &CampaignRun) {
+        let (reached, findings) = (
+            &self.state.knowledge.reached.functions,
+            &self.state.findings,
+        );
+        let has_new_function = feedback
+            .functions
+            .iter()
+            .any(|name| !reached.contains_key(name));
+        let is_new =
+            |signature: &Signature| findings.iter().all(|it| it.signature.id != signature.id);
+        let is_news = has_new_function || run.signatures.iter().any(is_new);
+        self.state.news.add(trial.kind(), is_news);
     }
 
     /// Marks one of the first episodes as done. If it got no verdict, its setting is taken to form no cluster, and the

@@ -41,7 +41,6 @@ const NODE_FIELDS: [&str; 12] = [
 ];
 
 const NO_SUCH_REQUEST: &str = "the system has no such request";
-const NO_LEADER: &str = "the system does not say which member leads";
 
 /// A situation with its check and its setting.
 pub struct Candidate<'a> {
@@ -165,10 +164,6 @@ impl<'a> Candidate<'a> {
             let has_one_voter = offer.max_voters() != usize::MAX && self.situation.at.members > 1;
             require(has_one_voter, "the other member alone has no quorum")?;
         }
-        require(
-            matches!(state, Killed | Stopped) || offer.has("leader"),
-            NO_LEADER,
-        )?;
         self.require_fault(match state {
             FollowerStopped | StandByStopped | LeaderStopped | Stopped | StoppedInTurn => STOP,
             AllUp | Large | FollowerDown | LeaderDown | QuorumLost | Killed | KilledInTurn => KILL,
@@ -222,9 +217,7 @@ impl<'a> Candidate<'a> {
         for word in texts.flat_map(|text| text.split([':', '+'])) {
             match word {
                 NON_VOTER => self.require_feature(word)?,
-                "leader" => require(offer.has("leader"), NO_LEADER)?,
                 "follower" => {
-                    require(offer.has("leader"), NO_LEADER)?;
                     require(
                         self.situation.at.members > 1,
                         "a cluster of one has no follower",

@@ -167,7 +167,7 @@ impl WalkWriter<'_> {
         if state != ClusterState::AllUp && !(is_restart && follows_other) {
             self.enter(state);
         }
-        if situation.episode(self.vocabulary).is_some() {
+        if self.vocabulary.reports_leader() && situation.episode(self.vocabulary).is_some() {
             // The search learns from this situation, and must know which node has led.
             self.push(WrittenStep {
                 check: Some(ClusterCheck::Leader),

@@ -29,8 +29,9 @@ use serde_json::Value;
 use super::{
     EpisodeSetting, SurveySettings, Theme, ThemedOptions, USUAL_INITIAL_MEMBERS, Variation,
     Vocabulary,
-    given::{self, GivenChange, GivenFaults},
-    kinds::{DEFAULT_FAULTS, FULL_DISK, LOSE_WRITES, WIPE, WRITE_ERRORS, fault_of},
+    data::DataSearch,
+    given::{self, GivenChange, GivenFaults, GivenLoad},
+    kinds::{DEFAULT_FAULTS, FULL_DISK, LOSE_WRITES, WIPE, WRITE_ERRORS, acts_on_thread, fault_of},
     procedure::NamedProcedure,
     survey_settings,
 };
@@ -66,6 +67,7 @@ impl Vocabulary {
         exploration: &Exploration,
     ) -> Result<Self, Failure> {
         let with_change = requests::request(configuration, 0, lab);
+        let given_load = GivenLoad::of(configuration);
         let request = given::without_change(&with_change);
         let discovery = Discovery::new(request, configuration, exploration)?;
         let config = &discovery.plain_run.config;
@@ -84,14 +86,21 @@ impl Vocabulary {
 
         let own_settings = discovery.own_settings()?;
         let settings = discovery.settings(&own_settings, &given_faults.kinds)?;
+        let mut workloads = discovery.data_workloads();
+        if let Some(given) = &given_load.workload
+            && workloads.contains(&given.as_str())
+        {
+            workloads.retain(|name| name == given);
+        }
         for kind in &given_faults.kinds {
-            if !settings.iter().any(|setting| setting.faults.contains(kind)) {
+            let goes_to_lanes = acts_on_thread(kind) && !workloads.is_empty();
+            if !goes_to_lanes && !settings.iter().any(|setting| setting.faults.contains(kind)) {
                 discovery.refuse_fault(kind)?;
             }
         }
         let timeout = config.offer.longest_timeout;
         let variations = Vec::from_iter(own_settings.into_iter().map(|own| own.variation));
-        let vocabulary = Self {
+        let mut vocabulary = Self {
             all_nodes,
             has_sql: config.has_sql(),
             themes: discovery.themes(&settings, exploration)?,
@@ -101,18 +110,21 @@ impl Vocabulary {
             catalog: Arc::new(catalog),
             only_situations,
             variations,
-            workloads: discovery.data_workloads(),
+            workloads,
             offer: Arc::clone(&config.offer),
             has_changes: discovery.has_changes,
             can_add_nodes: !discovery.request.options.contains_key("nodes")
                 && lab.is_none_or(|file| is_built_in_file(file) && inventory::omits_nodes(file)),
             join_failures: discovery.join_failures(),
             procedures: procedures(&discovery.request),
+            data: DataSearch::default(),
             given_faults,
+            given_load,
             given_change,
             nodes: discovery.nodes,
             plain_run: Arc::new(discovery.plain_run),
         };
+        vocabulary.data = DataSearch::of(&vocabulary, &discovery.request)?;
         given::check(&vocabulary)?;
         Ok(vocabulary)
     }
@@ -349,7 +361,7 @@ impl<'a> Discovery<'a> {
         }
         let mut settings = Vec::new();
         for options in candidates {
-            settings.extend(self.setting(&options, &kinds)?);
+            settings.extend(self.setting(&options, &kinds, !given_kinds.is_empty())?);
         }
         Ok(settings)
     }
@@ -399,17 +411,20 @@ impl<'a> Discovery<'a> {
         &self,
         options: &[(&str, &str)],
         kinds: &[String],
+        are_given: bool,
     ) -> Result<Option<EpisodeSetting>, Failure> {
         let own_initial = options.iter().find(|(name, _)| *name == INITIAL);
         let own_initial = own_initial.and_then(|(_, count)| count.parse::<usize>().ok());
         // A setting may only lower the number of members. On a small lab, the plain setting is that small already.
-        let is_no_smaller = own_initial.is_some_and(|count| count >= self.initial_members);
-        if is_no_smaller || self.prepare_with(options).is_none() {
+        let sizes = self.offer().search_scope.fewest_members..self.initial_members;
+        let has_size = own_initial.is_none_or(|count| sizes.contains(&count));
+        let Some(run) = self.prepare_with(options).filter(|_| has_size) else {
             return Ok(None);
-        }
+        };
         let request = with_options(&self.request, options);
         let accepted = kinds
             .iter()
+            .filter(|kind| are_given || run.config.offer.search_scope.permits(kind))
             .filter(|kind| prepare_with_fault(&request, kind).is_ok());
         Ok(Some(EpisodeSetting {
             label: label(options),

@@ -9,6 +9,7 @@ use harness_workloads::{check::Catalog, workload::membership::NamedChange};
 
 mod change;
 mod faults;
+mod load;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ use self::faults::refusal;
 pub use self::{
     change::{CHANGE_OPTIONS, GivenChange, without_change},
     faults::{GivenFaults, TargetText, can_have_crash_point},
+    load::GivenLoad,
 };
 use super::Vocabulary;
 use crate::{
@@ -83,6 +85,33 @@ pub fn check(vocabulary: &Vocabulary) -> Result<(), Failure> {
 
 /// The kinds of runs that can keep to what the user has given, among those that `--kinds` names.
 pub fn run_kinds(vocabulary: &Vocabulary, wanted: &[RunKind]) -> Result<Vec<RunKind>, Failure> {
+    let workload = vocabulary.given_load.workload.as_deref();
+    let has_only_delays =
+        vocabulary.faults().is_empty() && !vocabulary.data.at_functions.is_empty();
+    let is_about_data = workload
+        .is_some_and(|name| name != harness_workloads::workload::membership::DESCRIPTOR.name)
+        || has_only_delays;
+    if is_about_data {
+        let is_of_data = |kind: &RunKind| {
+            *kind == RunKind::Lanes || (*kind == RunKind::Plays && !has_only_delays)
+        };
+        let has_only = vocabulary.given_change.is_some() || !vocabulary.only_situations.is_empty();
+        if has_only || !wanted.iter().all(is_of_data) {
+            return Err(Failure::usage(
+                "kinds: a data workload runs in lanes and plays, and a delay in lanes; leave --kinds and --only out",
+            ));
+        }
+        let all = [RunKind::Lanes, RunKind::Plays]
+            .into_iter()
+            .filter(is_of_data);
+        return Ok(all
+            .filter(|kind| wanted.is_empty() || wanted.contains(kind))
+            .collect());
+    }
+    let wanted = match wanted {
+        [] if workload.is_some() => &[RunKind::Episodes],
+        given => given,
+    };
     let is_of_check = |kind: &RunKind| matches!(kind, RunKind::Survey | RunKind::Episodes);
     if !vocabulary.only_situations.is_empty() {
         return match wanted.iter().all(is_of_check) {

@@ -87,3 +87,8 @@ pub fn acts_at_entries(kind: &str) -> bool {
     let is_stall = fault.name == STALL;
     !is_refused && fits_process && !is_stall
 }
+
+/// Whether the fault can be injected only at a function.
+pub fn acts_on_thread(kind: &str) -> bool {
+    fault_of(kind).is_some_and(Fault::acts_on_thread)
+}

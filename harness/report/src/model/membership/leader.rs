@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use harness_core::{
     history::Operation,
     membership::observations::Observations,
-    meta::observed::Observed,
     operation::{ClusterChange, OperationKinds},
 };
 

@@ -28,6 +28,7 @@ macro_rules! system_file {
         }
 
         #[derive(Debug, Default, JsonSchema)]
+        #[serde(rename_all = "kebab-case")]
         #[non_exhaustive]
         pub struct FurtherFields {
             $($(#[$further_meta])* pub $further: $further_type,)*

@@ -1,20 +1,22 @@
-//! The rules for a file's image and for its own procedures.
+//! The rules for a file's image, own procedures, settings, digests and cold start.
 
 use std::path::Path;
 
 use harness_config::yaml::YamlError;
 use harness_lab::image::product::ProductImage;
 
-use super::{Validation, below, is_below, template};
+use super::{Field, Validation, below, is_below, template};
 use crate::{
     procedures::own,
     systems::{
-        from_file::format::{IMAGE, PROCEDURES},
+        from_file::format::{COLD_START, DIGESTS, IMAGE, PROCEDURES, SETTINGS},
         rest_daemon::check_state_folder,
     },
 };
 
 const NAME_CHARS: usize = 32;
+/// The most settings, and the most digests.
+const ITEMS_MAX: usize = 16;
 /// The folders in an image that the node or the harness fills.
 const FOLDERS_OF_NODE: [&str; 5] = ["/proc", "/sys", "/dev", "/srv/harness", "/.harness"];
 
@@ -45,13 +47,92 @@ impl Validation<'_> {
         )
     }
 
+    fn require_few(&self, field: &str, count: usize) -> Result<(), YamlError> {
+        let problem = format!("has more than {ITEMS_MAX} items; remove some");
+        self.require(count <= ITEMS_MAX, &[field.into()], &problem)
+    }
+
+    pub fn settings(&self) -> Result<(), YamlError> {
+        self.require_few(SETTINGS, self.further.settings.len())?;
+        for (index, setting) in self.further.settings.iter().enumerate() {
+            let field = [SETTINGS.into(), index.into(), "set".into()];
+            self.require(
+                !setting.set.is_empty(),
+                &field,
+                "is empty; give an option a value",
+            )?;
+            for name in setting.set.keys() {
+                self.require(
+                    self.file.options.contains_key(name),
+                    &below(&field, name.as_str()),
+                    "is no option; declare it under options, with its default",
+                )?;
+            }
+            self.require(
+                setting.survives.values().all(|survives| !survives),
+                &below(&field[..2], "survives"),
+                "can only leave faults out; add a fault under survives at the top of the file",
+            )?;
+        }
+        Ok(())
+    }
+
+    pub fn digests(&self) -> Result<(), YamlError> {
+        self.require_few(DIGESTS, self.further.digests.len())?;
+        for (name, command) in &self.further.digests {
+            let field = [DIGESTS.into(), name.as_str().into()];
+            self.plain_name(&field, name)?;
+            self.template(&field, command, &self.kept())?;
+        }
+        Ok(())
+    }
+
+    pub fn cold_start(&self) -> Result<(), YamlError> {
+        let Some(cold_start) = &self.further.cold_start else {
+            return Ok(());
+        };
+        let field = [COLD_START.into()];
+        self.require(
+            self.file.processes.is_empty(),
+            &field,
+            "does not go with processes; leave one of the two out",
+        )?;
+        self.template(
+            &below(&field, "position"),
+            &cold_start.position,
+            &self.kept(),
+        )?;
+        let mut known = self.in_steps(self.kept());
+        self.steps(
+            COLD_START,
+            &below(&field, "steps"),
+            &cold_start.steps,
+            &mut known,
+        )
+    }
+
+    fn plain_name(&self, field: &Field<'_>, name: &str) -> Result<(), YamlError> {
+        self.require(
+            template::is_name(name) && name.len() <= NAME_CHARS,
+            field,
+            "is not a plain name; write up to 32 lower-case letters, digits and dashes, a letter first",
+        )
+    }
+
     pub fn own_procedures(&self) -> Result<(), YamlError> {
         for (name, procedure) in &self.further.procedures {
             let field = [PROCEDURES.into(), name.as_str().into()];
+            self.plain_name(&field, name)?;
+            let is_offered = |name| {
+                self.file
+                    .client
+                    .iter()
+                    .any(|it| it.workloads.contains(name))
+            };
             self.require(
-                template::is_name(name) && name.len() <= NAME_CHARS,
-                &field,
-                "is not a plain name; write up to 32 lower-case letters, digits and dashes, a letter first",
+                procedure.not_with.iter().all(is_offered),
+                &below(&field, "not-with"),
+                "names a workload that the client lacks; choose among those under client",
             )?;
             self.require(
                 own::is_free(name),

@@ -8,6 +8,7 @@ use super::{PlayDrawing, PlayStyle};
 use crate::explore::{
     random::{
         episode::Victim,
+        load_functions::LoadFunctions,
         play::{Move, Play},
         weights::{Weights, draw_weighted},
     },
@@ -29,8 +30,9 @@ const WRITE_ERROR_DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 1), (7, 1)];
 
 impl PlayDrawing<'_> {
     /// `turn` counts the earlier runs of lanes. The data workloads take turns, and each workload has joins and
-    /// removals in every second of its turns. A search with holdings has only their workload.
-    pub fn lanes(mut self, turn: usize) -> Play {
+    /// removals in every second of its turns, or every fifth in a search of data.
+    /// A search with holdings has only their workload.
+    pub fn lanes(mut self, turn: usize, functions: &mut LoadFunctions) -> Play {
         let workloads = match self.vocabulary.offer.has_holdings {
             true => &[instances::DESCRIPTOR.name][..],
             false => &self.vocabulary.workloads,
@@ -38,7 +40,8 @@ impl PlayDrawing<'_> {
         let turns_per_round = workloads.len().max(1);
         let (round, position) = (turn / turns_per_round, turn % turns_per_round);
         let workload = workloads.get(position).copied();
-        let wants_changes = (round + position) % 2 == 1;
+        let turns_per_change = if self.vocabulary.data.is_wanted { 5 } else { 2 };
+        let wants_changes = (round + position) % turns_per_change == 1;
         self.draw_specials(PlayStyle::Mixed);
         // Only the workload that changes the membership does procedures.
         self.specials.upgrades &= wants_changes;
@@ -55,6 +58,12 @@ impl PlayDrawing<'_> {
         }
 
         let write_error = self.specials.write_error.clone();
+        if self.vocabulary.data.is_wanted && !self.play.has_changes && write_error.is_none() {
+            self.vary_load_and_cluster();
+            if self.add_lane_on_one_member() || self.add_lanes_at_functions(functions) {
+                return self.finish();
+            }
+        }
         if let Some(first) = write_error.or_else(|| self.draw_fault_kind(&[])) {
             self.add_lane(&first);
             self.fault_kinds.retain(|kind| can_combine(&first, kind));
@@ -73,6 +82,11 @@ impl PlayDrawing<'_> {
         } else {
             (None, Victim::All)
         };
+        let target = if self.play.nodes == Some(1) {
+            Some(Victim::Node(0))
+        } else {
+            target
+        };
         let vocabulary = self.vocabulary;
         let kind = vocabulary.draw_process(kind, possible_victims, self.rng);
         let duration_s = self.draw_lane_duration_s(&kind);
@@ -80,6 +94,7 @@ impl PlayDrawing<'_> {
             kind,
             target,
             duration_s,
+            function: None,
         });
     }
 

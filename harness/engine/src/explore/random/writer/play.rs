@@ -11,12 +11,13 @@ use super::{
 use crate::{
     explore::{
         random::{
-            episode::Victim,
+            episode::{Cue, Victim},
             play::{ALL_FILES, FaultSlot, Move, Play, ends_stall},
             request::Request,
         },
         vocabulary::{
-            KILL, PARTITION, STALL, Vocabulary, is_power_cut, is_write_error, storage_option,
+            KILL, PARTITION, STALL, Vocabulary, acts_on_thread, is_power_cut, is_writable,
+            is_write_error, storage_option,
         },
     },
     steps::{step, with_any_outcome},
@@ -45,6 +46,8 @@ const FRAMING_WRITES: usize = 2;
 const LANE_START: &str = "2s..5s";
 /// The time between two faults of a lane, in which the cluster can recover.
 const LANE_INTERVAL: &str = "4s";
+/// The same for a lane at a function, which also waits for the next entry.
+const AIMED_LANE_INTERVAL: &str = "1s..3s";
 /// The time from the end of a lane's write errors to the restart, and how long the restart keeps the nodes down.
 const LANE_RESTART_DELAY: &str = "1s..2s";
 const LANE_RESTART_DURATION: &str = "1s";
@@ -98,6 +101,11 @@ impl Play {
             if self.has_changes {
                 parts.push("joins and removals".to_owned());
             }
+            if vocabulary.data.is_wanted {
+                parts.extend(self.rate.map(|rate| format!("rate {rate}")));
+            }
+            parts.extend(self.nodes.map(|count| format!("cluster of {count}")));
+            parts.extend(self.procedures.clone());
             for lane in &self.moves {
                 parts.push(moves.add_move(lane)?);
             }
@@ -193,7 +201,16 @@ impl PlayWriter<'_> {
                 kind,
                 target,
                 duration_s,
-            } => self.add_lane(kind, *target, *duration_s),
+                function,
+            } => {
+                let description = self.add_lane(kind, *target, *duration_s)?;
+                match function {
+                    Some(name) => self
+                        .aim_last_lane(name)
+                        .map(|short| format!("{description} at {short}")),
+                    None => Some(description),
+                }
+            }
         }
     }
 
@@ -289,6 +306,15 @@ impl PlayWriter<'_> {
         Some(format!("{kind}:{target} for {duration_s} s"))
     }
 
+    /// Lets each fault of the lane that was added last wait for the function. Returns the function's short name.
+    fn aim_last_lane(&mut self, function: &str) -> Option<String> {
+        let lane = self.writer.file.lanes.last_mut()?;
+        lane["trigger"] = json!(format!("fn={function}"));
+        lane["interval"] = json!(AIMED_LANE_INTERVAL);
+        is_writable(&Cue::Entry(function.to_owned(), 1))
+            .then(|| harness_report::text::function(function))
+    }
+
     /// Limits the lane that was added last to one fault, and adds a lane that restarts its target afterwards.
     fn add_restart_after_lane(&mut self, target: Victim) {
         let lanes = &mut self.writer.file.lanes;
@@ -344,6 +370,16 @@ impl PlayWriter<'_> {
     fn add_options_for(&mut self, kind: &str) -> Option<()> {
         if !self.vocabulary.fits(kind, Victim::All) {
             return None;
+        }
+        if acts_on_thread(kind)
+            || self
+                .vocabulary
+                .data
+                .on_one_member
+                .iter()
+                .any(|it| it == kind)
+        {
+            return Some(());
         }
         let mut settings = self.vocabulary.settings.iter();
         let first_with_fault = settings.find(|setting| setting.has(kind))?;

@@ -136,7 +136,7 @@ pub struct GivenFaults {
     /// The kind of each item with its options, as it was typed. Empty for the default kinds.
     pub kinds: Vec<String>,
     /// The items that have a target, each with its kind as in `kinds`.
-    pub(super) with_target: Vec<(String, Lane)>,
+    pub with_target: Vec<(String, Lane)>,
     /// Has only the kinds of which some item has a target.
     targets: BTreeMap<String, Vec<GivenTarget>>,
 }
@@ -293,8 +293,14 @@ impl GivenFaults {
                 Move::Stall { target, .. } => {
                     *target = self.draw_for_play(STALL, rng).unwrap_or(*target);
                 }
-                Move::Lane { kind, target, .. } => {
+                Move::Lane {
+                    kind,
+                    target,
+                    function,
+                    ..
+                } => {
                     *target = self.draw_for_play(kind, rng).or(*target);
+                    function.take_if(|_| !target.is_some_and(can_have_crash_point));
                 }
                 Move::Heal(_) | Move::Request(_) | Move::Outlast(_) => {}
             }

@@ -71,7 +71,7 @@ fn plays(vocabulary: &Vocabulary) -> Vec<Play> {
         let drawing = PlayDrawing::new(vocabulary, &BTreeSet::new(), 1, &mut rng);
         match number % 2 {
             0 => drawing.play(),
-            _ => drawing.lanes(number.into()),
+            _ => drawing.lanes(number.into(), &mut Default::default()),
         }
     };
     (0..PLAYS).map(draw).collect()
