@@ -45,6 +45,27 @@ fn the_layer_behaves_like_the_backing_folder() {
 }
 
 #[test]
+fn a_writer_reads_what_it_wrote_while_others_open_and_read_the_file() {
+    const BYTES: usize = 64 << 10;
+    let layer = Layer::new();
+    let path = layer.file("f");
+    let file = fs::File::create_new(&path).unwrap();
+    let is_stale = |round: &u16| {
+        let (written, mut read) = (round.to_le_bytes().repeat(BYTES / 2), vec![0; BYTES]);
+        file.write_all_at(&written, 0).unwrap();
+        file.read_exact_at(&mut read, 0).unwrap();
+        read != written
+    };
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| (0..5000).filter(is_stale).count());
+        while !writer.is_finished() {
+            fs::read(&path).unwrap();
+        }
+        assert_eq!(writer.join().unwrap(), 0);
+    });
+}
+
+#[test]
 fn permissions_are_those_of_the_caller() {
     let layer = Layer::new();
     fs::set_permissions(

@@ -54,8 +54,15 @@ impl Layer {
         let flags = OFlags::from_bits_retain(request.u32()?);
         // Drop `O_APPEND` and `O_DIRECT`: the kernel supplies offsets. Saving old bytes needs read access.
         let fd = inode.open(flags.intersects(OFlags::WRONLY | OFlags::RDWR))?;
-        let handle = self.capabilities().add(FuseHandle::file(inode, fd, flags));
-        Ok(FuseReply::default().open(handle))
+        let mut handles = self.capabilities();
+        let has_writer = handles.written().any(|other| Arc::ptr_eq(other, &inode));
+        let handle = handles.add(FuseHandle::file(inode, fd, flags));
+        // A page that is dropped while its write is on the way here could be read again with its old bytes, and stay so.
+        // Other files lose their cache, so that their reads reach the faults and triggers of the layer.
+        Ok(match has_writer {
+            true => FuseReply::default().open_with_cache(handle),
+            false => FuseReply::default().open(handle),
+        })
     }
 
     pub(super) fn opendir(&self, request: &FuseRequest<'_>) -> Result<FuseReply, Errno> {

@@ -54,7 +54,7 @@ impl Layer {
         let give_up = Instant::now() + WRITERS_LIMIT;
         loop {
             // A process that has ended closes its files a moment later.
-            let Some(inode) = self.capabilities().written() else {
+            let Some(inode) = self.capabilities().written().next().cloned() else {
                 return Ok(());
             };
             if Instant::now() >= give_up {

@@ -268,14 +268,14 @@ impl Handles {
         self.open.get(&number).cloned().ok_or(Errno::BADF)
     }
 
-    /// Any file that is open for writing.
-    pub fn written(&self) -> Option<Arc<Inode>> {
-        self.open.values().find_map(|handle| match &**handle {
+    /// The files that are open for writing.
+    pub fn written(&self) -> impl Iterator<Item = &Arc<Inode>> {
+        self.open.values().filter_map(|handle| match &**handle {
             FuseHandle::File {
                 inode,
                 writes: true,
                 ..
-            } => Some(Arc::clone(inode)),
+            } => Some(inode),
             _ => None,
         })
     }

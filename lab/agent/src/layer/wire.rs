@@ -269,6 +269,13 @@ impl FuseReply {
         self.u64(handle).u64(0)
     }
 
+    /// The same with `FOPEN_KEEP_CACHE`, without which the kernel drops the file's cached pages.
+    #[must_use]
+    pub fn open_with_cache(self, handle: u64) -> Self {
+        const KEEP_CACHE: u32 = 1 << 1;
+        self.u64(handle).u32(KEEP_CACHE).u32(0)
+    }
+
     /// `fuse_statfs_out`.
     pub fn statfs(of: &StatVfs) -> Self {
         let short = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
