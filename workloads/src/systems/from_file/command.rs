@@ -1,6 +1,6 @@
 //! Runs one command of the file on a node.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use harness_core::{
     event::{ANSWERED_ERROR, OpError},
@@ -90,13 +90,14 @@ pub async fn answer(field: &str, node: &Node, exec: Exec) -> Result<CommandAnswe
 
 impl FileSystem {
     /// The pattern with these values as literal text. Loading the file has shown that it compiles.
-    pub(super) fn pattern(&self, pattern: &str, values: &Variables) -> Option<Regex> {
+    pub(super) fn pattern(&self, pattern: &str, values: &Variables) -> Option<Arc<Regex>> {
         if template::names(pattern).next().is_some() {
-            return regex(&template::fill_with(pattern, values, regex_lite::escape)).ok();
+            let filled = template::fill_with(pattern, values, regex_lite::escape);
+            return regex(&filled).ok().map(Arc::new);
         }
         let mut compiled = self.patterns.locked();
         if !compiled.contains_key(pattern) {
-            compiled.insert(pattern.to_owned(), regex(pattern).ok()?);
+            compiled.insert(pattern.to_owned(), Arc::new(regex(pattern).ok()?));
         }
         compiled.get(pattern).cloned()
     }

@@ -89,7 +89,7 @@ struct FileSystemInner {
     stores: Vec<harness_capabilities::SourceStore>,
     /// The node of each id that a source has shown beside a name or an address.
     ids: Mutex<BTreeMap<String, Node>>,
-    patterns: Mutex<BTreeMap<String, Regex>>,
+    patterns: Mutex<BTreeMap<String, Arc<Regex>>>,
     /// Name and value.
     captured: Mutex<BTreeSet<(String, String)>>,
     /// The processes that a step has asked to stop, as node and pid.

@@ -121,7 +121,7 @@ impl FileSystem {
             .pattern
             .as_ref()
             .and_then(|pattern| self.pattern(pattern, &none));
-        let entries = reader.entries(pattern.as_ref(), &answer.stdout);
+        let entries = reader.entries(pattern.as_deref(), &answer.stdout);
         let mut entries = entries.map_err(|why| failure(NoAnswer::Nonsense.as_str(), &why))?;
         self.identify(&mut entries);
         Ok(entries)

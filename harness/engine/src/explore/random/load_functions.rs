@@ -91,6 +91,24 @@ impl LoadFunctions {
             spans.any(|span| span[BUSY_ENTRIES - 1].abs_diff(span[0]) < BUSY_WITHIN_NS);
     }
 
+    pub fn knows_workload_of(&self, play: &Play) -> bool {
+        let mut workloads = self.0.values().flat_map(|it| &it.workloads);
+        workloads.any(|name| play.workload.as_ref() == Some(name))
+    }
+
+    /// Draws a workload by the functions that no other one enters.
+    pub fn draw_workload<'a>(
+        &self,
+        workloads: &[&'a str],
+        rng: &mut dyn RngCore,
+    ) -> Option<&'a str> {
+        let weight = |name: &&str| -> f64 {
+            let own = self.0.values().filter(|it| it.workloads.iter().eq([name]));
+            own.map(LoadFunction::weight).sum()
+        };
+        workloads.choose_weighted(rng, weight).ok().copied()
+    }
+
     /// A function that this run should enter.
     pub fn draw(&mut self, play: &Play, rng: &mut dyn RngCore) -> Option<String> {
         let (workload, present) = (play.workload.as_ref()?, circumstances(play));

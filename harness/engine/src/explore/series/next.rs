@@ -59,13 +59,19 @@ impl Explorer<'_> {
         running_tries < labs.div_ceil(TRIES_GET_ONE_IN) && needed_ms <= share_ms
     }
 
-    /// Whether the survey may have one more lab. Only a search of data holds it back, and not while that tests a change.
+    /// Whether this is a search of data. In one that tests a change, the survey still comes first.
+    pub(super) fn favours_data(&self) -> bool {
+        let kinds = &self.exploration.kinds;
+        self.vocabulary.data.is_wanted
+            && self.vocabulary.only_situations.is_empty()
+            && self.exploration.base.is_none()
+            && (kinds.is_empty() || kinds.contains(&RunKind::Lanes))
+    }
+
+    /// Whether the survey may have one more lab.
     fn has_share_for_walk(&self, searching: &[&Trial]) -> bool {
         let walks = searching.iter().filter_map(|trial| trial.as_walk());
-        !self.vocabulary.data.is_wanted
-            || self.exploration.base.is_some()
-            || survey::is_alone(&self.exploration)
-            || walks.count() * WALKS_GET_ONE_IN <= searching.len()
+        !self.favours_data() || walks.count() * WALKS_GET_ONE_IN <= searching.len()
     }
 
     /// The next try of the new finding that has had the fewest tries.

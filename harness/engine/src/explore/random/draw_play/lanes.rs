@@ -30,7 +30,8 @@ const WRITE_ERROR_DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 1), (7, 1)];
 
 impl PlayDrawing<'_> {
     /// `turn` counts the earlier runs of lanes. The data workloads take turns, and each workload has joins and
-    /// removals in every second of its turns, or every fifth in a search of data.
+    /// removals in every second of its turns, or every fifth in a search of data. There, after the first round, every
+    /// second turn goes to a workload that has functions of its own.
     /// A search with holdings has only their workload.
     pub fn lanes(mut self, turn: usize, functions: &mut LoadFunctions) -> Play {
         let workloads = match self.vocabulary.offer.has_holdings {
@@ -39,7 +40,10 @@ impl PlayDrawing<'_> {
         };
         let turns_per_round = workloads.len().max(1);
         let (round, position) = (turn / turns_per_round, turn % turns_per_round);
-        let workload = workloads.get(position).copied();
+        let mut workload = workloads.get(position).copied();
+        if self.vocabulary.data.is_wanted && round > 0 && (round + position) % 2 == 1 {
+            workload = functions.draw_workload(workloads, self.rng).or(workload);
+        }
         let turns_per_change = if self.vocabulary.data.is_wanted { 5 } else { 2 };
         let wants_changes = (round + position) % turns_per_change == 1;
         self.draw_specials(PlayStyle::Mixed);
