@@ -17,6 +17,10 @@ const MAX_FUNCTIONS: usize = 5_000;
 const BUSY_ENTRIES: usize = 12;
 const BUSY_WITHIN_NS: u64 = 2_000_000_000;
 const WEIGHT_OF_BUSY: f64 = 0.1;
+/// What runs under any load is mostly a timer, an accessor, or the answer to the harness's own polls.
+const WEIGHT_OF_COMMON: f64 = 0.1;
+/// A function belongs to its workloads if no more than these enter it.
+const OWN_WORKLOADS_MAX: usize = 2;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct LoadFunctions(BTreeMap<String, LoadFunction>);
@@ -96,15 +100,15 @@ impl LoadFunctions {
         workloads.any(|name| play.workload.as_ref() == Some(name))
     }
 
-    /// Draws a workload by the functions that no other one enters.
+    /// Draws a workload by the functions that most others do not enter.
     pub fn draw_workload<'a>(
         &self,
         workloads: &[&'a str],
         rng: &mut dyn RngCore,
     ) -> Option<&'a str> {
-        let weight = |name: &&str| -> f64 {
-            let own = self.0.values().filter(|it| it.workloads.iter().eq([name]));
-            own.map(LoadFunction::weight).sum()
+        let weight = |name: &&str| {
+            let entered = self.0.values().filter(|it| it.workloads.contains(*name));
+            entered.filter(|it| it.belongs_to_workloads()).count()
         };
         workloads.choose_weighted(rng, weight).ok().copied()
     }
@@ -126,9 +130,14 @@ impl LoadFunctions {
 }
 
 impl LoadFunction {
-    /// It is divided among the function's workloads, since a function of one workload gets fewer draws.
+    fn belongs_to_workloads(&self) -> bool {
+        self.workloads.len() <= OWN_WORKLOADS_MAX
+    }
+
     fn weight(&self) -> f64 {
-        let share = if self.is_busy { WEIGHT_OF_BUSY } else { 1.0 };
-        share / self.workloads.len() as f64 / (1.0 + f64::from(self.tried)).powi(2)
+        let is_common = self.needs.is_empty() && !self.belongs_to_workloads();
+        let by_rate = if self.is_busy { WEIGHT_OF_BUSY } else { 1.0 };
+        let by_cause = if is_common { WEIGHT_OF_COMMON } else { 1.0 };
+        by_rate * by_cause / (1.0 + f64::from(self.tried)).powi(2)
     }
 }
