@@ -12,6 +12,7 @@ last-seen:
   - libdqlite0 1.18.7
   - go-dqlite 3.0.4
   - etcd-server 3.5.30
+  - nats-server 2.15.1
   - ovsdb 4.0.0
   - rabbitmq-server 4.3.6
   - valkey-tools 8.1.1
@@ -672,3 +673,7 @@ known:
   - title: An etcd member panics if it is asked for its status just after its removal
     link: https://github.com/etcd-io/etcd/issues/21966
     ids: { ea0c91ec: "etcd logs: fatal panic: failed to find local ID in cluster members" }
+  - title: With its default sync interval, NATS loses acknowledged messages in a power cut
+    link: https://github.com/nats-io/nats-server/issues/7564
+    ids: { c47b0916: "nats set-full: lost", ba929449: "nats stream: lost", 255e46bf: "nats availability: data-gone" }
+    needs: { options: { set: sync-interval=2m }, fault: [lose-writes, power-cut], within: 10m }
