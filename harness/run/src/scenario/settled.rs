@@ -3,7 +3,8 @@
 //! A member has caught up if it accepts a write, and each of its sources lists exactly the members, none as pending.
 //! If the step waits for all members, their sources must also show as many voters as the system aims at, and none as
 //! offline. Before that, a cluster of three does not tolerate a fault, and LXD refuses some requests. A node whose join
-//! was made to fail counts as no member.
+//! was made to fail counts as no member. A product without a leader may list only the members that run, so its sources
+//! count only if the step waits for all.
 //!
 //! This is less than the rest that the checkers need, which must also last. It is enough for the next request.
 
@@ -41,12 +42,13 @@ impl StepCluster {
             voters: self.wanted_voters(&members).filter(|_| all_run),
             members: &members,
         };
+        let can_compare = all_run || self.system.capabilities().leader.is_some();
         for node in &asked {
             let mut result = self
                 .poll(left(), || self.write(std::slice::from_ref(node)))
                 .await?;
             // The sources of fixed members never change.
-            if result.0 == Outcome::Ok && self.members.is_some() {
+            if result.0 == Outcome::Ok && self.members.is_some() && can_compare {
                 result = self.poll(left(), || self.lists(node, &expected)).await?;
             }
             if result.0 != Outcome::Ok {

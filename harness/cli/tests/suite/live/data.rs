@@ -1,4 +1,4 @@
-//! Streams, revisions, digests, delays and procedures under load, on real etcd.
+//! Streams, revisions, digests, delays and procedures under load, on real etcd and Galera.
 
 use std::fs;
 
@@ -93,5 +93,31 @@ fn a_dropped_event_a_wrong_revision_and_another_checksum_are_each_caught() {
     let verdict = folder.json("verdict.json");
     for name in ["stream", "digests", "revisions"] {
         assert_eq!(checker(&verdict, name)["verdict"], "invalid", "{name}");
+    }
+}
+
+#[test]
+#[ignore = "needs --full"]
+fn galera_survives_a_delayed_thread_and_a_cold_start() {
+    for (nemesis, evidence) in [
+        ("delay:n1@fn=ha_commit_trans", "the thread stood still for"),
+        ("kill:all", "waits for the cold start"),
+    ] {
+        let folder = Folder::new();
+        let lab = "provider: lxc\nnodes: 3\nsuite: trixie\nwith: [galera]\n";
+        fs::write(folder.path().join("lab.yaml"), lab).unwrap();
+        let flags = "run --system=galera --lab=lab.yaml --results=. --workload=set --time-limit=25 --nemesis";
+        let mut run = harness();
+        run.current_dir(folder.path())
+            .args(flags.split(' '))
+            .arg(nemesis);
+        expect_code(&run.output().unwrap(), 0);
+        let ledger = lines(&folder, "ledger.jsonl");
+        assert!(
+            ledger
+                .iter()
+                .any(|line| line.to_string().contains(evidence)),
+            "{nemesis}"
+        );
     }
 }
