@@ -4,7 +4,7 @@ import json
 import sys
 from typing import Any
 
-import pymysql
+import pymysql  # type: ignore[import-untyped, import-not-found, unused-ignore]
 
 Json = Any
 # A commit with one of these errors was rolled back: it lost a conflict, or the member is not in the primary component.
