@@ -20,7 +20,11 @@ use harness_workloads::{
     workload::membership::{ChangeName, NamedChange},
 };
 
-use crate::{failure::Failure, options::ChosenSystem, steps::step};
+use crate::{
+    failure::Failure,
+    options::ChosenSystem,
+    steps::{step, with_any_outcome},
+};
 
 /// Time for the load's first writes, which the end of the run must still find.
 const WARM_UP: &str = "1s";
@@ -109,13 +113,16 @@ pub(super) fn scenario(check: &Check, fault: Option<(&str, WrittenStep)>) -> Sce
     }
     let mut steps = vec![step!(wait: WARM_UP), step!(load: "off")];
     steps.push(step!(wait: SETTLED, r#as: BEGIN));
+    let is_interrupted = before.is_some();
     steps.extend(before);
-    steps.extend(
-        check
-            .written_steps()
-            .cloned()
-            .map(WrittenStep::without_assertion),
-    );
+    for step in check.written_steps().cloned() {
+        // A run proves nothing if a join or a removal should succeed and none does. Here that failure is the aim.
+        let may_fail = is_interrupted && (step.join.is_some() || step.remove.is_some());
+        steps.push(match may_fail {
+            true => with_any_outcome(step.without_assertion()),
+            false => step.without_assertion(),
+        });
+    }
     steps.extend(after);
     ScenarioFile {
         title: check.title.clone(),
