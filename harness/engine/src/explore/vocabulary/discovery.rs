@@ -417,8 +417,10 @@ impl<'a> Discovery<'a> {
         let own_initial = own_initial.and_then(|(_, count)| count.parse::<usize>().ok());
         // A setting may only lower the number of members. On a small lab, the plain setting is that small already.
         let sizes = self.offer().search_scope.fewest_members..self.initial_members;
-        let has_size = own_initial.is_none_or(|count| sizes.contains(&count));
-        let Some(run) = self.prepare_with(options).filter(|_| has_size) else {
+        if own_initial.is_some_and(|count| !sizes.contains(&count)) {
+            return Ok(None);
+        }
+        let Some(run) = self.prepare_with(options) else {
             return Ok(None);
         };
         let request = with_options(&self.request, options);
