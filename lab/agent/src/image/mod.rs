@@ -30,13 +30,15 @@ use rustix::{
 use self::account::Account;
 
 /// The node's folders that the image sees, each with its place there.
-const SHARED_FOLDERS: [(&str, &str); 6] = [
+const SHARED_FOLDERS: [(&str, &str); 7] = [
     ("/proc", "/proc"),
     ("/sys", "/sys"),
     ("/dev", "/dev"),
     ("/srv/harness", "/srv/harness"),
     ("/var/tmp", "/var/tmp"),
     ("/usr", "/.harness/usr"),
+    // Python looks for its modules beside the folder that it was started from, which is /.harness/bin.
+    ("/usr/lib", "/.harness/lib"),
 ];
 /// Docker's, for an image that sets none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

@@ -95,6 +95,7 @@ steps:
   - shell: in-image sh -c 'echo $(id -u) $GOTRACEBACK; test ! -e /bin/sh'
     via: n1
     matches: 1001 crash
+  - {shell: in-image python3 -IS -c 'import json', via: n1}
   - procedure: defragment:n1
   - upgrade: n1+n2+n3
   - wait: settled
