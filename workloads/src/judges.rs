@@ -102,11 +102,6 @@ pub fn checker_options(meta: &Meta) -> Checkers {
     if let Ok(workload) = workload::named(&meta.workload) {
         all.extend((workload.checkers)(meta, explain(Symptom::StaleRead)));
     }
-    // After all members were down, such a product waits for the last of them by design.
-    let file = system.and_then(systems::from_file::of);
-    if file.is_some_and(|file| file.definition.further.cold_start.is_some()) {
-        all.retain(|(name, _)| *name != "restart-one-restores");
-    }
     if has_holdings {
         let kinds = crate::holdings::operation_kinds();
         ignore_operations(&mut all, kinds.iter().map(|kind| &*kind.f));

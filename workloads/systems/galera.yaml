@@ -76,8 +76,6 @@ sources:
     run: mariadb -S {run}/socket -Ne 'select node_name from mysql.wsrep_cluster_members'
     pattern: '^(?<name>\S+)$'
 settle: 15s
-# A cold start waits for the last member. The load may then be on one that still recovers its data and catches up.
-service-bounds: {no-write: 60s}
 digests:
   tables: mariadb -S {run}/socket test -Ne 'checksum table probe, elements, lists' | xargs
 

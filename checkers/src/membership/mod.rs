@@ -69,6 +69,9 @@ pub use rules::SETTLE_MS;
 /// The name of the checker that judges them all in one result.
 pub const NAME: &str = "membership";
 
+/// The evidence of a heal that has started no process, because the product cannot start with one member alone.
+pub const WAITS_FOR_COLD_START: &str = "all members are down, so it waits for the cold start";
+
 /// The kinds of gaps that a failed reading can cause, and that do not name it themselves.
 const UNREAD_GAPS: [&str; 7] = [
     "no-views",

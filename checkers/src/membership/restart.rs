@@ -78,7 +78,12 @@ fn cases<'a>(analysis: &MembershipAnalysis<'a>) -> Vec<RestartCase<'a>> {
                     && other.intended_ns < until_ns
                     && other.healed_ns.unwrap_or(u64::MAX) > from_ns
             });
-            if !together || third {
+            // A product that needs a cold start does not start one member while all others are down.
+            let waits = started
+                .evidence
+                .iter()
+                .any(|it| it.text.contains(super::WAITS_FOR_COLD_START));
+            if !together || third || waits {
                 continue;
             }
             let members: Vec<&str> = analysis

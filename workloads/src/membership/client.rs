@@ -45,6 +45,8 @@ pub const END_MARGIN: Duration = Duration::from_secs(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Members tried in search of a responsive one.
 const ANSWER_TRIES: usize = 3;
+/// After so many failures in a row, a data client goes to another member, as a user's driver does.
+const FAILURES_PER_MEMBER: usize = 5;
 /// The fraction of an operation's deadline given to the system, so that it times out before the interpreter.
 const SYSTEM_SHARE: f64 = 0.9;
 
@@ -124,6 +126,7 @@ impl Clients for MembershipClients {
             shared: Arc::clone(&self.shared),
             process,
             data: None,
+            failures: 0,
         }))
     }
 }
@@ -133,6 +136,8 @@ struct MembershipClient {
     process: u64,
     /// The data client of a member.
     data: Option<(ChosenMember, Box<dyn Client>)>,
+    /// How many operations on data have failed in a row on that member.
+    failures: usize,
 }
 
 pub(crate) fn refused(kind: NoAnswer, message: impl Into<String>) -> Completion {
@@ -492,7 +497,15 @@ impl MembershipClient {
         if !self.shared.group.stayed(&chosen) && !self.shared.needs.data.answer_only_as_members() {
             return left_meanwhile(&chosen);
         }
-        self.data = Some((chosen, client));
+        self.failures = match completion {
+            Completion::Fail(_) => self.failures + 1,
+            _ => 0,
+        };
+        if self.failures < FAILURES_PER_MEMBER {
+            self.data = Some((chosen, client));
+        } else {
+            self.failures = 0;
+        }
         completion
     }
 }

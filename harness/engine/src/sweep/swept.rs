@@ -142,7 +142,19 @@ pub(super) fn end_of_steps(log: &StepLog) -> Option<(OpEnd, u64, Option<u64>)> {
     let made = &log.steps[log.steps.iter().position(is_begin)? + 1..];
     let (first, last) = (made.first()?, made.last()?);
     let unanswered = made.iter().find(|step| step.outcome == Some(Outcome::Info));
-    let failed = log.stopped.as_ref().map(|_| last).or(unanswered);
+    // After the fault, a change that is refused does not end the steps.
+    let mut interrupted = made
+        .iter()
+        .skip_while(|step| step.name.as_deref() != Some(POINT));
+    let is_change =
+        |step: &StepRecord| step.step.starts_with("join ") || step.step.starts_with("remove ");
+    let refused = interrupted.find(|step| is_change(step) && step.outcome == Some(Outcome::Fail));
+    let failed = log
+        .stopped
+        .as_ref()
+        .map(|_| last)
+        .or(unanswered)
+        .or(refused);
     let outcome = failed.map_or(Outcome::Ok, |step| step.outcome.unwrap_or(Outcome::Fail));
     let end = OpEnd {
         end: outcome.as_str().to_owned(),

@@ -4,7 +4,7 @@
 //! If the step waits for all members, their sources must also show as many voters as the system aims at, and none as
 //! offline. Before that, a cluster of three does not tolerate a fault, and LXD refuses some requests. A node whose join
 //! was made to fail counts as no member. A product without a leader may list only the members that run, so its sources
-//! count only if the step waits for all.
+//! need not have those that the step does not wait for.
 //!
 //! This is less than the rest that the checkers need, which must also last. It is enough for the next request.
 
@@ -41,14 +41,17 @@ impl StepCluster {
         let expected = ExpectedList {
             voters: self.wanted_voters(&members).filter(|_| all_run),
             members: &members,
+            required: match self.system.capabilities().leader {
+                Some(_) => &members,
+                None => &asked,
+            },
         };
-        let can_compare = all_run || self.system.capabilities().leader.is_some();
         for node in &asked {
             let mut result = self
                 .poll(left(), || self.write(std::slice::from_ref(node)))
                 .await?;
             // The sources of fixed members never change.
-            if result.0 == Outcome::Ok && self.members.is_some() && can_compare {
+            if result.0 == Outcome::Ok && self.members.is_some() {
                 result = self.poll(left(), || self.lists(node, &expected)).await?;
             }
             if result.0 != Outcome::Ok {
@@ -157,6 +160,8 @@ impl StepCluster {
 /// What each source of a settled cluster shows.
 struct ExpectedList<'a> {
     members: &'a [Node],
+    /// The members that no source may lack.
+    required: &'a [Node],
     /// The number of voters in raft, if the step waits for it.
     voters: Option<usize>,
 }
@@ -165,8 +170,10 @@ impl ExpectedList<'_> {
     /// The first way in which a copy of the source differs, as the end of a sentence. The `evacuated` members need not
     /// vote.
     fn difference(&self, source: Source, copy: &[Member], evacuated: usize) -> Option<String> {
+        let mut members = self.members.len();
         for node in self.members {
             match copy.iter().find(|listed| is_same_node(listed, node)) {
+                None if self.required.iter().all(|it| it.name != node.name) => members -= 1,
                 None => return Some(format!("does not list {}", node.name)),
                 Some(listed) if listed.state == Some(MemberState::Pending) => {
                     return Some(format!("lists {} as pending", node.name));
@@ -174,8 +181,8 @@ impl ExpectedList<'_> {
                 Some(_) => {}
             }
         }
-        if copy.len() != self.members.len() {
-            let (listed, members) = (copy.len(), self.members.len());
+        if copy.len() != members {
+            let listed = copy.len();
             return Some(format!("has {listed} entries for {members} members"));
         }
         let is_voter = |listed: &&Member| listed.role == Some(Role::Voter);
@@ -202,6 +209,7 @@ mod tests {
         let nodes = sim::nodes(4);
         let expected = ExpectedList {
             members: &nodes[..3],
+            required: &nodes[..3],
             voters: Some(3),
         };
         let listing = |count: usize| -> Vec<Member> {
@@ -233,5 +241,17 @@ mod tests {
         assert_eq!(expected.difference(Source::Raft, &spare, 1), None);
         spare[1].role = Some(Role::Spare);
         assert!(expected.difference(Source::Raft, &spare, 1).is_some());
+
+        // A member that is down excuses only its own absence.
+        let one_down = ExpectedList {
+            required: &nodes[..2],
+            ..expected
+        };
+        let is_settled = |count| {
+            one_down
+                .difference(Source::Database, &listing(count), 0)
+                .is_none()
+        };
+        assert_eq!([1, 2, 3, 4].map(is_settled), [false, true, true, false]);
     }
 }

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use harness_capabilities::{CapabilityError, ProcessEvidence, Start};
+use harness_checkers::membership::WAITS_FOR_COLD_START;
 use harness_lab::{Node, patience::scaled, remedy::chain};
 use tokio::time::Instant;
 
@@ -32,7 +33,7 @@ impl FileSystem {
             if !members.iter().all(|it| waiting.contains(it.name.as_str())) {
                 return Ok(ProcessEvidence {
                     pid: None,
-                    detail: "all members are down, so it waits for the cold start".to_owned(),
+                    detail: WAITS_FOR_COLD_START.to_owned(),
                 });
             }
             self.start_most_advanced(&members, cold_start).await?;
