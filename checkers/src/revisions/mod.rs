@@ -40,7 +40,7 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted::family()],
 };
 
-/// One line of [`FILE`].
+/// The revision that one answer has carried. [`FILE`] has one on each line.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct AnsweredRevision {
     pub process: u64,

@@ -4,7 +4,7 @@
 use harness_core::history::Outcome;
 
 use super::{
-    Anomalies,
+    anomalies::{Anomalies, DIVERGED, DUPLICATED},
     log::{CallId, Log, Placed},
     parse::Entry,
 };
@@ -34,7 +34,7 @@ fn check_position(log: &Log<'_>, shared: &[Placed], anomalies: &mut Anomalies) {
     let is_foreign = |other: &&Placed| sender(other).is_none() || sender(other) != sender(&first);
     if let Some(other) = shared[1..].iter().find(is_foreign) {
         let title = "One position has two different entries.";
-        add_conflict(log, ("diverged", title), [first, *other], anomalies);
+        add_conflict(log, (DIVERGED, title), [first, *other], anomalies);
     }
 }
 
@@ -42,7 +42,7 @@ fn check_value(log: &Log<'_>, placed: Placed, anomalies: &mut Anomalies) {
     let first = log.values[placed.value].place;
     if let Some(first) = first.filter(|first| first.position != placed.position) {
         let title = "One value is at two positions.";
-        add_conflict(log, ("duplicated", title), [first, placed], anomalies);
+        add_conflict(log, (DUPLICATED, title), [first, placed], anomalies);
     }
 }
 

@@ -143,6 +143,13 @@ impl<'a> Log<'a> {
         &stream[stream.partition_point(|placed| placed.position < position)..]
     }
 
+    /// Whether a trim has made the entry at this position the oldest.
+    pub fn is_at_trim(&self, position: i64) -> bool {
+        self.trims
+            .binary_search_by_key(&position, |(_, highest)| *highest)
+            .is_ok()
+    }
+
     /// Entries before the returned position may have been trimmed when the event with this index came.
     pub fn trimmed_below(&self, event: u64) -> i64 {
         let begun = self.trims.partition_point(|(index, _)| *index < event);

@@ -22,14 +22,13 @@
 //! | `writers` | that positions rise with the order of the sends, and that transactions read in no cycle |
 //! | `readers` | that each reader gets each entry once and in order, and at the end all entries |
 
-use std::collections::BTreeMap;
-
 use harness_core::{
-    history::{Operation, Outcome},
+    history::Outcome,
     verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
 };
 use serde::Deserialize;
 
+mod anomalies;
 mod entries;
 mod log;
 mod parse;
@@ -37,7 +36,7 @@ mod planted;
 mod readers;
 mod writers;
 
-use self::{log::Log, parse::StreamHistory};
+use self::{anomalies::Anomalies, log::Log, parse::StreamHistory};
 use crate::{
     descriptor::{Alias, CheckerInfo, names, parse_options},
     verify::{self, Verifier},
@@ -69,8 +68,6 @@ const OPERATIONS: [&str; 9] = [
 ];
 /// Estimated memory for each entry that was sent or delivered, with its parsed value.
 const ENTRY_BYTES: u64 = 250;
-/// One cause often shows in thousands of entries, so only the first anomalies of each kind are described.
-const DESCRIBED_PER_KIND: usize = 3;
 
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -81,36 +78,6 @@ struct Options {
     skips_trimmed: bool,
     /// Transactions may read each other's sends in a cycle, as Jepsen allows with `ww-deps`.
     allow_cycles: bool,
-}
-
-/// The anomalies so far.
-struct Anomalies {
-    result: CheckResult,
-    counts: BTreeMap<&'static str, usize>,
-}
-
-impl Anomalies {
-    /// The last of the operations is the culprit.
-    fn add(
-        &mut self,
-        kind: &'static str,
-        title: &str,
-        operations: &[&Operation],
-        story: impl FnOnce() -> String,
-    ) {
-        let count = self.counts.entry(kind).or_default();
-        *count += 1;
-        if *count > DESCRIBED_PER_KIND {
-            return;
-        }
-        let is_last_mention = |at: &usize| {
-            let mut later = operations[at + 1..].iter();
-            later.all(|other| other.index != operations[*at].index)
-        };
-        let distinct = (0..operations.len()).filter(is_last_mention);
-        let distinct = Vec::from_iter(distinct.map(|at| operations[at]));
-        words::add_anomaly(&mut self.result, kind, title, story(), &distinct);
-    }
 }
 
 impl Checker for Options {
@@ -133,15 +100,13 @@ impl Checker for Options {
         }
 
         let log = Log::of(&history);
-        let mut anomalies = Anomalies {
-            result: CheckResult::new(self.name(), Verdict::Valid, ""),
-            counts: BTreeMap::new(),
-        };
+        let mut anomalies = Anomalies::new(CheckResult::new(self.name(), Verdict::Valid, ""));
         entries::check(&log, &mut anomalies);
+        anomalies.only_count_after_conflict();
         writers::check(&log, *self, &mut anomalies);
         let unread = readers::check(&log, *self, &mut anomalies);
 
-        let Anomalies { mut result, counts } = anomalies;
+        let (mut result, counts) = anomalies.finish();
         let entries = log.entry_count();
         let shown = words::plural(entries, "entry", "entries");
         let mut calls = history.calls.iter();

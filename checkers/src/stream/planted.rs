@@ -13,7 +13,7 @@ use crate::selftest::{
 };
 
 /// In the order of [`PlantedBug`].
-const BUGS: [(&str, ExpectedKinds); 9] = [
+const BUGS: [(&str, ExpectedKinds); 10] = [
     ("drops-an-entry", &["skipped"]),
     ("repeats-an-entry", &["read-went-back"]),
     ("resumes-too-late", &["skipped"]),
@@ -26,6 +26,7 @@ const BUGS: [(&str, ExpectedKinds); 9] = [
     ("applies-a-send-twice", &["duplicated"]),
     ("invents-an-entry", &["unexpected"]),
     ("applies-a-refused-send", &["aborted-read"]),
+    ("sends-an-old-notice", &["progress-went-back"]),
 ];
 
 #[derive(Clone, Copy)]
@@ -39,6 +40,7 @@ enum PlantedBug {
     SecondCopy,
     Invention,
     RefusedButApplied,
+    OldNotice,
 }
 
 pub fn family() -> Family {
@@ -100,6 +102,10 @@ impl SimulatedStream {
             .cursors
             .insert(process, self.last_position + 1)
             .unwrap_or(0);
+        if fires(PlantedBug::OldNotice) {
+            self.cursors.insert(process, from);
+            return json!([["poll", {}, {"0": from - 2}]]);
+        }
         let first = self
             .entries
             .partition_point(|(position, _)| *position < from);

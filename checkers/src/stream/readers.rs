@@ -5,10 +5,11 @@ use std::{
     time::Duration,
 };
 
-use harness_core::{event::Process, history::Outcome, length};
+use harness_core::{event::Process, history::Outcome, length, verdict::Edge};
 
 use super::{
-    Anomalies, Options,
+    Options,
+    anomalies::{Anomalies, Anomaly},
     log::{CallId, Log, Placed},
     parse::{Action, Delivery, Entry, KeyId},
 };
@@ -105,12 +106,17 @@ impl Reader {
         }
         let mut moved = BTreeMap::new();
         for delivery in history.calls[polling.call].deliveries() {
-            let before = moved.get(&delivery.key).or(self.cursors.get(&delivery.key));
-            let after = polling.deliver(delivery, before.copied());
-            moved.extend(after.map(|cursor| (delivery.key, cursor)));
+            let before = self.cursors.get(&delivery.key).copied();
+            let cursor = moved.entry(delivery.key).or_insert(before);
+            *cursor = polling.deliver(delivery, *cursor);
         }
         if polling.log.operation(polling.call).outcome == Outcome::Ok {
-            self.cursors.extend(moved);
+            for (key, cursor) in moved {
+                match cursor {
+                    Some(cursor) => self.cursors.insert(key, cursor),
+                    None => self.cursors.remove(&key),
+                };
+            }
             self.last_poll = Some(polling.call);
         }
     }
@@ -134,13 +140,10 @@ impl Polling<'_, '_> {
                 has_entry: true,
             });
         }
-        if let (Some(position), Some(cursor)) = (delivery.progress, &mut cursor) {
-            self.check_progress(delivery.key, *cursor, position);
-            if position >= cursor.next {
-                (cursor.next, cursor.moved_by) = (position.saturating_add(1), self.call);
-            }
+        match (delivery.progress, cursor) {
+            (Some(position), Some(cursor)) => self.check_progress(delivery.key, cursor, position),
+            _ => cursor,
         }
-        cursor
     }
 
     /// The first entry from the cursor on that the reader must get.
@@ -161,15 +164,31 @@ impl Polling<'_, '_> {
         let calls = missed.map(|placed| placed.shown_by).into_iter();
         let calls = calls.chain([cursor.moved_by, self.call]);
         let operations = Vec::from_iter(calls.map(|call| log.operation(call)));
-        let reader = log.operation(self.call);
-        self.anomalies.add(kind, title, &operations, || {
-            let (reader, next) = (process(reader), cursor.next);
-            let missed = missed.map(|placed| format!(" It did not get {}.", log.describe(placed)));
-            let missed = missed.unwrap_or_default();
-            format!(
-                "Process {reader} was waiting for position {next} or a later one, and {}.{missed}",
-                event()
-            )
+        let poll = log.operation(self.call);
+        let anomaly = Anomaly {
+            kind,
+            circumstance: match missed {
+                Some(missed) => log.is_at_trim(missed.position).then_some("at a trim"),
+                None => (!cursor.has_entry).then_some("after a seek"),
+            },
+            title,
+            operations: &operations,
+        };
+        let edge = |from: CallId, words: String| Edge {
+            from: log.operation(from).index,
+            to: poll.index,
+            words,
+        };
+        self.anomalies.add_with_edges(&anomaly, || {
+            let waiting = format!("was waiting for position {} or a later one", cursor.next);
+            let mut story = format!("Process {} {waiting}, and {}.", process(poll), event());
+            let mut edges = vec![edge(cursor.moved_by, format!("the reader {waiting}"))];
+            if let Some(missed) = missed {
+                let entry = log.describe(missed);
+                story += &format!(" It did not get {entry}.");
+                edges.push(edge(missed.shown_by, format!("{entry} had to come first")));
+            }
+            (story, edges)
         });
     }
 
@@ -189,7 +208,8 @@ impl Polling<'_, '_> {
         }
     }
 
-    fn check_progress(&mut self, key: KeyId, cursor: Cursor, position: i64) {
+    /// After a false notice, the reader's place is unknown: the entries that it lacks may still come.
+    fn check_progress(&mut self, key: KeyId, mut cursor: Cursor, position: i64) -> Option<Cursor> {
         let history = self.log.history;
         let event = || {
             format!(
@@ -197,9 +217,9 @@ impl Polling<'_, '_> {
                 history.describe_key(key)
             )
         };
-        if cursor.has_entry && position.saturating_add(1) < cursor.next {
+        if position.saturating_add(1) < cursor.next {
             let anomaly = (
-                "read-went-back",
+                "progress-went-back",
                 "A notice of progress went back in the stream.",
             );
             self.report(anomaly, cursor, None, event);
@@ -209,7 +229,11 @@ impl Polling<'_, '_> {
                 "A notice of progress came before an entry that it covers.",
             );
             self.report(anomaly, cursor, Some(due), event);
+            return None;
+        } else if position >= cursor.next {
+            (cursor.next, cursor.moved_by) = (position.saturating_add(1), self.call);
         }
+        Some(cursor)
     }
 
     fn check_batch(&mut self, key: KeyId, batch: &[Entry], position: i64) {

@@ -227,7 +227,6 @@ impl<'a> Claim<'a> {
                         || !delivered(self.culprit).iter().any(|it| it.value == other)
                 }
                 (_, Movement::Entry(position, _)) => position < next,
-                (Some(_), Movement::Notice(position)) => position.saturating_add(1) < next,
                 _ => false,
             },
         )
@@ -320,6 +319,9 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
         }),
         "false-progress" => claim.has_movement(|key, next, _, movement| {
             matches!(movement, Movement::Notice(at) if claim.has_entry_within(&placed, key, next, at))
+        }),
+        "progress-went-back" => claim.has_movement(|_, next, _, movement| {
+            matches!(movement, Movement::Notice(at) if at.saturating_add(1) < next)
         }),
         "read-went-back" => claim.went_back(),
         "send-went-back" => claim.send_went_back(),

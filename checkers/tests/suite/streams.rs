@@ -178,8 +178,13 @@ fn a_reader_gets_all_from_its_seek_on_and_notices_are_true() {
         ("read-went-back", "1 ok poll [[:poll {1 [[10 :a]]}]]"),
         ("false-progress", "1 ok poll [[:poll {1 [[12 :b]]} {1 13}]]"),
         (
-            "read-went-back",
+            "progress-went-back",
             "1 ok poll [[:poll {1 [[12 :b] [13 :c]]} {1 12}]]",
+        ),
+        ("progress-went-back", "1 ok poll [[:poll {} {1 9}]]"),
+        (
+            "false-progress",
+            "1 ok poll [[:poll {} {1 13}]]\n1 ok poll [[:poll {1 [[12 :b]]}]]",
         ),
         (
             "unknown",
@@ -203,6 +208,22 @@ fn a_trim_excuses_only_earlier_entries_and_only_if_the_product_skips_them() {
     assert_eq!(judged(&skips, &after("2 ok trim 12")), "skipped");
     assert_eq!(judged(&skips, &after("2 fail trim 13")), "skipped");
     assert_eq!(judged(&Value::Null, &after("2 ok trim 13")), "skipped");
+}
+
+#[test]
+fn a_frequent_anomaly_hides_no_other_and_a_gap_at_a_trim_has_its_own_signature() {
+    let gap = "1 ok seek {1 11}\n1 ok poll [[:poll {1 [[13 :c]]}]]\n".repeat(20);
+    let lines = format!(
+        "{THREE_SENDS}\n{gap}2 ok trim 10\n2 ok seek {{1 10}}\n2 ok poll [[:poll {{1 [[12 :b]]}}]]"
+    );
+    let mut result = judge_edn("stream", &Value::Null, &history(&lines));
+    let details = Vec::from_iter(
+        result
+            .take_witnesses()
+            .into_iter()
+            .map(|(_, facts)| facts.detail),
+    );
+    assert_eq!(details, [None, Some("skipped at a trim".to_owned())]);
 }
 
 #[test]

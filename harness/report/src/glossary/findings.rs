@@ -36,6 +36,7 @@ findings! {
     "skipped", ["stream"], "A reader got an entry of a stream without the one before it.";
     "read-went-back", ["stream"], "A reader got an entry or a notice for a position that it had passed.";
     "send-went-back", ["stream"], "A send got an earlier position than one that came before it.";
+    "progress-went-back", ["stream"], "A notice of progress named a position before the one that the reader had reached or asked for.";
     "false-progress", ["stream"], "A reader was told that it had all entries up to a position, although it lacked one.";
     "split-batch", ["stream"], "A poll got only some of the entries that one send had put at one position.";
     "precommitted-read", ["stream"], "A transaction polled an entry that it had sent, and not yet committed.";

@@ -33,6 +33,9 @@ pub fn label(operation: &Operation, limit_chars: usize) -> String {
 fn steps(value: &Value) -> Option<String> {
     let steps = value.as_array().filter(|steps| !steps.is_empty())?;
     let words = steps.iter().map(|step| {
+        if step[0] == "poll" {
+            return Some(poll(step));
+        }
         let [f, key, value] = step.as_array()?.as_slice() else {
             return None;
         };
@@ -46,6 +49,22 @@ fn steps(value: &Value) -> Option<String> {
     });
     let words: Option<Vec<String>> = words.collect();
     Some(words?.join(", "))
+}
+
+/// A poll of a stream, by the positions that it has got for each key: `poll 0: 12–40, 1: all up to 40`.
+fn poll(step: &Value) -> String {
+    let mut parts = Vec::new();
+    for (key, entries) in step[1].as_object().into_iter().flatten() {
+        match entries.as_array().map(Vec::as_slice) {
+            Some([only]) => parts.push(format!(" {key}: {}", only[0])),
+            Some([first, .., last]) => parts.push(format!(" {key}: {}–{}", first[0], last[0])),
+            _ => {}
+        }
+    }
+    for (key, position) in step[2].as_object().into_iter().flatten() {
+        parts.push(format!(" {key}: all up to {position}"));
+    }
+    format!("poll{}", parts.join(","))
 }
 
 /// Formats a keyed read or write as `read 1=36`; `None` for any other operation.
@@ -101,6 +120,10 @@ mod tests {
             (
                 json!([["w", "x", 1], ["r", "y", "a"]]),
                 "write x=1, read y=a",
+            ),
+            (
+                json!([["poll", {"0": [[12, "a"], [40, "b"]], "1": []}, {"1": 40}]]),
+                "poll 0: 12–40, 1: all up to 40",
             ),
         ] {
             assert_eq!(steps(&value).as_deref(), Some(words));

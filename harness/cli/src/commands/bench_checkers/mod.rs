@@ -4,6 +4,7 @@
 //! include reading and checking, but not process startup. An unexpected verdict is a harness failure.
 
 mod linear;
+mod stream;
 mod txn;
 
 use std::{
@@ -56,6 +57,7 @@ pub struct CheckerBenchmark {
 fn rows() -> Vec<CheckerBenchmark> {
     let mut rows = linear::rows();
     rows.extend(txn::rows());
+    rows.extend(stream::rows());
     rows
 }
 
