@@ -63,7 +63,7 @@ leader: |
 settle: 10s
 
 crashes: {fatal: '\[FTL\]'}
-crash-points: 'server\.\(\*raft\)\.|server\.\(\*Server\)\.\w*(Raft|JetStream)|server\.\(\*jetStream\)\.|server\.\w*(PeerState|TermVote)'
+crash-points: 'server\.\(\*(raft|fileStore|msgBlock)\)\.|server\.\(\*Server\)\.\w*(Raft|JetStream)|server\.\(\*jetStream\)\.|server\.\w*(PeerState|TermVote)'
 client:
   run: python3 -IS {files}/client.py
   workloads: [set, stream]

@@ -26,7 +26,7 @@ mod own_client;
 pub mod queue;
 pub mod register;
 pub mod set;
-pub(crate) mod stream;
+pub mod stream;
 pub mod unique_ids;
 
 pub use own_client::{OwnClient, clients, prepare};

@@ -1,7 +1,6 @@
-//! An ordered stream, such as a watch or a log. Each client sends entries, and follows the stream through its own node.
+//! An ordered stream, such as a watch or a log. Clients send entries, and follow the stream through their own nodes.
 //!
-//! A reader resumes where it was after each error, and sometimes begins anew elsewhere. Every third reader is slow, so
-//! that the product has to keep entries for it. The checker `stream` describes the operations.
+//! A reader resumes where it was after each error. The checker `stream` describes the operations.
 
 use std::{
     sync::{Arc, Mutex},
@@ -11,6 +10,7 @@ use std::{
 use harness_core::{
     event::{Event, EventType},
     generator::{BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec, each_thread},
+    length,
     operation::{DataChange, Effect, OperationKind},
     seed::Stream,
     sync::Lock,
@@ -43,13 +43,35 @@ const KEYS: [&str; 2] = ["0", "1"];
 const CHANCE_OF_SECOND_KEY: f64 = 0.03;
 const CHANCE_OF_POLL: f64 = 0.4;
 const CHANCE_OF_POLL_IF_SLOW: f64 = 0.02;
-const CHANCE_OF_SEEK: f64 = 0.03;
-const CHANCE_OF_TRIM: f64 = 0.01;
+const CHANCE_OF_SEEK: f64 = 0.05;
+/// A trim ends the readers that lag, and so hides how they catch up. Only this share of the runs has trims.
+const CHANCE_OF_RUN_WITH_TRIMS: f64 = 0.5;
+const CHANCE_OF_TRIM: f64 = 0.03;
+/// Seeks and trims stay within about a thousand positions of the end, since each seek has all later entries sent again.
+const DISTANCE_BITS_MAX: u32 = 10;
 const CHANCE_OF_DELETE: f64 = 0.2;
 const CHANCE_OF_BATCH: f64 = 0.2;
 const BATCH_ENTRIES: usize = 3;
-/// The time between two operations of a final reader.
-const FINAL_PAUSE: Duration = Duration::from_millis(50);
+/// The time after each operation of a client that only reads, and after an error of any client.
+const PAUSE: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    /// Sends, polls and trims, and sometimes begins to read anew elsewhere. Every third polls seldom, so that the product
+    /// has to keep entries for it.
+    Mixed,
+    /// Only polls, so that no failed send ends its connection.
+    Follower,
+    /// Only sends, which lets the stream grow quickly.
+    Writer,
+    /// Reads from the oldest entry to the last.
+    FinalReader,
+}
+
+/// The roles of a node's first, second and third client.
+const ROLES: [Role; 3] = [Role::Mixed, Role::Follower, Role::Writer];
+/// With so many clients, a node has one of each role.
+pub const CLIENTS_PER_NODE: usize = ROLES.len();
 
 /// What all clients of a run have learnt together.
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,15 +87,28 @@ impl Positions {
         self.trimmed.max(1)
     }
 
-    /// Half of the draws are the two ends of the stream, where an error by one would show.
-    fn draw(self, rng: &mut impl Rng) -> i64 {
-        let newest = self.last.into_iter().fold(self.oldest(), i64::max);
+    fn newest(self) -> i64 {
+        self.last.into_iter().fold(self.oldest(), i64::max)
+    }
+
+    fn draw_existing(self, rng: &mut impl Rng) -> i64 {
+        self.oldest().max(self.newest() - draw_distance(rng))
+    }
+
+    /// Where a reader begins: at the end of the stream, after it, or before it.
+    fn draw_start(self, rng: &mut impl Rng) -> Option<i64> {
         match rng.random_range(0..4) {
-            0 => self.oldest(),
-            1 => newest,
-            _ => rng.random_range(self.oldest()..=newest),
+            0 => None,
+            1 => Some(self.newest().saturating_add(draw_distance(rng))),
+            _ => Some(self.draw_existing(rng)),
         }
     }
+}
+
+/// Each order of magnitude is equally likely.
+fn draw_distance(rng: &mut impl Rng) -> i64 {
+    let bits = rng.random_range(0..=DISTANCE_BITS_MAX);
+    rng.random_range(0..1 << bits)
 }
 
 #[derive(Debug, Default)]
@@ -85,21 +120,28 @@ struct StreamWorkload {
 impl StreamWorkload {
     fn clients(&self, load: &Load, is_final: bool) -> impl Generator + 'static {
         let (seed, positions) = (load.seed, Arc::clone(&self.positions));
+        let nodes = load.names.len().max(1);
+        let trims = seed
+            .stream("workload/stream/trims")
+            .draw(0)
+            .random_bool(CHANCE_OF_RUN_WITH_TRIMS);
         each_thread(move |thread| {
             let client = StreamClient {
                 thread,
                 stream: seed.stream(&format!("workload/stream/{thread}")),
                 positions: Arc::clone(&positions),
-                is_final,
+                role: match is_final {
+                    true => Role::FinalReader,
+                    false => ROLES[thread / nodes % ROLES.len()],
+                },
+                trims,
+                resumes_at_ns: 0,
                 turn: 0,
                 is_following: false,
                 next: [is_final.then(|| positions.locked().oldest()); KEYS.len()],
                 deletable: None,
             };
-            match is_final {
-                true => client.delay(FINAL_PAUSE).boxed(),
-                false => client.boxed(),
-            }
+            client.boxed()
         })
     }
 }
@@ -111,7 +153,7 @@ impl Workload for StreamWorkload {
 
     fn operation_kinds(&self) -> Vec<OperationKind> {
         let mut trim = OperationKind::write(TRIM, DataChange::Other).or_declined_as(TRIMMED);
-        // A short run has only a few.
+        // A run may have few, or none.
         trim.may_be_refused = true;
         vec![
             OperationKind::write(SEND, DataChange::Other),
@@ -140,8 +182,9 @@ struct StreamClient {
     thread: usize,
     stream: Stream,
     positions: Arc<Mutex<Positions>>,
-    /// It only reads, from the oldest entry to the last.
-    is_final: bool,
+    role: Role,
+    trims: bool,
+    resumes_at_ns: u64,
     /// How many operations have ended.
     turn: u64,
     /// Whether its last seek still holds.
@@ -167,20 +210,24 @@ impl StreamClient {
         } else {
             CHANCE_OF_POLL
         };
-        let wants_poll = self.is_final || rng.random_bool(chance_of_poll);
+        let wants_poll = match self.role {
+            Role::Writer => return Some(OpSpec::new(SEND, self.sends(rng))),
+            Role::Mixed => rng.random_bool(chance_of_poll),
+            Role::Follower | Role::FinalReader => true,
+        };
         if wants_poll && !self.is_following {
             return Some(seek(self.next));
         }
-        if self.is_final {
+        if self.role == Role::FinalReader {
             let mut keys = self.next.iter().zip(positions.last);
             return keys.any(|(next, last)| *next <= Some(last)).then_some(poll);
         }
         Some(if wants_poll {
             poll
         } else if rng.random_bool(CHANCE_OF_SEEK) {
-            seek([rng.random::<bool>().then(|| positions.draw(rng)); KEYS.len()])
-        } else if rng.random_bool(CHANCE_OF_TRIM) {
-            OpSpec::new(TRIM, positions.draw(rng))
+            seek([positions.draw_start(rng); KEYS.len()])
+        } else if self.trims && rng.random_bool(CHANCE_OF_TRIM) {
+            OpSpec::new(TRIM, positions.draw_existing(rng))
         } else {
             OpSpec::new(SEND, self.sends(rng))
         })
@@ -233,6 +280,10 @@ impl StreamClient {
 
 impl Generator for StreamClient {
     fn peek(&self, context: &Context<'_>) -> Next {
+        if context.time_ns < self.resumes_at_ns {
+            let until_ns = Some(self.resumes_at_ns);
+            return Next::Pending { until_ns };
+        }
         self.next_operation()
             .map_or(Next::Done, |next| next.now(context))
     }
@@ -247,7 +298,7 @@ impl Generator for StreamClient {
         }
     }
 
-    fn update(&mut self, _context: &Context<'_>, _thread: usize, event: &Event) {
+    fn update(&mut self, context: &Context<'_>, _thread: usize, event: &Event) {
         match (&*event.f, event.event_type) {
             (_, EventType::Invoke) => return,
             (SEND, EventType::Ok) => self.note_sends(&event.value),
@@ -267,9 +318,15 @@ impl Generator for StreamClient {
             // The product may have trimmed by itself, and then only the end of the stream is sure to exist.
             let oldest = Some(self.positions.locked().oldest());
             let was_behind = self.next.iter().any(|next| *next < oldest);
-            self.next = self
-                .next
-                .map(|next| next.max(oldest).filter(|_| was_behind || self.is_final));
+            self.next = self.next.map(|next| {
+                next.max(oldest)
+                    .filter(|_| was_behind || self.role == Role::FinalReader)
+            });
+        }
+        if event.event_type != EventType::Ok
+            || matches!(self.role, Role::Follower | Role::FinalReader)
+        {
+            self.resumes_at_ns = context.time_ns + length::ns(PAUSE);
         }
         self.turn += 1;
     }

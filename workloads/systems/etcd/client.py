@@ -5,6 +5,7 @@ A member answers such a read from its own copy, once that has caught up with the
 
 import base64
 import contextlib
+import itertools
 import json
 import select
 import socket
@@ -22,6 +23,8 @@ LEASE_S = 2
 LOCK_WAIT_MS = 1000
 # How long a poll waits if no watch has anything.
 POLL_WAIT_S = 0.05
+# Which watches ask for a notice of progress. The gateway takes that request only together with the one that creates them.
+ASKS_FOR_PROGRESS = itertools.cycle([False] * 6 + [True])
 
 
 class NoEffect(Exception):
@@ -195,6 +198,8 @@ class Watch:
     def __init__(self, address: str, key: str, start: int | None, until: float) -> None:
         request = {"key": encode(f"stream/{key}/"), "range_end": encode(f"stream/{key}0"), "progress_notify": True}
         body = json.dumps({"create_request": {**request, "start_revision": start or 0}})
+        if next(ASKS_FOR_PROGRESS):
+            body += json.dumps({"progress_request": {}})
         self.link = socket.create_connection((address, 2379), max(until - time.monotonic(), 0.001))
         self.link.sendall(f"POST /v3/watch HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         self.unread = b""

@@ -91,10 +91,8 @@ class Nats:
             raise OSError("the stream has no leader")
         return self.server in [cluster["leader"], *(replica["name"] for replica in cluster.get("replicas", []))]
 
-    def consumer_on_own_server(self, stream: str) -> Json:
-        """It delivers nothing until its subject has a subscriber."""
-        for attempt in range(PLACEMENT_TRIES):
-            config = {"deliver_subject": f"{self.inbox}.copy{attempt}", **CONSUMER}
+    def consumer_on_own_server(self, stream: str, configs: list[Json]) -> Json:
+        for config in configs:
             consumer = self.request(f"$JS.API.CONSUMER.CREATE.{stream}", {"stream_name": stream, "config": config})
             if consumer.get("cluster", {}).get("leader") == self.server:
                 return consumer
@@ -103,7 +101,9 @@ class Nats:
 
     def read_own_copy(self, stream: str) -> list[Json]:
         """A consumer delivers the messages of the replica that it runs on."""
-        consumer = self.consumer_on_own_server(stream)
+        # It delivers nothing until its subject has a subscriber.
+        configs = [{"deliver_subject": f"{self.inbox}.copy{attempt}", **CONSUMER} for attempt in range(PLACEMENT_TRIES)]
+        consumer = self.consumer_on_own_server(stream, configs)
         self.link.sendall(f"SUB {consumer['config']['deliver_subject']} 3\r\n".encode())
         found: list[Json] = []
         pending = consumer["num_pending"]
@@ -119,15 +119,19 @@ class Nats:
 class Reader:
     """Follows each key of the stream by a pull consumer. All share a connection, which lasts until the next seek."""
 
-    def __init__(self, nats: Nats, starts: dict[str, int | None]) -> None:
+    def __init__(self, nats: Nats, starts: dict[str, int | None], *, is_final: bool) -> None:
         self.nats = nats
+        self.is_local = is_final and nats.has_replica("stream")
         self.starts: dict[str, int] = {}
         self.consumers: dict[str, str] = {}
         self.delivered = dict.fromkeys(starts, 0)
         for key, start in starts.items():
             policy = {"deliver_policy": "by_start_sequence", "opt_start_seq": start} if start else {"deliver_policy": "new"}
             config = {"filter_subject": f"stream.{key}", "inactive_threshold": INACTIVE_NS, **policy, **CONSUMER}
-            consumer = nats.request("$JS.API.CONSUMER.CREATE.stream", {"stream_name": "stream", "config": config})
+            if self.is_local:
+                consumer = nats.consumer_on_own_server("stream", [config] * PLACEMENT_TRIES)
+            else:
+                consumer = nats.request("$JS.API.CONSUMER.CREATE.stream", {"stream_name": "stream", "config": config})
             self.consumers[key] = consumer["name"]
             # A replica that lags begins at its own end.
             self.starts[key] = consumer["delivered"]["stream_seq"] + 1
@@ -159,7 +163,7 @@ def follow(address: str, request: Json) -> Json:
             old = READERS.pop().nats
             old.lines.close()
             old.link.close()
-        READERS.append(Reader(Nats(address, "app", timeout_s), request["value"]))
+        READERS.append(Reader(Nats(address, "app", timeout_s), request["value"], is_final=request.get("final", False)))
         return READERS[0].starts
     reader = READERS[0]
     reader.nats.until = time.monotonic() + timeout_s
@@ -178,7 +182,7 @@ def outcome(facts: Json, request: Json) -> Json:
     f, may_have_added = request["f"], False
     try:
         if f in ("seek", "poll"):
-            return {"type": "ok", "value": follow(facts["address"], request)}
+            return {"type": "ok", "value": follow(facts["address"], request), "local": READERS[0].is_local}
         nats = Nats(facts["address"], "app", request["timeout_ms"] / 1000)
         with nats.link, nats.lines:
             if f == "read" and request.get("final") and nats.has_replica("set"):

@@ -18,6 +18,7 @@ use harness_core::{
     event::{Event, EventType},
     generator::{BoxGenerator, Combine, Context, Generator, Next, Op, OpSpec},
     length,
+    operation::Effect,
 };
 use harness_lab::Node;
 use harness_workloads::{client::Clients, workload::membership::data};
@@ -57,9 +58,23 @@ impl ActiveRun<'_> {
         let Some(generator) = workload.final_reads(&self.load_parameters()) else {
             return Ok(());
         };
-        self.record_copies(&self.certain_members(recorder)?, |_| false);
-        self.run_final_reads(generator, self.clients(), self.setup.concurrency, recorder)
-            .await
+        // A workload whose reads may lag waits for each copy itself. Any other needs ordinary reads.
+        let readers = Arc::new(CopyReaders::new(self.clients(), Duration::ZERO));
+        let may_lag = workload
+            .operation_kinds()
+            .iter()
+            .any(|kind| kind.effect == Effect::LocalRead);
+        let clients: Arc<dyn Clients> = if may_lag {
+            readers.clone()
+        } else {
+            self.clients()
+        };
+        self.run_final_reads(generator, clients, self.setup.concurrency, recorder)
+            .await?;
+        self.record_copies(&self.certain_members(recorder)?, |node| {
+            readers.has_read_copy_of(node)
+        });
+        Ok(())
     }
 
     async fn read_through_members(

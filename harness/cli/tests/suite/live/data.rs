@@ -94,6 +94,11 @@ fn a_dropped_event_a_wrong_revision_and_another_checksum_are_each_caught() {
     for name in ["stream", "digests", "revisions"] {
         assert_eq!(checker(&verdict, name)["verdict"], "invalid", "{name}");
     }
+    assert!(
+        verdict
+            .to_string()
+            .contains("the replicas on n1, n2, n3 were read")
+    );
 }
 
 #[test]
