@@ -36,9 +36,9 @@ const SHARES_WITH_HOLDINGS: [(RunKind, u64); 3] = [
 ];
 /// In a product that stores its data itself, most code is about that data, which only the loads of lanes reach.
 const SHARES_WITH_DATA: [(RunKind, u64); 3] = [
-    (RunKind::Lanes, 60),
-    (RunKind::Plays, 20),
-    (RunKind::Episodes, 20),
+    (RunKind::Lanes, 70),
+    (RunKind::Plays, 15),
+    (RunKind::Episodes, 15),
 ];
 /// How many of a kind's last runs decide whether it still brings something new.
 const RECENT_RUNS: usize = 8;

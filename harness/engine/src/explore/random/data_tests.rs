@@ -24,16 +24,15 @@ use crate::{
     run::PreparedRun,
 };
 
-/// Runs of lanes on a server that enters `main.apply` under each load, and `main.rewrite` only in its procedures.
+/// Runs of lanes on a server that enters `main.apply` under each load.
 fn lanes(vocabulary: &Vocabulary) -> Vec<Play> {
     let mut functions = LoadFunctions::default();
     let draw = |turn: usize| {
         let mut rng = Seed(1).stream("explore").draw(turn as u64);
         let play =
             PlayDrawing::new(vocabulary, &BTreeSet::new(), 1, &mut rng).lanes(turn, &mut functions);
-        functions.add(&play, "main.apply", &[1]);
-        if !play.procedures.is_empty() {
-            functions.add(&play, "main.rewrite", &[1]);
+        if play.moves.is_empty() {
+            functions.add(play.workload.as_ref().unwrap(), "main.apply");
         }
         play
     };
@@ -42,7 +41,16 @@ fn lanes(vocabulary: &Vocabulary) -> Vec<Play> {
 
 fn faults(play: &Play) -> impl Iterator<Item = (&str, Option<&str>)> {
     play.moves.iter().filter_map(|lane| match lane {
-        Move::Lane { kind, function, .. } => Some((kind.as_str(), function.as_deref())),
+        Move::Lane { kind, .. } => Some((kind.as_str(), None)),
+        Move::AtFunction {
+            kind,
+            function,
+            crash,
+            ..
+        } => Some((
+            crash.as_ref().unwrap_or(kind).as_str(),
+            Some(function.as_str()),
+        )),
         _ => None,
     })
 }
@@ -85,14 +93,13 @@ fn lanes_vary_sizes_settings_and_procedures_and_aim_at_functions_that_ran() {
         plays
             .iter()
             .flat_map(faults)
-            .any(|it| it == ("delay", Some("main.rewrite")))
+            .any(|it| it == ("delay", Some("main.apply")))
+    );
+    assert_eq!(
+        BTreeSet::from_iter(plays.iter().map(|it| &it.workload)).len(),
+        6
     );
     for play in &plays {
-        let aims_at_procedure = faults(play).any(|(_, function)| function == Some("main.rewrite"));
-        assert!(
-            !aims_at_procedure || !play.procedures.is_empty(),
-            "{play:?}"
-        );
         let compacts = play.procedures.contains(&"compact".to_owned());
         assert!(
             !compacts || play.workload.as_deref() != Some("stream"),
@@ -138,13 +145,24 @@ fn a_given_workload_rate_and_option_are_never_varied() {
 fn a_kind_of_run_gets_more_time_while_it_brings_something_new() {
     let (vocabulary, mut spent, mut news) =
         (vocabulary("etcd"), BTreeMap::new(), RecentNews::default());
-    for _ in 0..120 {
+    for _ in 0..115 {
         let kind = next_kind(&vocabulary, &[], &spent, &news, &[]);
         spent.entry(kind).or_default().add(1, 30_000);
         news.add(kind, kind == RunKind::Episodes);
     }
     assert_eq!(
         [RunKind::Episodes, RunKind::Plays].map(|kind| spent[&kind].runs),
-        [40, 20]
+        [30, 15]
     );
+}
+
+#[test]
+fn a_small_module_is_reached_among_many_functions() {
+    let (mut functions, mut rng) = (LoadFunctions::default(), Seed(1).stream("draw").draw(0));
+    functions.add("set", "example.org/db/log.Append");
+    for number in 0..400 {
+        functions.add("set", &format!("example.org/db/server.get{number}"));
+    }
+    let drawn = (0..80).filter_map(|_| functions.draw("set", &mut rng));
+    assert!((1..8).contains(&drawn.filter(|name| name.ends_with("Append")).count()));
 }

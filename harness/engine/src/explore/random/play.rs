@@ -2,7 +2,7 @@
 //!
 //! A play runs as a scenario with one phase for each move. No step expects an outcome, so any subset of the moves is
 //! a play too, and shrinking can leave out any move. A run of the kind `lanes` is stored as a play as well: all its
-//! moves are [`Move::Lane`], and its scenario has no steps.
+//! moves are [`Move::Lane`], or else all are [`Move::AtFunction`].
 //!
 //! These types are stored in `search.json`, so their fields and variants keep their names. A node is named by its
 //! position in the lab.
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use harness_workloads::workload::{
     membership::{self, data},
-    set,
+    set, stream,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -24,7 +24,9 @@ const LANES_TIME_LIMIT_S: u64 = 24;
 /// A fault that outlasts the product's timeouts may need more: its own duration, and this much around it.
 const AROUND_LANE_FAULT_S: u64 = 6;
 /// Often enough that each procedure meets each member of a small cluster.
-const PROCEDURE_INTERVAL: &str = "1s";
+const PROCEDURE_INTERVAL: &str = "500ms";
+/// In operations per second, this is more than most clients manage, so the load takes all the processor time that it gets.
+pub const HIGHEST_RATE: u32 = 2000;
 /// The class of a [`Move::Stall`] that stalls every file. Each file's name contains the empty word.
 pub const ALL_FILES: &str = "";
 
@@ -84,9 +86,14 @@ pub enum Move {
         /// `None` lets the lane draw a target each time.
         target: Option<Victim>,
         duration_s: u64,
-        /// Each fault waits until the target enters this function.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        function: Option<String>,
+    },
+    /// One short fault when the target next enters the function. It is healed before the next move.
+    AtFunction {
+        kind: String,
+        target: Victim,
+        function: String,
+        /// A crash during a delay, which meets one thread behind all others.
+        crash: Option<String>,
     },
 }
 
@@ -119,7 +126,11 @@ impl Play {
 
     /// Whether it is a run of lanes. One without moves is such a run too, with only its load.
     pub fn has_lanes(&self) -> bool {
-        matches!(self.moves.first(), None | Some(Move::Lane { .. }))
+        matches!(self.moves.first(), None | Some(Move::Lane { .. })) || self.aims_at_functions()
+    }
+
+    pub fn aims_at_functions(&self) -> bool {
+        matches!(self.moves.first(), Some(Move::AtFunction { .. }))
     }
 
     fn lanes_time_limit_s(&self) -> u64 {
@@ -128,6 +139,17 @@ impl Play {
             _ => 0,
         });
         needed_s.fold(LANES_TIME_LIMIT_S, u64::max)
+    }
+
+    /// At least one more than there are nodes, since a workload may reserve a client for a task of its own.
+    fn clients(&self, vocabulary: &Vocabulary) -> usize {
+        let fewest = vocabulary.all_nodes.len() + 1;
+        match self.nodes {
+            Some(nodes) if self.workload.as_deref() == Some(stream::DESCRIPTOR.name) => {
+                fewest.max(nodes.saturating_mul(stream::CLIENTS_PER_NODE))
+            }
+            _ => fewest,
+        }
     }
 
     /// The options of the run, except those that only a fault needs.
@@ -140,13 +162,11 @@ impl Play {
             options.extend(variation.options.clone());
         }
         options.insert("seed".into(), self.seed.to_string().into());
-        // There is one client more than there are nodes, since a workload may reserve a client for a task of its own.
-        let clients = vocabulary.all_nodes.len() + 1;
-        options.insert("concurrency".into(), clients.into());
+        options.insert("concurrency".into(), self.clients(vocabulary).into());
         if let Some(rate) = self.rate {
             options.insert("rate".into(), rate.into());
         }
-        if self.has_lanes() {
+        if self.has_lanes() && !self.aims_at_functions() {
             let limit_s = self.lanes_time_limit_s();
             options.insert("time-limit".into(), format!("{limit_s}s").into());
         }

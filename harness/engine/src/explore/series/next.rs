@@ -18,15 +18,15 @@ use super::{Explorer, ExplorerTask, ONLY_SHARD, period::Period};
 use crate::explore::{
     MAX_EPISODES,
     finding::SearchFinding,
-    random::{draw::Drawing, draw_play::PlayDrawing, episode::Episode},
+    random::{draw::Drawing, draw_play::PlayDrawing, episode::Episode, play::HIGHEST_RATE},
     survey::{self, InterruptedCheck},
     trial::{Trial, next_kind},
 };
 
 /// Shrinking gets at most a third of the labs and of their time, so that a noisy system cannot bring the search to a halt.
 const TRIES_GET_ONE_IN: usize = 3;
-/// The survey's share of the labs in a search of data. It is about members, and can take longer than the whole budget.
-const WALKS_GET_ONE_IN: usize = 4;
+/// The survey's share of the labs' time in a search of data. It is about members, and can take longer than the whole budget.
+const WALKS_GET_ONE_IN: u64 = 6;
 /// Until the first episodes have tried the plain setting, few points are known, so only one episode in four is drawn.
 const EARLY_DRAWN_ONE_IN: usize = 4;
 /// After that, the rest of the first episodes and the drawn ones take turns.
@@ -70,8 +70,14 @@ impl Explorer<'_> {
 
     /// Whether the survey may have one more lab.
     fn has_share_for_walk(&self, searching: &[&Trial]) -> bool {
-        let walks = searching.iter().filter_map(|trial| trial.as_walk());
-        !self.favours_data() || walks.count() * WALKS_GET_ONE_IN <= searching.len()
+        let spent = &self.state.spent;
+        let all_ms = spent
+            .values()
+            .map(|it| it.spent_ms)
+            .fold(0, u64::saturating_add);
+        let walks_ms = spent.get(&RunKind::Survey).map_or(0, |it| it.spent_ms);
+        let is_walking = searching.iter().any(|trial| trial.as_walk().is_some());
+        !self.favours_data() || (!is_walking && walks_ms <= all_ms / WALKS_GET_ONE_IN)
     }
 
     /// The next try of the new finding that has had the fewest tries.
@@ -112,6 +118,12 @@ impl Explorer<'_> {
             .filter(|task| matches!(task, ExplorerTask::Search { .. }))
             .map(|task| task.trial())
             .collect();
+        // Beside further runs, that load would not let the log grow far enough.
+        let needs_machine =
+            |trial: &&Trial| matches!(trial, Trial::Play(play) if play.rate == Some(HIGHEST_RATE));
+        if self.vocabulary.given_load.rate.is_none() && searching.iter().any(needs_machine) {
+            return None;
+        }
         let run_seed = self.exploration.seed.wrapping_add(number as u64);
         let walk = self.next_walk(running);
         let trial = match walk.filter(|_| self.has_share_for_walk(&searching)) {

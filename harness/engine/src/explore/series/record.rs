@@ -112,13 +112,13 @@ impl Explorer<'_> {
     fn learn_load_functions(&mut self, trial: &Trial, run: &LoadedRun) {
         if let Trial::Play(play) = trial
             && self.vocabulary.data.is_wanted
-            && play.has_lanes()
-            && !play.has_changes
+            && play.moves.is_empty()
+            && let Some(workload) = &play.workload
         {
             let server = self.vocabulary.offer.capabilities.process(None);
             self.state
                 .load_functions
-                .learn(play, run, server.map(|it| it.name()));
+                .learn(workload, run, server.map(|it| it.name()));
         }
     }
 
@@ -133,7 +133,9 @@ impl Explorer<'_> {
             .any(|name| !reached.contains_key(name));
         let is_new =
             |signature: &Signature| findings.iter().all(|it| it.signature.id != signature.id);
-        let is_news = has_new_function || run.signatures.iter().any(is_new);
+        // Such a run is not watched, but it prefers functions that have had no fault.
+        let tries_functions = matches!(trial, Trial::Play(play) if play.aims_at_functions());
+        let is_news = has_new_function || tries_functions || run.signatures.iter().any(is_new);
         self.state.news.add(trial.kind(), is_news);
     }
 

@@ -14,9 +14,6 @@ use crate::{
     request::RunRequest,
 };
 
-/// Other settings and procedures make a known workload enter further functions.
-const KNOWN_LOADS_WATCHED_ONE_IN: usize = 5;
-
 impl ExplorerTask {
     /// No two tasks that run at the same time have the same name.
     fn scenario_name(&self) -> String {
@@ -72,7 +69,7 @@ impl Explorer<'_> {
         let is_plain_episode = trial.as_episode().is_some_and(Episode::has_plain_setting);
         Ok(request
             .with("seed", run.seed.as_str())
-            .with("coverage", self.watches_functions(trial, run.number))
+            .with("coverage", self.watches_functions(trial))
             .with(
                 "saved-cluster",
                 self.vocabulary.offer.gains_by_restoring && is_plain_episode,
@@ -82,15 +79,11 @@ impl Explorer<'_> {
 
     /// Probes on the functions of a load halve the speed of all labs, since those share the program's file. So a search of
     /// data has them only in the runs that it learns from.
-    fn watches_functions(&self, trial: &Trial, number: usize) -> bool {
+    fn watches_functions(&self, trial: &Trial) -> bool {
         match trial {
             _ if !self.favours_data() => true,
             Trial::Walk(_) => false,
-            Trial::Play(play) if play.has_lanes() => {
-                !play.has_changes
-                    && (!self.state.load_functions.knows_workload_of(play)
-                        || number.is_multiple_of(KNOWN_LOADS_WATCHED_ONE_IN))
-            }
+            Trial::Play(play) if play.has_lanes() => play.moves.is_empty(),
             Trial::Play(_) => self.state.knowledge.file_classes.is_empty(),
             _ => true,
         }

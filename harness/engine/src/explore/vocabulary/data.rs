@@ -7,7 +7,7 @@ use harness_nemesis::faults::delay;
 
 use super::{
     Vocabulary,
-    kinds::{KILL, LOSE_WRITES, acts_at_entries, acts_on_thread, fault_of},
+    kinds::{KILL, LOSE_WRITES, acts_at_entries, acts_on_thread, fault_of, is_write_error},
 };
 use crate::{failure::Failure, request::RunRequest, run::PreparedRun};
 
@@ -74,6 +74,9 @@ impl DataSearch {
         search
             .at_functions
             .retain(|kind| acts_on_thread(kind) || (usual.contains(kind) && acts_at_entries(kind)));
+        search.at_functions.retain(|kind| {
+            !is_write_error(kind) && vocabulary.given_faults.can_aim_at_functions(kind)
+        });
         Ok(search)
     }
 }

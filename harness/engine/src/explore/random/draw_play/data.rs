@@ -1,5 +1,8 @@
-//! Varies a run of lanes in a search of data: its rate, its size, its procedures, and the functions at which its faults come.
+//! Draws the runs of lanes in a search of data. They take turns at four aims, and vary the rate, the size and the procedures.
 
+use std::collections::BTreeSet;
+
+use harness_workloads::workload::stream;
 use rand::{Rng, seq::IndexedRandom as _};
 
 use super::PlayDrawing;
@@ -7,49 +10,136 @@ use crate::explore::{
     random::{
         episode::Victim,
         load_functions::LoadFunctions,
-        play::Move,
-        weights::{Weights, draw_weighted},
+        play::{HIGHEST_RATE, Move, Play},
+        weights::Weights,
     },
-    vocabulary::{PARTITION, WIPE, fault_of, is_write_error},
+    vocabulary::{PARTITION, WIPE, acts_on_thread, fault_of},
 };
 
-/// Operations per second. The last is more than most clients manage, so requests queue up and the log grows quickly.
-const RATE_WEIGHTS: &Weights<u32> = &[(60, 3), (200, 3), (2000, 1)];
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Aim {
+    /// Many short faults, each at another function that the load enters.
+    Functions,
+    /// One member is cut off under the highest load, until it needs a snapshot to catch up.
+    Lag,
+    /// A further fault that the product promises to survive on one member.
+    Promise,
+    /// Faults on a schedule, as in any search. Such a run also replaces one whose aim does not fit the product.
+    Usual,
+}
+
+const TURNS: [Aim; 7] = [
+    Aim::Functions,
+    Aim::Usual,
+    Aim::Lag,
+    Aim::Functions,
+    Aim::Promise,
+    Aim::Functions,
+    Aim::Functions,
+];
+
+/// At so many operations a second, a member nearly always has writes that it has not yet flushed.
+const BUSY_RATE: u32 = 80;
+pub(super) const RATE_WEIGHTS: &Weights<u32> = &[(BUSY_RATE, 3), (200, 1)];
 /// Small clusters cost less, and each of their members does a larger part of the work.
 const CHANCE_OF_SMALL_CLUSTER: f64 = 0.85;
 /// The product's procedures rewrite its files, so most runs have them.
 const CHANCE_OF_PROCEDURES: f64 = 0.7;
-/// Such a fault has the whole run to itself.
-const CHANCE_OF_FAULT_ON_ONE_MEMBER: f64 = 0.15;
-const CHANCE_OF_FUNCTIONS: f64 = 0.6;
-/// So many members each get a function of their own, since a search has far more functions than runs.
-const AIMED_MEMBERS_MAX: usize = 3;
-/// A crash or a delay has done its harm at once, so it is short and comes often.
-const AIMED_DURATION_S: u64 = 1;
+const FUNCTIONS_PER_RUN: usize = 20;
+/// A fault on a timer sometimes meets a function by itself, but it never holds one thread back.
+const CHANCE_OF_DELAY: f64 = 0.75;
+const CHANCE_OF_CRASH_IN_DELAY: f64 = 0.65;
+const LAG_DURATION_S: u64 = 50;
 /// Long enough for the member to start, and to take part in elections.
-const ON_ONE_MEMBER_DURATION_S: u64 = 7;
+const PROMISE_DURATION_S: u64 = 7;
 
 impl PlayDrawing<'_> {
-    pub(super) fn vary_load_and_cluster(&mut self) {
-        self.play.rate = Some(draw_weighted(RATE_WEIGHTS, self.rng));
-        if self.chance(CHANCE_OF_SMALL_CLUSTER) {
-            let mut sizes = self.vocabulary.small_clusters();
-            let given = &self.vocabulary.given_faults.kinds;
-            sizes.retain(|size| *size > 1 || !given.iter().any(|kind| needs_peers(kind)));
-            self.play.nodes = sizes.choose_weighted(self.rng, |size| *size).ok().copied();
+    pub(super) fn lanes_of_data(mut self, turn: usize, functions: &mut LoadFunctions) -> Play {
+        let aim = match self.fault_kinds.is_empty() {
+            true => Aim::Functions,
+            false => TURNS[turn % TURNS.len()],
+        };
+        // A stream shows the place of each write in each member's copy, so it notices the most.
+        let workloads = &self.vocabulary.workloads;
+        let workload = match workloads.contains(&stream::DESCRIPTOR.name) {
+            true => stream::DESCRIPTOR.name,
+            false => workloads[turn % workloads.len()],
+        };
+        let undrawn = (self.play.clone(), self.fault_kinds.clone());
+        self.draw_cluster(Some(workload), false);
+        self.play.nodes = self
+            .vocabulary
+            .small_clusters()
+            .pop()
+            .filter(|size| *size > 1);
+        self.play.rate = Some(BUSY_RATE);
+        match aim {
+            Aim::Functions if !self.vocabulary.data.at_functions.is_empty() => {
+                self.add_all_variations();
+                self.add_procedures();
+                if functions.begin_to_learn(workload) {
+                    return self.finish();
+                }
+                self.draw_small_cluster();
+                self.add_faults_at_functions(workload, functions);
+            }
+            Aim::Lag if self.offers(PARTITION) => {
+                self.add_all_variations();
+                self.play.rate = Some(HIGHEST_RATE);
+                self.add_lane_on_one_member(PARTITION, LAG_DURATION_S);
+            }
+            Aim::Promise => {
+                if let Some(kind) = self
+                    .permitted(&self.vocabulary.data.on_one_member)
+                    .choose(self.rng)
+                {
+                    self.add_lane_on_one_member(kind, PROMISE_DURATION_S);
+                }
+            }
+            _ => {}
         }
+        if self.play.moves.is_empty() {
+            (self.play, self.fault_kinds) = undrawn;
+            return self.usual_lanes(turn);
+        }
+        self.finish()
+    }
+
+    pub(super) fn vary_cluster(&mut self) {
+        if self.chance(CHANCE_OF_SMALL_CLUSTER) {
+            self.draw_small_cluster();
+        }
+        if self.chance(CHANCE_OF_PROCEDURES) {
+            self.add_procedures();
+        }
+    }
+
+    fn draw_small_cluster(&mut self) {
+        let mut sizes = self.vocabulary.small_clusters();
+        let given = &self.vocabulary.given_faults.kinds;
+        sizes.retain(|size| *size > 1 || !given.iter().any(|kind| needs_peers(kind)));
+        self.play.nodes = sizes.choose(self.rng).copied();
         if self.members() == 1 {
             self.fault_kinds.retain(|kind| !needs_peers(kind));
         }
-        if self.chance(CHANCE_OF_PROCEDURES) {
-            let workload = self.play.workload.as_deref().unwrap_or_default();
-            let procedures = self
-                .vocabulary
-                .offer
-                .search_scope
-                .procedures_beside(workload);
-            self.play.procedures = procedures.into_iter().map(str::to_owned).collect();
-        }
+    }
+
+    fn add_procedures(&mut self) {
+        let workload = self.play.workload.as_deref().unwrap_or_default();
+        let procedures = self
+            .vocabulary
+            .offer
+            .search_scope
+            .procedures_beside(workload);
+        self.play.procedures = procedures.into_iter().map(str::to_owned).collect();
+    }
+
+    /// Each variation may make the product enter further functions, such as those of snapshots. Of those that set the same option, the first counts.
+    fn add_all_variations(&mut self) {
+        let mut varied = BTreeSet::new();
+        let fitting = self.vocabulary.variations.iter();
+        let fitting = fitting.filter(|it| it.options.keys().all(|name| varied.insert(name)));
+        self.play.variations = fitting.map(|it| it.label.clone()).collect();
     }
 
     fn members(&self) -> usize {
@@ -69,48 +159,48 @@ impl PlayDrawing<'_> {
         kinds
     }
 
-    /// Returns whether it has added one.
-    pub(super) fn add_lane_on_one_member(&mut self) -> bool {
-        let kinds = self.permitted(&self.vocabulary.data.on_one_member);
+    fn add_lane_on_one_member(&mut self, kind: &str, duration_s: u64) {
         let members = self.members();
-        if let Some(kind) = kinds.choose(self.rng)
-            && members > 1
-            && self.chance(CHANCE_OF_FAULT_ON_ONE_MEMBER)
-        {
+        if members > 1 {
             self.play.moves.push(Move::Lane {
-                kind: kind.clone(),
+                kind: kind.to_owned(),
                 target: Some(Victim::Node(self.rng.random_range(0..members))),
-                duration_s: ON_ONE_MEMBER_DURATION_S,
-                function: None,
+                duration_s,
             });
         }
-        !self.play.moves.is_empty()
     }
 
-    /// Returns whether it has added any.
-    pub(super) fn add_lanes_at_functions(&mut self, functions: &mut LoadFunctions) -> bool {
-        if !self.fault_kinds.is_empty() && !self.chance(CHANCE_OF_FUNCTIONS) {
-            return false;
-        }
-        let mut kinds = self.permitted(&self.vocabulary.data.at_functions);
-        kinds.retain(|kind| !is_write_error(kind));
-        // One kind for all members, so that a failure says which kind has caused it.
-        let Some(kind) = kinds.choose(self.rng) else {
-            return false;
-        };
+    fn add_faults_at_functions(&mut self, workload: &str, functions: &mut LoadFunctions) {
+        let kinds = self.permitted(&self.vocabulary.data.at_functions);
+        let delay = kinds.iter().find(|kind| acts_on_thread(kind));
+        // A run has one kind of crash, so that a failure says which kind has caused it.
+        self.fault_kinds.retain(|kind| kinds.contains(kind));
+        let crash = self.draw_fault_kind(&[]);
+        // The crash in a delay has the target of that delay, which must not overrule the user's.
+        let may_combine = self.vocabulary.given_faults.with_target.is_empty();
         let server = self.vocabulary.offer.capabilities.process(None);
         let hosts = (0..self.members()).filter(|node| server.iter().all(|it| it.runs_on(*node)));
-        for node in hosts.take(AIMED_MEMBERS_MAX) {
-            if let Some(function) = functions.draw(&self.play, self.rng) {
-                self.play.moves.push(Move::Lane {
-                    kind: kind.clone(),
-                    target: Some(Victim::Node(node)),
-                    duration_s: AIMED_DURATION_S,
-                    function: Some(function),
-                });
-            }
+        for node in hosts.cycle().take(FUNCTIONS_PER_RUN) {
+            let (kind, crash) = match (delay, &crash) {
+                (Some(delay), _) if crash.is_none() || self.chance(CHANCE_OF_DELAY) => (
+                    delay,
+                    crash
+                        .clone()
+                        .filter(|_| may_combine && self.chance(CHANCE_OF_CRASH_IN_DELAY)),
+                ),
+                (_, Some(crash)) => (crash, None),
+                _ => return,
+            };
+            let Some(function) = functions.draw(workload, self.rng) else {
+                return;
+            };
+            self.play.moves.push(Move::AtFunction {
+                kind: kind.clone(),
+                target: Victim::Node(node),
+                function,
+                crash,
+            });
         }
-        !self.play.moves.is_empty()
     }
 }
 

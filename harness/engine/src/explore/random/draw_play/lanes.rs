@@ -4,7 +4,7 @@
 
 use harness_workloads::workload::{instances, set};
 
-use super::{PlayDrawing, PlayStyle};
+use super::{PlayDrawing, PlayStyle, data::RATE_WEIGHTS};
 use crate::explore::{
     random::{
         episode::Victim,
@@ -29,28 +29,32 @@ const DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 2), (7, 2), (18, 1)];
 const WRITE_ERROR_DURATION_WEIGHTS_S: &Weights<u64> = &[(2, 1), (7, 1)];
 
 impl PlayDrawing<'_> {
-    /// `turn` counts the earlier runs of lanes. The data workloads take turns, and each workload has joins and
-    /// removals in every second of its turns, or every fifth in a search of data. There, after the first round, every
-    /// second turn goes to a workload that has functions of its own.
-    /// A search with holdings has only their workload.
-    pub fn lanes(mut self, turn: usize, functions: &mut LoadFunctions) -> Play {
+    /// `turn` counts the earlier runs of lanes.
+    pub fn lanes(self, turn: usize, functions: &mut LoadFunctions) -> Play {
+        if !self.vocabulary.data.is_wanted {
+            return self.usual_lanes(turn);
+        }
+        self.lanes_of_data(turn, functions)
+    }
+
+    /// The data workloads take turns, and each has joins and removals in every second of its turns, or every fourth in a
+    /// search of data. A search with holdings has only their workload.
+    pub(super) fn usual_lanes(mut self, turn: usize) -> Play {
         let workloads = match self.vocabulary.offer.has_holdings {
             true => &[instances::DESCRIPTOR.name][..],
             false => &self.vocabulary.workloads,
         };
         let turns_per_round = workloads.len().max(1);
         let (round, position) = (turn / turns_per_round, turn % turns_per_round);
-        let mut workload = workloads.get(position).copied();
-        if self.vocabulary.data.is_wanted && round > 0 && (round + position) % 2 == 1 {
-            workload = functions.draw_workload(workloads, self.rng).or(workload);
-        }
-        let turns_per_change = if self.vocabulary.data.is_wanted { 5 } else { 2 };
+        let workload = workloads.get(position).copied();
+        let turns_per_change = if self.vocabulary.data.is_wanted { 4 } else { 2 };
         let wants_changes = (round + position) % turns_per_change == 1;
         self.draw_specials(PlayStyle::Mixed);
         // Only the workload that changes the membership does procedures.
         self.specials.upgrades &= wants_changes;
         self.draw_cluster(workload, wants_changes);
         self.play.rate = Some(match workload {
+            _ if self.vocabulary.data.is_wanted => draw_weighted(RATE_WEIGHTS, self.rng),
             Some(name) if name == set::DESCRIPTOR.name => RATE_OF_SET,
             Some(name) if name == instances::DESCRIPTOR.name => RATE_OF_INSTANCES,
             _ => RATE_OF_OTHER_WORKLOADS,
@@ -63,10 +67,7 @@ impl PlayDrawing<'_> {
 
         let write_error = self.specials.write_error.clone();
         if self.vocabulary.data.is_wanted && !self.play.has_changes && write_error.is_none() {
-            self.vary_load_and_cluster();
-            if self.add_lane_on_one_member() || self.add_lanes_at_functions(functions) {
-                return self.finish();
-            }
+            self.vary_cluster();
         }
         if let Some(first) = write_error.or_else(|| self.draw_fault_kind(&[])) {
             self.add_lane(&first);
@@ -98,7 +99,6 @@ impl PlayDrawing<'_> {
             kind,
             target,
             duration_s,
-            function: None,
         });
     }
 

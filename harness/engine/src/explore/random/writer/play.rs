@@ -5,19 +5,21 @@
 use harness_workloads::scenario::{Pick, ScenarioFile, WrittenStep};
 use serde_json::json;
 
+mod functions;
+
 use super::{
     BRIEF_DEADLINE, LEADER_VARIABLE, READ, ROLE_CHANGE_DEADLINE, ScenarioWriter, WRITE, name_of,
 };
 use crate::{
     explore::{
         random::{
-            episode::{Cue, Victim},
+            episode::Victim,
             play::{ALL_FILES, FaultSlot, Move, Play, ends_stall},
             request::Request,
         },
         vocabulary::{
-            KILL, PARTITION, STALL, Vocabulary, acts_on_thread, is_power_cut, is_writable,
-            is_write_error, storage_option,
+            KILL, PARTITION, STALL, Vocabulary, acts_on_thread, is_power_cut, is_write_error,
+            storage_option,
         },
     },
     steps::{step, with_any_outcome},
@@ -46,11 +48,12 @@ const FRAMING_WRITES: usize = 2;
 const LANE_START: &str = "2s..5s";
 /// The time between two faults of a lane, in which the cluster can recover.
 const LANE_INTERVAL: &str = "4s";
-/// The same for a lane at a function, which also waits for the next entry.
-const AIMED_LANE_INTERVAL: &str = "1s..3s";
 /// The time from the end of a lane's write errors to the restart, and how long the restart keeps the nodes down.
 const LANE_RESTART_DELAY: &str = "1s..2s";
 const LANE_RESTART_DURATION: &str = "1s";
+
+/// Only a run of faults at functions has more, and its title counts them.
+const FAULTS_IN_TITLE_MAX: usize = 3;
 
 /// How long a step looks for the leader.
 #[derive(Clone, Copy)]
@@ -106,8 +109,12 @@ impl Play {
             }
             parts.extend(self.nodes.map(|count| format!("cluster of {count}")));
             parts.extend(self.procedures.clone());
-            for lane in &self.moves {
-                parts.push(moves.add_move(lane)?);
+            let faults = self.moves.iter().map(|fault| moves.add_move(fault));
+            match faults.collect::<Option<Vec<String>>>()? {
+                many if many.len() > FAULTS_IN_TITLE_MAX => {
+                    parts.push(format!("{} faults at functions", many.len()))
+                }
+                few => parts.extend(few),
             }
             "lanes"
         } else {
@@ -201,16 +208,13 @@ impl PlayWriter<'_> {
                 kind,
                 target,
                 duration_s,
+            } => self.add_lane(kind, *target, *duration_s),
+            Move::AtFunction {
+                kind,
+                target,
                 function,
-            } => {
-                let description = self.add_lane(kind, *target, *duration_s)?;
-                match function {
-                    Some(name) => self
-                        .aim_last_lane(name)
-                        .map(|short| format!("{description} at {short}")),
-                    None => Some(description),
-                }
-            }
+                crash,
+            } => self.add_fault_at_function(kind, *target, function, crash.as_deref()),
         }
     }
 
@@ -304,15 +308,6 @@ impl PlayWriter<'_> {
             self.add_restart_after_lane(victim);
         }
         Some(format!("{kind}:{target} for {duration_s} s"))
-    }
-
-    /// Lets each fault of the lane that was added last wait for the function. Returns the function's short name.
-    fn aim_last_lane(&mut self, function: &str) -> Option<String> {
-        let lane = self.writer.file.lanes.last_mut()?;
-        lane["trigger"] = json!(format!("fn={function}"));
-        lane["interval"] = json!(AIMED_LANE_INTERVAL);
-        is_writable(&Cue::Entry(function.to_owned(), 1))
-            .then(|| harness_report::text::function(function))
     }
 
     /// Limits the lane that was added last to one fault, and adds a lane that restarts its target afterwards.

@@ -293,18 +293,23 @@ impl GivenFaults {
                 Move::Stall { target, .. } => {
                     *target = self.draw_for_play(STALL, rng).unwrap_or(*target);
                 }
-                Move::Lane {
-                    kind,
-                    target,
-                    function,
-                    ..
-                } => {
+                Move::Lane { kind, target, .. } => {
                     *target = self.draw_for_play(kind, rng).or(*target);
-                    function.take_if(|_| !target.is_some_and(can_have_crash_point));
+                }
+                Move::AtFunction { kind, target, .. } => {
+                    *target = self.draw_for_play(kind, rng).unwrap_or(*target);
                 }
                 Move::Heal(_) | Move::Request(_) | Move::Outlast(_) => {}
             }
         }
+    }
+
+    /// Whether each target that a play may get for this kind can wait at a function.
+    pub fn can_aim_at_functions(&self, kind: &str) -> bool {
+        self.targets_of(kind).iter().all(|target| match target {
+            GivenTarget::Fixed(fixed) => can_have_crash_point(*fixed),
+            _ => true,
+        })
     }
 
     /// The kind as `--nemesis` has it: once with each given target, and alone if the search may choose.
