@@ -519,6 +519,11 @@ known:
     words: "sql-errors: sql-misuse"
     version: libdqlite0 1.11
     needs: { operations: [{ f: add, error: "^tour-[a-z]+: CREATE TABLE t .* table t already exists" }] }
+  # The sockets to other members are made without SOCK_CLOEXEC. Fixed in 7d81bb6f.
+  - title: A child of the daemon inherits its connections
+    link: https://github.com/canonical/dqlite/commit/7d81bb6f
+    ids: { 805e7d1a: "dqlite requests: start-child fails" }
+    version: libdqlite0 1.11
   # It copies from no page. Fixed in 7bcb2be4.
   - title: A read past the end of the database file kills the leader
     link: https://github.com/canonical/dqlite/commit/7bcb2be4
