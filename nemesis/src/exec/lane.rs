@@ -69,6 +69,8 @@ pub(super) struct Runner {
     stopped: Option<String>,
     /// Whether the trigger of any of its faults has fired.
     fired: bool,
+    /// Whether the run counts even if none does.
+    pub is_optional: bool,
     outcome: PlanOutcome,
     /// Holds the caller of a fault on demand, as a trigger holds an operation.
     pub caller: Option<OperationHold>,
@@ -95,6 +97,7 @@ impl Runner {
             steps: context.steps.subscribe(),
             stopped: None,
             fired: false,
+            is_optional: false,
             outcome: PlanOutcome::default(),
             caller: None,
         }
@@ -116,7 +119,7 @@ impl Runner {
             self.steps = self.context.steps.subscribe();
         }
         // Record once per lane that none of its triggers fired.
-        if let Some(planned) = last_waiting
+        if let Some(planned) = last_waiting.filter(|_| !self.is_optional)
             && let Some(why) = self.never_fired(planned)
         {
             match self.context.record_intent(planned, None).await {

@@ -32,9 +32,20 @@ pub struct StartedFault {
 impl Executor {
     /// Starts a fault like one of those given to [`Executor::prepare_with`].
     pub fn start(&self, planned: Planned) -> StartedFault {
+        self.start_lane(planned, false)
+    }
+
+    /// The same for a fault whose trigger need not fire. Some other fault of its kind must then take effect.
+    pub fn start_optional(&self, planned: Planned) -> StartedFault {
+        self.start_lane(planned, true)
+    }
+
+    fn start_lane(&self, planned: Planned, is_optional: bool) -> StartedFault {
         let (end, ended) = watch::channel(false);
         let (hold, ready) = OperationHold::new();
         let mut runner = Runner::new(&self.context, Instant::now(), ended);
+        // The ledger has a crash point that was armed in any case, but no other trigger that has not fired.
+        runner.is_optional = is_optional && planned.entry().is_some() && planned.phase().is_none();
         match planned.phase() {
             // The subscription holds the operation itself back, where that is needed.
             Some(_) => self.context.listen_early(&planned),

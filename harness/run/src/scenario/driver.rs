@@ -390,8 +390,11 @@ impl<'a> StepDriver<'a> {
             .duration_ms
             .map_or(UNTIL_HEALED_MS, |range| self.draw_ms(number, range));
         let id = FIRST_FAULT + number;
-        let mut started =
-            executor.start(Planned::on_demand(self.seed, id, &lane, on_ms, nodes.len()));
+        let planned = Planned::on_demand(self.seed, id, &lane, on_ms, nodes.len());
+        let mut started = match fault.optional {
+            true => executor.start_optional(planned),
+            false => executor.start(planned),
+        };
         if let Some(required) = self.required.get_mut(step.field.as_str()) {
             required.planned.push(id);
         }

@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// Increment when the layout changes, or the agent's part in it.
-pub const LAYOUT_VERSION: u32 = 2;
+pub const LAYOUT_VERSION: u32 = 3;
 const STEP_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 /// Even an empty file takes about this much, so the limit on the size also bounds their number.
 const ENTRY_BYTES: u64 = 4096;
