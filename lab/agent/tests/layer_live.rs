@@ -283,6 +283,20 @@ fn unsynced_mapped_pages_are_lost() {
     assert_eq!((bytes[0], bytes[4096]), (2, 1));
 }
 
+#[test]
+fn a_kill_during_a_stall_leaves_no_error_on_a_mapped_file() {
+    let layer = Layer::new();
+    put(&layer.file("f"), 0, &[1; 8192]);
+    layer.control("stall f");
+    let script = "import mmap, os; page = mmap.mmap(os.open('f', os.O_RDWR), 0); page[0] = 2; os.kill(os.getpid(), 9)";
+    let mut writer = Command::new("python3");
+    writer.args(["-c", script]).current_dir(layer.folder());
+    assert_eq!(writer.status().unwrap().code(), None);
+    layer.control("pass");
+    sync(&layer.file("f"));
+    assert_eq!(fs::read(layer.file("f")).unwrap()[0], 2);
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Write(usize, usize, usize, u8, bool),

@@ -28,7 +28,8 @@ use super::{
     table::{FuseHandle, Inode},
     undo::{OldBytes, Undo},
     wire::{
-        FSYNC_DATA_ONLY, FuseReply, FuseRequest, OPEN_DSYNC, WRITE_KILL_SUIDGID, WRITE_MAX_BYTES,
+        FSYNC_DATA_ONLY, FuseReply, FuseRequest, OPEN_DSYNC, WRITE_CACHE, WRITE_KILL_SUIDGID,
+        WRITE_MAX_BYTES,
     },
 };
 
@@ -129,7 +130,11 @@ impl Layer {
             return Err(Errno::ISDIR);
         };
         let synchronous = flags & OPEN_DSYNC != 0;
-        self.stall.wait(request.pid, || inode.name(&self.folder))?;
+        let waited = self.stall.wait(request.pid, || inode.name(&self.folder));
+        // A mapped page outlives a killed process. If it were dropped, the next sync of any process would fail.
+        if how & WRITE_CACHE == 0 {
+            waited?;
+        }
         self.gate.pass(IoKind::Write, inode.ours)?;
         if how & WRITE_KILL_SUIDGID != 0 {
             self.clear_setid_bits(request.node)?;

@@ -38,6 +38,8 @@ const BACKGROUND_MAX: u16 = 64;
 /// each path. Names change beneath the layer only in a power cut, which invalidates them.
 const REMEMBERED_S: u64 = 10;
 
+/// Write flag: the kernel writes back a page of a mapping.
+pub const WRITE_CACHE: u32 = 1;
 /// Write flag: clear setuid and setgid.
 pub const WRITE_KILL_SUIDGID: u32 = 1 << 2;
 /// Open flag for synchronous writes, also set by `O_SYNC`. Rustix's `DSYNC` has both bits, so it is not used.
