@@ -23,6 +23,8 @@ const IDLE_TO_ADD: f64 = 0.15;
 /// A lab is withheld if on average more threads than this were ready to run, for each processor. A thread then waits for
 /// a few time slices, some ten milliseconds, which is still far below the product's timers.
 const READY_TO_WITHHOLD: f64 = 3.0;
+/// A program under `nice` keeps its share if it is in another session or cgroup. With more ready threads, it is not yielding.
+const READY_BESIDE_NICE_MAX: f64 = READY_TO_WITHHOLD + 2.0;
 /// A lab is added only while this much memory is available, which is several times what five nodes take.
 const FREE_TO_ADD_BYTES: u64 = 2 << 30;
 /// The positions of `idle` and `iowait` among the times of the line `cpu`.
@@ -126,7 +128,7 @@ impl JobLimit {
         let ready: u64 = samples.iter().map(|sample| sample.ready_threads).sum();
         let ready_each = ready as f64 / (samples.len() * sample.processors.max(1)) as f64;
         let mut wanted = self.jobs;
-        if idle_share > IDLE_TO_ADD {
+        if idle_share > IDLE_TO_ADD && ready_each <= READY_BESIDE_NICE_MAX {
             let has_memory = free_bytes().is_some_and(|bytes| bytes >= FREE_TO_ADD_BYTES);
             if running >= self.jobs && has_memory {
                 wanted += 1;
@@ -173,6 +175,8 @@ mod tests {
             (40, 1, 4, 5),
             (5, 4, 5, 5),
             (0, 20, 5, 4),
+            // The time under `nice` is not to be had.
+            (40, 20, 5, 4),
             // A lab is being withheld already.
             (0, 20, 6, 5),
         ] {
