@@ -12,6 +12,8 @@ settings:
   # The log is then written once a second, so only the other members have the newest commits.
   - set: {flush-log: 0}
     survives: {kill: false, lose-writes: false, power-cut: false}
+# A member that stops leaves the quorum. If the last ones do while another is cut off, all wait for an operator.
+survives: {stop: false}
 # Of two members, neither has a quorum without the other.
 fewest-members: 3
 lists:
