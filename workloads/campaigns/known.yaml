@@ -678,6 +678,16 @@ known:
   - title: An etcd member panics if it is asked for its status just after its removal
     link: https://github.com/etcd-io/etcd/issues/21966
     ids: { ea0c91ec: "etcd logs: fatal panic: failed to find local ID in cluster members" }
+  - title: An etcd member that removes itself can stop before it answers
+    ids: { 3765ee1c: "etcd requests: remove fails" }
+    needs: { operations: [{ f: remove, error: "etcdserver: server stopped" }], log: has been permanently removed }
+  - title: With its default sync interval, power cuts leave a stream of NATS without a leader
+    ids: { 58367f06: "nats service: no-write" }
+    needs:
+      options: { set: sync-interval=2m }
+      fault: [lose-writes, power-cut]
+      log: catchup aborted, no leader for stream
+      within: 1m
   - title: With its default sync interval, NATS loses acknowledged messages in a power cut
     link: https://github.com/nats-io/nats-server/issues/7564
     ids: { c47b0916: "nats set-full: lost", ba929449: "nats stream: lost", 255e46bf: "nats availability: data-gone" }
