@@ -681,6 +681,9 @@ known:
   - title: An etcd member that removes itself can stop before it answers
     ids: { 3765ee1c: "etcd requests: remove fails" }
     needs: { operations: [{ f: remove, error: "etcdserver: server stopped" }], log: has been permanently removed }
+  - title: Galera loses its quorum if one member comes and goes during a change of view
+    ids: { c4675215: "galera service: no-write" }
+    needs: { fault: partition, log: no install message received }
   - title: With its default sync interval, power cuts leave a stream of NATS without a leader
     ids: { 58367f06: "nats service: no-write" }
     needs:
