@@ -134,6 +134,7 @@ fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
                 "revisions",
                 "service",
                 "sql-errors",
+                "stream",
                 "wrong-requests",
             ];
             if !has_newer_kind && !newer_checkers.contains(&old.checker.as_str()) {
