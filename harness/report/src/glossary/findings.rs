@@ -34,7 +34,7 @@ findings! {
     "commit-order-cycle", ["weak-isolation"], "The reads force each of several transactions to commit before another, in a cycle.";
     "diverged", ["stream"], "Two operations were told of different entries at one position of a stream.";
     "skipped", ["stream"], "A reader got an entry of a stream without the one before it.";
-    "read-went-back", ["stream"], "A reader got an entry or a notice for a position that it had passed.";
+    "read-went-back", ["stream"], "A reader got an entry for a position that it had passed.";
     "send-went-back", ["stream"], "A send got an earlier position than one that came before it.";
     "progress-went-back", ["stream"], "A notice of progress named a position before the one that the reader had reached or asked for.";
     "false-progress", ["stream"], "A reader was told that it had all entries up to a position, although it lacked one.";

@@ -100,6 +100,10 @@ fn lanes_vary_sizes_settings_and_procedures_and_aim_at_functions_that_ran() {
         6
     );
     for play in &plays {
+        assert!(
+            !play.aims_at_functions() || !play.procedures.is_empty(),
+            "{play:?}"
+        );
         let compacts = play.procedures.contains(&"compact".to_owned());
         assert!(
             !compacts || play.workload.as_deref() != Some("stream"),
