@@ -47,6 +47,16 @@ fn files_of_checks() -> io::Result<Vec<String>> {
     Ok(files)
 }
 
+/// The notes on the API of each system that has such a file.
+fn files_of_apis() -> io::Result<Vec<String>> {
+    let files = names_in(SYSTEMS)?
+        .into_iter()
+        .map(|system| format!("{system}/api.yaml"));
+    Ok(files
+        .filter(|file| Path::new(SYSTEMS).join(file).is_file())
+        .collect())
+}
+
 /// Writes a table of these files in the folder `top`, each with its contents.
 fn write_table(table: &str, top: &str, files: &[String]) -> io::Result<()> {
     let entries = files.iter().map(|file| {
@@ -61,5 +71,6 @@ fn main() -> io::Result<()> {
     println!("cargo:rerun-if-changed={SYSTEMS}");
     println!("cargo:rerun-if-changed={CHECKS}");
     write_table("systems.rs", SYSTEMS, &files_of_systems()?)?;
+    write_table("api.rs", SYSTEMS, &files_of_apis()?)?;
     write_table("checks.rs", ".", &files_of_checks()?)
 }

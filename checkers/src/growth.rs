@@ -78,7 +78,10 @@ impl Checker for Growth {
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
-        if Measurements::of(input.meta).first_holdings.is_some() {
+        let makes_objects = OperationKinds::of(input.meta)
+            .get(crate::api::call::WRITE)
+            .is_some();
+        if makes_objects || Measurements::of(input.meta).first_holdings.is_some() {
             let why = "a daemon needs memory and descriptors for each instance that it holds";
             return CheckResult::new(NAME, Verdict::NotApplicable, why);
         }

@@ -37,6 +37,7 @@ impl RunPart {
             ]),
             Self::Ledger => is_one_of(&[
                 raft::NAME,
+                crate::api::NAME,
                 crate::service::NAME,
                 membership::NAME,
                 membership::wrong::NAME,
@@ -56,6 +57,7 @@ impl RunPart {
                 membership::NAME,
                 availability::CHECKER.name,
                 final_reads::NAME,
+                crate::api::NAME,
                 crate::lost_writes::NAME,
                 crate::requests::NAME,
                 crate::service::NAME,

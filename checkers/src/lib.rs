@@ -9,6 +9,8 @@
 //! Each checker has one [descriptor] in [`CHECKERS`]. [`registry`] finds them by name, [`verify`] checks
 //! their witnesses independently, [`selftest`] tries them on planted bugs, and [`generate`] makes histories.
 
+#[doc(hidden)]
+pub mod api;
 pub mod availability;
 pub mod bank;
 pub mod causal_reverse;
@@ -97,4 +99,5 @@ const ALL: &[descriptor::CheckerInfo] = &[
     membership::spread::CHECKER,
     membership::wrong::CHECKER,
     holdings::CHECKER,
+    api::CHECKER,
 ];

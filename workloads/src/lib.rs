@@ -1,6 +1,8 @@
 //! Systems under test, and the workloads that run on them.
 
 #[doc(hidden)]
+pub mod api;
+#[doc(hidden)]
 pub mod check;
 pub mod client;
 pub mod holdings;

@@ -61,7 +61,7 @@ const FOREVER: u64 = u64::MAX;
 
 /// Why a request was not judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Hindrance {
+pub(crate) enum Hindrance {
     NotValid,
     ExpectedToFail,
     Damage,
@@ -111,7 +111,7 @@ struct DownTime<'a> {
     until_ns: u64,
 }
 
-pub(super) struct Conditions<'a> {
+pub(crate) struct Conditions<'a> {
     meta: &'a Meta,
     changes: &'a [ChangeRequest<'a>],
     recovery_ns: u64,

@@ -23,12 +23,12 @@
 
 mod assertions;
 mod changes;
-mod conditions;
+pub(crate) mod conditions;
 mod data;
 mod effects;
 mod hooks;
 mod planted;
-mod request;
+pub(crate) mod request;
 mod starts;
 mod stops;
 #[cfg(test)]

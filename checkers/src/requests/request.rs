@@ -23,7 +23,7 @@ const NOT_OFFERED: &str = "not-offered";
 
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Action {
+pub(crate) enum Action {
     Join,
     /// A join that is made to fail, or that leaves out the wipe. It need not succeed, and may leave remains.
     HinderedJoin,
@@ -39,7 +39,7 @@ pub(super) enum Action {
     },
 }
 
-pub(super) struct ChangeRequest<'a> {
+pub(crate) struct ChangeRequest<'a> {
     /// As in the rules and in signatures.
     pub name: String,
     pub action: Action,
@@ -95,7 +95,7 @@ impl ChangeRequest<'_> {
 }
 
 /// The changes that reached the system, in the order of their starts.
-pub(super) fn changes<'a>(
+pub(crate) fn changes<'a>(
     input: &CheckInput<'a>,
     kinds: &OperationKinds,
 ) -> Vec<ChangeRequest<'a>> {

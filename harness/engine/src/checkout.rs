@@ -23,7 +23,7 @@ use harness_lab::{
     image::{Suite, source::CheckoutSnapshot},
     inventory,
 };
-use harness_workloads::{check, systems};
+use harness_workloads::{api, check, systems};
 
 pub use self::build::CheckoutBuilder;
 use self::settings::{BuildChoice, BuildSettings};
@@ -151,7 +151,9 @@ pub(crate) fn resolve(request: &RunRequest) -> Result<ResolvedRequest, Failure> 
         }
     }
     if let Some(settings) = &settings {
-        merged = merged.with_checks_of(&settings.folder)?;
+        merged = merged
+            .with_checks_of(&settings.folder)?
+            .with_api_of(&settings.folder)?;
     }
     let MergedRequest { request, options } = merged;
     let checkout = settings.map(|settings| Checkout {
@@ -192,6 +194,19 @@ impl MergedRequest {
         let others = given.into_iter().filter(|folder| *folder != own);
         let all = BuildPaths::from_iter([own.clone()].into_iter().chain(others));
         self.with(CHECKS, &all.to_string())
+    }
+
+    /// Adds the checkout's description or notes. They replace a file of another machine, which a finding may name.
+    fn with_api_of(self, checkout: &Path) -> Result<Self, Failure> {
+        let values = &self.options.values;
+        let is_given = self.request.options.contains_key(api::OPTION)
+            || values
+                .text(api::OPTION)
+                .is_some_and(|file| Path::new(file).exists());
+        match api::file_in_checkout(systems::given(system_name(values))?, checkout) {
+            Some(file) if !is_given => self.with(api::OPTION, &file.to_string_lossy()),
+            _ => Ok(self),
+        }
     }
 
     fn build_settings(&self) -> Result<Option<BuildSettings>, Failure> {

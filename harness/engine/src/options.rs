@@ -17,6 +17,7 @@ use harness_lab::provider::LabSpec;
 use harness_nemesis::exec::MIN_LEASE;
 use harness_run::conduct::SingleStart;
 use harness_workloads::{
+    api,
     systems::{Configured, SystemDescriptor, offer::SystemOffer},
     workload::{
         self, Workload, WorkloadDescriptor,
@@ -222,6 +223,17 @@ impl RunConfig {
         }))
     }
 
+    /// Whether the system offers the workload `api`, and has a description for it. Fails on a mistake in that.
+    pub(crate) fn has_description(&self) -> Result<bool, OptionError> {
+        let given = self.values.text(api::OPTION);
+        if given.is_none() && api::notes_of(self.system).is_none() {
+            return Ok(false);
+        }
+        let model =
+            api::model_of(self.system, given).map_err(|why| OptionError::new(api::OPTION, why))?;
+        Ok(model.has_description())
+    }
+
     /// Whether the run takes `--sql`, `--ballast` and the steps that send special SQL.
     pub(crate) fn has_sql(&self) -> bool {
         sql::has_sql(&self.configured, &self.workload)
@@ -328,6 +340,9 @@ fn configure_workload(
     {
         change::require_holdings(values)?;
         rate = on_holdings.rate;
+    }
+    if let Some(on_api) = data_workload.filter(|it| it.is_api()) {
+        rate = on_api.rate;
     }
     values.set_default("rate", rate);
     values.set_defaults(chosen.options);

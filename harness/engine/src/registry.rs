@@ -168,7 +168,7 @@ impl Registry {
 }
 
 /// A program may be older than these built-in checkers, so it may use their names.
-const NEWER_CHECKERS: [&str; 4] = ["holdings", "stream", "revisions", "digests"];
+const NEWER_CHECKERS: [&str; 5] = ["api", "holdings", "stream", "revisions", "digests"];
 
 /// A name becomes part of flags and of the names of folders.
 fn require_free<T>(kind: &str, name: &str, value: &T, holder: Option<&T>) -> Result<(), Failure> {

@@ -30,6 +30,7 @@ use crate::{
     secrets::ConfigurationFiles,
 };
 
+mod api_checks;
 mod by_hand;
 pub mod catalog;
 pub mod known;
@@ -216,6 +217,7 @@ pub(crate) fn model_with_known(
     // The run's folder may have been moved.
     let repeat = relocated(&run.meta, run.folder.folder());
     let mut model = build_model(run, verdict, &folder, repeat, known);
+    model.commands.extend(api_checks::command(run, verdict));
     model.depth_in_results = results_of(run).and_then(|results| {
         let folder = run.folder.folder().canonicalize().ok()?;
         Some(folder.strip_prefix(results).ok()?.iter().count())
@@ -316,6 +318,12 @@ pub fn write_results(
     };
     if let Some(Err(error)) = verdict.map(|verdict| folder.write_verdict(verdict)) {
         note("verdict.json", &error);
+    }
+    if let Some(Err(error)) = verdict
+        .or(run.verdict.as_ref())
+        .map(|verdict| api_checks::write(run, verdict))
+    {
+        note(harness_workloads::check::FOLDER, &error);
     }
     let secrets = ConfigurationFiles::of_run(folder.folder()).secrets()?;
     let published = [

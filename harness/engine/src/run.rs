@@ -372,6 +372,17 @@ impl PreparedRun {
         self.store_inputs(folder)
             .map_err(|error| end::folder_failure(&error))?;
         let config = &self.config;
+        if let Some(workload) = harness_workloads::api::of(&*config.workload) {
+            let is_own_lab = self
+                .lab
+                .as_ref()
+                .is_some_and(|lab| lab.traits().makes_nodes);
+            let changed = self.lines.iter().flat_map(|lines| &lines.plan.lines);
+            workload.begin_run(
+                is_own_lab,
+                changed.map(|line| line.place.file.clone()).collect(),
+            );
+        }
         let system = (config.configured.make)(&nodes, seed);
         Ok(RunSetup {
             meta: self.meta(seed, self.all_faults().kinds(), folder, lab, &nodes),

@@ -187,7 +187,10 @@ fn finish(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
             format!("There were {more} more notes."),
         );
     }
-    result.witnesses.truncate(WITNESS_LIMIT);
+    // Each witness of that checker has its own signature.
+    if result.checker != harness_checkers::api::NAME {
+        result.witnesses.truncate(WITNESS_LIMIT);
+    }
     result
 }
 

@@ -193,6 +193,11 @@ impl Check {
         self.steps.iter().map(|step| &step.written)
     }
 
+    /// Whether its run needs the workload `api`.
+    pub fn sends_to_api(&self) -> bool {
+        self.written_steps().any(crate::api::is_sent_by)
+    }
+
     /// `FILE:LINE` of a step. A file below the current folder is named from there.
     pub fn place_of(&self, step: &CheckStep) -> String {
         let (file, here) = (self.document.file(), std::env::current_dir());

@@ -2,7 +2,7 @@
 //!
 //! [`HttpError::Connect`] means that no byte was sent. After any other error the outcome is indeterminate.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use harness_lab::{Address, Node, TransportError};
 use http_body_util::{BodyExt, Full, Limited};
@@ -46,9 +46,22 @@ pub async fn send(
     spec: HttpRequest<'_>,
     timeout: Duration,
 ) -> Result<(StatusCode, Bytes), HttpError> {
+    send_with_headers(node, address, spec, &Headers::new(), timeout).await
+}
+
+/// Further headers of a request, by their names.
+pub(crate) type Headers = BTreeMap<String, String>;
+
+pub(crate) async fn send_with_headers(
+    node: &Node,
+    address: &Address,
+    spec: HttpRequest<'_>,
+    headers: &Headers,
+    timeout: Duration,
+) -> Result<(StatusCode, Bytes), HttpError> {
     let sent = async {
         let stream = node.transport.connect(address, timeout).await;
-        exchange(stream.map_err(HttpError::Connect)?, spec).await
+        exchange(stream.map_err(HttpError::Connect)?, spec, headers).await
     };
     match tokio::time::timeout(timeout, sent).await {
         Err(_) => Err(HttpError::TimedOut(timeout)),
@@ -69,6 +82,7 @@ impl Drop for Driver {
 pub(super) async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     spec: HttpRequest<'_>,
+    headers: &Headers,
 ) -> Result<(StatusCode, Bytes), HttpError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(cut)?;
     let _driver = Driver(tokio::spawn(connection));
@@ -79,20 +93,25 @@ pub(super) async fn exchange(
             body: &[],
             ..spec
         };
-        let (status, body) = request(&mut sender, first, "keep-alive").await?;
+        let (status, body) = request(&mut sender, first, headers, "keep-alive").await?;
         if !status.is_success() {
             return Ok((status, body));
         }
     }
-    request(&mut sender, spec, "close").await
+    request(&mut sender, spec, headers, "close").await
 }
 
 async fn request(
     sender: &mut http1::SendRequest<Full<Bytes>>,
     spec: HttpRequest<'_>,
+    headers: &Headers,
     connection: &str,
 ) -> Result<(StatusCode, Bytes), HttpError> {
-    let request = Request::builder()
+    let request = headers
+        .iter()
+        .fold(Request::builder(), |request, (name, value)| {
+            request.header(name, value)
+        })
         .method(spec.method)
         .uri(spec.path)
         .header(hyper::header::HOST, spec.host)

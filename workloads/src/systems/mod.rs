@@ -448,6 +448,12 @@ pub trait System: Send + Sync {
         None
     }
 
+    /// The text with the value of each of the system's own options that it names in braces.
+    #[doc(hidden)]
+    fn insert_options(&self, text: &str) -> String {
+        text.to_owned()
+    }
+
     /// How checks ask its members, if that takes more than plain HTTP.
     #[doc(hidden)]
     fn interface(&self) -> Option<Arc<dyn Interface>> {

@@ -14,7 +14,7 @@ use harness_core::{
 };
 use serde_json::{Value, json};
 
-use crate::sql::SqlWorkload;
+use crate::{api, sql::SqlWorkload};
 
 pub mod append;
 pub mod bank;
@@ -52,6 +52,7 @@ pub(crate) static WITH_HOLDINGS: &[&WorkloadDescriptor] = &[
     &bank::DESCRIPTOR,
     &append::DESCRIPTOR,
     &instances::DESCRIPTOR,
+    &api::DESCRIPTOR,
 ];
 
 /// Those that only the client of a system's file offers. A program's own workload may take one of these names.
@@ -72,9 +73,15 @@ impl WorkloadDescriptor {
         std::ptr::eq(&instances::DESCRIPTOR, self)
     }
 
+    #[doc(hidden)]
+    pub fn is_api(&self) -> bool {
+        std::ptr::eq(&api::DESCRIPTOR, self)
+    }
+
     /// Whether a procedure may be named like one of its operations. Programs that are older than it may have such a one.
     pub(crate) fn shares_names_of_operations(&self) -> bool {
         let newer = [
+            &api::DESCRIPTOR,
             &instances::DESCRIPTOR,
             &lock::DESCRIPTOR,
             &unique_ids::DESCRIPTOR,
@@ -85,7 +92,7 @@ impl WorkloadDescriptor {
 
     /// Whether a program's own workload may take its name. Programs that are older than it may have done so.
     pub fn may_be_replaced(&self) -> bool {
-        self.is_of_files() || self.needs_holdings()
+        self.is_of_files() || self.needs_holdings() || self.is_api()
     }
 }
 

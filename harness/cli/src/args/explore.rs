@@ -28,6 +28,7 @@ const HEADINGS: [Heading; 7] = [
         &[
             "system",
             "checks",
+            "api-file",
             "workload",
             "rate",
             "nemesis",
@@ -115,7 +116,7 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
     /// Continue a search: its folder, its id or "latest"
-    #[arg(long, value_name = "SEARCH", conflicts_with_all = ["strategy", "workload", "rate", "nemesis", "faults", "only", "checks", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
+    #[arg(long, value_name = "SEARCH", conflicts_with_all = ["strategy", "workload", "rate", "nemesis", "faults", "only", "checks", "api_file", "fail_by", "upgrade_to", "change_timeout", "model", "checker_options", "kept", "no_shrink", "kinds", "stop_at_first", "seed", "max_episodes", "shard", "dry_run", "base", "base_image"])]
     pub resume: Option<PathBuf>,
     /// Try each failure on this commit of --source too; only one that the change introduced gives exit code 1
     #[arg(long, value_name = "REF")]

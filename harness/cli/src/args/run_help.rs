@@ -30,6 +30,7 @@ const GROUPS: [Heading; 5] = [
             "scenario",
             "variant",
             "checks",
+            "api-file",
         ],
     ),
     (

@@ -12,7 +12,7 @@ use harness_engine::{
     request::RunRequest,
     sweep::SweepChoice,
 };
-use harness_workloads::check;
+use harness_workloads::{api, check, systems};
 
 use super::flags;
 
@@ -56,6 +56,8 @@ impl SharedFlag for Arg {
 pub struct ChecksFlag {
     #[arg(of_run_with_env(), num_args = 1, value_hint = ValueHint::DirPath)]
     checks: Vec<String>,
+    #[arg(of_run_with_env(), value_hint = ValueHint::FilePath)]
+    api_file: Option<String>,
 }
 
 impl ChecksFlag {
@@ -74,11 +76,33 @@ impl ChecksFlag {
 
     /// A request finds the checks of its checkout by itself.
     pub fn add_to(&self, request: RunRequest) -> RunRequest {
-        request.with_given(Self::OPTION, self.value(None))
+        request
+            .with_given(Self::OPTION, self.value(None))
+            .with_given(api::OPTION, self.api_file())
+    }
+
+    fn api_file(&self) -> Option<String> {
+        Some(
+            absolute(Path::new(self.api_file.as_ref()?))
+                .display()
+                .to_string(),
+        )
     }
 
     /// For a command that makes no request from its flags.
-    pub fn add_to_values(&self, values: &mut Values, checkout: Option<&str>) {
+    pub fn add_to_values(&self, values: &mut Values, system: &str, checkout: Option<&str>) {
+        let of_checkout = || {
+            api::file_in_checkout(
+                systems::given(system).ok()?,
+                &absolute(Path::new(checkout?)),
+            )
+        };
+        if let Some(file) = self
+            .api_file()
+            .or_else(|| Some(of_checkout()?.display().to_string()))
+        {
+            values.set(api::OPTION, file);
+        }
         if let Some(folders) = self.value(checkout) {
             values.set(Self::OPTION, folders);
         }

@@ -28,6 +28,7 @@ const HEADINGS: [Heading; 5] = [
         &[
             "system",
             "checks",
+            "api-file",
             "only",
             "change_timeout",
             "budget",

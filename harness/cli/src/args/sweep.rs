@@ -25,6 +25,7 @@ const HEADINGS: [Heading; 6] = [
             "system",
             "only",
             "checks",
+            "api-file",
             "fail_by",
             "upgrade_to",
             "initial",

@@ -18,6 +18,7 @@ const HEADINGS: [Heading; 4] = [
         &[
             "only",
             "checks",
+            "api-file",
             "fail_by",
             "upgrade_to",
             "initial",

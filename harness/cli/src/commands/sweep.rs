@@ -61,11 +61,13 @@ fn request(args: &SweepArgs, resumed: Option<&StoredSweep>) -> Result<SweepReque
         let mut values = args.system_options.0.clone();
         args.change
             .checks
-            .add_to_values(&mut values, args.choice.source.as_deref());
-        if let Some(stored) = resumed
-            && let Some(folders) = stored.journal.head().parameters().option("checks")
-        {
-            values.set_default("checks", folders);
+            .add_to_values(&mut values, name, args.choice.source.as_deref());
+        for option in ["checks", harness_workloads::api::OPTION] {
+            if let Some(stored) = resumed
+                && let Some(paths) = stored.journal.head().parameters().option(option)
+            {
+                values.set_default(option, paths);
+            }
         }
         args.change.choice().add_implied_options(name, &mut values);
         if with_layer {

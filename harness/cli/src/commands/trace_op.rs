@@ -27,6 +27,7 @@ pub fn trace_operation(mut args: TraceArgs) -> Result<Exit, Failure> {
         .add_implied_options(name, &mut args.choice.system_options.0);
     args.change.checks.add_to_values(
         &mut args.choice.system_options.0,
+        name,
         args.lab.source.as_deref(),
     );
     let system = harness_engine::image::pinned_system(name, &args.choice.system_options.0)?

@@ -83,15 +83,23 @@ impl CheckResult {
     /// Adds a witness with its facts. Assign [`Self::figures`] before this. To reorder witnesses, or to move them to
     /// another result, use [`Self::take_witnesses`] and add them again.
     pub fn add_witness(&mut self, witness: Witness, facts: WitnessFacts) {
+        // A result is cut to this many witnesses before it is stored.
+        if self.witnesses.len() < WITNESS_LIMIT {
+            self.add_kept_witness(witness, facts);
+        } else {
+            self.witnesses.push(witness);
+        }
+    }
+
+    /// As [`Self::add_witness`], for a checker that limits its witnesses by itself.
+    #[doc(hidden)]
+    pub fn add_kept_witness(&mut self, witness: Witness, facts: WitnessFacts) {
         let position = self.witnesses.len();
         self.witnesses.push(witness);
-        // A result is cut to this many witnesses before it is stored.
-        if position < WITNESS_LIMIT {
-            self.change_facts(|stored| {
-                stored.witnesses.resize_with(position, Sparse::default);
-                stored.witnesses.push(Sparse(facts));
-            });
-        }
+        self.change_facts(|stored| {
+            stored.witnesses.resize_with(position, Sparse::default);
+            stored.witnesses.push(Sparse(facts));
+        });
     }
 
     /// Removes the witnesses, and returns each with the facts that it was added with.

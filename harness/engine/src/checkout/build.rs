@@ -177,7 +177,13 @@ fn hide_new_results(checkout: &Path, results: &Path) {
 
 /// The harness's own files, which may lie in the checkout but are no part of what is built.
 fn files_of_harness(checkout: &Path, results: Option<PathBuf>) -> Vec<PathBuf> {
-    let usual = ["results", CONFIG_FILE, check::FOLDER].map(|name| checkout.join(name));
+    let usual = [
+        "results",
+        CONFIG_FILE,
+        check::FOLDER,
+        harness_workloads::api::FILE_IN_CHECKOUT,
+    ]
+    .map(|name| checkout.join(name));
     let all = results.into_iter().chain(usual);
     // Skipping a folder of results that contains the checkout would skip every file.
     all.filter(|path| !checkout.starts_with(path)).collect()

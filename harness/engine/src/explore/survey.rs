@@ -14,6 +14,7 @@
 //! 4. With a base, a situation whose outcome differs between the two sides is a finding, even without a signature.
 
 mod applicability;
+mod focus;
 mod interrupted;
 mod lesson;
 mod list;
@@ -38,6 +39,7 @@ use harness_workloads::{check::CheckOrigin, scenario::unknown};
 
 use self::applicability::Candidate;
 pub use self::{
+    focus::ApiFocus,
     interrupted::InterruptedCheck,
     outcome::{SituationOutcome, WalkEnd},
     progress::{SurveyProgress, WalkRun},
@@ -58,6 +60,8 @@ pub struct Survey {
     left_out: Vec<(SurveySituation, String)>,
     /// The names of the situations that a sound product may refuse.
     refusable: BTreeSet<String>,
+    /// The names of those that go through the API. The base always tries them, since each answer is compared.
+    of_api: BTreeSet<String>,
 }
 
 impl Survey {
@@ -92,6 +96,9 @@ impl Survey {
                     Ok(candidate) => {
                         if situation.may_be_refused(candidate.check) {
                             survey.refusable.insert(situation.name());
+                        }
+                        if candidate.check.sends_to_api() {
+                            survey.of_api.insert(situation.name());
                         }
                         applying.push(situation);
                     }
@@ -130,6 +137,12 @@ impl Survey {
             return Err(Failure::usage(format!("only: {problem}")));
         }
         Ok(())
+    }
+
+    pub fn goes_through_api(&self, walk: &Walk) -> bool {
+        walk.situations
+            .iter()
+            .any(|it| self.of_api.contains(&it.name()))
     }
 
     pub fn situations(&self) -> impl Iterator<Item = &SurveySituation> {

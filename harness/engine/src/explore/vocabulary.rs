@@ -125,6 +125,8 @@ pub struct Vocabulary {
     pub procedures: Vec<NamedProcedure>,
     /// Whether runs take `--sql`, `--ballast` and the steps that send special SQL.
     pub has_sql: bool,
+    /// Whether the workload `api` has a description to take its requests from.
+    pub has_description: bool,
     /// The themes that this system offers.
     pub themes: Vec<ThemedOptions>,
     /// The duration of a fault that outlasts the product's longest timeout, if the system states one.

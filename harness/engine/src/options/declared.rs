@@ -44,6 +44,11 @@ pub const COMMON: &[OptionSpec] = &[
         "A folder of your own checks, besides harness-checks in --source or beside the system's file; repeatable",
     ),
     OptionSpec::new(
+        harness_workloads::api::OPTION,
+        Type::Path("FILE"),
+        "The product's description in OpenAPI 3 or Swagger 2, or your notes on its API [default: as found in --source]",
+    ),
+    OptionSpec::new(
         "nodes",
         Type::Count("N"),
         "Number of nodes in the built-in lab [default: as running, else 5]",

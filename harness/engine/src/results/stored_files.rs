@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use harness_config::options::Type;
 use harness_run::{node_files, scenario};
-use harness_workloads::systems;
+use harness_workloads::{check, systems};
 
 use super::PAGE;
 use crate::failure::Failure;
@@ -58,7 +58,10 @@ pub fn is_recorded_by_a_run(name: &Path) -> bool {
     {
         return true;
     }
-    if name.parent() == Some(Path::new(node_files::BACKTRACES)) {
+    if [node_files::BACKTRACES, check::FOLDER]
+        .iter()
+        .any(|folder| name.parent() == Some(Path::new(folder)))
+    {
         return true;
     }
     let mut options = systems::SYSTEMS

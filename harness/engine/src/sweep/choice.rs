@@ -14,11 +14,11 @@ use harness_nemesis::{
     targeting::Selector,
 };
 use harness_run::conduct::PointSetup;
-use harness_workloads::{holdings, systems, workload::membership::ChangeName};
+use harness_workloads::{api, holdings, systems, workload::membership::ChangeName};
 
 use super::{
     plan::{parse_fault, subject_word},
-    swept::Swept,
+    swept::{Swept, route_of},
 };
 use crate::{
     builds::BuildPaths,
@@ -73,6 +73,11 @@ impl SweepChoice<'_> {
 
     /// Adds the options of the system that the change needs.
     pub fn add_implied_options(&self, system: &str, values: &mut Values) {
+        if let (Ok(system), Some(api::Task::Route(_))) =
+            (systems::given(system), api::Task::of_step(self.op))
+        {
+            api::set_options(system, &api::notes_of(system).unwrap_or_default(), values);
+        }
         if systems::given(system).is_ok_and(|system| change::implies_holdings(system, self.op)) {
             values.remove(holdings::OPTION.name);
             values.set(holdings::OPTION.name, true);
@@ -210,6 +215,9 @@ impl SweepChoice<'_> {
 /// The workload whose data judges the points, if the change leaves the members as they are.
 fn data_workload(swept: &Swept, system: &ChosenSystem) -> Result<Option<&'static str>, Failure> {
     let system = system.descriptor;
+    if swept.check().and_then(route_of).is_some() {
+        return Ok(Some(api::DESCRIPTOR.name));
+    }
     if let Some(change) = swept.change() {
         change::check_offered(system, change)?;
     }

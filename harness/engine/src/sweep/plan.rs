@@ -16,7 +16,7 @@ use harness_nemesis::{
     targeting::{NodeAlias, Selector, Target},
 };
 use harness_run::conduct::SingleStart;
-use harness_workloads::{systems::System, workload::membership::ChangeName};
+use harness_workloads::{api, systems::System, workload::membership::ChangeName};
 
 use super::swept::Swept;
 use crate::{
@@ -120,6 +120,15 @@ impl SweepPlan {
     pub fn is_on_holdings(&self) -> bool {
         let procedure = self.swept.procedure();
         procedure.is_some_and(|procedure| procedure.needs_holdings())
+    }
+
+    /// The functions that the system's notes name for requests of the API, if the sweep interrupts such a one.
+    pub fn crash_points_of_api(&self, system: &ChosenSystem) -> Option<regex_lite::Regex> {
+        let model = self
+            .swept
+            .sends_to_api()
+            .then(|| api::model_of(system.descriptor, self.sweep.option(api::OPTION)))?;
+        model.ok()?.crash_points.clone()
     }
 
     /// Whether the subject is the only member after the change.

@@ -25,6 +25,7 @@ use harness_run::{
     load::LoadedRun,
     scenario::outcome::StepLog,
 };
+use harness_workloads::api;
 use harness_workloads::workload::membership::{self, ChangeName};
 
 use super::{Cell, SweepContext, SweepError, SweepPlan, SweepRequest, plan::VictimChoice, swept};
@@ -143,6 +144,18 @@ fn run_request(request: &SweepRequest, plan: &SweepPlan, node: Option<&str>) -> 
         run = run
             .with("only", only)
             .with("time-limit", time(request.fault_on));
+    }
+    if let Some(check) = plan.swept.check().filter(|check| check.sends_to_api()) {
+        let option = if plan.has_fixed_members() {
+            "workload"
+        } else {
+            membership::data::OPTION
+        };
+        run.options.extend(check.options.clone());
+        run = run
+            .with(option, api::DESCRIPTOR.name)
+            .with_given(api::OPTION, plan.sweep.option(api::OPTION))
+            .with_given(api::ROUTES, swept::route_of(check));
     }
     run = run.with_given("upgrade-to", plan.sweep.option("upgrade-to"));
     if let Some(file) = &request.lab.lab {

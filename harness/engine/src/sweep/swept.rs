@@ -1,4 +1,4 @@
-//! What a sweep interrupts: one change, or all steps of a check.
+//! What a sweep interrupts: one change, or all steps of a check. One write of the API is a check of one step.
 //!
 //! A tour is a procedure, and so a change. Any other check runs as a scenario, whose fault is a step before the check's.
 
@@ -14,6 +14,7 @@ use harness_run::scenario::{
     script::SETTLED,
 };
 use harness_workloads::{
+    api::{Stage, Task},
     check::{Catalog, Check},
     procedures::ProcedureDescriptor,
     scenario::{Condition, FinalPhase, ScenarioFile, WrittenStep},
@@ -41,6 +42,12 @@ pub(super) enum Swept {
 impl Swept {
     /// Reads the value of `--only`.
     pub fn parse(text: &str, system: &ChosenSystem) -> Result<Self, Failure> {
+        if let Some(Task::Route(_)) = Task::of_step(text) {
+            return Ok(Self::Check(Arc::new(Check::of_procedure(
+                text,
+                step!(send: text),
+            )?)));
+        }
         let problem = match text.parse() {
             Ok(change) => return Ok(Self::Change(change)),
             Err(problem) => problem,
@@ -66,6 +73,10 @@ impl Swept {
         }
     }
 
+    pub fn sends_to_api(&self) -> bool {
+        self.check().is_some_and(Check::sends_to_api)
+    }
+
     /// The node that `--only` names.
     pub fn node(&self) -> Option<&String> {
         match self {
@@ -88,9 +99,15 @@ impl fmt::Display for Swept {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Change(change) => change.name.fmt(f),
+            Self::Check(check) if route_of(check).is_some() => f.write_str(&check.name),
             Self::Check(check) => write!(f, "check {}", check.name),
         }
     }
+}
+
+/// The route, if the check stands for one write of the API.
+pub(super) fn route_of(check: &Check) -> Option<&str> {
+    matches!(Task::of_step(&check.name), Some(Task::Route(_))).then_some(&check.name)
 }
 
 /// The scenario of one point, or of a trace if there is no `fault`. The load is off during the check, so that only the
@@ -112,6 +129,7 @@ pub(super) fn scenario(check: &Check, fault: Option<(&str, WrittenStep)>) -> Sce
         None => {}
     }
     let mut steps = vec![step!(wait: WARM_UP), step!(load: "off")];
+    steps.extend(route_of(check).map(|_| step!(send: Stage::Objects.as_str())));
     steps.push(step!(wait: SETTLED, r#as: BEGIN));
     let is_interrupted = before.is_some();
     steps.extend(before);

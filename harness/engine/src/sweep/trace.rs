@@ -219,9 +219,11 @@ impl<'a> Tracer<'a> {
             .await?;
         let all = program.symbols.functions().iter();
         let holdings = system.holdings().filter(|_| context.plan.is_on_holdings());
-        let is_own = |function: &&Function| match &holdings {
-            Some(holdings) => holdings.is_crash_point(&function.name),
-            None => system.is_crash_point(&function.name, function.file.as_deref()),
+        let of_api = context.plan.crash_points_of_api(&context.request.system);
+        let is_own = |function: &&Function| match (&of_api, &holdings) {
+            (Some(pattern), _) => pattern.is_match(&function.name),
+            (None, Some(holdings)) => holdings.is_crash_point(&function.name),
+            (None, None) => system.is_crash_point(&function.name, function.file.as_deref()),
         };
         let functions: Vec<Function> = match &context.request.points {
             PointSelection::Own => all.filter(is_own).cloned().collect(),

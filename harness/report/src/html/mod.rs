@@ -9,6 +9,7 @@
 
 pub mod data;
 mod raft;
+mod routes;
 
 use askama::Template;
 use harness_core::verdict::Verdict;
@@ -146,6 +147,10 @@ impl Page<'_> {
         position
             .and_then(|position| raft::table(check, position))
             .unwrap_or_default()
+    }
+
+    fn route_map(&self, check: &crate::model::check::CheckView) -> String {
+        routes::map(check).unwrap_or_default()
     }
 
     fn timeline(&self, witness: &WitnessView) -> String {

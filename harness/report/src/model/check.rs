@@ -84,9 +84,19 @@ const NOTHING_JUDGED: &str = "nothing-judged";
 
 pub(crate) const RAFT_LOGS: &str = "raft_logs";
 
+/// The figures of the checker `api`: the answers of each witness, and what became of each route.
+pub(crate) const API_FAILURES: &str = "api_failures";
+pub(crate) const API_ROUTES: &str = "api_routes";
+
 /// Whether the page draws this figure. It then stays JSON, and is not listed.
 pub(crate) fn is_drawn(figure: &str) -> bool {
-    [RAFT_LOGS, harness_core::holdings::LIVES].contains(&figure)
+    [
+        RAFT_LOGS,
+        API_FAILURES,
+        API_ROUTES,
+        harness_core::holdings::LIVES,
+    ]
+    .contains(&figure)
 }
 
 /// Sort key: worst first.

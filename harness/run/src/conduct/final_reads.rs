@@ -21,7 +21,7 @@ use harness_core::{
     operation::Effect,
 };
 use harness_lab::Node;
-use harness_workloads::{client::Clients, workload::membership::data};
+use harness_workloads::{api::Task, client::Clients, workload::membership::data};
 use serde_json::Value;
 
 use super::{
@@ -36,6 +36,7 @@ const ROUNDS_MAX: u64 = 20;
 impl ActiveRun<'_> {
     pub(super) async fn final_reads(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
         self.audit_holdings(recorder).await?;
+        self.perform_on_api(Task::Audit, recorder).await?;
         self.read_all_data(recorder).await?;
         self.record_digests(recorder).await
     }

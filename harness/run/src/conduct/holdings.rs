@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use harness_core::{generator::Combine, holdings::PHASE};
 use harness_lab::patience::scaled;
-use harness_workloads::holdings::{self, Repairs};
+use harness_workloads::{
+    api,
+    holdings::{self, Repairs},
+};
 
 use super::{ActiveRun, ConductError, InterpreterCall, membership::MembershipRun};
 use crate::{cancel::Cancel, recorder::Recorder};
@@ -25,13 +28,21 @@ impl ActiveRun<'_> {
         let first = holdings
             .at_start(&nodes[..members.min(nodes.len())])
             .await?;
-        self.record_measurement(|measured| measured.first_holdings = Some(first));
+        // The workload `api` makes and moves objects in ways that the checker `holdings` cannot follow.
+        if api::of(&*self.setup.workload).is_none() {
+            self.record_measurement(|measured| measured.first_holdings = Some(first));
+        }
         Ok(())
     }
 
     /// Reads all sources of holdings, and makes each interrupted request again.
     pub(super) async fn audit_holdings(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let Some(holdings) = self.setup.system.holdings() else {
+        let Some(holdings) = self
+            .setup
+            .system
+            .holdings()
+            .filter(|_| api::of(&*self.setup.workload).is_none())
+        else {
             return Ok(());
         };
         let members = self.certain_members(recorder)?;

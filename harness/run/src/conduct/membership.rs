@@ -13,6 +13,7 @@ use harness_core::{
 use harness_lab::Node;
 use harness_nemesis::exec::Members;
 use harness_workloads::{
+    api,
     client::Clients,
     membership::{MemberTracker, MembershipClients, Operator, client::ClientCapabilities},
     systems::SystemTiming,
@@ -77,6 +78,9 @@ impl MembershipRun {
         sources.sort_unstable();
         sources.dedup();
         let group = Arc::new(MemberTracker::new(&setup.nodes, cast.initial.len()));
+        if let Some(workload) = api::of(&*setup.workload) {
+            workload.follow_members(&group);
+        }
         let needs = ClientCapabilities {
             membership: Arc::clone(&membership),
             leader: capabilities.leader,

@@ -39,6 +39,7 @@ use harness_nemesis::{
     points::{Functions, Programs},
 };
 use harness_workloads::{
+    api::Task,
     client::Clients,
     judges,
     scenario::FinalPhase,
@@ -70,6 +71,7 @@ use crate::{
     store::{RunFolder, StoreError},
 };
 
+mod api;
 mod bootstrap;
 mod daemons;
 mod digests;
@@ -526,6 +528,7 @@ impl<'a> ActiveRun<'a> {
         if has(FinalPhase::Recover) {
             self.recover(recorder).await?;
             self.inspect_members(recorder).await?;
+            self.perform_on_api(Task::Undo, recorder).await?;
         }
         if has(FinalPhase::Settle) {
             self.settle(recorder).await?;

@@ -4,7 +4,10 @@ mod settings;
 
 use std::sync::Arc;
 
-use harness_core::{generator::Combine, length};
+use harness_core::{
+    generator::{Combine, nothing},
+    length,
+};
 use harness_workloads::{sql::variety::SqlVariety, workload::membership::data};
 use tokio::time::{Instant, timeout};
 
@@ -28,6 +31,8 @@ impl ActiveRun<'_> {
         let (switch, stop) = (Arc::new(LoadSwitch::default()), Cancel::new());
         switch.set_paused(script.starts_idle());
         let inner = match self.setup.workload.membership() {
+            // Its calls come one at a time, so the steps replace its load.
+            _ if script.sends_to_api() => nothing().boxed(),
             Some(parameters) => super::skip::without(
                 parameters.lists_beside(&*data::of(&self.setup.workload), &self.load_parameters()),
                 &self.setup.skipped_operations,
@@ -51,6 +56,7 @@ impl ActiveRun<'_> {
             stop: stop.clone(),
         };
         let driver = StepDriver::new(cluster, self.executor.clone(), switch, self.setup.seed)
+            .with_workload(Arc::clone(&self.setup.workload))
             .notifying(Arc::clone(&self.has_settled));
         let (began, limit) = (Instant::now(), self.setup.time_limit);
         let mut reader = self.settings_reader();

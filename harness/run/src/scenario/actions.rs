@@ -454,7 +454,7 @@ impl StepCluster {
         Ok((all.unwrap_or(Outcome::Ok), texts.join("; ")))
     }
 
-    /// Runs and records one operation, as a process of its own.
+    /// One operation as the outcome of a step.
     pub(super) async fn operation(
         &self,
         clients: &dyn Clients,
@@ -463,6 +463,31 @@ impl StepCluster {
         value: Value,
         within: Option<Duration>,
     ) -> StepAttempt {
+        let (outcome, error) = match self.recorded(clients, thread, f, value, within).await {
+            Completion::Ok(result) => return Ok((Outcome::Ok, result.to_string())),
+            Completion::Fail(error) => (Outcome::Fail, error),
+            Completion::Info(error) => (Outcome::Info, error),
+        };
+        let by_harness = matches!(
+            NoAnswer::from_word(&error.kind),
+            Some(NoAnswer::Nonsense | NoAnswer::NotAllowed | NoAnswer::NotReady)
+        );
+        // The harness refused it, so the system was never asked.
+        if by_harness || error.kind == NOT_OFFERED {
+            return Err(error.message);
+        }
+        Ok((outcome, error.message))
+    }
+
+    /// Runs and records one operation, as a process of its own.
+    pub(super) async fn recorded(
+        &self,
+        clients: &dyn Clients,
+        thread: usize,
+        f: &str,
+        value: Value,
+        within: Option<Duration>,
+    ) -> Completion {
         let process = self.next_process.fetch_add(1, Ordering::SeqCst);
         let value = if f == DATA_WRITE {
             json!(FIRST_ELEMENT + process)
@@ -489,25 +514,13 @@ impl StepCluster {
             process,
             deadline,
         };
-        let (event_type, outcome, error) = match invoke(clients, thread, invocation).await {
-            Completion::Ok(result) => {
-                let text = result.to_string();
-                record(EventType::Ok, result, None);
-                return Ok((Outcome::Ok, text));
-            }
-            Completion::Fail(error) => (EventType::Fail, Outcome::Fail, error),
-            Completion::Info(error) => (EventType::Info, Outcome::Info, error),
+        let completion = invoke(clients, thread, invocation).await;
+        match completion.clone() {
+            Completion::Ok(result) => record(EventType::Ok, result, None),
+            Completion::Fail(error) => record(EventType::Fail, Value::Null, Some(error)),
+            Completion::Info(error) => record(EventType::Info, Value::Null, Some(error)),
         };
-        record(event_type, Value::Null, Some(error.clone()));
-        let by_harness = matches!(
-            NoAnswer::from_word(&error.kind),
-            Some(NoAnswer::Nonsense | NoAnswer::NotAllowed | NoAnswer::NotReady)
-        );
-        // The harness refused it, so the system was never asked.
-        if by_harness || error.kind == NOT_OFFERED {
-            return Err(error.message);
-        }
-        Ok((outcome, error.message))
+        completion
     }
 }
 

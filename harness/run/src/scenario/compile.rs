@@ -22,6 +22,7 @@ use harness_nemesis::{
     targeting::{Selector, Target},
 };
 use harness_workloads::{
+    api,
     check::{question::Question, tour::OTHER},
     scenario::{FinalPhase, NodeRole, WrittenStep, written},
     sql::variety::SqlVariety,
@@ -353,7 +354,8 @@ impl StepCompiler<'_> {
     fn via(&self, step: &WrittenStep, kind: &'static str) -> Result<Option<String>, YamlError> {
         let Some(via) = &step.via else {
             return match kind {
-                _ if self.is_question(step) => Ok(None),
+                _ if self.is_question(step) || api::is_sent_by(step) => Ok(None),
+                "send" if api::of(self.target.workload).is_some() => Ok(None),
                 "shell" | "send" => Err(self.error(kind, "needs a node; add via: NODE")),
                 _ => Ok(None),
             };
@@ -367,6 +369,9 @@ impl StepCompiler<'_> {
         }
         match kind {
             _ if self.is_question(step) => self.nodes("via", &via, &[LEADER, OTHER], true),
+            "send" if api::is_sent_by(step) => {
+                Err(self.error("via", "the workload api chooses the members; leave it out"))
+            }
             "send" if self.is_each(&via) => Ok(via),
             "remove" => self.nodes("via", &via, &[LEADER, ITSELF], false),
             _ => self.nodes(
@@ -389,6 +394,18 @@ impl StepCompiler<'_> {
             let known: Vec<&str> = known.iter().map(String::as_str).collect();
             self.names(kind, what, &value, &known)
         };
+        match api::of(self.target.workload).filter(|_| kind == "send") {
+            Some(workload) => {
+                return workload
+                    .task(&value)
+                    .map(StepAction::Api)
+                    .map_err(|why| self.error(kind, why));
+            }
+            None if api::is_sent_by(step) => {
+                return Err(self.error(kind, "needs the workload api; choose it under options"));
+            }
+            None => {}
+        }
         if self.target.system.simulated && matches!(kind, "fault" | "ask" | "shell" | "transfer") {
             return Err(self.error(
                 kind,

@@ -11,7 +11,7 @@ use harness_nemesis::{
     exec::{Executor, StartedFault},
     plan::Planned,
 };
-use harness_workloads::{check::asker::Reply, systems::offer};
+use harness_workloads::{check::asker::Reply, systems::offer, workload::Workload};
 use rand::Rng;
 use tokio::{
     sync::Notify,
@@ -61,6 +61,7 @@ impl Script {
             StepAction::Request(StepRequest::WrongRequests { list, .. }) => {
                 list.operations_max() as u64
             }
+            StepAction::Api(_) => super::api::PROCESSES,
             _ => 0,
         };
         self.steps.iter().map(needed).sum()
@@ -97,6 +98,7 @@ pub struct StepDriver<'a> {
     required: BTreeMap<&'a str, RequiredFault>,
     log: StepLog,
     has_settled: Arc<Notify>,
+    workload: Option<Arc<dyn Workload>>,
 }
 
 impl<'a> StepDriver<'a> {
@@ -114,6 +116,7 @@ impl<'a> StepDriver<'a> {
             picked: PickedNodes::new(),
             faults: Vec::new(),
             has_settled: Arc::default(),
+            workload: None,
             background: Vec::new(),
             check: CurrentCheck::default(),
             required: BTreeMap::new(),
@@ -169,6 +172,13 @@ impl<'a> StepDriver<'a> {
         }
     }
 
+    pub(crate) fn with_workload(self, workload: Arc<dyn Workload>) -> Self {
+        Self {
+            workload: Some(workload),
+            ..self
+        }
+    }
+
     fn draw_ms(&self, number: u32, (from_ms, to_ms): (u64, u64)) -> u64 {
         self.seed
             .stream("scenario/times")
@@ -185,7 +195,10 @@ impl<'a> StepDriver<'a> {
                 StepEnd::PassedOver(word.to_owned()),
             );
         }
-        if !matches!(step.action, StepAction::Request(_) | StepAction::Ask(_)) {
+        if !matches!(
+            step.action,
+            StepAction::Request(_) | StepAction::Ask(_) | StepAction::Api(_)
+        ) {
             let result = self.control(number, step).await;
             return self.record(step, (start_ns, self.now_ns()), StepEnd::Attempt(result));
         }
@@ -245,6 +258,10 @@ impl<'a> StepDriver<'a> {
                         .map_or_else(|why| StepEnd::Attempt(Err(why)), StepEnd::Reply)
                 })
             }
+            StepAction::Api(task) => {
+                let sending = super::api::send(cluster, self.workload.clone(), task);
+                Box::pin(async move { StepEnd::Attempt(sending.await) })
+            }
             StepAction::Request(request) => Box::pin(async move {
                 StepEnd::Attempt(cluster.request(&request, &step, &picked).await)
             }),
@@ -256,7 +273,10 @@ impl<'a> StepDriver<'a> {
     /// Performs a step that changes the driver's own state.
     async fn control(&mut self, number: u32, step: &'a ScriptStep) -> StepAttempt {
         match &step.action {
-            StepAction::Phase | StepAction::Request(_) | StepAction::Ask(_) => {}
+            StepAction::Phase
+            | StepAction::Request(_)
+            | StepAction::Ask(_)
+            | StepAction::Api(_) => {}
             StepAction::Begin(name) => {
                 self.check = CurrentCheck::named(name);
                 self.picked.clear();

@@ -4,6 +4,7 @@
 //! executes them during the load, and [`outcome`] decides from the run's folder whether the failure came.
 
 mod actions;
+mod api;
 mod checks;
 mod compile;
 mod conditions;

@@ -75,6 +75,8 @@ pub(super) enum StepAction {
     /// With the name of the check.
     Begin(String),
     Ask(Box<Question>),
+    /// A `send` of the workload `api`.
+    Api(harness_workloads::api::Task),
     Wait {
         range_ms: (u64, u64),
     },

@@ -176,6 +176,10 @@ impl Definition {
         Ok(())
     }
 
+    pub(crate) fn api(&self) -> Option<&crate::api::notes::ApiNotes> {
+        self.further.api.as_ref()
+    }
+
     pub fn has_client_for(&self, workload: &str) -> bool {
         let mut offered = self.file.client.iter().flat_map(|client| &client.workloads);
         offered.any(|name| name == workload)

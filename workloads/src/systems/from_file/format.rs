@@ -185,6 +185,8 @@ system_file! {
     pub revisions: bool,
     /// What an operator does after all members were down, if starting them is not enough.
     pub cold_start: Option<ColdStartDefinition>,
+    /// The product's interface of HTTP and JSON. With it, the system offers the workload `api`.
+    pub api: Option<crate::api::notes::ApiNotes>,
 }
 
 /// Its promises replace those of the file in every run whose options have these values, also by `--set`.

@@ -327,6 +327,10 @@ impl System for FileSystem {
         self.set_up(nodes, workload).await
     }
 
+    fn insert_options(&self, text: &str) -> String {
+        template::fill(text, &self.settings.options)
+    }
+
     fn has_clients(&self) -> bool {
         self.definition
             .has_client_for(crate::workload::set::DESCRIPTOR.name)

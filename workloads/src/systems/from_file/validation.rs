@@ -578,6 +578,14 @@ impl<'a> Validation<'a> {
             )?;
             all.push(found);
         }
+        if let Some(api) = &self.further.api {
+            self.require(
+                api.port.is_some(),
+                &["api".into()],
+                "has no port; add that of the product's HTTP interface",
+            )?;
+            all.push(&crate::api::DESCRIPTOR);
+        }
         self.require(
             !all.is_empty(),
             &[],

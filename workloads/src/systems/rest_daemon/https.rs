@@ -55,7 +55,7 @@ impl<P: Product> RestDaemon<P> {
             let plain = plain.map_err(HttpError::Connect)?;
             let client = self.client_for(&request).await.map_err(http::cut)?;
             let stream = client.connect(plain).await.map_err(http::cut)?;
-            http::exchange(stream, spec).await
+            http::exchange(stream, spec, &http::Headers::new()).await
         };
         let answer = tokio::time::timeout(timeout, exchange).await;
         Ok(answer.map_err(|_| HttpError::TimedOut(timeout))??)

@@ -33,7 +33,8 @@ const NEAR_FAULT_NS: u64 = 1_000_000_000;
 /// Each of these sites can become a variant, and a finding has few variants.
 const MAX_SITES: usize = 3;
 /// These checkers judge each event by itself, so they reach a verdict without any final phase.
-const CHECKERS_OF_EVENTS: [&str; 4] = [
+const CHECKERS_OF_EVENTS: [&str; 5] = [
+    harness_checkers::api::NAME,
     "crashes",
     requests::CHECKER,
     sql_errors::NAME,

@@ -35,7 +35,7 @@ pub(super) fn of(case: &Case, vocabulary: &Vocabulary) -> Vec<Trial> {
     let repeated_walk = walk.and_then(|walk| walk.repeated(REPEATS_OF_SITUATION, vocabulary));
     let repeated_walk = repeated_walk.map(Trial::Walk);
     // A difference from the base has no checker, so only a walk can show it, and no edit of one.
-    if walk.is_some_and(|walk| walk.difference.is_some()) {
+    if walk.is_some_and(|walk| walk.repeats_difference()) {
         let is_worth_it = case.variants_tried < VARIANTS_OF_DIFFERENCE;
         return Vec::from_iter(repeated_walk.filter(|_| is_worth_it));
     }

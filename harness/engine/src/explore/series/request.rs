@@ -81,6 +81,8 @@ impl Explorer<'_> {
     /// data has them only in the runs that it learns from.
     fn watches_functions(&self, trial: &Trial) -> bool {
         match trial {
+            // No episode is like a walk through the API, and its thousands of requests would pay for the probes.
+            Trial::Walk(walk) if self.survey.goes_through_api(walk) => false,
             _ if !self.favours_data() => true,
             Trial::Walk(_) => false,
             Trial::Play(play) if play.has_lanes() => play.moves.is_empty(),

@@ -11,7 +11,7 @@ use crate::{
         base::{Case, EndedTurn, clues::Clues},
         finding::SearchFinding,
         random::episode::Episode,
-        survey::{SituationOutcome, Walk, WalkEnd, WalkRun},
+        survey::{ApiFocus, SituationOutcome, Walk, WalkEnd, WalkRun},
         trial::{Trial, edit::JUDGING_PHASES},
     },
     observer,
@@ -134,7 +134,13 @@ impl Explorer<'_> {
         };
         self.state.survey.record(walk, end, &walk_run);
         for (signature, culprits) in &end.signatures {
-            let mut walks = walk.repetitions(culprits.first().copied(), end.situations.len());
+            let mut walks = match end.origins.get(&signature.id).cloned() {
+                None => walk.repetitions(culprits.first().copied(), end.situations.len()),
+                origin => walk.focused(ApiFocus {
+                    origin,
+                    expect: None,
+                }),
+            };
             if end.of_probes.contains(&signature.id) {
                 walks.iter_mut().for_each(Walk::keep_probes);
             } else if of_steps.contains(&signature.id) {
@@ -172,6 +178,28 @@ impl Explorer<'_> {
                 self.add_finding_of_walks(signature, false, walks, &Clues::default(), &run);
             }
         }
+        for (signature, focus) in self.differences_of_api(walk, finished).unwrap_or_default() {
+            let mut walks = walk.focused(focus);
+            walks.iter_mut().for_each(Walk::leave_out_final_phases);
+            self.add_finding_of_walks(signature, false, walks, &Clues::default(), &run);
+        }
+    }
+
+    fn differences_of_api(
+        &self,
+        walk: &Walk,
+        on_base: &Finished,
+    ) -> Option<Vec<(Signature, ApiFocus)>> {
+        let campaign = &self.recorder.campaign;
+        let with_change = campaign
+            .runs
+            .get(&self.state.survey.run_through_api(&self.survey, walk)?)?;
+        let change = LoadedRun::load(RunFolder::at(
+            &campaign.results().join(with_change.folder.as_ref()?),
+        ))
+        .ok()?;
+        let base = LoadedRun::load(RunFolder::at(on_base.folder.as_deref()?)).ok()?;
+        Some(ApiFocus::of_differences(&change, &base))
     }
 
     fn read_walk(&self, walk: &Walk, side: Side, finished: &Finished) -> Option<WalkEnd> {

@@ -132,7 +132,7 @@ fn is_chance_difference(finding: &SearchFinding) -> bool {
     let (seen, tries) = on_change.fold((0, 0), |(seen, tries), rate| {
         (seen + rate.seen, tries + rate.tries)
     });
-    walk.is_some_and(|walk| walk.difference.is_some()) && seen == 0 && tries >= TRIES_OF_DIFFERENCE
+    walk.is_some_and(|walk| walk.repeats_difference()) && seen == 0 && tries >= TRIES_OF_DIFFERENCE
 }
 
 /// Writes the scenario of the finding's smallest trial. Returns `None` if that trial cannot run here.

@@ -67,6 +67,10 @@ impl<'a> Candidate<'a> {
             setting: setting.ok_or("the system has no such setting")?,
             vocabulary,
         };
+        require(
+            vocabulary.has_description || !check.sends_to_api(),
+            "the system has no description of its API",
+        )?;
         candidate.require_size()?;
         candidate.require_state()?;
         check
@@ -86,7 +90,10 @@ impl<'a> Candidate<'a> {
 
     /// The members, the nodes that join, and the canary.
     pub fn needed_nodes(&self) -> usize {
-        let others = self.check.growth().most.unsigned_abs() + usize::from(self.has_changes());
+        let others = match self.has_changes() {
+            true => self.check.growth().most.unsigned_abs() + 1,
+            false => 0,
+        };
         self.situation.at.members.saturating_add(others)
     }
 
@@ -94,7 +101,9 @@ impl<'a> Candidate<'a> {
         let (vocabulary, members) = (self.vocabulary, self.situation.at.members);
         let lab_size = vocabulary.all_nodes.len();
         if !self.has_changes() {
-            let keeps_members = self.check.written_steps().all(keeps_members);
+            let keeps_members = self.check.written_steps().all(|step| {
+                keeps_members(step) || (!vocabulary.has_changes && is_only_with_joins(step))
+            });
             require(
                 keeps_members && members == lab_size,
                 "the members are fixed",
@@ -274,6 +283,11 @@ impl<'a> Candidate<'a> {
 
 fn require(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
     if holds { Ok(()) } else { Err(otherwise) }
+}
+
+/// Whether the step says that a system of fixed members passes over it.
+pub fn is_only_with_joins(step: &WrittenStep) -> bool {
+    step.needs.iter().any(|word| word == "join")
 }
 
 /// Whether a cluster of fixed members can take the step.

@@ -13,7 +13,10 @@ use harness_workloads::{
     holdings,
 };
 
-use super::situation::{SurveySituation, changes_any};
+use super::{
+    applicability::is_only_with_joins,
+    situation::{SurveySituation, changes_any},
+};
 use crate::explore::vocabulary::{Vocabulary, procedure::NamedProcedure};
 
 /// A tour takes several seconds, so more of them would make the longest walk.
@@ -145,16 +148,24 @@ fn settings(text: &str, origin: CheckOrigin, vocabulary: &Vocabulary) -> Vec<Str
     }
 }
 
-/// A cluster of fixed members has only one size, which stands in for the usual size.
+/// A cluster of fixed members has only one size, which stands in for the usual size, and for that of a check whose joins it
+/// passes over.
 fn situation(
     check: &str,
     at: &Circumstances,
     setting: &str,
     vocabulary: &Vocabulary,
 ) -> SurveySituation {
-    let members = match at.members {
-        USUAL_MEMBERS if !vocabulary.has_changes => vocabulary.all_nodes.len(),
-        members => members,
+    let steps = vocabulary
+        .catalog
+        .named(check)
+        .into_iter()
+        .flat_map(|it| it.written_steps());
+    let is_usual =
+        at.members == USUAL_MEMBERS || steps.filter(|it| it.join.is_some()).any(is_only_with_joins);
+    let members = match is_usual && !vocabulary.has_changes {
+        true => vocabulary.all_nodes.len(),
+        false => at.members,
     };
     let at = Circumstances {
         members,
@@ -170,7 +181,7 @@ fn turn_of(check: &Check) -> Turn {
         NamedProcedure::find(&check.name).is_some_and(NamedProcedure::is_for_survey);
     match check.origin {
         CheckOrigin::User => Turn::OfUser,
-        _ if is_for_survey => Turn::Early,
+        _ if is_for_survey || check.sends_to_api() => Turn::Early,
         _ => Turn::Late,
     }
 }
@@ -216,6 +227,7 @@ fn can_follow(
 /// excuse lost data in the whole run.
 fn shares_cluster(check: &Check) -> bool {
     match check.origin {
+        _ if check.sends_to_api() => false,
         CheckOrigin::User => check.is_tour(),
         _ => !changes_any(check, &[ClusterChange::Wipe, ClusterChange::DropsOthers]),
     }

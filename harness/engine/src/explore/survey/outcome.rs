@@ -1,7 +1,8 @@
 //! Reads from a stored walk how each of its situations ended, and which of them each signature belongs to.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
+use harness_checkers::api::{call::Origin, shown_failure};
 use harness_core::{
     history::Outcome,
     signature::{self, Signature},
@@ -106,6 +107,8 @@ pub struct WalkEnd {
     pub signatures: Vec<(Signature, Vec<usize>)>,
     /// The ids of those that only the final probes have shown, such as a second attempt at a join.
     pub of_probes: Vec<String>,
+    /// For those of the checker `api`, by their ids: what makes their calls again.
+    pub origins: BTreeMap<String, Origin>,
 }
 
 impl WalkEnd {
@@ -129,6 +132,9 @@ impl WalkEnd {
                 }
                 if witnesses.iter().all(is_in_probes) {
                     end.of_probes.push(group.signature.id.clone());
+                }
+                if let Some(shown) = group.root.and_then(|root| shown_failure(verdict, root)) {
+                    end.origins.insert(group.signature.id.clone(), shown.origin);
                 }
                 let culprits = end.culprits(witnesses.into_iter());
                 end.signatures.push((group.signature, culprits));
@@ -176,6 +182,7 @@ impl WalkEnd {
             situations,
             signatures: Vec::new(),
             of_probes: Vec::new(),
+            origins: BTreeMap::new(),
         }
     }
 

@@ -50,6 +50,12 @@ impl SurveyProgress {
         self.with_change.contains_key(&situation.name())
     }
 
+    /// The number of the run that has made this walk through the API with the change.
+    pub fn run_through_api(&self, survey: &Survey, walk: &Walk) -> Option<usize> {
+        let name = walk.situations.first()?.name();
+        Some(self.with_change.get(survey.of_api.get(&name)?)?.run)
+    }
+
     /// The next walk with the change.
     pub fn next_walk(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
         first_walk(survey.groups.iter(), running, |it| !self.is_tried(it))
@@ -78,6 +84,7 @@ impl SurveyProgress {
             .with_change
             .get(&name)
             .is_some_and(|tried| match tried.outcome {
+                _ if survey.of_api.contains(&name) => true,
                 _ if tried.has_new_signature => false,
                 SituationOutcome::Completed => survey.refusable.contains(&name),
                 SituationOutcome::Stopped { .. } => true,

@@ -54,7 +54,10 @@ impl SurveySituation {
             let is_special = step.background || step.fail_by.is_some() || step.load.is_some();
             NamedProcedure::of_step(step).is_none() && !is_special
         };
-        !self.ends_walk(check) && !check.is_tour() && check.written_steps().all(is_plain)
+        !self.ends_walk(check)
+            && !check.is_tour()
+            && !check.sends_to_api()
+            && check.written_steps().all(is_plain)
     }
 }
 

@@ -5,6 +5,7 @@
 
 use harness_run::scenario::script::SETTLED;
 use harness_workloads::{
+    api,
     check::{CheckOrigin, situation::ClusterState},
     scenario::{ClusterCheck, Expected, NodeRole, Pick, WrittenStep},
     sql::variety::SqlVariety,
@@ -51,6 +52,7 @@ pub fn write(walk: &Walk, candidates: &[Candidate<'_>], vocabulary: &Vocabulary)
         vocabulary,
         steps: Vec::new(),
         situation: 0,
+        sends_to_api: candidates.iter().any(|it| it.check.sends_to_api()),
         stage: Stage::Preparation,
         members: walk.situations.first().map_or(0, |first| first.at.members),
     };
@@ -63,6 +65,9 @@ pub fn write(walk: &Walk, candidates: &[Candidate<'_>], vocabulary: &Vocabulary)
         previous = Some(candidate.situation);
     }
     let mut steps = writer.steps;
+    if let Some(focus) = &walk.focus {
+        steps.retain(|step| focus.needs(&step.written));
+    }
     if let Some(difference) = walk.difference {
         for step in steps
             .iter_mut()
@@ -103,6 +108,7 @@ struct WalkWriter<'a> {
     situation: usize,
     stage: Stage,
     members: usize,
+    sends_to_api: bool,
 }
 
 impl WalkWriter<'_> {
@@ -113,8 +119,14 @@ impl WalkWriter<'_> {
     /// A plain read or write is left out if the workload lets no step send one.
     fn push_from(&mut self, written: WrittenStep, place: Option<String>) {
         let workload = &*self.vocabulary.plain_run.config.workload;
-        let can_send = applicability::has_set(self.vocabulary) && data::has_elements(workload);
+        let can_send = match self.sends_to_api {
+            true => api::is_sent_by(&written),
+            false => applicability::has_set(self.vocabulary) && data::has_elements(workload),
+        };
         if written.send.is_some() && written.expect == Some(Expected::Any) && !can_send {
+            return;
+        }
+        if !self.vocabulary.has_changes && applicability::is_only_with_joins(&written) {
             return;
         }
         self.steps.push(WalkStep {

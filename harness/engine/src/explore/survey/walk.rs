@@ -7,14 +7,16 @@ use harness_core::{
     signature::{ID_DIGITS, Signature},
 };
 use harness_workloads::{
+    api,
     membership::digest,
     scenario::{Condition, Expected, FinalPhase, ScenarioFile},
-    workload::set,
+    workload::{membership::data, set},
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
     applicability::Candidate,
+    focus::ApiFocus,
     outcome::{SituationOutcome, Stage},
     situation::SurveySituation,
     steps::{self, WalkScript},
@@ -38,6 +40,8 @@ pub struct Walk {
     /// Set if the walk repeats a difference from the base: the outcome of its last situation with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub difference: Option<SituationOutcome>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub focus: Option<ApiFocus>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +64,7 @@ impl Walk {
             situations,
             purpose: WalkPurpose::Survey,
             difference: None,
+            focus: None,
         }
     }
 
@@ -94,6 +99,7 @@ impl Walk {
             situations: situations.to_vec(),
             purpose,
             difference: self.difference,
+            focus: self.focus.clone(),
         };
         let short = culprit.map(|index| walk(&self.situations[index..=index], WalkPurpose::Short));
         let all = &self.situations[..begun.clamp(1, self.situations.len())];
@@ -101,6 +107,32 @@ impl Walk {
             .into_iter()
             .chain([walk(all, WalkPurpose::Fallback)])
             .collect()
+    }
+
+    /// The walks that repeat a finding of the checker `api`: only its stage and kind, and then all.
+    pub fn focused(&self, focus: ApiFocus) -> Vec<Self> {
+        let whole = ApiFocus {
+            origin: None,
+            ..focus.clone()
+        };
+        let walk = |focus, purpose| Self {
+            purpose,
+            focus: Some(focus),
+            ..self.clone()
+        };
+        vec![
+            walk(focus, WalkPurpose::Short),
+            walk(whole, WalkPurpose::Fallback),
+        ]
+    }
+
+    /// Whether only a comparison of one run with one on the base has made it a finding.
+    pub fn repeats_difference(&self) -> bool {
+        self.difference.is_some()
+            || self
+                .focus
+                .as_ref()
+                .is_some_and(|focus| focus.expect.is_some())
     }
 
     /// A short walk with its situation several times, for a failure that comes by chance. `None` if the situation
@@ -161,6 +193,17 @@ impl Walk {
         } else if vocabulary.has_changes {
             options.retain(|name, _| !is_option_of_membership(name));
             options.insert("workload".to_owned(), set::DESCRIPTOR.name.into());
+        }
+        if first.check.sends_to_api() {
+            let option = if first.has_changes() {
+                data::OPTION
+            } else {
+                "workload"
+            };
+            options.insert(option.to_owned(), api::DESCRIPTOR.name.into());
+            self.focus
+                .iter()
+                .for_each(|focus| focus.add_options(&mut options));
         }
         let nodes = self.nodes(vocabulary).len();
         if nodes > vocabulary.all_nodes.len() {

@@ -86,7 +86,7 @@ impl Vocabulary {
 
         let own_settings = discovery.own_settings()?;
         let settings = discovery.settings(&own_settings, &given_faults.kinds)?;
-        let mut workloads = discovery.data_workloads();
+        let mut workloads = discovery.data_workloads(&given_load);
         if let Some(given) = &given_load.workload
             && workloads.contains(&given.as_str())
         {
@@ -103,6 +103,7 @@ impl Vocabulary {
         let mut vocabulary = Self {
             all_nodes,
             has_sql: config.has_sql(),
+            has_description: config.has_description()?,
             themes: discovery.themes(&settings, exploration)?,
             long_fault_ms: timeout.map(|timeout| length::ms(timeout + LONG_FAULT_MARGIN)),
             settings,
@@ -466,7 +467,7 @@ impl<'a> Discovery<'a> {
     }
 
     /// The system offers these workloads, but a run may still refuse one, for example because of `--model`.
-    fn data_workloads(&self) -> Vec<&'static str> {
+    fn data_workloads(&self, given: &GivenLoad) -> Vec<&'static str> {
         let option = if self.has_changes {
             membership::data::OPTION
         } else {
@@ -475,6 +476,12 @@ impl<'a> Discovery<'a> {
         let mut offered = self.plain_run.config.system.offered_workloads();
         let has_holdings = self.offer().has_holdings;
         offered.retain(|workload| has_holdings || !workload.needs_holdings());
+        // A run of a search is too short to get through an API, which the survey does.
+        let has_other = offered
+            .iter()
+            .any(|it| !it.is_api() && it.name != membership::DESCRIPTOR.name);
+        offered
+            .retain(|it| !it.is_api() || !has_other || given.workload.as_deref() == Some(it.name));
         let names = offered.into_iter().map(|workload| workload.name);
         names
             .filter(|name| *name != membership::DESCRIPTOR.name && self.accepts(option, name))

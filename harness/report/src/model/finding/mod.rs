@@ -5,6 +5,7 @@
 //! - a step states one recorded fact and links to it. No step is said to cause another;
 //! - every signature of the run belongs to exactly one finding.
 
+mod api_steps;
 mod exits;
 mod extent;
 mod fault_steps;

@@ -20,7 +20,7 @@ pub struct SourceTable {
     /// A source's name, and a cell for each column: `listed`, `–`, `PENDING`.
     pub rows: Vec<(String, Vec<String>)>,
     /// The only node that differs from what is expected, if at least two others do not.
-    odd_node: Option<String>,
+    pub(super) odd_node: Option<String>,
 }
 
 impl SourceTable {

@@ -13,8 +13,8 @@ use harness_core::{
 };
 
 use super::{
-    Action, FindingCause, FindingInput, ShownWitness, Step, fault_steps::SuspectTime,
-    holdings_steps, logs::NotableLines, sources::SourceTable,
+    Action, FindingCause, FindingInput, ShownWitness, Step, api_steps::ApiFailure,
+    fault_steps::SuspectTime, holdings_steps, logs::NotableLines, sources::SourceTable,
 };
 use crate::{
     model::{
@@ -261,11 +261,16 @@ impl<'a> FindingInput<'a> {
             to_ns: until_ns,
         };
         let mut drafts = self.suspect_faults(time, &shown.nodes);
+        let of_api = ApiFailure::of(root);
         drafts.extend(operations.into_iter().map(|operation| {
-            let text = self.on_holdings(root, operation.index).unwrap_or_else(|| {
-                let client = shown.lanes[operation.lane].replace(" · ", " on ");
-                full_stop(format!("{}: {}", capital(&client), operation.label))
-            });
+            let text = of_api
+                .as_ref()
+                .and_then(|failure| failure.step(operation.index))
+                .or_else(|| self.on_holdings(root, operation.index))
+                .unwrap_or_else(|| {
+                    let client = shown.lanes[operation.lane].replace(" · ", " on ");
+                    full_stop(format!("{}: {}", capital(&client), operation.label))
+                });
             Draft::of_operation(operation.start_ns, text, operation.index)
         }));
         if root.shown.operations.is_empty() {
@@ -279,7 +284,9 @@ impl<'a> FindingInput<'a> {
         } else if let Some(error) = self.exit_error(root) {
             text = full_stop(format!("{text} The last error in its log: {error}"));
         }
-        drafts.push(Draft::of_witness(to_ns, text, root));
+        let mut last = Draft::of_witness(to_ns, text, root);
+        last.step.table = of_api.map(ApiFailure::into_table);
+        drafts.push(last);
         drafts
     }
 

@@ -1,4 +1,4 @@
-//! Reads what the product is set to, in a run whose `shell` steps may change that.
+//! Reads what the product is set to, in a run whose steps may change that.
 
 use std::{sync::Arc, time::Duration};
 
@@ -64,7 +64,7 @@ pub(super) async fn read_during<T>(
 impl ActiveRun<'_> {
     /// `None` if nothing in this run can change the settings.
     pub(super) fn settings_reader(&self) -> Option<SettingsReader> {
-        if !self.setup.script.has_shell_step() {
+        if !self.setup.script.has_shell_step() && !self.setup.script.sends_to_api() {
             return None;
         }
         Some(SettingsReader {

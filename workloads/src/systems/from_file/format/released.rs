@@ -8,7 +8,7 @@ macro_rules! system_file {
         $($(#[$further_meta:meta])* pub $further:ident: $further_type:ty,)*
     ) => {
         /// A clustered product, as shell commands. A file needs `name` and `write`; `program` and `start`, or else `processes` or
-        /// `image`; and `join` or `client`. It may have 10,000 steps, 1,000 items in each other list, and 16 MiB of commands with
+        /// `image`; and `join`, `client` or `api`. It may have 10,000 steps, 1,000 items in each other list, and 16 MiB of commands with
         /// their values inserted.
         #[derive(Debug, JsonSchema)]
         #[serde(deny_unknown_fields)]

@@ -1,0 +1,130 @@
+//! Writes each failure of the checker `api` as a check that shows it again.
+
+use harness_checkers::api::{ShownFailure, shown_failure};
+use harness_core::{
+    signature,
+    verdict::{VerdictFile, Witness},
+};
+use harness_report::{model::headline::SuggestedCommand, text::shell_word};
+use harness_run::{load::LoadedRun, scenario::script::SETTLED, store::StoreError};
+use harness_workloads::{
+    api::{self, Stage},
+    check::FOLDER,
+    scenario::{FinalPhase, NodeRole, ScenarioFile, WrittenStep},
+};
+
+use super::display_path;
+use crate::{builds::BuildPaths, steps::step};
+
+/// The options of a run that say what it has tested.
+const OPTIONS_OF_PRODUCT: [&str; 6] = [
+    "system",
+    "suite",
+    "image",
+    "set",
+    BuildPaths::OPTION,
+    api::OPTION,
+];
+const FAULT_DURATION: &str = "5s";
+
+/// Each with its name.
+fn checks(run: &LoadedRun, verdict: &VerdictFile) -> Vec<(String, ScenarioFile)> {
+    let mut all = Vec::new();
+    for (signature, witness) in signature::with_witnesses(&run.meta, verdict, &run.faults) {
+        if let Some(witness) = witness
+            && let Some(shown) = shown_failure(verdict, witness)
+        {
+            let file = ScenarioFile {
+                title: format!("No failure of {}", signature.words),
+                ..check(run, witness, &shown)
+            };
+            all.push((format!("api-{}", signature.id), file));
+        }
+    }
+    all
+}
+
+/// The objects are made before the last members join, since some failures need that.
+fn check(run: &LoadedRun, witness: &Witness, shown: &ShownFailure) -> ScenarioFile {
+    let is_of_settings = shown.origin.send == Stage::Settings.as_str();
+    let (first, joins) = if is_of_settings {
+        (Stage::Preset, 2)
+    } else {
+        (Stage::Objects, 1)
+    };
+    let join = WrittenStep {
+        needs: vec!["join".to_owned()],
+        ..step!(join: NodeRole::Outsider.as_str())
+    };
+    let mut steps = vec![step!(send: first.as_str())];
+    steps.extend(vec![join; joins]);
+    steps.push(step!(wait: SETTLED));
+    steps.extend(interruption(run, witness));
+    steps.push(step!(send: shown.origin.send));
+    let mut file = ScenarioFile {
+        r#in: vec!["2/all-up".to_owned()],
+        symptoms: witness.story.clone(),
+        options: [(api::ROUTES.to_owned(), shown.origin.routes.as_str().into())].into(),
+        steps,
+        skip: vec![FinalPhase::Probes],
+        ..ScenarioFile::default()
+    };
+    let expected = run.meta.settings.get(api::EXPECT);
+    file.options
+        .extend(expected.map(|it| (api::EXPECT.to_owned(), it.value.clone())));
+    file
+}
+
+/// The fault that has begun during the first request of the witness, at the same function or after the same time.
+fn interruption(run: &LoadedRun, witness: &Witness) -> Option<WrittenStep> {
+    let request = run
+        .history
+        .operations
+        .iter()
+        .find(|it| Some(&it.index) == witness.operations.first())?;
+    let during = request.invoked_ns..request.completed_ns?;
+    run.faults.iter().filter(|fault| fault.took_effect()).find_map(|fault| {
+        let trigger = match fault.facts().function {
+            Some(function) => format!("fn={function}"),
+            None => {
+                let at_ns = fault.asked_ns.filter(|at_ns| during.contains(at_ns))?;
+                format!("{}+{}ms", request.f, (at_ns - during.start) / 1_000_000)
+            }
+        };
+        Some(step!(fault: format!("{}:{}@{trigger}", fault.kind, fault.nodes.join("+")), duration: FAULT_DURATION))
+    })
+}
+
+pub(super) fn write(run: &LoadedRun, verdict: &VerdictFile) -> Result<(), StoreError> {
+    for (name, file) in checks(run, verdict) {
+        // If this fails, so does the write.
+        let _ = std::fs::create_dir_all(run.folder.path(FOLDER));
+        let text = serde_yaml::to_string(&file).unwrap_or_default();
+        run.folder
+            .write(&format!("{FOLDER}/{name}.yaml"), text.as_bytes())?;
+    }
+    Ok(())
+}
+
+/// The command that tries the first of the run's checks.
+pub(super) fn command(run: &LoadedRun, verdict: &VerdictFile) -> Option<SuggestedCommand> {
+    let (name, _) = checks(run, verdict).into_iter().next()?;
+    let folder = display_path(&run.folder.path(FOLDER));
+    let mut line = format!(
+        "harness survey --checks {} --only {name}",
+        shell_word(&folder.to_string_lossy())
+    );
+    for option in OPTIONS_OF_PRODUCT {
+        let value = run
+            .meta
+            .settings
+            .get(option)
+            .and_then(|setting| setting.value.as_str());
+        line.extend(value.map(|value| format!(" --{option} {}", shell_word(value))));
+    }
+    Some(SuggestedCommand {
+        purpose: "one failure of the API alone; each has a check, named by its signature",
+        verb: "alone",
+        line,
+    })
+}

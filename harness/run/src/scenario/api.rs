@@ -1,0 +1,67 @@
+//! The step `send` in the workload `api`. The step has no outcome of its own: the checker judges its calls.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use harness_core::{generator::OpSpec, history::Outcome};
+use harness_workloads::{
+    api::{self, Performer, Task},
+    client::{Clients, Completion},
+    workload::{self, Workload, membership::data},
+};
+use tokio::sync::Notify;
+
+use super::{
+    actions::{StepAttempt, StepCluster},
+    script::{Script, StepAction},
+};
+
+/// The process numbers that one step gets. Each call takes one, and a stage has a few thousand.
+pub(super) const PROCESSES: u64 = 1_000_000;
+
+impl Script {
+    pub(crate) fn sends_to_api(&self) -> bool {
+        self.steps
+            .iter()
+            .any(|step| matches!(step.action, StepAction::Api(_)))
+    }
+}
+
+struct StepPerformer {
+    cluster: Arc<StepCluster>,
+    clients: Arc<dyn Clients>,
+    /// The steps end between two calls, so that the workload learns the outcome of each.
+    has_stopped: Notify,
+}
+
+#[async_trait]
+impl Performer for StepPerformer {
+    async fn perform(&self, operation: OpSpec) -> Completion {
+        if self.cluster.stop.is_raised() {
+            self.has_stopped.notify_one();
+            return std::future::pending().await;
+        }
+        self.cluster
+            .recorded(&*self.clients, 0, &operation.f, operation.value, None)
+            .await
+    }
+}
+
+pub(super) async fn send(
+    cluster: Arc<StepCluster>,
+    workload: Option<Arc<dyn Workload>>,
+    task: Task,
+) -> StepAttempt {
+    let workload = workload.ok_or("the run has no workload")?;
+    let of_api = api::of(&*workload).ok_or("the run has another workload")?;
+    let clients = workload::clients(&cluster.system, &cluster.nodes, &data::of(&workload));
+    let performer = Arc::new(StepPerformer {
+        cluster,
+        clients,
+        has_stopped: Notify::new(),
+    });
+    tokio::select! {
+        () = of_api.perform(task, performer.clone()) => Ok((Outcome::Ok, String::new())),
+        () = performer.has_stopped.notified() => Err("the load ended first".to_owned()),
+    }
+}

@@ -1,0 +1,270 @@
+//! Decides which requests are sent, and what their answers are to be compared with.
+//!
+//! 1. A session knows nothing of faults. It states what must hold, and the checker decides what a fault excuses.
+//! 2. It may be dropped at any call, so its [`Memory`] is up to date before each.
+//! 3. It writes only to objects that it has made, unless the notes allow more.
+//! 4. Without a seed, the same answers lead to the same requests, so two builds can be compared.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `calls` | one read or write |
+//! | `requests` | inserts objects, members and new names into a variant |
+//! | `objects` | one create, change, rename or delete, with the reads around it |
+//! | `reads`, `changes`, `settings`, `overlaps` | the stages |
+//! | `links` | what is left of them without a description |
+//! | `audit` | after the heal |
+
+mod audit;
+mod calls;
+mod changes;
+mod links;
+mod objects;
+mod overlaps;
+mod reads;
+mod requests;
+mod settings;
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use harness_checkers::api::call::{Action, Origin, Presence, Request};
+use harness_core::seed::Seed;
+use rand::seq::SliceRandom;
+
+use self::{audit::Doubt, calls::Seen, objects::Object};
+use super::{
+    Performer,
+    model::{Model, Role},
+};
+use crate::systems::certificate::KeyPair;
+
+const USUAL_LAG: Duration = Duration::from_secs(1);
+const READS_ONLY: &str = "the harness has not made these machines; add --api-writes";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    Preset,
+    Objects,
+    Reads,
+    Changes,
+    Settings,
+    Overlaps,
+}
+
+impl Stage {
+    pub const ALL: [Self; 6] = [
+        Self::Preset,
+        Self::Objects,
+        Self::Reads,
+        Self::Changes,
+        Self::Settings,
+        Self::Overlaps,
+    ];
+    /// Those that a load repeats.
+    const OF_ROUND: [Self; 4] = [Self::Reads, Self::Changes, Self::Settings, Self::Overlaps];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Preset => "preset",
+            Self::Objects => "objects",
+            Self::Reads => "reads",
+            Self::Changes => "changes",
+            Self::Settings => "settings",
+            Self::Overlaps => "overlaps",
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Task {
+    Stage(Stage),
+    /// One write of this route.
+    Route(String),
+    /// The stages of all kinds in a drawn order, again and again.
+    Rounds(Seed),
+    /// Takes back what a task that was cut short has left in force.
+    Undo,
+    Audit,
+}
+
+impl Task {
+    /// What the value of a step's `send` stands for.
+    pub fn of_step(text: &str) -> Option<Self> {
+        let stage = Stage::ALL.into_iter().find(|stage| stage.as_str() == text);
+        stage
+            .map(Self::Stage)
+            .or_else(|| text.contains(" /").then(|| Self::Route(text.to_owned())))
+    }
+}
+
+/// What lasts from one task of a run to the next.
+pub struct Memory {
+    model: Arc<Model>,
+    /// The kinds to test, each with its rank.
+    kinds: Vec<(String, Reverse<usize>)>,
+    may_write: bool,
+    pub heartbeat: Duration,
+    pub settle: Duration,
+    /// The last number of a call or a name.
+    counter: u64,
+    /// The one object of each kind that stays, also in the scope. `None` if it could not be made.
+    lasting: BTreeMap<(String, bool), Option<Object>>,
+    /// What an acknowledged write has made of each object, with the number of that write.
+    claims: BTreeMap<Object, (Presence, u64)>,
+    doubts: Vec<Doubt>,
+    /// The labels of the requests that have succeeded.
+    proven: BTreeSet<String>,
+    /// A request that takes back what is in force, by what it is about.
+    undo: BTreeMap<String, Request>,
+    has_presets: bool,
+    /// By the number of the name that each goes with.
+    certificates: BTreeMap<u64, KeyPair>,
+}
+
+impl Memory {
+    pub fn new(model: Arc<Model>, kinds: Vec<(String, Reverse<usize>)>, may_write: bool) -> Self {
+        Self {
+            model,
+            kinds,
+            may_write,
+            heartbeat: USUAL_LAG,
+            settle: USUAL_LAG,
+            counter: 0,
+            lasting: BTreeMap::new(),
+            claims: BTreeMap::new(),
+            doubts: Vec::new(),
+            proven: BTreeSet::new(),
+            undo: BTreeMap::new(),
+            has_presets: false,
+            certificates: BTreeMap::new(),
+        }
+    }
+}
+
+pub struct Session<'a> {
+    memory: &'a mut Memory,
+    model: Arc<Model>,
+    performer: &'a dyn Performer,
+    members: &'a (dyn Fn() -> Vec<String> + Sync),
+    origin: Origin,
+    /// How long a read is repeated until it is as it must be.
+    patience: Duration,
+    /// The last read, unless a write has followed it.
+    last_seen: Option<Seen>,
+}
+
+impl<'a> Session<'a> {
+    pub fn new(
+        memory: &'a mut Memory,
+        performer: &'a dyn Performer,
+        members: &'a (dyn Fn() -> Vec<String> + Sync),
+    ) -> Self {
+        Self {
+            model: Arc::clone(&memory.model),
+            patience: memory.model.notes.lag.unwrap_or(USUAL_LAG),
+            memory,
+            performer,
+            members,
+            origin: Origin::default(),
+            last_seen: None,
+        }
+    }
+
+    pub async fn perform(&mut self, task: Task) {
+        if self.memory.counter == 0 {
+            self.describe().await;
+        }
+        match task {
+            Task::Stage(stage) => self.stage_of_all(stage).await,
+            Task::Route(name) => self.write_once(&name).await,
+            Task::Rounds(seed) => self.rounds(seed).await,
+            Task::Undo => self.undo().await,
+            Task::Audit => self.audit().await,
+        }
+    }
+
+    async fn describe(&mut self) {
+        let mut routes = BTreeMap::new();
+        for route in &self.model.all_routes {
+            let is_forbidden = route.role != Role::Read && !self.memory.may_write;
+            let why = route
+                .notes
+                .leave_out
+                .clone()
+                .or_else(|| is_forbidden.then(|| READS_ONLY.to_owned()));
+            routes.insert(route.name.clone(), why);
+        }
+        let number = self.next_number();
+        self.call(number, Action::Describe(routes)).await;
+    }
+
+    async fn rounds(&mut self, seed: Seed) {
+        for round in 0.. {
+            let before = self.memory.counter;
+            self.memory.lasting.retain(|_, object| object.is_some());
+            self.stage_of_all(Stage::Objects).await;
+            let kinds = self.memory.kinds.iter();
+            let mut parts = Vec::from_iter(
+                kinds.flat_map(|kind| Stage::OF_ROUND.map(|stage| (kind.clone(), stage))),
+            );
+            parts.shuffle(&mut seed.stream("workload/api").draw(round));
+            parts.sort_by_key(|((_, rank), _)| *rank);
+            for ((kind, _), stage) in parts {
+                self.stage(stage, &kind).await;
+            }
+            if self.memory.counter == before {
+                return;
+            }
+            // A round in which no request could be made must not keep the generator from returning.
+            self.pause(self.patience).await;
+        }
+    }
+
+    async fn stage_of_all(&mut self, stage: Stage) {
+        if self.model.all_routes.is_empty() {
+            self.origin.send = stage.as_str().to_owned();
+            return self.follow_links().await;
+        }
+        for (kind, _) in self.memory.kinds.clone() {
+            self.stage(stage, &kind).await;
+        }
+    }
+
+    async fn stage(&mut self, stage: Stage, kind: &str) {
+        self.set_origin(stage.as_str(), kind);
+        match stage {
+            Stage::Reads => self.read_kind(kind).await,
+            _ if !self.memory.may_write => {}
+            Stage::Preset => self.preset(kind).await,
+            Stage::Objects => drop(self.lasting(kind, false).await),
+            Stage::Changes => self.change_kind(kind).await,
+            Stage::Settings => self.vary_settings(kind).await,
+            Stage::Overlaps => self.overlap_kind(kind).await,
+        }
+    }
+
+    fn set_origin(&mut self, send: &str, kind: &str) {
+        let route = self.model.routes().find(|route| route.kind == kind);
+        self.origin = Origin {
+            send: send.to_owned(),
+            routes: route.map(|route| route.name.clone()).unwrap_or_default(),
+        };
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.memory.counter += 1;
+        self.memory.counter
+    }
+
+    /// The member whose turn it is. The first has usually formed the cluster and leads it, and the last has joined last.
+    fn member(&self, turn: usize) -> String {
+        let members = (self.members)();
+        turn.checked_rem(members.len())
+            .map(|at| members[at].clone())
+            .unwrap_or_default()
+    }
+}

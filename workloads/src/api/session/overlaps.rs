@@ -1,0 +1,226 @@
+//! The stage `overlaps`: two writes to one object, through two members, in each order and then at once.
+//!
+//! The object is made anew under the same name for each order, so the ends can be compared field by field. At once, they
+//! must end as one of the orders does, or as the orders do without a write that was refused.
+
+use harness_checkers::api::call::{Action, Answer, Likeness, Query, Write};
+use serde::Deserialize;
+
+use super::{
+    Session,
+    calls::{Seen, after},
+    objects::Object,
+    requests::Draft,
+};
+use crate::{api::model::Role, client::Completion};
+
+/// The turns of the two members. With three members, neither has the object.
+const VIAS: [usize; 2] = [0, 2];
+
+/// Two writes, and how to get back to where they begin.
+struct Pair {
+    drafts: [Draft; 2],
+    object: Object,
+    /// What makes the object. `None` for one that was there, and for two creates.
+    create: Option<Draft>,
+    queries: Vec<Query>,
+}
+
+/// What one order of a pair has led to.
+struct Order {
+    after_first: Seen,
+    after_both: Seen,
+    first_took_ms: u64,
+}
+
+impl Session<'_> {
+    pub(super) async fn overlap_kind(&mut self, kind: &str) {
+        for drafts in self.pairs_of(kind) {
+            if let Some(pair) = self.pair(kind, drafts).await
+                && self.overlap(&pair).await.is_none()
+            {
+                self.reset(&pair).await;
+            }
+        }
+    }
+
+    fn pairs_of(&mut self, kind: &str) -> Vec<[Draft; 2]> {
+        use Role::{Change, Create, Delete, Rename};
+        let mut pairs = Vec::new();
+        // An object whose id the product chooses cannot be made again under the same.
+        if self
+            .model
+            .first(kind, Create)
+            .is_some_and(|create| create.notes.id.is_none())
+        {
+            for roles in [
+                [Create, Create],
+                [Change, Change],
+                [Change, Rename],
+                [Change, Delete],
+                [Rename, Rename],
+                [Rename, Delete],
+            ] {
+                let routes = roles.map(|role| {
+                    self.model
+                        .first(kind, role)
+                        .filter(|it| role == Create || it.is_on_object())
+                });
+                if let [Some(one), Some(other)] = routes {
+                    pairs.push([
+                        self.plain_draft(&one, VIAS[0]),
+                        self.plain_draft(&other, VIAS[1]),
+                    ]);
+                }
+            }
+        }
+        for route in self.model.of_kind(kind, Change) {
+            let tries = route.tries(&self.model.notes);
+            if let Some(undoing) = tries
+                .iter()
+                .find(|it| it.undoes)
+                .filter(|_| route.notes.existing || !self.is_foreign(kind))
+            {
+                pairs.push([
+                    self.draft(&route, tries[0].clone(), VIAS[0]),
+                    self.draft(&route, undoing.clone(), VIAS[1]),
+                ]);
+            }
+        }
+        pairs
+    }
+
+    async fn pair(&mut self, kind: &str, mut drafts: [Draft; 2]) -> Option<Pair> {
+        let (mut object, mut create) = (self.subject(kind).await?, None);
+        if drafts[0].route.role == Role::Create {
+            drafts[1].number = drafts[0].number;
+            object = object.renamed(drafts[0].name());
+            let queries = vec![self.query_of(&object).await?];
+            return Some(Pair {
+                drafts,
+                object,
+                create,
+                queries,
+            });
+        }
+        if let Some(route) = self
+            .model
+            .first(kind, Role::Create)
+            .filter(|it| it.notes.id.is_none())
+        {
+            object = object.renamed(create.insert(self.plain_draft(&route, 0)).name());
+        }
+        let mut queries = self.watched(&drafts[0], &object).await;
+        for draft in drafts.iter().filter(|draft| draft.renames()) {
+            queries.extend(self.query_of(&object.renamed(draft.name())).await);
+        }
+        Some(Pair {
+            drafts,
+            object,
+            create,
+            queries,
+        })
+    }
+
+    /// Brings about the state in which the pair begins, and returns that with the two writes.
+    async fn begin(&mut self, pair: &Pair) -> Option<(Seen, [Write; 2])> {
+        let [one, other] = &pair.drafts;
+        if let Some(create) = &pair.create {
+            self.create(create, &pair.object.parent()).await?.1?;
+        } else if self
+            .prepare_each_member(one, &pair.object.parent())
+            .await
+            .is_some()
+        {
+            return None;
+        }
+        self.memory
+            .claims
+            .retain(|object, _| !pair.objects().contains(object));
+        self.remember_undo(one, &pair.object).await;
+        let start = self.look(&pair.queries).await;
+        let writes = [
+            self.write(one, &pair.object, Some(&start)).await?,
+            self.write(other, &pair.object, Some(&start)).await?,
+        ];
+        Some((start, writes))
+    }
+
+    /// `None` if an object is left.
+    async fn reset(&mut self, pair: &Pair) -> Option<()> {
+        let last = &pair.drafts[1];
+        if last.variant.undoes {
+            self.apply_undoably(last, &mut pair.object.clone()).await;
+        }
+        if pair.create.is_some() || last.route.role == Role::Create {
+            for object in pair.objects() {
+                let query = self.query_of(&object).await?;
+                if self.look(&[query]).await.reading.content(0).is_some() {
+                    self.discard(object).await.then_some(())?;
+                }
+            }
+        }
+        Some(())
+    }
+
+    async fn in_order(&mut self, pair: &Pair, [first, second]: [usize; 2]) -> Option<Order> {
+        let (_, writes) = self.begin(pair).await?;
+        let sent = self.send(writes[first].clone()).await;
+        let after_first = self.look(&pair.queries).await;
+        self.send(writes[second].clone()).await;
+        let after_both = self.look(&pair.queries).await;
+        self.reset(pair).await?;
+        Some(Order {
+            after_first,
+            after_both,
+            first_took_ms: sent.took_ms,
+        })
+    }
+
+    async fn overlap(&mut self, pair: &Pair) -> Option<()> {
+        let orders = [
+            self.in_order(pair, [0, 1]).await?,
+            self.in_order(pair, [1, 0]).await?,
+        ];
+        for delay_ms in [0, orders[0].first_took_ms / 2] {
+            let ((start, writes), number) = (self.begin(pair).await?, self.next_number());
+            let Completion::Ok(value) = self
+                .call(
+                    number,
+                    Action::Overlap {
+                        writes: writes.into(),
+                        delay_ms,
+                    },
+                )
+                .await
+            else {
+                return None;
+            };
+            let answers = <[Answer; 2]>::deserialize(value).ok()?;
+            let [first_failed, second_failed] = answers.map(|answer| !answer.is_success());
+            let mut ends = vec![&orders[0].after_both, &orders[1].after_both];
+            ends.extend(second_failed.then_some(&orders[0].after_first));
+            ends.extend(first_failed.then_some(&orders[1].after_first));
+            ends.extend((first_failed && second_failed).then_some(&start));
+            self.read_like(
+                after(number, pair.queries.clone()),
+                Likeness::Overlapped,
+                &ends,
+            )
+            .await;
+            self.reset(pair).await?;
+        }
+        Some(())
+    }
+}
+
+impl Pair {
+    /// The object under each name that it may have.
+    fn objects(&self) -> Vec<Object> {
+        let renames = self.drafts.iter().filter(|draft| draft.renames());
+        renames
+            .map(|draft| self.object.renamed(draft.name()))
+            .chain([self.object.clone()])
+            .collect()
+    }
+}

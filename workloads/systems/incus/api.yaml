@@ -1,0 +1,1 @@
+../lxd/api.yaml

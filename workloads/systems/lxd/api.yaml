@@ -1,0 +1,125 @@
+# What the descriptions of LXD and Incus cannot say. An entry for a route that one of them lacks does nothing there.
+description: doc/rest-api.yaml
+# The list of networks has the node's own interfaces, which are not the run's.
+links: [/1.0, /1.0/cluster, /1.0/cluster/groups, /1.0/cluster/members, /1.0/images, /1.0/instances, /1.0/profiles, /1.0/projects, /1.0/storage-pools]
+# They give instances an image, a pool and a profile.
+options: {holdings: true}
+content: metadata
+errors: [error, metadata/err]
+operation: {link: operation, wait: /wait, unless: {metadata/class: [token, websocket]}}
+member-parameter: target
+parameters: {type: custom}
+fields: {name: $name, description: $text, config: {user.harness: $text}}
+scope: {project: $projects}
+settings: {list: /1.0/metadata/configuration, default: defaultdesc, field: config}
+crash-points: '^main\.\w+(Post|Put|Patch|Delete)\w*$|/revert\.\(\*Reverter\)\.(Fail|Success)$|/cluster\.NewNotifier$|/(db|db/cluster|storage|drivers|network|acl|zone)\.(\(\*\w+\)\.)?(Create|Delete|Remove|Rename|Update)\w*$'
+
+routes:
+  "*public*": {leave-out: it is the same route for a client that is not trusted}
+  "*/events": {leave-out: it is a stream}
+  "*/websocket": {leave-out: it is a stream}
+  "*/sftp": {leave-out: it is a stream}
+  "*/nbd": {leave-out: it is a stream}
+  "*/network-integrations*": {leave-out: it needs OVN}
+
+  # The server
+  GET /1.0: {local: [environment/*, config/*_address]}
+  GET /1.0/metrics: {varies: ["*"]}
+  GET /1.0/resources: {local: ["*"], varies: [cpu/*, memory/*, load/*]}
+  GET /1.0/operations*: {varies: ["*"]}
+  GET /1.0/operations/{id}/wait: {tries: [{parameters: {timeout: 1}}]}
+  "* /1.0/warnings/{uuid}": {existing: true}
+  "P* /1.0/warnings/{uuid}": {tries: [{body: {status: acknowledged}}]}
+  PATCH /1.0:
+    settings: configs/server
+    # These would reach out of the lab, or evacuate a member in the middle of another request.
+    keep: [acme.*, cluster.healing_threshold, cluster.rebalance.*, cluster.offline_threshold, cluster.max_voters, core.syslog_socket]
+    presets: {cluster.max_standby: ["0", "2"]}
+    watch: ["GET /1.0/cluster/members?recursion=1"]
+
+  # The members
+  GET /1.0/cluster: {local: [server_name, member_config/*]}
+  PUT /1.0/cluster: {leave-out: the workload membership joins and removes}
+  DELETE /1.0/cluster/members/{name}: {leave-out: the workload membership joins and removes}
+  POST /1.0/cluster/members/{name}: {leave-out: it is the procedure rename}
+  PUT /1.0/cluster/certificate: {leave-out: it is the procedure rotate-certificate}
+  POST /1.0/cluster/members: {as: POST /1.0/join-token, tries: [{body: {server_name: $name}}]}
+  "* /1.0/cluster/members/*": {existing: true}
+  GET /1.0/cluster/members/{name}/state: {varies: ["*"]}
+  POST /1.0/cluster/members/{name}/state:
+    tries: [{as: evacuate, body: {action: evacuate}}, {as: restore, body: {action: restore}, undoes: true}]
+    keep: [force]
+    watch: ["GET /1.0/cluster/members/{name}", "GET /1.0/instances?recursion=1"]
+  POST /1.0/cluster/groups: {tries: [{body: {members: [$member]}}]}
+  POST /1.0/cluster/links: {tries: [{body: {type: bidirectional}}]}
+  POST /1.0/placement-groups: {tries: [{body: {name: $name, config: {policy: spread, rigor: permissive}}}]}
+  POST /1.0/placement-groups/{name}: {tries: [{body: {name: $name}}]}
+  POST /1.0/replicators: {tries: [{body: {config: {cluster: $links}}}]}
+
+  # Identities
+  POST /1.0/certificates: {id: $fingerprint, keep: [token], tries: [{body: {type: client, certificate: $certificate_base64}}]}
+  POST /1.0/auth/identities/tls: {keep: [token], tries: [{body: {certificate: $certificate_base64, groups: [$auth-groups]}}]}
+  POST /1.0/auth/identities/bearer: {tries: [{body: {type: DevLXD token bearer}}]}
+  POST /1.0/auth/identities/bearer/{name}/token: {tries: [{body: {}}]}
+
+  # Projects and images
+  POST /1.0/projects: {tries: [{body: {config: {features.images: "false", features.profiles: "false"}}}]}
+  PATCH /1.0/projects/{name}: {settings: configs/project}
+  POST /1.0/images:
+    id: metadata/fingerprint
+    keep: ["*"]
+    tries: [{body: {source: {type: instance, name: $instances}, compression_algorithm: none, properties: {description: $text}}}]
+  POST /1.0/images/{fingerprint}/export: {leave-out: it sends the image to another server}
+  POST /1.0/images/aliases: {tries: [{body: {target: $images}}]}
+
+  # Instances
+  POST /1.0/instances:
+    keep: [ephemeral, stateful, start, "*type", source/live, source/allow_inconsistent, source/container_only, source/override_*]
+    tries:
+      - body: {profiles: [harness-instance], source: {type: image, properties: {description: base}}}
+      - {as: copy, body: {profiles: [harness-instance], source: {type: copy, source: $instances}}}
+  PUT /1.0/instances: {keep: ["*"], tries: [{body: {state: {action: unfreeze}}}]}
+  "P* /1.0/instances/*": {keep: [ephemeral, stateful, migration, live, container_only, allow_inconsistent, override_*]}
+  PATCH /1.0/instances/{name}: {settings: configs/instance, keep: [volatile.*, nvidia.*, security.syscalls.*]}
+  POST /1.0/instances/{name}:
+    tries: [{}, {as: move, body: {name: $self, migration: true}, parameters: {target: $other_member}}]
+  PUT /1.0/instances/{name}/state:
+    keep: [force]
+    tries: [{as: start, body: {action: start}}, {as: stop, body: {action: stop, force: true}, undoes: true}]
+  GET /1.0/instances/{name}/state: {varies: [pid, processes, cpu/*, memory/*, network/*, disk/*]}
+  GET /1.0/instances*recursion=*: {varies: [state/*]}
+  POST /1.0/instances/{name}/rebuild: {keep: ["*"], tries: [{body: {source: {type: image, properties: {description: base}}}}]}
+  POST /1.0/instances/{name}/console: {leave-out: it waits for a stream}
+  POST /1.0/instances/{name}/exec: {leave-out: the image has no program to run}
+  GET /1.0/instances/{name}/files: {tries: [{parameters: {path: /}}]}
+  HEAD /1.0/instances/{name}/files: {tries: [{parameters: {path: /}}]}
+  POST /1.0/instances/{name}/files: {tries: [{body: contents, parameters: {path: /file}}]}
+  DELETE /1.0/instances/{name}/files: {tries: [{parameters: {path: /file}}]}
+  POST /1.0/instances/{name}/metadata/templates: {tries: [{body: contents, parameters: {path: template}}]}
+  DELETE /1.0/instances/{name}/metadata/templates: {tries: [{parameters: {path: template}}]}
+  POST */backups: {keep: [container_only], tries: [{body: {compression_algorithm: none}}]}
+
+  # Networks
+  POST /1.0/networks:
+    first-on-each: {name: $name, type: bridge}
+    tries: [{body: {type: bridge, config: {ipv4.address: none, ipv6.address: none}}}]
+  POST /1.0/networks/{network}/forwards: {id: "fd42::$number", tries: [{body: {listen_address: "fd42::$number"}}]}
+  PATCH /1.0/networks/{name}: {settings: configs/network-bridge, keep: [bridge.mtu]}
+  GET /1.0/networks: {local: ["*"]}
+  GET /1.0/networks?recursion=1: {local: ["*"]}
+  GET /1.0/networks/{name}/state: {local: ["*"], varies: [counters/*]}
+
+  # Storage
+  POST /1.0/storage-pools: {first-on-each: {name: $name, driver: dir}, keep: [project], tries: [{body: {driver: dir}}]}
+  PATCH /1.0/storage-pools/{pool}: {settings: configs/storage-dir/pool-conf}
+  GET /1.0/storage-pools/{pool}/resources: {varies: ["*/used"]}
+  POST /1.0/storage-pools/{pool}/volumes:
+    as: POST /1.0/storage-pools/{poolName}/volumes/custom
+    # Without a member, a volume is made on the one that is asked, and each member may have one of that name.
+    keep: [target]
+    tries: [{body: {type: custom}}]
+  POST /1.0/storage-pools/{pool}/volumes/{type}:
+    keep: [target, source/type]
+    tries: [{}, {as: copy, body: {source: {type: copy, name: $custom, pool: $storage-pools}}}]
+  POST /1.0/storage-pools/{pool}/volumes/{type}/*: {keep: [migration]}
+  PATCH /1.0/storage-pools/{pool}/volumes/{type}/{volume}: {settings: configs/storage-dir/volume-conf}
