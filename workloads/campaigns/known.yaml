@@ -72,13 +72,40 @@ known:
     ids: { 30e7a55e: "incus logs: panic: runtime error: invalid memory address or nil pointer dereference" }
     needs: { log: 'Config\)\.MaxVoters', operations: [*upgrade] }
   - { title: *handover, words: "requests: upgrade fails", system: incus, needs: { log: 'Config\)\.MaxVoters', any-node: true } }
-  - title: A member panics at a change of a project that was made before it joined
+  - title: &late-joiner A member panics at a change of a project that was made before it joined
     words: Attempt to access unknown key
     version: lxd 6.6 and later
     last-seen: *swept
-    needs:
+    needs: &unknown-key
       log: 'unknown key .{1,3}storage\.project\.[^ ]+\.(images|backups)_volume'
       operations: [{ f: [join, canary-join, retry-join], of: run, outcome: ok }]
+  - { title: *late-joiner, words: "api: request-cut: PATCH /1.0/projects/", system: lxd, last-seen: *swept, needs: *unknown-key }
+  - { title: *late-joiner, words: "api: request-cut: PUT /1.0/projects/", system: lxd, last-seen: *swept, needs: *unknown-key }
+  - title: The rename of a project succeeds, and answers with an error
+    ids: { 5f963a12: "lxd api: refusal-changes: POST /1.0/projects/{name}" }
+    last-seen: *swept
+    needs: { operations: [{ f: api-write, error: "^Failed notifying cluster member .*: Not Found$" }] }
+  - title: A member does not pass on a read about another member's volume
+    ids:
+      7b0e35c9: "lxd api: answers-differ: the snapshots of a volume"
+      1f440cf6: "lxd api: answers-differ: the snapshots of a volume, with recursion"
+      f1774053: "lxd api: answers-differ: the state of a volume"
+      88bfbf3c: "incus api: answers-differ: the state of a volume"
+    last-seen: *swept
+    needs: { operations: [{ f: api-read }] }
+  - title: A change that overlaps a rename brings the old name back
+    ids:
+      f9c910a2: "lxd api: neither-order: PATCH beside the rename of a group of identities"
+      ee33cf4c: "lxd api: neither-order: PATCH beside the rename of a cluster link"
+    last-seen: *swept
+    needs: &overlap { operations: [{ f: api-overlap }] }
+  - title: A member is restored while its evacuation still runs
+    link: https://github.com/canonical/lxd/issues/15877
+    ids: { 9a5b8937: "incus api: neither-order: an evacuation beside a restore" }
+    needs: *overlap
+  - title: Two renames of one instance at once crash its member
+    ids: { e6ee2310: "incus logs: fatal panic: runtime error: invalid memory address or nil pointer dereference" }
+    needs: { log: 'storage\.\(\*backend\)\.RenameInstance\(', operations: [{ f: api-overlap, of: run }] }
   - title: A member panics if it is stopped while it waits for the database
     words: "fatal panic: runtime error: invalid memory address"
     version: lxd 6.9 and later

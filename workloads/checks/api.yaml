@@ -1,6 +1,4 @@
 title: Each member is the same machine to a user of the API
-# The final probes join and remove a member, which the other checks do.
-skip: [probes]
 variants:
   # The last member joins after the objects were made, and the second restarts with them.
   - name: objects

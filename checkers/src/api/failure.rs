@@ -27,8 +27,6 @@ pub struct ShownFailure {
     pub origin: Origin,
     /// A sentence for each operation of the witness, by its index.
     pub steps: Vec<(u64, String)>,
-    /// The request that the table is about.
-    pub heading: String,
     pub members: Vec<String>,
     /// A field, with a cell for each member.
     pub rows: Vec<(String, Vec<String>)>,
@@ -50,7 +48,6 @@ impl Failure {
         let shown = ShownFailure {
             origin: calls[0].call.origin.clone(),
             steps: calls.iter().map(|call| step(call)).collect(),
-            heading: route.to_owned(),
             members,
             rows: vec![(OUTCOME.to_owned(), cells)],
         };
@@ -83,7 +80,7 @@ impl Failure {
         }
         let mut subject = match cause {
             Some(write) if !is_between_members => write.routes(),
-            _ => query.request.route.clone(),
+            _ => query.request.label(),
         };
         // The fields that a race leaves wrong differ from one time to the next.
         let field = breach
@@ -101,7 +98,7 @@ impl Failure {
             .take(2)
             .map(|(field, cells)| summary(field, &members, cells));
         let story = format!(
-            "{}{} then has {}.",
+            "{}{} answers with {}.",
             String::from_iter(after),
             query.request,
             Vec::from_iter(of_rows).join("; ")
@@ -110,7 +107,6 @@ impl Failure {
         let shown = ShownFailure {
             origin: calls[0].call.origin.clone(),
             steps: calls.iter().map(|call| step(call)).collect(),
-            heading: query.request.to_string(),
             members: members.into_iter().map(str::to_owned).collect(),
             rows,
         };

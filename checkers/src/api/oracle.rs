@@ -2,7 +2,7 @@
 //!
 //! The workload uses this too, to decide whether to read again.
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
     call::{Answer, Likeness, Presence, Query, Read, Reading},
@@ -182,7 +182,7 @@ impl Comparison<'_> {
         let breaches: Option<Vec<Breach>> = each.collect();
         breaches?
             .into_iter()
-            .min_by_key(|breach| breach.fields.len())
+            .min_by_key(|breach| (Reverse(breach.query), breach.fields.len()))
     }
 
     /// Each member is compared with itself, so local fields count too.

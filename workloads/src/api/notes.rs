@@ -101,6 +101,8 @@ pub struct RouteNotes {
     pub id: Option<String>,
     /// Of a create: a body that is first sent once for each member, with the `member-parameter`.
     pub first_on_each: Option<Value>,
+    /// Of a create: if true, no such object is kept from one stage to the next, because it would hinder other requests.
+    pub fleeting: bool,
     /// If true, this write may go to an object that the harness has not made.
     pub existing: bool,
     /// Of a change: the part of the list of settings that the object has, as in `configs/server`.
@@ -186,6 +188,7 @@ impl ApiNotes {
             all.id = entry.id.or(all.id);
             all.first_on_each = entry.first_on_each.or(all.first_on_each);
             all.settings = entry.settings.or(all.settings);
+            all.fleeting |= entry.fleeting;
             all.existing |= entry.existing;
             all.tries.extend(entry.tries);
             all.keep.extend(entry.keep);

@@ -23,11 +23,13 @@ routes:
   "*/network-integrations*": {leave-out: it needs OVN}
 
   # The server
-  GET /1.0: {local: [environment/*, config/*_address]}
+  GET /1.0: {local: [environment/*, config/*_address], varies: [client_certificate]}
   GET /1.0/metrics: {varies: ["*"]}
   GET /1.0/resources: {local: ["*"], varies: [cpu/*, memory/*, load/*]}
-  GET /1.0/operations*: {varies: ["*"]}
-  GET /1.0/operations/{id}/wait: {tries: [{parameters: {timeout: 1}}]}
+  GET /1.0/operations: {varies: ["*"]}
+  GET /1.0/operations?recursion=1: {varies: ["*"]}
+  GET /1.0/operations/{id}/wait: {leave-out: it follows each request that starts an operation}
+  DELETE /1.0/operations/{id}: {as: "POST /1.0/operations/{id}/cancel"}
   "* /1.0/warnings/{uuid}": {existing: true}
   "P* /1.0/warnings/{uuid}": {tries: [{body: {status: acknowledged}}]}
   PATCH /1.0:
@@ -43,14 +45,16 @@ routes:
   DELETE /1.0/cluster/members/{name}: {leave-out: the workload membership joins and removes}
   POST /1.0/cluster/members/{name}: {leave-out: it is the procedure rename}
   PUT /1.0/cluster/certificate: {leave-out: it is the procedure rotate-certificate}
-  POST /1.0/cluster/members: {as: POST /1.0/join-token, tries: [{body: {server_name: $name}}]}
+  # A token is an operation that lasts.
+  POST /1.0/cluster/members: {as: POST /1.0/operations, id: id, tries: [{body: {server_name: $name}}]}
   "* /1.0/cluster/members/*": {existing: true}
   GET /1.0/cluster/members/{name}/state: {varies: ["*"]}
   POST /1.0/cluster/members/{name}/state:
     tries: [{as: evacuate, body: {action: evacuate}}, {as: restore, body: {action: restore}, undoes: true}]
     keep: [force]
     watch: ["GET /1.0/cluster/members/{name}", "GET /1.0/instances?recursion=1"]
-  POST /1.0/cluster/groups: {tries: [{body: {members: [$member]}}]}
+  PATCH /1.0/cluster/members/{name}: {tries: [{body: {groups: [default], failure_domain: default}}]}
+  PUT /1.0/cluster/groups/{name}: {tries: [{as: add, body: {members: [$member]}}, {as: remove, body: {members: []}, undoes: true}]}
   POST /1.0/cluster/links: {tries: [{body: {type: bidirectional}}]}
   POST /1.0/placement-groups: {tries: [{body: {name: $name, config: {policy: spread, rigor: permissive}}}]}
   POST /1.0/placement-groups/{name}: {tries: [{body: {name: $name}}]}
@@ -58,7 +62,7 @@ routes:
 
   # Identities
   POST /1.0/certificates: {id: $fingerprint, keep: [token], tries: [{body: {type: client, certificate: $certificate_base64}}]}
-  POST /1.0/auth/identities/tls: {keep: [token], tries: [{body: {certificate: $certificate_base64, groups: [$auth-groups]}}]}
+  POST /1.0/auth/identities/tls: {keep: [token], tries: [{body: {certificate: $certificate, groups: [$auth-groups]}}]}
   POST /1.0/auth/identities/bearer: {tries: [{body: {type: DevLXD token bearer}}]}
   POST /1.0/auth/identities/bearer/{name}/token: {tries: [{body: {}}]}
 
@@ -80,7 +84,7 @@ routes:
       - {as: copy, body: {profiles: [harness-instance], source: {type: copy, source: $instances}}}
   PUT /1.0/instances: {keep: ["*"], tries: [{body: {state: {action: unfreeze}}}]}
   "P* /1.0/instances/*": {keep: [ephemeral, stateful, migration, live, container_only, allow_inconsistent, override_*]}
-  PATCH /1.0/instances/{name}: {settings: configs/instance, keep: [volatile.*, nvidia.*, security.syscalls.*]}
+  PATCH /1.0/instances/{name}: {settings: configs/instance, keep: [volatile.*, nvidia.*, security.syscalls.*, security.delegate_bpf.*, security.sev*]}
   POST /1.0/instances/{name}:
     tries: [{}, {as: move, body: {name: $self, migration: true}, parameters: {target: $other_member}}]
   PUT /1.0/instances/{name}/state:
@@ -88,6 +92,8 @@ routes:
     tries: [{as: start, body: {action: start}}, {as: stop, body: {action: stop, force: true}, undoes: true}]
   GET /1.0/instances/{name}/state: {varies: [pid, processes, cpu/*, memory/*, network/*, disk/*]}
   GET /1.0/instances*recursion=*: {varies: [state/*]}
+  # The name is drawn at each start.
+  GET /1.0/instances*: {varies: ["*config/volatile.*.host_name"]}
   POST /1.0/instances/{name}/rebuild: {keep: ["*"], tries: [{body: {source: {type: image, properties: {description: base}}}}]}
   POST /1.0/instances/{name}/console: {leave-out: it waits for a stream}
   POST /1.0/instances/{name}/exec: {leave-out: the image has no program to run}
@@ -97,22 +103,29 @@ routes:
   DELETE /1.0/instances/{name}/files: {tries: [{parameters: {path: /file}}]}
   POST /1.0/instances/{name}/metadata/templates: {tries: [{body: contents, parameters: {path: template}}]}
   DELETE /1.0/instances/{name}/metadata/templates: {tries: [{parameters: {path: template}}]}
+  # An evacuated member cannot be restored if one of its instances has a backup.
+  POST /1.0/instances/{name}/backups: {fleeting: true}
   POST */backups: {keep: [container_only], tries: [{body: {compression_algorithm: none}}]}
 
   # Networks
   POST /1.0/networks:
     first-on-each: {name: $name, type: bridge}
     tries: [{body: {type: bridge, config: {ipv4.address: none, ipv6.address: none}}}]
-  POST /1.0/networks/{network}/forwards: {id: "fd42::$number", tries: [{body: {listen_address: "fd42::$number"}}]}
-  PATCH /1.0/networks/{name}: {settings: configs/network-bridge, keep: [bridge.mtu]}
+  POST /1.0/networks/{network}/forwards: {leave-out: it needs an address outside the lab}
+  PATCH /1.0/networks/{name}:
+    settings: configs/network-bridge
+    keep: [bridge.mtu, target]
+    # A request for one member takes no setting of the whole cluster.
+    tries: &also-on-member [{}, {as: target, body: {config: null}, parameters: {target: $member}}]
   GET /1.0/networks: {local: ["*"]}
   GET /1.0/networks?recursion=1: {local: ["*"]}
   GET /1.0/networks/{name}/state: {local: ["*"], varies: [counters/*]}
 
   # Storage
   POST /1.0/storage-pools: {first-on-each: {name: $name, driver: dir}, keep: [project], tries: [{body: {driver: dir}}]}
-  PATCH /1.0/storage-pools/{pool}: {settings: configs/storage-dir/pool-conf}
+  PATCH /1.0/storage-pools/{pool}: {settings: configs/storage-dir/pool-conf, keep: [target], tries: *also-on-member}
   GET /1.0/storage-pools/{pool}/resources: {varies: ["*/used"]}
+  POST /1.0/storage-pools/{pool}/buckets: {tries: [{parameters: {target: $member}}]}
   POST /1.0/storage-pools/{pool}/volumes:
     as: POST /1.0/storage-pools/{poolName}/volumes/custom
     # Without a member, a volume is made on the one that is asked, and each member may have one of that name.
@@ -120,6 +133,6 @@ routes:
     tries: [{body: {type: custom}}]
   POST /1.0/storage-pools/{pool}/volumes/{type}:
     keep: [target, source/type]
-    tries: [{}, {as: copy, body: {source: {type: copy, name: $custom, pool: $storage-pools}}}]
+    tries: [{}, {as: copy, body: {source: {type: copy, name: $custom, pool: $storage-pools, location: $member}}}]
   POST /1.0/storage-pools/{pool}/volumes/{type}/*: {keep: [migration]}
   PATCH /1.0/storage-pools/{pool}/volumes/{type}/{volume}: {settings: configs/storage-dir/volume-conf}

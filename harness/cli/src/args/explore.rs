@@ -28,7 +28,7 @@ const HEADINGS: [Heading; 7] = [
         &[
             "system",
             "checks",
-            "api-file",
+            "api_file",
             "workload",
             "rate",
             "nemesis",

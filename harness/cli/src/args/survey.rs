@@ -28,7 +28,7 @@ const HEADINGS: [Heading; 5] = [
         &[
             "system",
             "checks",
-            "api-file",
+            "api_file",
             "only",
             "change_timeout",
             "budget",

@@ -25,7 +25,7 @@ const HEADINGS: [Heading; 6] = [
             "system",
             "only",
             "checks",
-            "api-file",
+            "api_file",
             "fail_by",
             "upgrade_to",
             "initial",

@@ -18,7 +18,7 @@ const HEADINGS: [Heading; 4] = [
         &[
             "only",
             "checks",
-            "api-file",
+            "api_file",
             "fail_by",
             "upgrade_to",
             "initial",

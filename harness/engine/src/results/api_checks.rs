@@ -10,7 +10,7 @@ use harness_run::{load::LoadedRun, scenario::script::SETTLED, store::StoreError}
 use harness_workloads::{
     api::{self, Stage},
     check::FOLDER,
-    scenario::{FinalPhase, NodeRole, ScenarioFile, WrittenStep},
+    scenario::{NodeRole, ScenarioFile, WrittenStep},
 };
 
 use super::display_path;
@@ -66,7 +66,6 @@ fn check(run: &LoadedRun, witness: &Witness, shown: &ShownFailure) -> ScenarioFi
         symptoms: witness.story.clone(),
         options: [(api::ROUTES.to_owned(), shown.origin.routes.as_str().into())].into(),
         steps,
-        skip: vec![FinalPhase::Probes],
         ..ScenarioFile::default()
     };
     let expected = run.meta.settings.get(api::EXPECT);
@@ -123,7 +122,7 @@ pub(super) fn command(run: &LoadedRun, verdict: &VerdictFile) -> Option<Suggeste
         line.extend(value.map(|value| format!(" --{option} {}", shell_word(value))));
     }
     Some(SuggestedCommand {
-        purpose: "one failure of the API alone; each has a check, named by its signature",
+        purpose: "Try one failure of the API alone. Each has a check that is named by its signature",
         verb: "alone",
         line,
     })

@@ -62,6 +62,14 @@ impl Session<'_> {
         }
     }
 
+    /// Whether a request without an answer may still take effect on the object.
+    pub(super) fn may_change_later(&self, object: &Object) -> bool {
+        self.memory
+            .doubts
+            .iter()
+            .any(|doubt| doubt.object == *object && doubt.sent.answer.is_missing())
+    }
+
     /// Otherwise the product may refuse the request whenever it gets it.
     fn was_interrupted(&self, doubt: &Doubt) -> bool {
         doubt.sent.answer.is_missing() || self.memory.proven.contains(&doubt.draft.label())
@@ -134,7 +142,8 @@ impl Session<'_> {
         let (deleted, existing): (Vec<_>, Vec<_>) = claims
             .into_iter()
             .partition(|(_, (presence, _))| *presence == Presence::Gone);
-        if existing.is_empty() {
+        // A run that has made nothing is judged by its reads.
+        if self.memory.claims.is_empty() && !self.memory.has_presets {
             self.stage_of_all(Stage::Reads).await;
         }
         let mut doubts = std::mem::take(&mut self.memory.doubts);

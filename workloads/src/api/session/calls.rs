@@ -84,12 +84,12 @@ impl Session<'_> {
 
     /// The present answers to these queries. The last read serves if it had the same.
     pub(super) async fn look(&mut self, queries: &[Query]) -> Seen {
-        let paths =
-            |queries: &[Query]| Vec::from_iter(queries.iter().map(|it| it.request.path.clone()));
+        let targets =
+            |queries: &[Query]| Vec::from_iter(queries.iter().map(|it| it.request.to_string()));
         match self
             .last_seen
             .clone()
-            .filter(|seen| paths(&seen.queries) == paths(queries))
+            .filter(|seen| targets(&seen.queries) == targets(queries))
         {
             Some(seen) => seen,
             None => {

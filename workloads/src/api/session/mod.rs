@@ -204,7 +204,6 @@ impl<'a> Session<'a> {
 
     async fn rounds(&mut self, seed: Seed) {
         for round in 0.. {
-            let before = self.memory.counter;
             self.memory.lasting.retain(|_, object| object.is_some());
             self.stage_of_all(Stage::Objects).await;
             let kinds = self.memory.kinds.iter();
@@ -216,11 +215,8 @@ impl<'a> Session<'a> {
             for ((kind, _), stage) in parts {
                 self.stage(stage, &kind).await;
             }
-            if self.memory.counter == before {
-                return;
-            }
             // A round in which no request could be made must not keep the generator from returning.
-            self.pause(self.patience).await;
+            self.pause(USUAL_LAG).await;
         }
     }
 
@@ -244,6 +240,12 @@ impl<'a> Session<'a> {
             Stage::Changes => self.change_kind(kind).await,
             Stage::Settings => self.vary_settings(kind).await,
             Stage::Overlaps => self.overlap_kind(kind).await,
+        }
+        let create = self.model.first(kind, Role::Create);
+        if create.is_some_and(|create| create.notes.fleeting)
+            && let Some(Some(object)) = self.memory.lasting.remove(&(kind.to_owned(), false))
+        {
+            self.discard(object).await;
         }
     }
 

@@ -267,7 +267,10 @@ impl Session<'_> {
         let queries = self.watched(draft, object).await;
         let before = self.look(&queries).await;
         let write = self.write(draft, object, Some(&before)).await?;
-        let shown = shown.unwrap_or_else(|| written(&write, draft));
+        let shown = match self.may_change_later(object) {
+            true => Value::Null,
+            false => shown.unwrap_or_else(|| written(&write, draft)),
+        };
         let sent = self.send(write).await;
         let mut read = Read {
             before: Some(before.number),
@@ -323,6 +326,8 @@ impl Session<'_> {
     /// Deletes an object that has served, in any way that works. Returns whether it is gone.
     pub(super) async fn discard(&mut self, mut object: Object) -> bool {
         let Some(route) = self.model.first(&object.kind, Role::Delete) else {
+            // It may end in another way, as by expiring.
+            self.forget(&object);
             return false;
         };
         for variant in [

@@ -16,6 +16,9 @@ use crate::{api::model::Role, client::Completion};
 
 /// The turns of the two members. With three members, neither has the object.
 const VIAS: [usize; 2] = [0, 2];
+/// The second write starts at evenly spaced moments of the first. A longer write has more steps, and gets more moments.
+const MOMENT_MS: u64 = 250;
+const MAX_MOMENTS: u64 = 6;
 
 /// Two writes, and how to get back to where they begin.
 struct Pair {
@@ -125,6 +128,7 @@ impl Session<'_> {
     /// Brings about the state in which the pair begins, and returns that with the two writes.
     async fn begin(&mut self, pair: &Pair) -> Option<(Seen, [Write; 2])> {
         let [one, other] = &pair.drafts;
+        self.drop_claims(pair);
         if let Some(create) = &pair.create {
             self.create(create, &pair.object.parent()).await?.1?;
         } else if self
@@ -134,9 +138,7 @@ impl Session<'_> {
         {
             return None;
         }
-        self.memory
-            .claims
-            .retain(|object, _| !pair.objects().contains(object));
+        self.drop_claims(pair);
         self.remember_undo(one, &pair.object).await;
         let start = self.look(&pair.queries).await;
         let writes = [
@@ -144,6 +146,13 @@ impl Session<'_> {
             self.write(other, &pair.object, Some(&start)).await?,
         ];
         Some((start, writes))
+    }
+
+    /// The writes of a pair go past the claims, which would then be outdated.
+    fn drop_claims(&mut self, pair: &Pair) {
+        for object in pair.objects() {
+            self.memory.claims.remove(&object);
+        }
     }
 
     /// `None` if an object is left.
@@ -182,7 +191,9 @@ impl Session<'_> {
             self.in_order(pair, [0, 1]).await?,
             self.in_order(pair, [1, 0]).await?,
         ];
-        for delay_ms in [0, orders[0].first_took_ms / 2] {
+        let took_ms = orders[0].first_took_ms;
+        let moments = (took_ms / MOMENT_MS).clamp(2, MAX_MOMENTS);
+        for delay_ms in (0..moments).map(|moment| took_ms * moment / moments) {
             let ((start, writes), number) = (self.begin(pair).await?, self.next_number());
             let Completion::Ok(value) = self
                 .call(

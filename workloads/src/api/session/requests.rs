@@ -259,7 +259,10 @@ impl Session<'_> {
                 && reader.takes(name)
                 && route.role == Role::Change
             {
-                draft.variant = draft.variant.with_parameter(name, value.clone());
+                draft.variant = draft
+                    .variant
+                    .labelled(name)
+                    .with_parameter(name, value.clone());
             }
             queries.extend(self.query(&draft, object).await);
         }

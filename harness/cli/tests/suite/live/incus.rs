@@ -95,6 +95,51 @@ fn of_all_objects_only_those_that_lost_files_are_blamed() {
     assert!(page.contains("kept-n3: n3, stopped; n1, stopped"));
 }
 
+#[test]
+fn of_all_requests_of_the_api_only_the_one_whose_object_vanished_is_blamed() {
+    bring_up_trixie();
+    let folder = Folder::new();
+    expect_code(
+        &run(&folder, &[&format!("--scenario={INPUTS}/api.yaml")]),
+        1,
+    );
+    let verdict = folder.json("verdict.json");
+    let api = checker(&verdict, "api");
+    let summary = api["summary"].as_str().expect("a summary");
+    assert!(
+        summary.starts_with("1 failure; of 6 routes, 6 succeeded"),
+        "{api}"
+    );
+    assert_eq!(api["witnesses"][0]["kind"], "object-missing");
+    let page = std::fs::read_to_string(folder.latest().join("report.html")).expect("a report");
+    for part in [
+        "✓ DELETE",
+        "<td>404 Profile not found</td>",
+        "harness survey --checks",
+    ] {
+        assert!(page.contains(part), "{part}");
+    }
+
+    let mut survey = harness();
+    survey
+        .args(["survey", "--system=incus", "--dry-run", "--checks"])
+        .arg(folder.latest().join("harness-checks"));
+    let listed = survey
+        .arg(format!("--api-file={INPUTS}/profiles.openapi.yaml"))
+        .output()
+        .expect("the binary starts");
+    expect_code(&listed, 0);
+    let situations =
+        regex::Regex::new(r"api-(objects|settings|[0-9a-f]{8})/2/all-up").expect("a pattern");
+    assert_eq!(situations.find_iter(&stdout(&listed)).count(), 3);
+
+    let by_links = "--system=incus --nodes=3 --workload=api --holdings=false --time-limit=5";
+    expect_code(
+        &run(&Folder::new(), &Vec::from_iter(by_links.split(' '))),
+        0,
+    );
+}
+
 fn bring_up_newest_release() {
     let options = ["up", "--suite=forky", "--with=incus", "--nodes=4"];
     expect_code(&lab(&options), 0);

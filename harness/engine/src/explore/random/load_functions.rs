@@ -25,11 +25,12 @@ fn module_of(function: &str) -> &str {
 }
 
 impl LoadFunctions {
-    /// Returns true once for each workload. The caller then starts a run without faults to learn from.
-    pub fn begin_to_learn(&mut self, workload: &str) -> bool {
+    /// Returns true once for each workload, and with `may_repeat` for as long as it has no function. The caller then starts
+    /// a run without faults to learn from.
+    pub fn begin_to_learn(&mut self, workload: &str, may_repeat: bool) -> bool {
         let is_first = !self.0.contains_key(workload);
-        self.0.entry(workload.to_owned()).or_default();
-        is_first
+        let known = self.0.entry(workload.to_owned()).or_default();
+        is_first || (may_repeat && known.is_empty())
     }
 
     pub fn learn(&mut self, workload: &str, run: &LoadedRun, server: Option<&str>) {

@@ -44,7 +44,8 @@ impl Explorer<'_> {
             Period::Overtime => return self.next_comparison(running),
             Period::Over => return None,
         }
-        self.next_comparison(running)
+        self.next_base_walk_through_api(running)
+            .or_else(|| self.next_comparison(running))
             .or_else(|| self.next_shrink(running))
             .or_else(|| self.next_base_walk(running))
             .or_else(|| self.next_search(running))

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use harness_core::verdict::Verdict;
 use harness_workloads::scenario::{Condition, ScenarioFile};
 
 use super::{Explorer, ExplorerTask};
@@ -97,9 +98,9 @@ impl Explorer<'_> {
                 signature: Some(self.state.findings[*finding].signature.id.clone()),
                 ..Condition::default()
             },
-            // A scenario must have a condition. Any will do here, because the explorer reads the whole verdict.
+            // The explorer reads the whole verdict. This is for the run's report, which begins with the outcome.
             _ => Condition {
-                checker: Some("availability".to_owned()),
+                verdict: Some(Verdict::Invalid.as_str().to_owned()),
                 ..Condition::default()
             },
         };

@@ -69,6 +69,24 @@ impl Explorer<'_> {
         })
     }
 
+    /// Most regressions of an API show only beside the base, and the tries of its known defects would keep that walk
+    /// waiting for minutes. So it gets one lab before them.
+    pub(super) fn next_base_walk_through_api(
+        &mut self,
+        running: &[&ExplorerTask],
+    ) -> Option<ExplorerTask> {
+        if running
+            .iter()
+            .any(|task| matches!(task, ExplorerTask::BaseWalk { .. }))
+        {
+            return None;
+        }
+        let next = self.state.survey.urgent_walk_on_base(&self.survey, &[])?;
+        self.survey
+            .goes_through_api(&next)
+            .then(|| self.next_base_walk(running))?
+    }
+
     /// Adds the end of the survey's time to a walk of the survey, on either side.
     pub(super) fn with_options_of_walk(
         &self,

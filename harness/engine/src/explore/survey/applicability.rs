@@ -2,8 +2,9 @@
 
 use harness_core::{membership::FailBy, operation::ClusterChange};
 use harness_workloads::{
+    api,
     check::{
-        Check,
+        Check, CheckOrigin,
         situation::{ClusterState, USUAL_MEMBERS},
     },
     procedures::wrong::WrongRequest,
@@ -67,10 +68,7 @@ impl<'a> Candidate<'a> {
             setting: setting.ok_or("the system has no such setting")?,
             vocabulary,
         };
-        require(
-            vocabulary.has_description || !check.sends_to_api(),
-            "the system has no description of its API",
-        )?;
+        candidate.require_api()?;
         candidate.require_size()?;
         candidate.require_state()?;
         check
@@ -95,6 +93,19 @@ impl<'a> Candidate<'a> {
             false => 0,
         };
         self.situation.at.members.saturating_add(others)
+    }
+
+    /// Without a description, only links can be followed. That is not worth a cluster, unless the user has asked for it.
+    fn require_api(&self) -> Result<(), &'static str> {
+        let (check, vocabulary) = (self.check, self.vocabulary);
+        let has_links = || {
+            check.origin == CheckOrigin::User
+                && api::notes_of(vocabulary.plain_run.config.system).is_some()
+        };
+        require(
+            !check.sends_to_api() || vocabulary.has_description || has_links(),
+            "the system has no description of its API",
+        )
     }
 
     fn require_size(&self) -> Result<(), &'static str> {

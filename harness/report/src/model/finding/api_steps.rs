@@ -8,7 +8,6 @@ use crate::model::check::API_FAILURES;
 #[derive(Deserialize)]
 pub(super) struct ApiFailure {
     steps: Vec<(u64, String)>,
-    heading: String,
     members: Vec<String>,
     rows: Vec<(String, Vec<String>)>,
 }
@@ -33,7 +32,7 @@ impl ApiFailure {
 
     pub fn into_table(self) -> SourceTable {
         SourceTable {
-            member: self.heading,
+            member: "answer".to_owned(),
             columns: self.members,
             rows: self.rows,
             odd_node: None,

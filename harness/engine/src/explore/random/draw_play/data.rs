@@ -77,7 +77,8 @@ impl PlayDrawing<'_> {
             Aim::Functions if !self.vocabulary.data.at_functions.is_empty() => {
                 self.add_all_variations();
                 self.add_procedures();
-                if functions.begin_to_learn(workload) {
+                // The run to learn from may have failed, so each round of turns begins with another until one has served.
+                if functions.begin_to_learn(workload, turn.is_multiple_of(TURNS.len())) {
                     return self.finish();
                 }
                 self.draw_small_cluster();
@@ -86,7 +87,9 @@ impl PlayDrawing<'_> {
             Aim::Lag if self.offers(PARTITION) => {
                 self.add_all_variations();
                 self.play.rate = Some(HIGHEST_RATE);
-                self.add_lane_on_one_member(PARTITION, LAG_DURATION_S);
+                for kind in self.permitted(&[PARTITION.to_owned()]) {
+                    self.add_lane_on_one_member(&kind, LAG_DURATION_S);
+                }
             }
             Aim::Promise => {
                 if let Some(kind) = self
