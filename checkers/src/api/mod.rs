@@ -18,6 +18,7 @@ mod judge;
 pub mod oracle;
 mod planted;
 mod routes;
+mod verify;
 
 use std::collections::BTreeSet;
 
@@ -47,6 +48,7 @@ use crate::{
         conditions::Conditions,
         request::{self, ChangeRequest},
     },
+    verify::Verifier,
     words,
 };
 
@@ -60,6 +62,7 @@ const MAX_WITNESSES: usize = 100;
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     options: option_names::<ApiChecker>,
+    verifier: Verifier::All(verify::verify),
     planted: || vec![planted::family()],
     ..CheckerInfo::new(
         NAME,

@@ -190,6 +190,11 @@ impl Model {
         self.of_kind(kind, role).into_iter().next()
     }
 
+    pub fn is_fleeting(&self, kind: &str) -> bool {
+        self.first(kind, Role::Create)
+            .is_some_and(|create| create.notes.fleeting)
+    }
+
     /// The plain read of this form.
     pub fn reader(&self, form: &str) -> Option<Arc<Route>> {
         self.routes()

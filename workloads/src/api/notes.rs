@@ -101,7 +101,7 @@ pub struct RouteNotes {
     pub id: Option<String>,
     /// Of a create: a body that is first sent once for each member, with the `member-parameter`.
     pub first_on_each: Option<Value>,
-    /// Of a create: if true, no such object is kept from one stage to the next, because it would hinder other requests.
+    /// Of a create: if true, such an object is neither kept for later stages nor audited, as one that a restart ends.
     pub fleeting: bool,
     /// If true, this write may go to an object that the harness has not made.
     pub existing: bool,

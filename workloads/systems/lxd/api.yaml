@@ -45,8 +45,8 @@ routes:
   DELETE /1.0/cluster/members/{name}: {leave-out: the workload membership joins and removes}
   POST /1.0/cluster/members/{name}: {leave-out: it is the procedure rename}
   PUT /1.0/cluster/certificate: {leave-out: it is the procedure rotate-certificate}
-  # A token is an operation that lasts.
-  POST /1.0/cluster/members: {as: POST /1.0/operations, id: id, tries: [{body: {server_name: $name}}]}
+  # A token is an operation that lasts until its member stops.
+  POST /1.0/cluster/members: {as: POST /1.0/operations, id: id, fleeting: true, tries: [{body: {server_name: $name}}]}
   "* /1.0/cluster/members/*": {existing: true}
   GET /1.0/cluster/members/{name}/state: {varies: ["*"]}
   POST /1.0/cluster/members/{name}/state:

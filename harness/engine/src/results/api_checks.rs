@@ -14,7 +14,10 @@ use harness_workloads::{
 };
 
 use super::display_path;
-use crate::{builds::BuildPaths, steps::step};
+use crate::{
+    builds::BuildPaths,
+    steps::{step, with_any_outcome},
+};
 
 /// The options of a run that say what it has tested.
 const OPTIONS_OF_PRODUCT: [&str; 6] = [
@@ -60,7 +63,7 @@ fn check(run: &LoadedRun, witness: &Witness, shown: &ShownFailure) -> ScenarioFi
     steps.extend(vec![join; joins]);
     steps.push(step!(wait: SETTLED));
     steps.extend(interruption(run, witness));
-    steps.push(step!(send: shown.origin.send));
+    steps.push(with_any_outcome(step!(send: shown.origin.send)));
     let mut file = ScenarioFile {
         r#in: vec!["2/all-up".to_owned()],
         symptoms: witness.story.clone(),

@@ -77,7 +77,11 @@ fn folder_name(sweep: &SweepParameters) -> String {
     parts.extend(sweep.fail_by.map(|by| by.as_str()));
     parts.extend([&sweep.target, sweep.fault_in_folder_name()]);
     parts.extend(sweep.is_at_files.then_some("files"));
-    parts.join("-").replace([':', '/'], "-")
+    // A route has a space and braces.
+    parts
+        .join("-")
+        .replace([':', '/'], "-")
+        .replace([' ', '{', '}'], "")
 }
 
 fn require_same_versions(

@@ -135,7 +135,8 @@ pub(super) fn scenario(check: &Check, fault: Option<(&str, WrittenStep)>) -> Sce
     steps.extend(before);
     for step in check.written_steps().cloned() {
         // A run proves nothing if a join or a removal should succeed and none does. Here that failure is the aim.
-        let may_fail = is_interrupted && (step.join.is_some() || step.remove.is_some());
+        let may_fail = is_interrupted
+            && (step.join.is_some() || step.remove.is_some() || route_of(check).is_some());
         steps.push(match may_fail {
             true => with_any_outcome(step.without_assertion()),
             false => step.without_assertion(),
@@ -164,8 +165,12 @@ pub(super) fn end_of_steps(log: &StepLog) -> Option<(OpEnd, u64, Option<u64>)> {
     let mut interrupted = made
         .iter()
         .skip_while(|step| step.name.as_deref() != Some(POINT));
-    let is_change =
-        |step: &StepRecord| step.step.starts_with("join ") || step.step.starts_with("remove ");
+    let is_change = |step: &StepRecord| {
+        ["join ", "remove "]
+            .iter()
+            .any(|action| step.step.starts_with(action))
+            || (step.step.starts_with("send ") && Task::of_step(&step.step).is_some())
+    };
     let refused = interrupted.find(|step| is_change(step) && step.outcome == Some(Outcome::Fail));
     let failed = log
         .stopped

@@ -1,9 +1,11 @@
-//! The step `send` in the workload `api`. The step has no outcome of its own: the checker judges its calls.
+//! The step `send` in the workload `api`. The checker judges its calls, so a stage is always `ok`. A route has the outcome of
+//! its write.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use harness_core::{generator::OpSpec, history::Outcome};
+use harness_checkers::api::call::WRITE;
+use harness_core::{generator::OpSpec, history::Outcome, sync::Lock};
 use harness_workloads::{
     api::{self, Performer, Task},
     client::{Clients, Completion},
@@ -32,6 +34,7 @@ struct StepPerformer {
     clients: Arc<dyn Clients>,
     /// The steps end between two calls, so that the workload learns the outcome of each.
     has_stopped: Notify,
+    last_write: Mutex<Option<Completion>>,
 }
 
 #[async_trait]
@@ -41,9 +44,14 @@ impl Performer for StepPerformer {
             self.has_stopped.notify_one();
             return std::future::pending().await;
         }
-        self.cluster
+        let completion = self
+            .cluster
             .recorded(&*self.clients, 0, &operation.f, operation.value, None)
-            .await
+            .await;
+        if &*operation.f == WRITE {
+            *self.last_write.locked() = Some(completion.clone());
+        }
+        completion
     }
 }
 
@@ -59,9 +67,19 @@ pub(super) async fn send(
         cluster,
         clients,
         has_stopped: Notify::new(),
+        last_write: Mutex::default(),
     });
+    let is_stage = matches!(task, Task::Stage(_));
     tokio::select! {
-        () = of_api.perform(task, performer.clone()) => Ok((Outcome::Ok, String::new())),
-        () = performer.has_stopped.notified() => Err("the load ended first".to_owned()),
+        () = of_api.perform(task, performer.clone()) => {}
+        () = performer.has_stopped.notified() => return Err("the load ended first".to_owned()),
+    }
+    let last_write = performer.last_write.locked().take();
+    match last_write {
+        _ if is_stage => Ok((Outcome::Ok, String::new())),
+        Some(Completion::Ok(_)) => Ok((Outcome::Ok, String::new())),
+        Some(Completion::Fail(error)) => Ok((Outcome::Fail, error.message)),
+        Some(Completion::Info(error)) => Ok((Outcome::Info, error.message)),
+        None => Err("the route has no object that the harness may write to".to_owned()),
     }
 }

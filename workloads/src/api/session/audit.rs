@@ -138,12 +138,13 @@ impl Session<'_> {
     pub(super) async fn audit(&mut self) {
         self.wait_for_members().await;
         let mut claims = Vec::from_iter(self.memory.claims.clone());
+        claims.retain(|(object, _)| !self.model.is_fleeting(&object.kind));
         claims.sort_by_key(|(_, (_, write))| Reverse(*write));
         let (deleted, existing): (Vec<_>, Vec<_>) = claims
             .into_iter()
             .partition(|(_, (presence, _))| *presence == Presence::Gone);
         // A run that has made nothing is judged by its reads.
-        if self.memory.claims.is_empty() && !self.memory.has_presets {
+        if existing.is_empty() && deleted.is_empty() && !self.memory.has_presets {
             self.stage_of_all(Stage::Reads).await;
         }
         let mut doubts = std::mem::take(&mut self.memory.doubts);

@@ -241,8 +241,7 @@ impl<'a> Session<'a> {
             Stage::Settings => self.vary_settings(kind).await,
             Stage::Overlaps => self.overlap_kind(kind).await,
         }
-        let create = self.model.first(kind, Role::Create);
-        if create.is_some_and(|create| create.notes.fleeting)
+        if self.model.is_fleeting(kind)
             && let Some(Some(object)) = self.memory.lasting.remove(&(kind.to_owned(), false))
         {
             self.discard(object).await;

@@ -326,8 +326,6 @@ impl Session<'_> {
     /// Deletes an object that has served, in any way that works. Returns whether it is gone.
     pub(super) async fn discard(&mut self, mut object: Object) -> bool {
         let Some(route) = self.model.first(&object.kind, Role::Delete) else {
-            // It may end in another way, as by expiring.
-            self.forget(&object);
             return false;
         };
         for variant in [

@@ -3,7 +3,7 @@ mod product;
 use std::collections::BTreeSet;
 
 use futures_util::FutureExt;
-use harness_checkers::{api::differences, registry};
+use harness_checkers::{api::differences, registry, verify::Verification};
 use harness_core::{
     history::{self, History},
     meta::{Meta, Phase, record::Measurements},
@@ -87,11 +87,15 @@ impl Run {
     }
 
     fn anomalies(&self) -> Vec<String> {
-        let kinds = self
-            .result(&Value::Null)
-            .witnesses
-            .into_iter()
-            .map(|witness| witness.kind);
+        let (history, result) = (self.history(), self.result(&Value::Null));
+        for verified in registry::verify(
+            &Value::Null,
+            &CheckInput::of_history(&history, &self.meta),
+            &result,
+        ) {
+            assert_eq!(verified, Verification::Confirmed);
+        }
+        let kinds = result.witnesses.into_iter().map(|witness| witness.kind);
         BTreeSet::from_iter(kinds).into_iter().collect()
     }
 }

@@ -127,6 +127,7 @@ fn assert_same_ids(input: &CheckInput<'_>, results: Vec<CheckResult>) -> usize {
                 ["supervisor-gave-up", "uncaught-exception"].contains(&witness.kind.as_str())
             });
             let newer_checkers = [
+                "api",
                 "digests",
                 "holdings",
                 "raft-rules",
