@@ -18,6 +18,7 @@ const GIVEN: &[(&str, &str)] = &[
     ("scenario", "scenario.yaml"),
     ("variant", "other"),
     ("checks", "checks"),
+    ("api-file", "api.yaml"),
     ("nodes", "1"),
     ("time-limit", "9s"),
     ("seed", "0x2a"),
