@@ -114,7 +114,7 @@ fn of_all_requests_of_the_api_only_the_one_whose_object_vanished_is_blamed() {
     let page = std::fs::read_to_string(folder.latest().join("report.html")).expect("a report");
     for part in [
         "✓ DELETE",
-        "<td>404 Profile not found</td>",
+        "Profile not found</td><td>404",
         "harness survey --checks",
     ] {
         assert!(page.contains(part), "{part}");
