@@ -133,7 +133,7 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
     }))
 }
 
-/// Sets the options of the system that the notes ask for, where the user has given none.
+/// Sets the options of the system that the notes ask for. They replace the user's, since the requests rely on them.
 pub fn set_options(system: &SystemDescriptor, notes: &notes::ApiNotes, values: &mut Values) {
     for option in system.options {
         if let Some(value) = notes.options.get(option.name) {
