@@ -38,12 +38,12 @@ pub struct Call {
     pub action: Action,
 }
 
-/// What makes a call again.
+/// The step and the option with which another run makes the same call.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// The value of a scenario's `send`.
     pub send: String,
-    /// The value of the option `routes`.
+    /// The value of the option `api-routes`.
     pub routes: String,
 }
 
@@ -84,10 +84,10 @@ impl Action {
 pub struct Request {
     /// As in the description: `PUT /things/{name}`.
     pub route: String,
-    /// What tells it from other requests of its route. It is the same in each run.
+    /// A few words that distinguish it from the other requests of its route. They are the same in each run.
     pub variant: String,
     pub method: String,
-    /// With the query.
+    /// The path includes the query.
     pub path: String,
     pub body: Option<Value>,
 }
@@ -170,7 +170,7 @@ pub struct Query {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Presence {
-    /// With these fields.
+    /// The object exists, and has at least these fields.
     Exists(Value),
     Gone,
 }

@@ -20,7 +20,7 @@ pub(super) struct EndedCall<'a> {
     pub moving: BTreeSet<String>,
 }
 
-/// By their numbers.
+/// The key is the number of the call.
 pub(super) type Calls<'a> = BTreeMap<u64, EndedCall<'a>>;
 
 pub(super) fn of(history: &History) -> Result<Calls<'_>, String> {

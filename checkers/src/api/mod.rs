@@ -7,9 +7,11 @@
 //! | `judge` | what faults excuse |
 //! | `failure` | the witness and the signature |
 //! | `routes` | what became of each route |
+//! | `behaviour` | what is compared with a base |
 //!
 //! The workload's tests plant a bug for each anomaly in a small product.
 
+mod behaviour;
 pub mod call;
 mod calls;
 mod failure;
@@ -32,15 +34,12 @@ use harness_core::{
 use serde::Deserialize;
 
 use self::{
-    calls::Calls,
-    failure::Failure,
-    judge::Judge,
-    oracle::Anomaly,
-    routes::{Behaviour, Reach},
+    behaviour::Behaviour, calls::Calls, failure::Failure, judge::Judge, oracle::Anomaly,
+    routes::Reach,
 };
 pub use self::{
+    behaviour::{Expectation, differences},
     failure::ShownFailure,
-    routes::{Expectation, differences},
 };
 use crate::{
     descriptor::{CheckerInfo, option_names, parse_options},

@@ -266,6 +266,16 @@ pub struct PlannedFault {
     pub until: Option<FaultStep>,
 }
 
+impl PlannedFault {
+    /// As on the command line: `loss/share=30%`.
+    pub fn kind_with_options(&self) -> String {
+        let options = self.options.iter();
+        options.fold(self.kind.clone(), |text, (name, value)| {
+            format!("{text}/{name}={value}")
+        })
+    }
+}
+
 /// `plan.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Plan {

@@ -12,7 +12,7 @@ mod coroutine;
 mod description;
 mod model;
 pub mod notes;
-mod order;
+mod selection;
 mod session;
 mod source;
 #[cfg(test)]
@@ -28,7 +28,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_checkers::api::{Expectation, NAME, call::OPERATIONS};
-use harness_config::options::{OptionError, OptionSpec, Type, Values};
+use harness_config::options::{OptionError, OptionOrigin, OptionSpec, Type, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec},
     operation::{Effect, OperationKind},
@@ -41,6 +41,7 @@ use self::{
     client::{ApiClient, CALL_LIMIT},
     coroutine::Coroutine,
     model::{Model, Role},
+    selection::Selection,
     session::{Memory, Session},
 };
 pub use self::{
@@ -68,7 +69,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
         OptionSpec::new(
             ROUTES,
             Type::List,
-            "Only the kinds of objects that have one of these routes: a comma list of paths, in which * is any text",
+            "Only the kinds of objects that have one of these routes: a comma list of paths and names of sequences, in which * is any text",
         ),
         OptionSpec::new(
             EXPECT,
@@ -117,27 +118,31 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
         .iter()
         .filter(|_| model.notes.served_description().is_none())
     {
-        if model.kinds(std::slice::from_ref(pattern)).is_empty() {
+        if Selection::new(&model, std::slice::from_ref(pattern), &[]).is_empty() {
             return Err(OptionError::new(ROUTES, no_such_route(&model, pattern)));
         }
     }
-    if let Some(text) = values.text(EXPECT) {
-        Expectation::try_from(text.to_owned()).map_err(|why| OptionError::new(EXPECT, why))?;
-    }
+    let expectation = values
+        .text(EXPECT)
+        .map(|text| Expectation::try_from(text.to_owned()));
+    let expectation = expectation
+        .transpose()
+        .map_err(|why| OptionError::new(EXPECT, why))?;
     set_options(system, &model.notes, values);
     Ok(Arc::new(ApiWorkload {
         model,
         patterns,
+        expectation,
         writes_anywhere: values.switch(WRITES),
         run: Mutex::default(),
     }))
 }
 
-/// Sets the options of the system that the notes ask for. They replace the user's, since the requests rely on them.
+/// Sets the options of the system that the notes ask for, unless the user has.
 pub fn set_options(system: &SystemDescriptor, notes: &notes::ApiNotes, values: &mut Values) {
     for option in system.options {
         if let Some(value) = notes.options.get(option.name) {
-            values.set(option.name, value.clone());
+            values.add(option.name, value.clone(), OptionOrigin::Flag);
         }
     }
 }
@@ -173,6 +178,7 @@ pub fn is_sent_by(step: &WrittenStep) -> bool {
 pub struct ApiWorkload {
     model: Arc<Model>,
     patterns: Vec<String>,
+    expectation: Option<Expectation>,
     writes_anywhere: bool,
     run: Mutex<CurrentRun>,
 }
@@ -316,8 +322,11 @@ impl OwnClient for ApiWorkload {
             })?);
         }
         let mut run = self.run.locked();
-        let kinds = order::ranked(&model, model.kinds(&self.patterns), &run.changed_files);
-        let mut memory = Memory::new(model, kinds, run.is_own_lab || self.writes_anywhere);
+        let mut selection = Selection::new(&model, &self.patterns, &run.changed_files);
+        if !self.patterns.is_empty() {
+            selection.request = self.expectation.as_ref().map(|it| it.request().to_owned());
+        }
+        let mut memory = Memory::new(model, selection, run.is_own_lab || self.writes_anywhere);
         if let Some(timing) = system.timing() {
             (memory.heartbeat, memory.settle) = (timing.heartbeat, timing.settle);
         }

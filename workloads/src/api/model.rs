@@ -17,7 +17,7 @@ use regex_lite::Regex;
 
 use super::{
     description::{DescribedRoute, Field, Shape, is_path},
-    notes::{ApiNotes, RouteNotes, matches_route, without_names},
+    notes::{ApiNotes, RouteNotes, SequenceStep, matches_route, without_names},
 };
 
 pub const CLUSTER: &str = "";
@@ -219,6 +219,15 @@ impl Model {
         kinds.into_iter().collect()
     }
 
+    /// The names of the sequences that one of the patterns matches, and whose routes are all sent. No pattern means all.
+    pub fn sequences(&self, patterns: &[String]) -> Vec<String> {
+        let chosen = self.notes.sequences.iter().filter(|(name, steps)| {
+            (patterns.is_empty() || patterns.iter().any(|it| matches_route(it, name)))
+                && steps.iter().all(|step| self.named(&step.send).is_some())
+        });
+        chosen.map(|(name, _)| name.clone()).collect()
+    }
+
     /// The kind that `$word` stands for: the one with the shortest path that ends so, with dashes for its slashes.
     pub fn kind_called(&self, word: &str) -> Option<String> {
         let creates = self.routes().filter(|route| route.role == Role::Create);
@@ -252,6 +261,30 @@ fn validate(notes: &ApiNotes) -> Result<(), String> {
             return Err(format!(
                 "routes: {pattern}: {text:?} is no route; write METHOD /PATH"
             ));
+        }
+    }
+    for (name, steps) in &notes.sequences {
+        if !name
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || it == '-')
+        {
+            return Err(format!(
+                "sequences: {name:?} is no name; use letters, digits and dashes"
+            ));
+        }
+        for SequenceStep { send, r#as, .. } in steps {
+            if !is_route(send) {
+                return Err(format!(
+                    "sequences: {name}: {send:?} is no route; write METHOD /PATH"
+                ));
+            }
+            if let Some(word) = r#as
+                && notes.of_route(send).tries.iter().all(|it| it.r#as != *word)
+            {
+                return Err(format!(
+                    "sequences: {name}: {send} has no try {word:?}; add one under routes"
+                ));
+            }
         }
     }
     let listed = notes

@@ -50,6 +50,8 @@ pub struct ApiNotes {
     /// Notes by route, as in `POST /things/{name}`. A `*` stands for any text, and the names in braces do not count. All
     /// entries that match a route apply to it.
     pub routes: BTreeMap<String, RouteNotes>,
+    /// Series of requests in which objects meet each other, by name. One with a route that is never sent is left out.
+    pub sequences: BTreeMap<String, Vec<SequenceStep>>,
 }
 
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -128,6 +130,26 @@ pub struct TryNotes {
     pub undoes: bool,
 }
 
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[schemars(title = "Request of a sequence")]
+pub struct SequenceStep {
+    /// Its route. The request goes to the newest object of that kind in the sequence, or else to the lasting one.
+    pub send: String,
+    /// The word of the route's try that it begins with. The default is the first try.
+    pub r#as: Option<String>,
+    /// The id of another object that it goes to.
+    pub to: Option<String>,
+    /// Further fields of the body. `null` leaves one out.
+    pub body: Option<Value>,
+    /// Further parameters. `null` leaves one out.
+    #[serde(default)]
+    pub parameters: Named,
+    /// If true, it waits for two heartbeats first.
+    #[serde(default)]
+    pub later: bool,
+}
+
 fn time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
     let time = harness_config::options::parse_time("lag", &String::deserialize(deserializer)?);
     time.map(Some)
@@ -161,6 +183,7 @@ impl ApiNotes {
         self.parameters.extend(user.parameters);
         self.scope.extend(user.scope);
         self.routes.extend(user.routes);
+        self.sequences.extend(user.sequences);
         Self {
             description: user.description.or(self.description),
             port: user.port.or(self.port),

@@ -3,6 +3,7 @@
 //! The notes' tries come first. Each further variant is the like of one of those, with one switch, word or parameter of the
 //! description added. The harness makes no text but its own names, so a request names nothing that is not the run's own.
 
+use harness_checkers::api::call::Request;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -90,7 +91,17 @@ fn alternatives(shape: &Shape, present: &Value) -> Vec<Value> {
 }
 
 impl Route {
-    /// There is at least one.
+    /// The label that a request of this variant has in the history.
+    pub fn label(&self, variant: &Variant) -> String {
+        let request = Request {
+            route: self.name.clone(),
+            variant: variant.label.clone(),
+            ..Request::default()
+        };
+        request.label()
+    }
+
+    /// The notes' tries, or else one plain variant.
     pub fn tries(&self, notes: &ApiNotes) -> Vec<Variant> {
         match self.notes.tries.as_slice() {
             [] => vec![self.completed(&TryNotes::default(), notes)],

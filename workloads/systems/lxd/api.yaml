@@ -24,10 +24,15 @@ routes:
 
   # The server
   GET /1.0: {local: [environment/*, config/*_address], varies: [client_certificate]}
+  # It is the manual of the settings.
+  GET /1.0/metadata/configuration: {varies: ["*"]}
   GET /1.0/metrics: {varies: ["*"]}
   GET /1.0/resources: {local: ["*"], varies: [cpu/*, memory/*, load/*]}
   GET /1.0/operations: {varies: ["*"]}
   GET /1.0/operations?recursion=1: {varies: ["*"]}
+  # Which of them is listed first is a matter of chance.
+  GET /1.0/operations/{id}: {varies: ["*"]}
+  GET /1.0/warnings*: {varies: ["*"]}
   GET /1.0/operations/{id}/wait: {leave-out: it follows each request that starts an operation}
   DELETE /1.0/operations/{id}: {as: "POST /1.0/operations/{id}/cancel"}
   "* /1.0/warnings/{uuid}": {existing: true}
@@ -52,7 +57,7 @@ routes:
   POST /1.0/cluster/members/{name}/state:
     tries: [{as: evacuate, body: {action: evacuate}}, {as: restore, body: {action: restore}, undoes: true}]
     keep: [force]
-    watch: ["GET /1.0/cluster/members/{name}", "GET /1.0/instances?recursion=1"]
+    watch: ["GET /1.0/instances?recursion=1"]
   PATCH /1.0/cluster/members/{name}: {tries: [{body: {groups: [default], failure_domain: default}}]}
   PUT /1.0/cluster/groups/{name}: {tries: [{as: add, body: {members: [$member]}}, {as: remove, body: {members: []}, undoes: true}]}
   POST /1.0/cluster/links: {tries: [{body: {type: bidirectional}}]}
@@ -136,3 +141,140 @@ routes:
     tries: [{}, {as: copy, body: {source: {type: copy, name: $custom, pool: $storage-pools, location: $member}}}]
   POST /1.0/storage-pools/{pool}/volumes/{type}/*: {keep: [migration]}
   PATCH /1.0/storage-pools/{pool}/volumes/{type}/{volume}: {settings: configs/storage-dir/volume-conf}
+
+# What the manual of LXD says about clusters, without the answers. The last member has no instances of its own.
+sequences:
+  evacuation:
+    - &instance-on-last {send: POST /1.0/instances, parameters: {target: $last_member}}
+    - &snapshot {send: "POST /1.0/instances/{name}/snapshots"}
+    - &start {send: "PUT /1.0/instances/{name}/state"}
+    - {send: POST /1.0/instances, body: {config: {cluster.evacuate: stop}}, parameters: {target: $last_member}}
+    - *start
+    - &evacuate {send: "POST /1.0/cluster/members/{name}/state", to: $last_member}
+    - *evacuate
+    - *start
+    - &read-members {send: "GET /1.0/cluster/members?recursion=1"}
+    - &restore {send: "POST /1.0/cluster/members/{name}/state", as: restore, to: $last_member}
+    - *restore
+  evacuated-member:
+    - *evacuate
+    - *instance-on-last
+    - &instance-anywhere {send: POST /1.0/instances, parameters: {target: null}}
+    - &move-to-last {send: "POST /1.0/instances/{name}", as: move, parameters: {target: $last_member}}
+    - *restore
+  modes-of-evacuation:
+    - {send: POST /1.0/projects}
+    - {send: POST /1.0/instances, parameters: {target: $last_member, project: $projects}}
+    - *start
+    - {send: "POST /1.0/cluster/members/{name}/state", to: $last_member, body: {mode: stop}}
+    - &read-instance {send: "GET /1.0/instances/{name}"}
+    - *restore
+    - {send: "POST /1.0/cluster/members/{name}/state", to: $last_member, body: {mode: migrate}}
+    - &restore-empty {send: "POST /1.0/cluster/members/{name}/state", as: restore, to: $last_member, body: {mode: skip}}
+    - *read-instance
+  groups:
+    - &group {send: POST /1.0/cluster/groups, body: {members: [$last_member]}}
+    - &instance-in-group {send: POST /1.0/instances, parameters: {target: "@$cluster-groups"}}
+    - *evacuate
+    - *restore
+    - {send: "POST /1.0/instances/{name}", as: move}
+    - {send: "POST /1.0/instances/{name}", as: move, parameters: {target: "@$cluster-groups"}}
+    - {send: "PATCH /1.0/cluster/groups/{name}", body: {members: [$member, $last_member]}}
+    - {send: "PUT /1.0/cluster/members/{name}", body: {groups: [$cluster-groups]}}
+    - {send: "PUT /1.0/cluster/groups/{name}", as: remove}
+    - {send: "POST /1.0/cluster/groups/{name}"}
+    - &delete-group {send: "DELETE /1.0/cluster/groups/{name}"}
+    - &read-groups {send: "GET /1.0/cluster/groups?recursion=1"}
+    - *read-members
+  scheduler:
+    - *group
+    - {send: "PUT /1.0/cluster/members/{name}", to: $last_member, body: {config: {scheduler.instance: group}}}
+    - *instance-anywhere
+    - *instance-anywhere
+    - *instance-in-group
+    - {send: "PUT /1.0/cluster/members/{name}", to: $last_member, body: {config: {scheduler.instance: manual}}}
+    - *instance-in-group
+    - {send: POST /1.0/instances, parameters: {target: nobody}}
+    - {send: POST /1.0/instances, parameters: {target: "@nobody"}}
+  restricted-project:
+    - *group
+    - send: POST /1.0/projects
+      body: {config: {restricted: "true", restricted.cluster.groups: $cluster-groups, restricted.containers.privilege: allow, features.profiles: "true", limits.instances: "2"}}
+    - send: POST /1.0/profiles
+      body: {config: {security.privileged: "true"}, devices: {root: {type: disk, path: /, pool: harness}}}
+      parameters: {project: $projects}
+    - &anywhere-in-project {send: POST /1.0/instances, body: &own-profile {profiles: [$profiles]}, parameters: {target: null, project: $projects}}
+    - {send: POST /1.0/instances, body: *own-profile, parameters: {project: $projects}}
+    - {send: POST /1.0/instances, body: *own-profile, parameters: {target: "@default", project: $projects}}
+    - *anywhere-in-project
+    - *anywhere-in-project
+    - {send: "POST /1.0/instances/{name}", as: move}
+    - *evacuate
+    - *read-instance
+    - *restore
+    - *read-groups
+    - {send: "PUT /1.0/cluster/groups/{name}", as: remove}
+    - {send: "POST /1.0/cluster/groups/{name}"}
+    - *delete-group
+  placement:
+    - {send: POST /1.0/placement-groups, body: {config: {policy: compact, rigor: strict}}}
+    - {send: POST /1.0/instances, body: &placed {config: {placement.group: $placement-groups}}, parameters: {target: $last_member}}
+    - &placed-instance {send: POST /1.0/instances, body: *placed, parameters: {target: null}}
+    - {send: "PUT /1.0/placement-groups/{name}", body: {config: {policy: spread}}}
+    - *placed-instance
+    - *evacuate
+    - *restore-empty
+    - {send: "GET /1.0/placement-groups?recursion=1"}
+    - {send: "POST /1.0/placement-groups/{name}"}
+    - {send: "DELETE /1.0/placement-groups/{name}"}
+  moves-of-instances:
+    - {send: POST /1.0/profiles}
+    - {send: POST /1.0/instances, body: {profiles: [harness-instance, $profiles]}}
+    - *snapshot
+    - {send: "PATCH /1.0/profiles/{name}"}
+    - *move-to-last
+    - *move-to-last
+    - {send: "POST /1.0/instances/{name}", as: move, body: {name: $name}}
+    - {send: "POST /1.0/instances/{name}", as: move, body: {pool: $storage-pools}, parameters: {target: $member}}
+    - {send: POST /1.0/instances, as: copy, parameters: {target: $last_member}}
+    - {send: "GET /1.0/instances/{name}/snapshots?recursion=1"}
+    - *start
+    - {send: "POST /1.0/instances/{name}", as: move}
+    - {send: "DELETE /1.0/profiles/{name}"}
+  moves-of-volumes:
+    - {send: POST /1.0/storage-pools}
+    - {send: "POST /1.0/storage-pools/{pool}/volumes/{type}"}
+    - {send: "POST /1.0/storage-pools/{pool}/volumes/{type}/{volume}/snapshots"}
+    - {send: "POST /1.0/storage-pools/{pool}/volumes/{type}", as: copy, parameters: {target: $last_member}}
+    - send: POST /1.0/storage-pools/{pool}/volumes/{type}/{volume}
+      body: {name: $self, migration: true, source: {location: $last_member}}
+      parameters: {target: $member}
+    - {send: POST /1.0/instances, body: {devices: {data: {type: disk, pool: $storage-pools, source: $custom, path: /data}}}, parameters: {target: $last_member}}
+    - {send: "POST /1.0/storage-pools/{pool}/volumes/{type}/{volume}"}
+    - {send: "POST /1.0/instances/{name}", as: move}
+    - {send: "GET /1.0/storage-pools/{pool}/volumes?recursion=1"}
+    - {send: "DELETE /1.0/storage-pools/{pool}/volumes/{type}/{volume}"}
+  image-on-one-member:
+    - {send: PATCH /1.0, body: {config: {cluster.images_minimal_replica: "1"}}}
+    - {send: POST /1.0/instances}
+    - {send: POST /1.0/images}
+    - {send: POST /1.0/images/aliases}
+    - {send: "GET /1.0/images/{fingerprint}/export"}
+    - {send: POST /1.0/instances, body: {source: {alias: $aliases, properties: null}}, parameters: {target: $last_member}}
+  network-in-use:
+    - {send: POST /1.0/networks}
+    - {send: POST /1.0/instances, body: {devices: {eth0: {type: nic, network: $networks}}}}
+    - *start
+    - {send: "PATCH /1.0/networks/{name}"}
+    - {send: "DELETE /1.0/networks/{name}"}
+  # The heartbeats pause while the voters change, so the members count as offline for a moment.
+  voters:
+    - {send: "PUT /1.0/cluster/members/{name}", to: $last_member, body: {roles: [database-leader]}}
+    - {send: "PUT /1.0/cluster/members/{name}", body: {groups: []}}
+    - {send: "PUT /1.0/cluster/members/{name}", body: {failure_domain: $name}}
+    - {send: "PUT /1.0/cluster/members/{name}", to: $other_member, body: {roles: [control-plane, database-leader]}}
+    - {send: "PUT /1.0/cluster/members/{name}", body: {roles: [control-plane, database-voter]}}
+    - {send: "PUT /1.0/cluster/members/{name}", to: $last_member, body: {roles: [control-plane]}}
+    - {send: GET /1.0/cluster/members, later: true}
+    - {send: "GET /1.0/cluster/members?recursion=1", later: true}
+    - {send: POST /1.0/instances}

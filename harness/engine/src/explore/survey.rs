@@ -39,7 +39,7 @@ use harness_workloads::{check::CheckOrigin, scenario::unknown};
 
 use self::applicability::Candidate;
 pub use self::{
-    focus::ApiFocus,
+    focus::{ApiFocus, ApiReach},
     interrupted::InterruptedCheck,
     outcome::{SituationOutcome, WalkEnd},
     progress::{SurveyProgress, WalkRun},

@@ -46,7 +46,7 @@ pub const COMMON: &[OptionSpec] = &[
     OptionSpec::new(
         harness_workloads::api::OPTION,
         Type::Path("FILE"),
-        "The product's description in OpenAPI 3 or Swagger 2, or your notes on its API [default: as found in --source]",
+        "For the workload api: the product's description in OpenAPI 3 or Swagger 2, or your notes on its API [default: as found in --source]",
     ),
     OptionSpec::new(
         "nodes",

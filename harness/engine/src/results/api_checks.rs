@@ -30,7 +30,7 @@ const OPTIONS_OF_PRODUCT: [&str; 6] = [
 ];
 const FAULT_DURATION: &str = "5s";
 
-/// Each with its name.
+/// The name and the file of each check.
 fn checks(run: &LoadedRun, verdict: &VerdictFile) -> Vec<(String, ScenarioFile)> {
     let mut all = Vec::new();
     for (signature, witness) in signature::with_witnesses(&run.meta, verdict, &run.faults) {
@@ -49,7 +49,9 @@ fn checks(run: &LoadedRun, verdict: &VerdictFile) -> Vec<(String, ScenarioFile)>
 
 /// The objects are made before the last members join, since some failures need that.
 fn check(run: &LoadedRun, witness: &Witness, shown: &ShownFailure) -> ScenarioFile {
-    let is_of_settings = shown.origin.send == Stage::Settings.as_str();
+    let is_of_settings = [Stage::Settings, Stage::Sequences]
+        .map(Stage::as_str)
+        .contains(&&*shown.origin.send);
     let (first, joins) = if is_of_settings {
         (Stage::Preset, 2)
     } else {
@@ -85,16 +87,23 @@ fn interruption(run: &LoadedRun, witness: &Witness) -> Option<WrittenStep> {
         .iter()
         .find(|it| Some(&it.index) == witness.operations.first())?;
     let during = request.invoked_ns..request.completed_ns?;
-    run.faults.iter().filter(|fault| fault.took_effect()).find_map(|fault| {
-        let trigger = match fault.facts().function {
-            Some(function) => format!("fn={function}"),
-            None => {
-                let at_ns = fault.asked_ns.filter(|at_ns| during.contains(at_ns))?;
-                format!("{}+{}ms", request.f, (at_ns - during.start) / 1_000_000)
-            }
-        };
-        Some(step!(fault: format!("{}:{}@{trigger}", fault.kind, fault.nodes.join("+")), duration: FAULT_DURATION))
-    })
+    let (fault, at_ns) = run.faults.iter().find_map(|fault| {
+        let fired_ns = fault.triggered.as_ref().map(|it| it.due_ns);
+        let at_ns = fired_ns.or(fault.asked_ns)?;
+        (fault.took_effect() && during.contains(&at_ns)).then_some((fault, at_ns))
+    })?;
+    let trigger = match fault.facts().function {
+        Some(function) => format!("fn={function}"),
+        None => format!("{}+{}ms", request.f, (at_ns - during.start) / 1_000_000),
+    };
+    let planned = run
+        .plan
+        .faults
+        .iter()
+        .find(|it| Some(it.id) == fault.planned);
+    let kind = planned.map_or(fault.kind.clone(), |it| it.kind_with_options());
+    let text = format!("{kind}:{}@{trigger}", fault.nodes.join("+"));
+    Some(step!(fault: text, duration: FAULT_DURATION))
 }
 
 pub(super) fn write(run: &LoadedRun, verdict: &VerdictFile) -> Result<(), StoreError> {

@@ -75,8 +75,9 @@ impl SweepChoice<'_> {
     pub fn add_implied_options(&self, system: &str, values: &mut Values) {
         if let (Ok(system), Some(api::Task::Route(_))) =
             (systems::given(system), api::Task::of_step(self.op))
+            && let Ok(model) = api::model_of(system, values.text(api::OPTION))
         {
-            api::set_options(system, &api::notes_of(system).unwrap_or_default(), values);
+            api::set_options(system, &model.notes, values);
         }
         if systems::given(system).is_ok_and(|system| change::implies_holdings(system, self.op)) {
             values.remove(holdings::OPTION.name);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use harness_core::{generator::Combine, holdings::PHASE};
+use harness_core::{generator::Combine, holdings::PHASE, meta::record::Measurements};
 use harness_lab::patience::scaled;
 use harness_workloads::{
     api,
@@ -37,12 +37,8 @@ impl ActiveRun<'_> {
 
     /// Reads all sources of holdings, and makes each interrupted request again.
     pub(super) async fn audit_holdings(&mut self, recorder: &Recorder) -> Result<(), ConductError> {
-        let Some(holdings) = self
-            .setup
-            .system
-            .holdings()
-            .filter(|_| api::of(&*self.setup.workload).is_none())
-        else {
+        let is_judged = Measurements::of(&self.meta).first_holdings.is_some();
+        let Some(holdings) = self.setup.system.holdings().filter(|_| is_judged) else {
             return Ok(());
         };
         let members = self.certain_members(recorder)?;

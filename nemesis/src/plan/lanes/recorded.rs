@@ -267,7 +267,7 @@ pub fn recorded_lanes(faults: &[PlannedFault], lanes: &BTreeMap<u32, RecordedLan
         let mut fields = Mapping::new();
         let mut set = |key: &str, value: Value| drop(fields.insert(key.into(), value));
         set("name", lane.name.as_str().into());
-        set("fault", kind_with_options(first).into());
+        set("fault", first.kind_with_options().into());
         if !is_drawn {
             set("target", first.target.as_str().into());
         }
@@ -296,16 +296,7 @@ pub fn recorded_lanes(faults: &[PlannedFault], lanes: &BTreeMap<u32, RecordedLan
 pub fn fault_text(fault: &PlannedFault) -> String {
     let trigger = fault.trigger.as_ref().and_then(without_delay);
     let trigger = trigger.map_or_else(String::new, |trigger| format!("@{trigger}"));
-    format!("{}:{}{trigger}", kind_with_options(fault), fault.target)
-}
-
-fn kind_with_options(fault: &PlannedFault) -> String {
-    fault
-        .options
-        .iter()
-        .fold(fault.kind.clone(), |text, (name, value)| {
-            format!("{text}/{name}={value}")
-        })
+    format!("{}:{}{trigger}", fault.kind_with_options(), fault.target)
 }
 
 fn entry(fault: &PlannedFault, is_drawn: bool) -> RawListedFault {

@@ -5,7 +5,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
-use harness_checkers::api::call::{Answer, Control, Presence, Request, Write};
+use harness_checkers::api::call::{Answer, Control, Presence, Write};
 use serde_json::Value;
 
 use super::{Session, Stage, calls::Sent, objects::Object, requests::Draft};
@@ -25,12 +25,7 @@ pub(super) struct Doubt {
 
 impl Draft {
     pub(super) fn label(&self) -> String {
-        Request {
-            route: self.route.name.clone(),
-            variant: self.variant.label.clone(),
-            ..Request::default()
-        }
-        .label()
+        self.route.label(&self.variant)
     }
 }
 
@@ -102,7 +97,9 @@ impl Session<'_> {
         draft: &Draft,
         object: &mut Object,
     ) -> Option<Sent> {
-        self.remember_undo(draft, object).await;
+        if !draft.variant.undoes {
+            self.remember_undo(draft, object).await;
+        }
         let sent = self.apply(draft, object).await?;
         if draft.variant.undoes && sent.answer.is_success() {
             let request = self.request(draft, object).await?;
@@ -174,7 +171,7 @@ impl Session<'_> {
             .iter()
             .any(|doubt| self.was_interrupted(doubt))
         {
-            self.pause(self.memory.heartbeat * 2).await;
+            self.wait_for_heartbeat().await;
         }
     }
 

@@ -64,6 +64,11 @@ impl Session<'_> {
         .await;
     }
 
+    /// Waits for a whole round of heartbeats. One may have just begun, so that takes the time of two.
+    pub(super) async fn wait_for_heartbeat(&mut self) {
+        self.pause(self.memory.heartbeat * 2).await;
+    }
+
     pub(super) async fn send(&mut self, write: Write) -> Sent {
         let (number, label) = (self.next_number(), write.request.label());
         let (answer, took_ms) = match self.call(number, Action::Write(write)).await {

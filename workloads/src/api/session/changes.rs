@@ -42,6 +42,9 @@ impl FirstLife {
     }
 }
 
+/// Ends the label of a create that is sent a second time.
+const AGAIN: &str = "again";
+
 type Writes = Vec<(Arc<Route>, Variant)>;
 
 impl Session<'_> {
@@ -84,6 +87,30 @@ impl Session<'_> {
             writes.extend(variants.map(|variant| (Arc::clone(&route), variant)));
         }
         writes
+    }
+
+    /// Whether one of the writes is the request that the run is about.
+    fn has_selected(&self, writes: &[(Arc<Route>, Variant)]) -> bool {
+        writes.iter().any(|(route, variant)| {
+            let scope = self.model.notes.scope.keys();
+            let scoped = scope.fold(variant.clone(), |it, name| it.labelled(name));
+            let forms = [variant.clone(), variant.clone().labelled(AGAIN), scoped];
+            forms
+                .iter()
+                .any(|it| Some(route.label(it)) == self.memory.selection.request)
+        })
+    }
+
+    /// Whether the run is about another write of the same kind. It then saves the time of these.
+    fn can_skip(&self, writes: &[(Arc<Route>, Variant)]) -> bool {
+        const ROLES: [Role; 4] = [Role::Create, Role::Change, Role::Rename, Role::Delete];
+        let Some((route, _)) = writes.first() else {
+            return true;
+        };
+        self.memory.selection.request.is_some()
+            && !self.has_selected(writes)
+            && (self.has_selected(&self.tries(&route.kind, &ROLES))
+                || self.has_selected(&self.derived(&route.kind, &ROLES)))
     }
 
     pub(super) async fn change_kind(&mut self, kind: &str) {
@@ -135,7 +162,7 @@ impl Session<'_> {
 
     async fn try_derived(&mut self, kind: &str) {
         let changes = self.derived(kind, &[Role::Change, Role::Rename]);
-        if !changes.is_empty()
+        if !self.can_skip(&changes)
             && let Some(mut object) = self.fresh(kind, false).await
         {
             self.in_turn(changes, &mut object).await;
@@ -165,6 +192,9 @@ impl Session<'_> {
         via: usize,
         first: &mut FirstLife,
     ) -> Option<()> {
+        if self.can_skip(writes) {
+            return None;
+        }
         let mut object = start.clone();
         for (position, (route, variant)) in writes.iter().enumerate() {
             let draft = Draft {
@@ -200,6 +230,9 @@ impl Session<'_> {
 
     /// The second create has the same name and goes to another member, which must find the object by itself.
     async fn create_twice(&mut self, mut draft: Draft, parent: &Object) -> Option<()> {
+        if self.can_skip(&[(Arc::clone(&draft.route), draft.variant.clone())]) {
+            return None;
+        }
         let object = self.create(&draft, parent).await?.1?;
         if draft
             .route
@@ -211,7 +244,7 @@ impl Session<'_> {
             let queries = Vec::from_iter(self.query_of(&object).await);
             let before = self.look(&queries).await;
             draft.via += 1;
-            draft.variant = draft.variant.labelled("again");
+            draft.variant = draft.variant.labelled(AGAIN);
             if let Some(name) = draft
                 .route
                 .placing_parameter(&self.model.notes)
@@ -219,7 +252,7 @@ impl Session<'_> {
             {
                 draft.variant = draft.variant.with_parameter(name, Value::Null);
             }
-            let write = self.write(&draft, parent, None).await?;
+            let write = self.write(&draft, parent, Some(&before)).await?;
             let sent = self.send(write).await;
             let read = Read {
                 before: Some(before.number),

@@ -10,7 +10,7 @@
 //! | `calls` | one read or write |
 //! | `requests` | inserts objects, members and new names into a variant |
 //! | `objects` | one create, change, rename or delete, with the reads around it |
-//! | `reads`, `changes`, `settings`, `overlaps` | the stages |
+//! | `reads`, `changes`, `settings`, `sequences`, `overlaps` | the stages |
 //! | `links` | what is left of them without a description |
 //! | `audit` | after the heal |
 
@@ -22,6 +22,7 @@ mod objects;
 mod overlaps;
 mod reads;
 mod requests;
+mod sequences;
 mod settings;
 
 use std::{
@@ -39,6 +40,7 @@ use self::{audit::Doubt, calls::Seen, objects::Object};
 use super::{
     Performer,
     model::{Model, Role},
+    selection::Selection,
 };
 use crate::systems::certificate::KeyPair;
 
@@ -52,19 +54,21 @@ pub enum Stage {
     Reads,
     Changes,
     Settings,
+    Sequences,
     Overlaps,
 }
 
 impl Stage {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Preset,
         Self::Objects,
         Self::Reads,
         Self::Changes,
         Self::Settings,
+        Self::Sequences,
         Self::Overlaps,
     ];
-    /// Those that a load repeats.
+    /// The stages that a load repeats for each kind.
     const OF_ROUND: [Self; 4] = [Self::Reads, Self::Changes, Self::Settings, Self::Overlaps];
 
     pub fn as_str(self) -> &'static str {
@@ -74,6 +78,7 @@ impl Stage {
             Self::Reads => "reads",
             Self::Changes => "changes",
             Self::Settings => "settings",
+            Self::Sequences => "sequences",
             Self::Overlaps => "overlaps",
         }
     }
@@ -104,8 +109,7 @@ impl Task {
 /// What lasts from one task of a run to the next.
 pub struct Memory {
     model: Arc<Model>,
-    /// The kinds to test, each with its rank.
-    kinds: Vec<(String, Reverse<usize>)>,
+    selection: Selection,
     may_write: bool,
     pub heartbeat: Duration,
     pub settle: Duration,
@@ -121,15 +125,15 @@ pub struct Memory {
     /// A request that takes back what is in force, by what it is about.
     undo: BTreeMap<String, Request>,
     has_presets: bool,
-    /// By the number of the name that each goes with.
+    /// The key is the number of the draft that the certificate was made for.
     certificates: BTreeMap<u64, KeyPair>,
 }
 
 impl Memory {
-    pub fn new(model: Arc<Model>, kinds: Vec<(String, Reverse<usize>)>, may_write: bool) -> Self {
+    pub fn new(model: Arc<Model>, selection: Selection, may_write: bool) -> Self {
         Self {
             model,
-            kinds,
+            selection,
             may_write,
             heartbeat: USUAL_LAG,
             settle: USUAL_LAG,
@@ -155,6 +159,8 @@ pub struct Session<'a> {
     patience: Duration,
     /// The last read, unless a write has followed it.
     last_seen: Option<Seen>,
+    /// The objects that the present sequence has made, the newest last. They stand in for the lasting ones.
+    of_sequence: Vec<Object>,
 }
 
 impl<'a> Session<'a> {
@@ -171,6 +177,7 @@ impl<'a> Session<'a> {
             members,
             origin: Origin::default(),
             last_seen: None,
+            of_sequence: Vec::new(),
         }
     }
 
@@ -205,11 +212,13 @@ impl<'a> Session<'a> {
     async fn rounds(&mut self, seed: Seed) {
         for round in 0.. {
             self.memory.lasting.retain(|_, object| object.is_some());
-            self.stage_of_all(Stage::Objects).await;
-            let kinds = self.memory.kinds.iter();
+            self.stage_of(Stage::Objects, self.selected_kinds()).await;
+            let kinds = self.memory.selection.kinds.iter();
             let mut parts = Vec::from_iter(
                 kinds.flat_map(|kind| Stage::OF_ROUND.map(|stage| (kind.clone(), stage))),
             );
+            let sequences = self.memory.selection.sequences.iter();
+            parts.extend(sequences.map(|name| ((name.clone(), Reverse(0)), Stage::Sequences)));
             parts.shuffle(&mut seed.stream("workload/api").draw(round));
             parts.sort_by_key(|((_, rank), _)| *rank);
             for ((kind, _), stage) in parts {
@@ -220,13 +229,29 @@ impl<'a> Session<'a> {
         }
     }
 
+    fn selected_kinds(&self) -> Vec<String> {
+        let ranked = self.memory.selection.kinds.iter();
+        ranked.map(|(kind, _)| kind.clone()).collect()
+    }
+
     async fn stage_of_all(&mut self, stage: Stage) {
+        let parts = match stage {
+            // A run of some kinds must meet the same cluster as a run of all, or the two could not be compared.
+            Stage::Preset | Stage::Objects => self.model.kinds(&[]),
+            Stage::Sequences => self.memory.selection.sequences.clone(),
+            _ => self.selected_kinds(),
+        };
+        self.stage_of(stage, parts).await;
+    }
+
+    /// The parts are kinds, or the names of sequences.
+    async fn stage_of(&mut self, stage: Stage, parts: Vec<String>) {
         if self.model.all_routes.is_empty() {
             self.origin.send = stage.as_str().to_owned();
             return self.follow_links().await;
         }
-        for (kind, _) in self.memory.kinds.clone() {
-            self.stage(stage, &kind).await;
+        for part in parts {
+            self.stage(stage, &part).await;
         }
     }
 
@@ -239,6 +264,7 @@ impl<'a> Session<'a> {
             Stage::Objects => drop(self.lasting(kind, false).await),
             Stage::Changes => self.change_kind(kind).await,
             Stage::Settings => self.vary_settings(kind).await,
+            Stage::Sequences => self.sequence(kind).await,
             Stage::Overlaps => self.overlap_kind(kind).await,
         }
         if self.model.is_fleeting(kind)
@@ -252,7 +278,7 @@ impl<'a> Session<'a> {
         let route = self.model.routes().find(|route| route.kind == kind);
         self.origin = Origin {
             send: send.to_owned(),
-            routes: route.map(|route| route.name.clone()).unwrap_or_default(),
+            routes: route.map_or(kind, |route| &route.name).to_owned(),
         };
     }
 

@@ -16,11 +16,14 @@ use crate::api::{
     variant::{NAME, Variant},
 };
 
+/// Ends the label of a request that only removes what has served.
+pub(super) const TO_CLEAN_UP: &str = "to clean up";
+
 /// The default is the cluster itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Object {
     pub kind: String,
-    /// Those of the objects that it is in, and then its own.
+    /// The ids of the objects that it is in, and then its own.
     pub ids: Vec<String>,
     /// Whether its requests have the parameters of the notes' `scope`.
     pub is_scoped: bool,
@@ -81,6 +84,9 @@ impl Session<'_> {
                     is_scoped,
                     ..Object::default()
                 });
+            }
+            if let Some(own) = self.of_sequence.iter().rfind(|it| it.kind == kind) {
+                return Some(own.clone());
             }
             let key = (kind.to_owned(), is_scoped && self.has_scope(kind));
             if let Some(known) = self.memory.lasting.get(&key) {
@@ -241,6 +247,7 @@ impl Session<'_> {
         let is_within = |other: &Object| {
             other.kind.starts_with(&object.kind) && other.ids.starts_with(&object.ids)
         };
+        self.of_sequence.retain(|other| !is_within(other));
         self.memory.claims.retain(|other, _| !is_within(other));
         self.memory
             .lasting
@@ -334,7 +341,7 @@ impl Session<'_> {
         ]
         .concat()
         {
-            let draft = self.draft(&route, variant.labelled("to clean up"), 0);
+            let draft = self.draft(&route, variant.labelled(TO_CLEAN_UP), 0);
             match self
                 .apply(&draft, &mut object)
                 .await

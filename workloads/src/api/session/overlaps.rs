@@ -164,8 +164,10 @@ impl Session<'_> {
         if pair.create.is_some() || last.route.role == Role::Create {
             for object in pair.objects() {
                 let query = self.query_of(&object).await?;
-                if self.look(&[query]).await.reading.content(0).is_some() {
-                    self.discard(object).await.then_some(())?;
+                if self.look(&[query]).await.reading.content(0).is_some()
+                    && !self.discard(object).await
+                {
+                    return None;
                 }
             }
         }

@@ -119,6 +119,7 @@ impl Session<'_> {
                 "self" => object.ids.last()?.clone(),
                 "member" => self.member(HOME),
                 "other_member" => self.member(0),
+                "last_member" => (self.members)().pop()?,
                 "certificate" => self.certificate(draft.number)?.certificate.clone(),
                 "certificate_base64" => {
                     let lines = self.certificate(draft.number)?.certificate.lines();
@@ -173,7 +174,7 @@ impl Session<'_> {
     }
 
     /// A `PUT` replaces all fields, so it gets the others from what its member has answered `before`. Without such an
-    /// answer it is not sent, since it would erase them.
+    /// answer it is not sent, since it would erase them. So does a create whose object exists, which may replace it.
     pub(super) async fn write(
         &mut self,
         draft: &Draft,
@@ -181,7 +182,11 @@ impl Session<'_> {
         before: Option<&Seen>,
     ) -> Option<Write> {
         let (mut request, via) = (self.request(draft, object).await?, self.member(draft.via));
-        if draft.route.verb == "PUT" && self.model.reader(&draft.route.form).is_some() {
+        let may_replace = match draft.route.role {
+            Role::Create => before.is_some_and(|seen| !seen.queries.is_empty()),
+            _ => draft.route.verb == "PUT" && self.model.reader(&draft.route.form).is_some(),
+        };
+        if may_replace {
             let mut body = before?.reading.answer(0, &via)?.content()?.clone();
             let described = draft.route.body_fields();
             if let Some(fields) = body.as_object_mut().filter(|_| !described.is_empty()) {
@@ -246,7 +251,12 @@ impl Session<'_> {
                 .reader(&object.kind)
                 .filter(|_| object.kind != CLUSTER)
         };
-        let own = model.reader(&route.form).or_else(of_object);
+        let shows_something =
+            |reader: &Arc<Route>| route.verb != "POST" || reader.notes.varies != ["*"];
+        let own = model
+            .reader(&route.form)
+            .filter(shows_something)
+            .or_else(of_object);
         let further = route
             .notes
             .watch

@@ -20,8 +20,6 @@ use crate::api::{
 
 /// No switch or number has this value, so the product must refuse it and revert.
 const WRONG_VALUE: &str = "neither";
-/// A round of heartbeats may have begun just before a setting changed.
-const HEARTBEATS_TO_TAKE_EFFECT: u32 = 2;
 
 #[derive(Default)]
 struct Setting {
@@ -223,8 +221,7 @@ impl Session<'_> {
         let queries = self.watched(&plain, &Object::default()).await;
         let from_start = self.look(&queries).await;
         let changed = self.set_preset(route, name, second, 1).await?;
-        self.pause(self.memory.heartbeat * HEARTBEATS_TO_TAKE_EFFECT)
-            .await;
+        self.wait_for_heartbeat().await;
         self.read(Read {
             before: Some(from_start.number),
             ..after(changed.number, queries.clone())

@@ -31,10 +31,10 @@ struct Run {
 impl Run {
     fn new(bug: Bug, description: Option<&str>, may_write: bool) -> Self {
         let model = model(description).unwrap();
-        let kinds = order::ranked(&model, model.kinds(&[]), &[]);
+        let selection = Selection::new(&model, &[], &[]);
         Self {
             product: Product::new(bug),
-            memory: Memory::new(Arc::new(model), kinds, may_write),
+            memory: Memory::new(Arc::new(model), selection, may_write),
             meta: Meta::default(),
         }
     }
@@ -166,19 +166,85 @@ fn a_disturbance_excuses_a_cut_request_and_not_what_the_audit_finds() {
 
 #[test]
 fn a_difference_from_the_base_becomes_an_expectation_that_only_the_base_meets() {
-    let (change, base) = (Run::whole(Bug::RefusesPublic), Run::whole(Bug::None));
-    assert!(change.anomalies().is_empty());
-    assert!(differences(&Run::whole(Bug::None).history(), &base.history()).is_empty());
-    let found = differences(&change.history(), &base.history());
-    let texts = Vec::from_iter(found.iter().map(|(expectation, _)| expectation.to_string()));
-    assert_eq!(texts, ["POST /v1/things (public=true) must succeed"]);
-    let verdicts = [&change, &base].map(|run| run.result(&json!({"expect": texts[0]})).verdict);
-    assert_eq!(verdicts, [Verdict::Invalid, Verdict::Valid]);
+    let base = Run::whole(Bug::None);
+    assert!(differences(&Run::whole(Bug::Harmless).history(), &base.history()).is_empty());
+    for (bug, expected) in [
+        (
+            Bug::RefusesPublic,
+            "POST /v1/things (public=true) must succeed",
+        ),
+        (Bug::PlacesElsewhere, "POST /v1/things must show place=n2"),
+        (
+            Bug::RenamesLocked,
+            "POST /v1/things/{thing} (locked 2) must get 400",
+        ),
+    ] {
+        let change = Run::whole(bug);
+        assert!(change.anomalies().is_empty());
+        let (expectation, origin) = differences(&change.history(), &base.history()).remove(0);
+        assert_eq!(expectation.to_string(), expected);
+
+        let verdict_of_try = |bug| {
+            let model = model(Some(DESCRIPTION)).unwrap();
+            let mut selection = Selection::new(&model, std::slice::from_ref(&origin.routes), &[]);
+            selection.request = Some(expectation.request().to_owned());
+            let mut run = Run::new(bug, None, true);
+            run.memory = Memory::new(Arc::new(model), selection, true);
+            run.perform(Task::of_step(&origin.send).unwrap());
+            assert!(
+                run.history().operations.len() < 20,
+                "a try sends only what it needs"
+            );
+            run.result(&json!({"expect": expected})).verdict
+        };
+        assert_eq!(
+            [bug, Bug::None].map(verdict_of_try),
+            [Verdict::Invalid, Verdict::Valid]
+        );
+    }
     assert_eq!(
         base.result(&json!({"expect": "GET /other must succeed"}))
             .verdict,
         Verdict::Unknown
     );
+}
+
+#[test]
+fn sequences_leave_the_cluster_as_they_have_found_it() {
+    let mut run = Run::new(Bug::RenamesLocked, Some(DESCRIPTION), true);
+    run.perform(Task::Stage(Stage::Objects));
+    let before = run.product.0.locked().things.clone();
+    run.perform(Task::Stage(Stage::Sequences));
+    let state = run.product.0.locked();
+    assert_eq!(state.things, before);
+    let labels = state.sent.iter().map(|it| it.variant.as_str());
+    assert_eq!(
+        Vec::from_iter(labels.filter(|it| !it.is_empty())),
+        [
+            "locked 1",
+            "locked 2",
+            "locked 3",
+            "to clean up",
+            "on-lasting 1",
+            "to undo"
+        ]
+    );
+}
+
+#[test]
+fn a_mistake_in_a_sequence_is_refused_with_its_name() {
+    for (sequences, expected) in [
+        ("{'a,b': []}", "\"a,b\" is no name"),
+        ("{a: [{send: things}]}", "a: \"things\" is no route"),
+        (
+            "{a: [{send: POST /things, as: copy}]}",
+            "a: POST /things has no try \"copy\"",
+        ),
+    ] {
+        let notes = serde_yaml::from_str(&format!("sequences: {sequences}")).unwrap();
+        let refusal = Model::new(notes, Vec::new()).unwrap_err();
+        assert!(refusal.contains(expected), "{refusal}");
+    }
 }
 
 #[test]
@@ -226,7 +292,7 @@ fn without_a_description_the_links_are_followed_and_written_back() {
 #[test]
 fn the_kinds_that_are_named_like_a_changed_file_come_first() {
     let model = model(Some(DESCRIPTION)).unwrap();
-    let ranked = order::ranked(&model, model.kinds(&[]), &["src/thing_put.go".to_owned()]);
+    let ranked = Selection::new(&model, &[], &["src/thing_put.go".to_owned()]).kinds;
     assert_eq!(ranked[0].0, "/v1/things/{}");
 }
 

@@ -46,6 +46,17 @@ settings: {list: /v1/settings, default: default, field: config}
 routes:
   GET /v1/server: {local: [name]}
   PATCH /v1/server: {settings: server, presets: {spares: ["0", "2"]}}
+sequences:
+  locked:
+    - {send: POST /v1/things, body: {locked: true}}
+    - {send: "POST /v1/things/{thing}"}
+    - {send: "PUT /v1/things/{thing}", body: {locked: false}}
+  on-lasting:
+    - {send: "PUT /v1/things/{thing}", body: {description: for a while}}
+  on-foreign:
+    - {send: "DELETE /v1/disks/{disk}"}
+  of-another-product:
+    - {send: POST /v1/others}
 "#;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -53,6 +64,12 @@ pub enum Bug {
     None,
     /// It differs from the base in a way that no member contradicts.
     RefusesPublic,
+    /// Likewise, in the value of a field.
+    PlacesElsewhere,
+    /// Likewise, and only with a field that no description has.
+    RenamesLocked,
+    /// It differs from the base in a sentence, an id and a new field.
+    Harmless,
     Panics,
     Hangs,
     NotReplicated,
@@ -141,7 +158,7 @@ impl State {
         })
     }
 
-    fn create(&mut self, body: Value) -> Answer {
+    fn create(&mut self, mut body: Value) -> Answer {
         let name = body["name"].as_str().unwrap().to_owned();
         if [Bug::DiesCleanly, Bug::DiesHalfWay].contains(&self.bug) {
             self.reserved = (self.bug == Bug::DiesHalfWay).then_some(name);
@@ -156,6 +173,14 @@ impl State {
         if self.bug == Bug::RefusesPublic && body["public"] == true {
             return refusal(500);
         }
+        let added = match self.bug {
+            Bug::PlacesElsewhere => json!({"place": "n1", "note": "is made", "serial": "a17"}),
+            Bug::Harmless => {
+                json!({"place": "n2", "note": "was made", "serial": "b52", "new": true})
+            }
+            _ => json!({"place": "n2", "note": "is made", "serial": "a17"}),
+        };
+        merge(&mut body, &added);
         self.things.insert(name, body);
         Answer::Success(Value::Null)
     }
@@ -177,6 +202,9 @@ impl State {
                     thing["tags"] = json!([thing["tags"], "usual"]);
                 }
                 self.things.insert(name.to_owned(), thing.clone());
+            }
+            ("POST", bug, _) if thing["locked"] == true && bug != Bug::RenamesLocked => {
+                return refusal(400);
             }
             ("POST", ..) => {
                 self.things.remove(name);

@@ -11,7 +11,7 @@ use crate::{
         base::{Case, EndedTurn, clues::Clues},
         finding::SearchFinding,
         random::episode::Episode,
-        survey::{ApiFocus, SituationOutcome, Walk, WalkEnd, WalkRun},
+        survey::{ApiFocus, ApiReach, SituationOutcome, Walk, WalkEnd, WalkRun},
         trial::{Trial, edit::JUDGING_PHASES},
     },
     observer,
@@ -123,6 +123,14 @@ impl Explorer<'_> {
                 self.state.surveyed.push(lesson.episode.clone());
             }
             self.state.knowledge.learn(lesson, false, at_s);
+        }
+        if self.survey.goes_through_api(walk)
+            && let Some(reach) = ApiReach::of(run)
+        {
+            self.state
+                .survey
+                .api_reach
+                .insert(walk.situations[0].name(), reach);
         }
         Some(end)
     }

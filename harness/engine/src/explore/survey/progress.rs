@@ -11,7 +11,7 @@ use harness_report::text::one_line;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Survey,
+    ApiReach, Survey,
     outcome::{SituationOutcome, WalkEnd},
     situation::SurveySituation,
     walk::Walk,
@@ -26,6 +26,9 @@ pub struct SurveyProgress {
     pub(super) on_base: BTreeMap<String, SituationOutcome>,
     /// Without a base: the walk to replay if a finding's short walk does not show it, by the id of its signature.
     pub fallbacks: BTreeMap<String, Walk>,
+    /// By the name of a situation that goes through the API.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub api_reach: BTreeMap<String, ApiReach>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -69,12 +72,19 @@ impl SurveyProgress {
     }
 
     /// A walk on the base that waits for no other: its situations have stopped with the change, although a sound product
-    /// completes them.
+    /// completes them, or they have run changed lines on their way through the API.
     pub fn urgent_walk_on_base(&self, survey: &Survey, running: &[&Walk]) -> Option<Walk> {
         let is_urgent = |it: &SurveySituation| {
-            self.awaits_base(survey, it) && !survey.refusable.contains(&it.name())
+            self.awaits_base(survey, it)
+                && !survey.refusable.contains(&it.name())
+                && self.api_reach.get(&it.name()) != Some(&ApiReach::Nowhere)
         };
-        first_walk(survey.groups.iter(), running, is_urgent)
+        let mut walk = first_walk(survey.groups.iter(), running, is_urgent)?;
+        walk.focus = self
+            .api_reach
+            .get(&walk.situations[0].name())
+            .and_then(ApiReach::focus);
+        Some(walk)
     }
 
     /// Whether the base has yet to try a situation that could differ there.
@@ -190,6 +200,7 @@ impl SurveyProgress {
         self.with_change.extend(other.with_change);
         self.on_base.extend(other.on_base);
         self.fallbacks.extend(other.fallbacks);
+        self.api_reach.extend(other.api_reach);
     }
 }
 

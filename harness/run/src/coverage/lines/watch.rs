@@ -40,7 +40,8 @@ const DISARM_LIMIT: Duration = Duration::from_secs(5);
 /// The reports that the sites of one probe share, so that a large change costs no more than a small one.
 const REPORTS_PER_PROBE: u64 = 4096;
 const MIN_REPORTS_PER_SITE: u64 = 2;
-const MAX_REPORTS_PER_SITE: u64 = 32;
+/// Enough for each request that a walk through the API sends to one route.
+const MAX_REPORTS_PER_SITE: u64 = 256;
 
 /// The changed lines in one program or library.
 struct WatchedProgram {

@@ -1,14 +1,36 @@
-//! Puts the kinds of objects whose code a branch has changed first.
+//! What a run tests, and in which order.
 //!
-//! Products name their files after what they serve, so a kind counts as changed by the words that one of its routes shares
-//! with the path of a changed file.
+//! The kinds of objects whose code a branch has changed come first. Products name their files after what they serve, so a
+//! kind counts as changed by the words that one of its routes shares with the path of a changed file.
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::model::Model;
 
-/// Each kind with its rank, in the order of those. The highest rank is the nearest to the change.
-pub fn ranked(
+pub struct Selection {
+    /// Each kind with its rank, in the order of those. The highest rank is the nearest to the change.
+    pub kinds: Vec<(String, Reverse<usize>)>,
+    pub sequences: Vec<String>,
+    /// The label of the request that the run is about, if it is about only one.
+    pub request: Option<String>,
+}
+
+impl Selection {
+    /// `patterns` are those of the option `api-routes`.
+    pub fn new(model: &Model, patterns: &[String], changed_files: &[String]) -> Self {
+        Self {
+            kinds: ranked(model, model.kinds(patterns), changed_files),
+            sequences: model.sequences(patterns),
+            request: None,
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.kinds.is_empty() && self.sequences.is_empty()
+    }
+}
+
+fn ranked(
     model: &Model,
     kinds: Vec<String>,
     changed_files: &[String],
