@@ -122,6 +122,9 @@ impl Checker for Options {
         } else if unread > 0 {
             let unread = words::count(unread);
             result.summary = format!("{unread} of {shown} were not read at the end");
+            if log.history.last_poll_without_result.is_some() {
+                result.summary += ", unless by a poll that has no result; of a run of Maelstrom, check history.txt";
+            }
             let text = format!("{}, so they may be lost", result.summary);
             words::left_out(&mut result, "not-read", text);
         } else {

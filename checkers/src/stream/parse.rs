@@ -78,6 +78,9 @@ pub struct StreamHistory<'a> {
     pub entry_count: u64,
     /// Whether the product assigns the keys, so that a reader's position may change between two operations.
     pub has_subscriptions: bool,
+    /// The index at which the last poll ended that is ok and has no result, as the final ones in Maelstrom's `history.edn`.
+    /// It may have got any entry.
+    pub last_poll_without_result: Option<u64>,
     key_ids: HashMap<Cow<'a, str>, KeyId>,
     value_ids: HashMap<(KeyId, &'a Value), ValueId>,
 }
@@ -149,6 +152,10 @@ impl<'a> StreamHistory<'a> {
                 }
                 ("poll", parts) => {
                     has_poll = true;
+                    if parts.is_empty() && operation.outcome == Outcome::Ok {
+                        self.last_poll_without_result =
+                            self.last_poll_without_result.max(operation.completed_index);
+                    }
                     self.add_poll(parts, &mut deliveries)?;
                 }
                 _ => return None,

@@ -334,6 +334,10 @@ fn check_all_were_read(log: &Log<'_>, anomalies: &mut Anomalies) -> usize {
             continue;
         };
         let send = log.operation(sender);
+        if Some(send.index) < log.history.last_poll_without_result {
+            unread += usize::from(send.outcome == Outcome::Ok);
+            continue;
+        }
         let later = highest_read[log.key_of(value)]
             .filter(|later| position.is_some_and(|own| own <= later.position))
             .and_then(|later| log.values[later.value].reader);

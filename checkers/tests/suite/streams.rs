@@ -265,3 +265,14 @@ fn an_entry_is_lost_if_a_final_reader_has_long_polled_for_it() {
         );
     }
 }
+
+#[test]
+fn a_poll_without_a_result_may_have_got_what_was_sent_before_it() {
+    let sent_later = "9 ok poll [[:poll]]\n0 ok send [[:send 1 [14 :d]]]\n9 ok poll [[:poll {}]]";
+    let cases = [
+        ("lost", "9 ok poll [[:poll {}]]"),
+        ("unknown", "9 ok poll [[:poll]]"),
+        ("lost", sent_later),
+    ];
+    assert_cases(&Value::Null, THREE_SENDS, &cases);
+}
