@@ -130,8 +130,8 @@ fn of_all_requests_of_the_api_only_the_one_whose_object_vanished_is_blamed() {
         .expect("the binary starts");
     expect_code(&listed, 0);
     let situations =
-        regex::Regex::new(r"api-(objects|settings|[0-9a-f]{8})/2/all-up").expect("a pattern");
-    assert_eq!(situations.find_iter(&stdout(&listed)).count(), 3);
+        regex::Regex::new(r"api-(objects|settings|reads|[0-9a-f]{8})/2/all-up").expect("a pattern");
+    assert_eq!(situations.find_iter(&stdout(&listed)).count(), 4);
 
     let by_links = "--system=incus --nodes=3 --workload=api --holdings=false --time-limit=5";
     expect_code(
