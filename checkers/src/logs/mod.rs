@@ -5,6 +5,7 @@
 //! and truncated. The verdict is unknown if there are no logs or a node's logs were not collected.
 
 mod origin;
+mod panics;
 pub mod patterns;
 mod planted;
 mod refusal;
@@ -30,7 +31,8 @@ use crate::{
     words,
 };
 use origin::{ends_only_a_connection, origin};
-use patterns::PATTERNS;
+use panics::Panics;
+use patterns::{PANIC, PATTERNS};
 use report::{SanitizerReport, is_report};
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -125,11 +127,13 @@ impl LogSearch {
     }
 }
 
-/// The matches that share a witness. Each distinct report of a sanitizer is a group, so that an old race does not hide
-/// a new one. Those groups come last, because a result keeps only its first witnesses.
+/// The matches that share a witness. Each distinct panic, and each distinct report of a sanitizer, is a group, so that an
+/// old defect does not hide a new one. Those groups come last, because a result keeps only its first witnesses.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct MatchGroup {
     report_detail: Option<String>,
+    /// How many other panics have come before the first of this group.
+    earlier_panics: usize,
     /// The number of the pattern.
     at: usize,
 }
@@ -138,6 +142,7 @@ struct MatchGroup {
 struct Scanned {
     splits_reports: bool,
     lines: u64,
+    panics: Panics,
     found: BTreeMap<MatchGroup, PatternMatches>,
 }
 
@@ -170,6 +175,7 @@ impl Checker for LogSearch {
         let mut scanned = Scanned {
             splits_reports: RunSettings::of(input.meta).splits_sanitizer_reports,
             lines: 0,
+            panics: Panics::default(),
             found: BTreeMap::new(),
         };
         let mut limit = None;
@@ -308,7 +314,15 @@ fn scan(
         let report_detail = report.as_ref().and_then(|report| report.detail.clone());
         let origin = origin.map(|name| format!("{kind}: {name}"));
         let detail = report_detail.clone().or(origin);
-        let group = MatchGroup { report_detail, at };
+        let earlier_panics = match kind.as_str() {
+            PANIC => scanned.panics.position_of(prefix),
+            _ => 0,
+        };
+        let group = MatchGroup {
+            report_detail,
+            earlier_panics,
+            at,
+        };
         let entry = scanned.found.entry(group).or_default();
         entry.count += 1;
         if entry.locations.len() < LOCATIONS_SHOWN {

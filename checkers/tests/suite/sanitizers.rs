@@ -1,10 +1,12 @@
-//! The checker `logs` on the reports that small programs have printed under gcc 12's sanitizers and Go's race detector.
+//! The checker `logs` on the reports that small programs have printed under gcc 12's sanitizers and Go's race detector, and
+//! on panics.
 
 use harness_checkers::{registry, verify::Verification};
 use harness_core::{
     history::History,
     meta::{Meta, record::RunSettings},
-    verdict::{CheckInput, CheckResult, LogText, Unlimited},
+    signature,
+    verdict::{CheckInput, CheckResult, LogText, Unlimited, Verdict, VerdictFile},
 };
 use serde_json::Value;
 
@@ -103,4 +105,29 @@ fn the_witness_shows_both_stacks_of_a_race() {
 fn a_run_of_an_earlier_release_keeps_its_signatures() {
     let log = [GO_RACE, ADDRESS].concat();
     assert_eq!(details(&log, &Meta::default()), ["", ""]);
+}
+
+#[test]
+fn one_panic_does_not_hide_another() {
+    let log = "\
+12:00 http: panic serving 10.0.0.1:4001: unknown key a1\\ngoroutine 7 [running]: main.first
+12:01 http: panic serving 10.0.0.2:4002: unknown key b2\\ngoroutine 8 [running]: main.second
+panic: runtime error: invalid memory address or nil pointer dereference
+[signal SIGSEGV: segmentation violation code=0x1 addr=0x20 pc=0xf188b3]
+";
+    let meta = new_run();
+    let verdict = VerdictFile {
+        format_version: 1,
+        verdict: Verdict::Invalid,
+        results: vec![check(log, &meta)],
+    };
+    let signatures = signature::signatures(&meta, &verdict, &[]);
+    assert_eq!(
+        Vec::from_iter(signatures.iter().map(|it| it.words.as_str())),
+        [
+            "logs: panic serving … unknown key …",
+            "logs: fatal panic: runtime error: invalid memory address or nil pointer dereference"
+        ]
+    );
+    assert_eq!(verdict.results[0].witnesses.len(), 3);
 }

@@ -115,7 +115,7 @@ pub(super) fn is_fatal(message: &WitnessWithFacts<'_>) -> bool {
 }
 
 /// Whether a program that logs `message` then ends as `end` describes. Nodes are not compared, because
-/// `logs` names only the first node for each pattern.
+/// `logs` names only the first node for each witness.
 pub(super) fn is_last_message(message: &WitnessWithFacts<'_>, end: &WitnessFacts) -> bool {
     // The Go runtime catches fatal signals and exits with 2.
     let aborted = end.signal.as_deref() == Some("SIGABRT") || end.exit_code == Some(2);
