@@ -13,15 +13,16 @@ use harness_workloads::{
     scenario::{NodeRole, ScenarioFile, WrittenStep},
 };
 
-use super::display_path;
+use super::{path_word, relocated};
 use crate::{
     builds::BuildPaths,
     steps::{step, with_any_outcome},
 };
 
 /// The options of a run that say what it has tested.
-const OPTIONS_OF_PRODUCT: [&str; 6] = [
+const OPTIONS_OF_PRODUCT: [&str; 7] = [
     "system",
+    "lab",
     "suite",
     "image",
     "set",
@@ -120,18 +121,14 @@ pub(super) fn write(run: &LoadedRun, verdict: &VerdictFile) -> Result<(), StoreE
 /// The command that tries the first of the run's checks.
 pub(super) fn command(run: &LoadedRun, verdict: &VerdictFile) -> Option<SuggestedCommand> {
     let (name, _) = checks(run, verdict).into_iter().next()?;
-    let folder = display_path(&run.folder.path(FOLDER));
-    let mut line = format!(
-        "harness survey --checks {} --only {name}",
-        shell_word(&folder.to_string_lossy())
-    );
-    for option in OPTIONS_OF_PRODUCT {
-        let value = run
-            .meta
-            .settings
-            .get(option)
-            .and_then(|setting| setting.value.as_str());
-        line.extend(value.map(|value| format!(" --{option} {}", shell_word(value))));
+    let folder = path_word(&run.folder.path(FOLDER));
+    let mut line = format!("harness survey --checks {folder} --only {name}");
+    // The line that repeats the run has paths that work in any folder.
+    let repeat = relocated(&run.meta, run.folder.folder());
+    for [flag, value] in repeat.get(1..)?.as_chunks().0 {
+        if OPTIONS_OF_PRODUCT.contains(&flag.trim_start_matches('-')) {
+            line += &format!(" {flag} {}", shell_word(value));
+        }
     }
     Some(SuggestedCommand {
         purpose: "Try one failure of the API alone. Each has a check that is named by its signature",

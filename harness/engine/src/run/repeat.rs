@@ -11,6 +11,8 @@
 //! | `OPTION.yaml` | the file of a system's `--OPTION FILE` |
 //! | `lab.yaml` | the lab, unless options describe it; keys and certificates get absolute paths and are not copied |
 
+use std::path::Path;
+
 use harness_config::options::Values;
 use harness_core::seed::Seed;
 use harness_lab::{
@@ -20,7 +22,10 @@ use harness_lab::{
 };
 use harness_nemesis::line_points::ComparedSide;
 use harness_run::store::{RunFolder, StoreError};
-use harness_workloads::systems::from_file::{self, Definition};
+use harness_workloads::{
+    api,
+    systems::from_file::{self, Definition},
+};
 
 use super::PreparedRun;
 use crate::{
@@ -126,6 +131,12 @@ impl PreparedRun {
             let path = without_parents(folder.folder()).join(&input.file);
             let path = std::path::absolute(&path).unwrap_or(path);
             values.set(input.option, format!("{}{}", input.prefix, path.display()));
+        }
+        // A description may have megabytes, so the run keeps no copy of it.
+        if let Some(file) = values.text(api::OPTION) {
+            let file = without_parents(Path::new(file));
+            let file = std::path::absolute(&file).unwrap_or(file);
+            values.set(api::OPTION, file.display().to_string());
         }
         // On the change, the file only serves to watch lines, and the command should work without it.
         let side = self.lines.as_ref().map(|lines| lines.side);

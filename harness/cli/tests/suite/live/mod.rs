@@ -1,5 +1,6 @@
 //! The binary on real systems. `lab/test` gives each test a lab of its own.
 
+mod api;
 mod campaign;
 mod checks;
 mod data;
