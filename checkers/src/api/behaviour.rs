@@ -151,14 +151,16 @@ impl<'a> Behaviour<'a> {
 /// What a request has always done on the base, and does not with a change. Each kind of object has only its first, since
 /// the later ones usually follow from that.
 pub fn differences(change: &History, base: &History) -> Vec<(Expectation, Origin)> {
-    let [mut change, base] = [change, base].map(|history| calls::of(history).unwrap_or_default());
-    // The base may have been kept to some kinds, and the same request can end otherwise in the test of another.
-    let mut origins = Vec::from_iter(base.values().map(|ended| &ended.call.origin));
-    origins.dedup();
-    change.retain(|_, ended| origins.contains(&&ended.call.origin));
-    let [change, base] = [&change, &base].map(Behaviour::of);
+    let [change, base] = [change, base].map(|history| calls::of(history).unwrap_or_default());
+    let [mut change, base] = [&change, &base].map(Behaviour::of);
     let mut in_order = BTreeMap::new();
     for (request, sent) in &base.0 {
+        // The base may have been kept to some kinds, or been cut short. In another stage or the test of another kind, the
+        // same request can end otherwise.
+        let origins = Vec::from_iter(sent.iter().map(|(ended, _)| &ended.call.origin));
+        if let Some(with_change) = change.0.get_mut(request) {
+            with_change.retain(|(ended, _)| origins.contains(&&ended.call.origin));
+        }
         for expected in sent[0].1.iter().cloned() {
             let expectation = Expectation {
                 request: request.clone(),

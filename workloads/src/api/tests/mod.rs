@@ -210,6 +210,21 @@ fn a_difference_from_the_base_becomes_an_expectation_that_only_the_base_meets() 
 }
 
 #[test]
+fn a_base_that_was_cut_short_says_nothing_about_a_later_stage() {
+    let run = |bug_after_objects, tasks: &[Task]| {
+        let mut run = Run::new(Bug::None, Some(DESCRIPTION), true);
+        run.perform(Task::Stage(Stage::Objects));
+        run.product.0.locked().bug = bug_after_objects;
+        tasks.iter().for_each(|task| run.perform(task.clone()));
+        run.history()
+    };
+    let all = [Task::Stage(Stage::Changes), Task::Audit];
+    let change = run(Bug::PlacesElsewhere, &all);
+    assert!(!differences(&change, &run(Bug::None, &all)).is_empty());
+    assert_eq!(differences(&change, &run(Bug::None, &[Task::Audit])), []);
+}
+
+#[test]
 fn sequences_leave_the_cluster_as_they_have_found_it() {
     let mut run = Run::new(Bug::RenamesLocked, Some(DESCRIPTION), true);
     run.perform(Task::Stage(Stage::Objects));

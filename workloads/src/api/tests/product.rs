@@ -64,9 +64,9 @@ pub enum Bug {
     None,
     /// It differs from the base in a way that no member contradicts.
     RefusesPublic,
-    /// Likewise, in the value of a field.
+    /// It differs from the base in the value of a field.
     PlacesElsewhere,
-    /// Likewise, and only with a field that no description has.
+    /// It differs from the base only for an object with a field that no description has.
     RenamesLocked,
     /// It differs from the base in a sentence, an id and a new field.
     Harmless,
