@@ -26,6 +26,8 @@ use crate::request::OptionMap;
 
 /// A change that breaks more kinds of objects than this is blamed by the first ones.
 const MAX_DIFFERENCES: usize = 3;
+/// A line that runs so soon after the answer still belongs to the call.
+const AFTER_CALL_NS: u64 = 100_000_000;
 
 /// It is stored in `search.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,10 +38,11 @@ pub struct ApiFocus {
     pub expect: Option<String>,
 }
 
-/// Where the changed lines ran in a walk through the API. Only there can the base answer otherwise.
+/// Where the changed lines ran in a walk through the API. The base is most likely to answer otherwise there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ApiReach {
+    /// In no call. They may have run in a join or a start, which the rest of the survey tests better.
     Nowhere,
     /// Only in the calls of these kinds and sequences, each as the option `api-routes` names it.
     Within(BTreeSet<String>),
@@ -52,28 +55,29 @@ impl ApiReach {
         if lines.watched.is_empty() || !lines.problems.is_empty() {
             return None;
         }
-        Self::of_lines(&lines.reached, &run.history)
+        let heal = run.meta.phases.iter().find(|phase| phase.name == "heal");
+        let end_ns = heal.map_or(i64::MAX, |phase| phase.start_ns);
+        Self::of_lines(&lines.reached, &run.history, end_ns)
     }
 
-    fn of_lines(reached: &[ReachedLine], history: &History) -> Option<Self> {
-        let mut routes = BTreeSet::new();
+    /// What runs after the steps have ended at `end_ns` does not count: later calls only repeat or undo earlier ones.
+    fn of_lines(reached: &[ReachedLine], history: &History, end_ns: i64) -> Option<Self> {
+        let (mut routes, mut ran_elsewhere) = (BTreeSet::new(), false);
         for line in reached {
             if line.is_hot {
                 return None;
             }
-            for at_ns in &line.at_ns {
-                let at_ns = u64::try_from(*at_ns).ok()?;
-                let latest = history
-                    .operations
-                    .iter()
-                    .rfind(|it| it.invoked_ns <= at_ns)?;
-                routes.insert(Call::deserialize(&*latest.input).ok()?.origin.routes);
+            for at_ns in line.at_ns.iter().filter(|at_ns| **at_ns < end_ns) {
+                match call_at(history, *at_ns) {
+                    Some(call) => routes.extend([call.origin.routes]),
+                    None => ran_elsewhere = true,
+                }
             }
         }
-        match routes.is_empty() {
-            true => Some(Self::Nowhere),
-            false => (!routes.contains("")).then_some(Self::Within(routes)),
+        if routes.is_empty() {
+            return Some(Self::Nowhere);
         }
+        (!ran_elsewhere && !routes.contains("")).then_some(Self::Within(routes))
     }
 
     /// The focus of the walk on the base.
@@ -90,6 +94,28 @@ impl ApiReach {
             expect: None,
         })
     }
+}
+
+/// The operation that had begun last at this time, if that is a call which was still running.
+fn call_at(history: &History, at_ns: i64) -> Option<Call> {
+    let at_ns = u64::try_from(at_ns).ok()?;
+    let mut operations = history.operations.iter();
+    let latest = operations.rfind(|it| it.invoked_ns <= at_ns)?;
+    let idle_ns = at_ns.saturating_sub(latest.completed_ns.unwrap_or(u64::MAX));
+    if idle_ns > AFTER_CALL_NS {
+        return None;
+    }
+    Call::deserialize(&*latest.input).ok()
+}
+
+/// What repeats the stage and kind that a run was testing at this time, or had last tested. `None` if it had no such call yet.
+pub(super) fn origin_at(history: &History, at_ns: u64) -> Option<Origin> {
+    let earlier = history
+        .operations
+        .iter()
+        .filter(|it| it.invoked_ns <= at_ns);
+    let mut calls = earlier.filter_map(|it| Call::deserialize(&*it.input).ok());
+    Some(calls.rfind(|call| !call.origin.send.is_empty())?.origin)
 }
 
 impl ApiFocus {
@@ -143,32 +169,49 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn the_base_is_narrowed_only_if_each_run_of_a_changed_line_was_in_a_call() {
-        let call = |routes: &str| json!({"number": 1, "origin": {"send": "changes", "routes": routes}, "action": {"describe": {}}});
+    /// An operation begins every 10 ns: a call, a join, two more calls, and one that undoes a change.
+    fn history() -> History {
+        let call = |send: &str, routes: &str| json!({"number": 1, "origin": {"send": send, "routes": routes}, "action": {"describe": {}}});
         let values = [
-            call("GET /a"),
+            call("objects", "GET /a"),
             json!("n3"),
-            call("GET /b"),
-            call("sequence"),
+            call("changes", "GET /b"),
+            call("sequences", "sequence"),
+            call("", ""),
         ];
         let events = values.iter().enumerate().map(|(index, value)| {
             let event = json!({"index": index, "time_ns": 10 * index, "process": index, "type": "invoke", "f": "any", "value": value});
             serde_json::from_value(event).unwrap()
         });
-        let history = history::pair(Vec::from_iter(events)).unwrap();
+        history::pair(Vec::from_iter(events)).unwrap()
+    }
+
+    #[test]
+    fn a_crash_is_tried_again_with_the_kind_that_was_tested_last() {
+        let routes_at = |at_ns| origin_at(&history(), at_ns).unwrap().routes;
+        assert_eq!(
+            [15, 25, 45].map(routes_at),
+            ["GET /a", "GET /b", "sequence"]
+        );
+        assert_eq!(origin_at(&History::default(), 0), None);
+    }
+
+    #[test]
+    fn the_base_is_narrowed_only_if_each_run_of_a_changed_line_was_in_a_call() {
+        let history = history();
         let place: SourceLine = serde_json::from_value(json!({"file": "a.go", "line": 1})).unwrap();
         let routes = |at_ns: &[i64], is_hot| {
             let mut line = ReachedLine::new(place.clone(), "n1", at_ns.to_vec());
             line.is_hot = is_hot;
             Some(
-                ApiReach::of_lines(&[line], &history)?
+                ApiReach::of_lines(&[line], &history, 40)?
                     .focus()?
                     .origin?
                     .routes,
             )
         };
         assert_eq!(routes(&[5, 35], false).as_deref(), Some("GET /a,sequence"));
+        assert_eq!(routes(&[5, 45], false).as_deref(), Some("GET /a"));
         assert_eq!(routes(&[5], true), None);
         assert_eq!(routes(&[5, 15], false), None, "it ran in a join");
         assert_eq!(
@@ -176,6 +219,12 @@ mod tests {
             None,
             "it ran while the cluster formed"
         );
-        assert_eq!(ApiReach::of_lines(&[], &history), Some(ApiReach::Nowhere));
+        let outside_calls = ReachedLine::new(place.clone(), "n1", vec![-5, 15, 45]);
+        for reached in [&[][..], &[outside_calls]] {
+            assert_eq!(
+                ApiReach::of_lines(reached, &history, 40),
+                Some(ApiReach::Nowhere)
+            );
+        }
     }
 }

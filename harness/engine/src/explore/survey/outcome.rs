@@ -16,6 +16,7 @@ use harness_run::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    focus::origin_at,
     steps::{WalkScript, WalkStep},
     walk::Walk,
 };
@@ -107,7 +108,7 @@ pub struct WalkEnd {
     pub signatures: Vec<(Signature, Vec<usize>)>,
     /// The ids of those that only the final probes have shown, such as a second attempt at a join.
     pub of_probes: Vec<String>,
-    /// For those of the checker `api`, by their ids: what makes their calls again.
+    /// In a walk through the API, by their ids: what makes their calls again, or the calls during which they began.
     pub origins: BTreeMap<String, Origin>,
 }
 
@@ -133,8 +134,14 @@ impl WalkEnd {
                 if witnesses.iter().all(is_in_probes) {
                     end.of_probes.push(group.signature.id.clone());
                 }
-                if let Some(shown) = group.root.and_then(|root| shown_failure(verdict, root)) {
-                    end.origins.insert(group.signature.id.clone(), shown.origin);
+                let shown = group.root.and_then(|root| shown_failure(verdict, root));
+                let origin = shown.map(|shown| shown.origin).or_else(|| {
+                    let timed = witnesses.iter().filter(|witness| witness.has_times());
+                    let began_ns = timed.map(|witness| witness.start_ns).min();
+                    origin_at(&run.history, began_ns.unwrap_or(u64::MAX))
+                });
+                if let Some(origin) = origin {
+                    end.origins.insert(group.signature.id.clone(), origin);
                 }
                 let culprits = end.culprits(witnesses.into_iter());
                 end.signatures.push((group.signature, culprits));

@@ -109,7 +109,7 @@ impl Walk {
             .collect()
     }
 
-    /// The walks that repeat a finding of the checker `api`: only its stage and kind, and then all.
+    /// The walks that repeat a finding of a walk through the API: only its stage and kind, and then all.
     pub fn focused(&self, focus: ApiFocus) -> Vec<Self> {
         let whole = ApiFocus {
             origin: None,
