@@ -183,7 +183,7 @@ mapping! {
         assign: Option<String>,
         /// Action: sends one `add` or `read` through `via`, in the workloads `set` and `membership`. Systems with SQL
         /// also take `vacuum`, `ballast` and `held-add`. The workload `api` takes no `via`, and either a route to write to
-        /// once, or one of its stages: `preset`, `objects`, `reads`, `changes`, `settings` and `overlaps`.
+        /// once, or one of its stages: `preset`, `objects`, `reads`, `changes`, `settings`, `sequences` and `overlaps`.
         send: Option<String>,
         /// Action: `off` pauses the data operations, and waits for those in flight. `on` resumes them.
         load: Option<String>,
