@@ -125,8 +125,8 @@ panic: runtime error: invalid memory address or nil pointer dereference
     assert_eq!(
         Vec::from_iter(signatures.iter().map(|it| it.words.as_str())),
         [
-            "logs: panic serving … unknown key …",
-            "logs: fatal panic: runtime error: invalid memory address or nil pointer dereference"
+            "logs: fatal panic: runtime error: invalid memory address or nil pointer dereference",
+            "logs: panic serving … unknown key …"
         ]
     );
     assert_eq!(verdict.results[0].witnesses.len(), 3);
