@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::{
     Survey,
-    applicability::{Candidate, NON_VOTER, STEADY_ROLES},
+    applicability::{Candidate, NON_VOTER, STEADY_ROLES, is_only_with_joins},
     walk::Walk,
 };
 use crate::{
@@ -60,7 +60,10 @@ pub fn validate(
             let request = request.with_given("lab", lab.map(|file| file.to_string_lossy()));
             let run = PreparedRun::new(&request)
                 .map_err(|failure| check.document.error(&["options".into()], failure.message))?;
-            validate_steps(check, &run)?;
+            // Such a run refuses a join, and the walk leaves it out. The other steps are validated when the walk begins.
+            if vocabulary.has_changes || !check.written_steps().any(is_only_with_joins) {
+                validate_steps(check, &run)?;
+            }
         }
     }
     Ok(())
