@@ -151,7 +151,7 @@ async fn a_hot_line_loses_its_probe_on_every_node_until_the_load_begins() {
     }
     nodes[1].run_line(1, 2);
     let hits = watch.finish().await;
-    assert_eq!(counts(&hits[0]), [32, 0, 0]);
+    assert_eq!(counts(&hits[0]), [256, 0, 0]);
     assert_eq!(counts(&hits[1]), [2, 1, 0]);
     assert!(nodes.iter().all(|node| node.probed_lines().is_empty()));
 }
