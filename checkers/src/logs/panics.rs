@@ -1,4 +1,4 @@
-//! Tells the panics in the logs of a run apart, by their messages.
+//! Distinguishes the panics in the logs of a run by their messages.
 
 /// Further panics share the witness of the last of these.
 const MAX_DISTINCT: usize = 6;

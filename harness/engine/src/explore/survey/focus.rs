@@ -42,7 +42,7 @@ pub struct ApiFocus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ApiReach {
-    /// In no call. They may have run in a join or a start, which the rest of the survey tests better.
+    /// The changed lines ran in no call. They may have run in a join or a start, which the rest of the survey tests better.
     Nowhere,
     /// Only in the calls of these kinds and sequences, each as the option `api-routes` names it.
     Within(BTreeSet<String>),
