@@ -81,6 +81,15 @@ known:
       operations: [{ f: [join, canary-join, retry-join], of: run, outcome: ok }]
   - { title: *late-joiner, words: "api: request-cut: PATCH /1.0/projects/", system: lxd, last-seen: *swept, needs: *unknown-key }
   - { title: *late-joiner, words: "api: request-cut: PUT /1.0/projects/", system: lxd, last-seen: *swept, needs: *unknown-key }
+  - title: A member panics at a change of a project whose deletion has failed
+    words: Attempt to access unknown key
+    version: lxd 6.9 and later
+    last-seen: *swept
+    log: 'unknown key .{1,3}storage\.project\.[^ ]+\.images_volume'
+    needs:
+      log: 'description="Deleting project" err="Failed (notifying other cluster members|getting a cluster notifier)'
+      any-node: true
+      within: 1m
   - title: The rename of a project succeeds, and answers with an error
     ids: { 5f963a12: "lxd api: refusal-changes: POST /1.0/projects/{name}" }
     last-seen: *swept
@@ -91,6 +100,7 @@ known:
       1f440cf6: "lxd api: answers-differ: the snapshots of a volume, with recursion"
       f1774053: "lxd api: answers-differ: the state of a volume"
       88bfbf3c: "incus api: answers-differ: the state of a volume"
+      9030fc3c: "incus api: answers-differ: the state of a volume, with target"
     last-seen: *swept
     needs: { operations: [{ f: api-read }] }
   - title: A change that overlaps a rename brings the old name back
