@@ -1,34 +1,34 @@
-//! Distinguishes the panics in the logs of a run by their messages.
+//! Distinguishes the crashes of one kind by their messages, as their signatures do.
 
-/// Further panics share the witness of the last of these.
-const MAX_DISTINCT: usize = 6;
+use std::collections::BTreeMap;
 
-/// The messages in the order of their first appearance.
+use harness_core::signature::log_message;
+
+use crate::words;
+
+/// Each of these is logged once. A signal or a failure to start is logged several times, in different words.
+const KINDS: [&str; 4] = ["assertion", "go-runtime", "heap", "panic"];
+/// Further messages of a kind share the witness of the last of these.
+const MAX_PER_KIND: usize = 6;
+
+/// For each kind, its messages in the order of their first appearance.
 #[derive(Default)]
-pub(super) struct Panics(Vec<String>);
+pub(super) struct Messages(BTreeMap<String, Vec<Option<String>>>);
 
-impl Panics {
-    /// Adds the message in this line, unless it is known.
-    pub fn position_of(&mut self, line: &[u8]) -> usize {
-        let message = message_in(&String::from_utf8_lossy(line));
-        if let Some(position) = self.0.iter().position(|known| *known == message) {
+impl Messages {
+    /// Adds the message in this line of the node's log, unless it is known.
+    pub fn position_of(&mut self, kind: &str, line: &[u8], node: &str) -> usize {
+        if !KINDS.contains(&kind) {
+            return 0;
+        }
+        let message = log_message(kind, &words::escaped(line), &[node.to_owned()]);
+        let known = self.0.entry(kind.to_owned()).or_default();
+        if let Some(position) = known.iter().position(|it| *it == message) {
             return position;
         }
-        if self.0.len() < MAX_DISTINCT {
-            self.0.push(message);
+        if known.len() < MAX_PER_KIND {
+            known.push(message);
         }
-        self.0.len() - 1
+        known.len() - 1
     }
-}
-
-/// Leaves out the prefix of the logger, a stack in the same line, and the words that vary, such as addresses and paths.
-fn message_in(line: &str) -> String {
-    let from_panic = &line[line.find("panic").unwrap_or_default()..];
-    let without_stack = from_panic.split("\\n").next().unwrap_or_default();
-    let varies =
-        |word: &str| word.contains(|letter: char| letter.is_ascii_digit() || letter == '/');
-    let words = without_stack
-        .split_whitespace()
-        .filter(|word| !varies(word));
-    Vec::from_iter(words).join(" ")
 }

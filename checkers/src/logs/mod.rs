@@ -4,8 +4,8 @@
 //! `invalid`; lines that also appear without a bug, or refuse injected damage, give notes. Logs are untrusted, so excerpts are escaped
 //! and truncated. The verdict is unknown if there are no logs or a node's logs were not collected.
 
+mod messages;
 mod origin;
-mod panics;
 pub mod patterns;
 mod planted;
 mod refusal;
@@ -30,9 +30,9 @@ use crate::{
     verify::{self, Verifier},
     words,
 };
+use messages::Messages;
 use origin::{ends_only_a_connection, origin};
-use panics::Panics;
-use patterns::{PANIC, PATTERNS};
+use patterns::PATTERNS;
 use report::{SanitizerReport, is_report};
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
@@ -127,13 +127,13 @@ impl LogSearch {
     }
 }
 
-/// The matches that share a witness. Each distinct panic, and each distinct report of a sanitizer, is a group, so that an
-/// old defect does not hide a new one. Those groups come last, because a result keeps only its first witnesses.
+/// The matches that share a witness. Each distinct message of a crash, and each distinct report of a sanitizer, is a group, so
+/// that an old defect does not hide a new one. Those groups come last, because a result keeps only its first witnesses.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct MatchGroup {
     report_detail: Option<String>,
-    /// How many other panics have come before the first of this group.
-    earlier_panics: usize,
+    /// How many other messages of its kind have come before the first of this group.
+    earlier_messages: usize,
     /// The number of the pattern.
     at: usize,
 }
@@ -142,7 +142,7 @@ struct MatchGroup {
 struct Scanned {
     splits_reports: bool,
     lines: u64,
-    panics: Panics,
+    messages: Messages,
     found: BTreeMap<MatchGroup, PatternMatches>,
 }
 
@@ -175,7 +175,7 @@ impl Checker for LogSearch {
         let mut scanned = Scanned {
             splits_reports: RunSettings::of(input.meta).splits_sanitizer_reports,
             lines: 0,
-            panics: Panics::default(),
+            messages: Messages::default(),
             found: BTreeMap::new(),
         };
         let mut limit = None;
@@ -314,13 +314,9 @@ fn scan(
         let report_detail = report.as_ref().and_then(|report| report.detail.clone());
         let origin = origin.map(|name| format!("{kind}: {name}"));
         let detail = report_detail.clone().or(origin);
-        let earlier_panics = match kind.as_str() {
-            PANIC => scanned.panics.position_of(prefix),
-            _ => 0,
-        };
         let group = MatchGroup {
             report_detail,
-            earlier_panics,
+            earlier_messages: scanned.messages.position_of(kind, prefix, log.node),
             at,
         };
         let entry = scanned.found.entry(group).or_default();

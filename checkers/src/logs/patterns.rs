@@ -61,7 +61,6 @@ const fn routine(
 
 pub(super) const DATA_RACE: &str = "data-race";
 pub(super) const SANITIZER: &str = "sanitizer";
-pub(super) const PANIC: &str = "panic";
 pub(super) const SUPERVISOR_GAVE_UP: &str = "supervisor-gave-up";
 pub(super) const UNCAUGHT_EXCEPTION: &str = "uncaught-exception";
 
@@ -98,7 +97,7 @@ pub const PATTERNS: &[Pattern] = &[
         r"(?-u)(^|\s)fatal error: (all goroutines are asleep|concurrent map|unexpected signal|stack overflow|sync: |runtime: |checkptr|found bad pointer|schedule: |bad )",
     ),
     error(
-        PANIC,
+        "panic",
         "The program panicked.",
         "a panic is an unhandled failure",
         r"(?-u)(^|\s)panic: |: panic serving |thread '.{1,200}' (\(\d+\) )?panicked at ",

@@ -1,5 +1,5 @@
 //! The checker `logs` on the reports that small programs have printed under gcc 12's sanitizers and Go's race detector, and
-//! on panics.
+//! on panics and assertions.
 
 use harness_checkers::{registry, verify::Verification};
 use harness_core::{
@@ -107,6 +107,17 @@ fn a_run_of_an_earlier_release_keeps_its_signatures() {
     assert_eq!(details(&log, &Meta::default()), ["", ""]);
 }
 
+fn signatures_of(log: &str) -> Vec<String> {
+    let meta = new_run();
+    let verdict = VerdictFile {
+        format_version: 1,
+        verdict: Verdict::Invalid,
+        results: vec![check(log, &meta)],
+    };
+    let signatures = signature::signatures(&meta, &verdict, &[]);
+    signatures.into_iter().map(|it| it.words).collect()
+}
+
 #[test]
 fn one_panic_does_not_hide_another() {
     let log = "\
@@ -115,19 +126,30 @@ fn one_panic_does_not_hide_another() {
 panic: runtime error: invalid memory address or nil pointer dereference
 [signal SIGSEGV: segmentation violation code=0x1 addr=0x20 pc=0xf188b3]
 ";
-    let meta = new_run();
-    let verdict = VerdictFile {
-        format_version: 1,
-        verdict: Verdict::Invalid,
-        results: vec![check(log, &meta)],
-    };
-    let signatures = signature::signatures(&meta, &verdict, &[]);
     assert_eq!(
-        Vec::from_iter(signatures.iter().map(|it| it.words.as_str())),
+        signatures_of(log),
         [
-            "logs: fatal panic: runtime error: invalid memory address or nil pointer dereference",
-            "logs: panic serving … unknown key …"
+            "logs: panic serving … unknown key …",
+            "logs: fatal panic: runtime error: invalid memory address or nil pointer dereference"
         ]
     );
-    assert_eq!(verdict.results[0].witnesses.len(), 3);
+    assert_eq!(check(log, &new_run()).witnesses.len(), 3);
+}
+
+#[test]
+fn one_assertion_does_not_hide_another() {
+    let log = "\
+db: src/log.c:12: append: Assertion `n > 0' failed.
+SIGABRT: abort
+signal arrived during cgo execution
+db: src/vfs.c:80: commit: Assertion `page != NULL' failed.
+db: src/log.c:12: append: Assertion `n > 0' failed.
+";
+    assert_eq!(
+        signatures_of(log),
+        [
+            "logs: assertion `n > 0' failed in append",
+            "logs: assertion `page != NULL' failed in commit"
+        ]
+    );
 }

@@ -108,10 +108,14 @@ pub(super) fn procedure(kind: &str, facts: &WitnessFacts) -> Option<String> {
     })
 }
 
-/// Whether a log message ends its program. Go survives a data race, and a panic in an HTTP handler.
 pub(super) fn is_fatal(message: &WitnessWithFacts<'_>) -> bool {
     let line = message.facts.line.as_deref().unwrap_or_default();
-    message.kind != "data-race" && !line.contains("panic serving")
+    ends_program(message.kind, line)
+}
+
+/// Go survives a data race, and a panic in an HTTP handler.
+fn ends_program(kind: &str, line: &str) -> bool {
+    kind != "data-race" && !line.contains("panic serving")
 }
 
 /// Whether a program that logs `message` then ends as `end` describes. Nodes are not compared, because
@@ -130,10 +134,9 @@ pub(super) fn is_last_message(message: &WitnessWithFacts<'_>, end: &WitnessFacts
     }
 }
 
-/// The message of a log line, without what varies between runs and builds.
-pub(super) fn log_message(finding: &WitnessWithFacts<'_>) -> Option<String> {
-    let (witness, line) = (finding.witness?, finding.facts.line.as_deref()?);
-    if witness.kind == "fatal-signal" {
+/// The message in a line that `nodes` have logged, without what varies between runs and builds. `kind` is that of its witness.
+pub fn log_message(kind: &str, line: &str, nodes: &[String]) -> Option<String> {
+    if kind == "fatal-signal" {
         return signal_in(line).map(|signal| format!("fatal signal {signal}"));
     }
     // The C library writes `program: file:line: function: Assertion `…' failed.`
@@ -154,7 +157,7 @@ pub(super) fn log_message(finding: &WitnessWithFacts<'_>) -> Option<String> {
     let message = before(before(&line[start..], "\\n"), "\" ").trim_end_matches('"');
     let varies = |word: &str| {
         word.contains(|letter: char| letter.is_ascii_digit() || letter == '/')
-            || witness.nodes.iter().any(|node| mentions(word, node))
+            || nodes.iter().any(|node| mentions(word, node))
     };
     let words = message.split_whitespace().take(MESSAGE_WORDS);
     let words: Vec<_> = words
@@ -162,13 +165,13 @@ pub(super) fn log_message(finding: &WitnessWithFacts<'_>) -> Option<String> {
         .collect();
     let message = words.join(" ");
     // A known panic that the program survives must not hide one that ends it.
-    let fatal = if witness.kind == "panic" && is_fatal(finding) {
+    let fatal = if kind == "panic" && ends_program(kind, line) {
         "fatal "
     } else {
         ""
     };
-    Some(match message.starts_with(&witness.kind) {
+    Some(match message.starts_with(kind) {
         true => format!("{fatal}{message}"),
-        false => format!("{fatal}{}: {message}", witness.kind),
+        false => format!("{fatal}{kind}: {message}"),
     })
 }

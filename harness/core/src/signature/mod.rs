@@ -25,6 +25,8 @@ use crate::{
     text,
     verdict::{Verdict, VerdictFile, Witness},
 };
+#[doc(hidden)]
+pub use detail::log_message;
 
 /// Hexadecimal digits of an id.
 pub const ID_DIGITS: usize = 8;
@@ -280,13 +282,17 @@ impl WitnessWithFacts<'_> {
         listing_rank(self.checker).and(self.member())
     }
 
+    fn log_message(&self) -> Option<String> {
+        log_message(self.kind, self.facts.line.as_deref()?, &self.witness?.nodes)
+    }
+
     fn signature(&self, meta: &Meta, all: &[Self], faults: &[FaultRecord]) -> Signature {
         let (facts, member) = (&self.facts, self.listed_member());
         let pending = |other: &Self| other.listed_member() == member && other.kind == "pending";
         let detail = match self.checker {
             "crashes" => detail::process_end(facts),
             _ if facts.detail.is_some() => facts.detail.clone(),
-            "logs" => detail::log_message(self),
+            "logs" => self.log_message(),
             "procedures" => detail::procedure(self.kind, facts),
             other => listing_rank(other).and(detail::leftovers(facts, all.iter().any(pending))),
         };
