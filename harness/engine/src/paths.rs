@@ -24,3 +24,9 @@ pub fn without_parents(path: &Path) -> PathBuf {
     }
     path.to_owned()
 }
+
+/// The path for a printed command, which must work in any folder. Unless it has `..`, its links stay as the user wrote them.
+pub fn for_any_folder(path: &Path) -> PathBuf {
+    let path = without_parents(path);
+    std::path::absolute(&path).unwrap_or(path)
+}

@@ -5,14 +5,12 @@ use std::path::Path;
 use harness_core::meta::Meta;
 
 use super::path_word;
-use crate::{lab::is_built_in_file, paths::without_parents};
+use crate::{lab::is_built_in_file, paths::for_any_folder};
 
 /// The repeat arguments, with the paths of copied files moved to `folder`. Such a path is recognized by its
 /// directory, which ends with the run's id.
 pub fn relocated(meta: &Meta, folder: &Path) -> Vec<String> {
-    let folder = without_parents(folder);
-    let folder = std::path::absolute(&folder).unwrap_or(folder);
-    relocated_as(meta, &folder)
+    relocated_as(meta, &for_any_folder(folder))
 }
 
 /// As [`relocated`], but a relative `folder` stays relative.

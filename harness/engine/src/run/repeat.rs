@@ -29,7 +29,7 @@ use harness_workloads::{
 
 use super::PreparedRun;
 use crate::{
-    builds::BuildPaths, changed_lines, options::file::NO_FILE, paths::without_parents,
+    builds::BuildPaths, changed_lines, options::file::NO_FILE, paths::for_any_folder,
     results::origin,
 };
 
@@ -127,15 +127,12 @@ impl PreparedRun {
     pub(super) fn repeat_arguments(&self, folder: &RunFolder, seed: Seed) -> Vec<String> {
         let mut values = self.config.values.clone();
         for input in self.inputs() {
-            // Absolute, so that the line works in any folder.
-            let path = without_parents(folder.folder()).join(&input.file);
-            let path = std::path::absolute(&path).unwrap_or(path);
+            let path = for_any_folder(folder.folder()).join(&input.file);
             values.set(input.option, format!("{}{}", input.prefix, path.display()));
         }
         // A description may have megabytes, so the run keeps no copy of it.
         if let Some(file) = values.text(api::OPTION) {
-            let file = without_parents(Path::new(file));
-            let file = std::path::absolute(&file).unwrap_or(file);
+            let file = for_any_folder(Path::new(file));
             values.set(api::OPTION, file.display().to_string());
         }
         // On the change, the file only serves to watch lines, and the command should work without it.
