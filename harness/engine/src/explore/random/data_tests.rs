@@ -10,6 +10,7 @@ use harness_workloads::scenario::Condition;
 
 use super::{
     draw_play::PlayDrawing,
+    episode::Victim,
     load_functions::LoadFunctions,
     play::{Move, Play},
     tests::vocabulary,
@@ -126,6 +127,26 @@ fn faults_keep_to_what_the_product_promises() {
         .iter()
         .filter(|play| faults(play).any(|(kind, _)| kind == "kill"));
     assert_eq!(kills.map(|play| play.variations.len()).max(), Some(0));
+}
+
+#[test]
+fn each_setting_meets_crashes_at_functions_and_crashes_of_all_members() {
+    let plays = lanes(&vocabulary("nats"));
+    let hits_all = |play: &Play| {
+        matches!(
+            play.moves[..],
+            [Move::Lane {
+                target: Some(Victim::All),
+                ..
+            }]
+        )
+    };
+    for has_aim in [Play::aims_at_functions, hits_all] {
+        let with_aim = plays.iter().filter(|play| has_aim(play));
+        let with_crash = with_aim.filter(|play| faults(play).any(|(kind, _)| kind != "delay"));
+        let variations = with_crash.map(|play| play.variations.len());
+        assert_eq!(BTreeSet::from_iter(variations), [0, 1].into());
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Draws the runs of lanes in a search of data. They take turns at four aims, and vary the rate, the size and the procedures.
+//! Draws the runs of lanes in a search of data. They take turns at five aims, and vary the rate, the size and the procedures.
 
 use std::collections::BTreeSet;
 
@@ -13,13 +13,15 @@ use crate::explore::{
         play::{HIGHEST_RATE, Move, Play},
         weights::Weights,
     },
-    vocabulary::{PARTITION, WIPE, acts_on_thread, fault_of},
+    vocabulary::{KILL, PARTITION, WIPE, acts_on_thread, fault_of, is_power_cut},
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Aim {
     /// Many short faults, each at another function that the load enters.
     Functions,
+    /// All members crash at once, again and again. Then no peer can make up for what a member's own recovery loses.
+    Recovery,
     /// One member is cut off under the highest load, until it needs a snapshot to catch up.
     Lag,
     /// A further fault that the product promises to survive on one member.
@@ -28,13 +30,18 @@ enum Aim {
     Usual,
 }
 
-const TURNS: [Aim; 7] = [
+/// Their number is a prime, so that the usual runs reach each workload.
+const TURNS: [Aim; 11] = [
     Aim::Functions,
     Aim::Usual,
+    Aim::Recovery,
     Aim::Lag,
     Aim::Functions,
     Aim::Promise,
     Aim::Functions,
+    Aim::Functions,
+    Aim::Recovery,
+    Aim::Promise,
     Aim::Functions,
 ];
 
@@ -45,10 +52,13 @@ pub(super) const RATE_WEIGHTS: &Weights<u32> = &[(BUSY_RATE, 3), (200, 1)];
 const CHANCE_OF_SMALL_CLUSTER: f64 = 0.85;
 /// The product's procedures rewrite its files, so most runs have them.
 const CHANCE_OF_PROCEDURES: f64 = 0.7;
+/// A variation may weaken what the product promises, so the other runs at functions keep the variations that were drawn.
+const CHANCE_OF_ALL_VARIATIONS: f64 = 0.7;
 const FUNCTIONS_PER_RUN: usize = 20;
 /// A fault on a timer sometimes meets a function by itself, but it never holds one thread back.
 const CHANCE_OF_DELAY: f64 = 0.75;
 const CHANCE_OF_CRASH_IN_DELAY: f64 = 0.65;
+const CRASH_OF_ALL_DURATION_S: u64 = 1;
 const LAG_DURATION_S: u64 = 50;
 /// Long enough for the member to start, and to take part in elections.
 const PROMISE_DURATION_S: u64 = 7;
@@ -75,15 +85,19 @@ impl PlayDrawing<'_> {
         self.play.rate = Some(BUSY_RATE);
         match aim {
             Aim::Functions if !self.vocabulary.data.at_functions.is_empty() => {
-                self.add_all_variations();
-                self.add_procedures();
                 // The run to learn from may have failed, so each round of turns begins with another until one has served.
-                if functions.begin_to_learn(workload, turn.is_multiple_of(TURNS.len())) {
+                let learns = functions.begin_to_learn(workload, turn.is_multiple_of(TURNS.len()));
+                if learns || self.chance(CHANCE_OF_ALL_VARIATIONS) {
+                    self.add_all_variations();
+                }
+                self.add_procedures();
+                if learns {
                     return self.finish();
                 }
                 self.draw_small_cluster();
                 self.add_faults_at_functions(workload, functions);
             }
+            Aim::Recovery => self.add_crashes_of_all(),
             Aim::Lag if self.offers(PARTITION) => {
                 self.add_all_variations();
                 self.play.rate = Some(HIGHEST_RATE);
@@ -160,6 +174,18 @@ impl PlayDrawing<'_> {
             }
         }
         kinds
+    }
+
+    fn add_crashes_of_all(&mut self) {
+        self.fault_kinds
+            .retain(|kind| kind == KILL || is_power_cut(kind));
+        if let Some(kind) = self.draw_fault_kind(&[]) {
+            self.play.moves.push(Move::Lane {
+                kind,
+                target: Some(Victim::All),
+                duration_s: CRASH_OF_ALL_DURATION_S,
+            });
+        }
     }
 
     fn add_lane_on_one_member(&mut self, kind: &str, duration_s: u64) {
