@@ -125,8 +125,10 @@ class Reader:
         self.starts: dict[str, int] = {}
         self.consumers: dict[str, str] = {}
         self.delivered = dict.fromkeys(starts, 0)
+        # A server that restarts makes its consumers anew. With the policy "new", they would then begin at a later end.
+        end = None if all(starts.values()) else nats.request("$JS.API.STREAM.INFO.stream", None)["state"]["last_seq"] + 1
         for key, start in starts.items():
-            policy = {"deliver_policy": "by_start_sequence", "opt_start_seq": start} if start else {"deliver_policy": "new"}
+            policy = {"deliver_policy": "by_start_sequence", "opt_start_seq": start or end}
             config = {"filter_subject": f"stream.{key}", "inactive_threshold": INACTIVE_NS, **policy, **CONSUMER}
             if self.is_local:
                 consumer = nats.consumer_on_own_server("stream", [config] * PLACEMENT_TRIES)
