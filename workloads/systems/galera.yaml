@@ -44,7 +44,10 @@ start: |
   mkdir -p {data}/db
   position=$([ -d {data}/db/mysql ] && /usr/sbin/mariadbd --defaults-file={run}/galera.cnf --wsrep-recover 2>&1 | sed -n 's/.*Recovered position: //p')
   exec /usr/sbin/mariadbd --defaults-file={run}/galera.cnf ${position:+--wsrep-start-position=$position}
-write: mariadb -S {run}/socket test -e 'replace into probe values ({number}, uuid())'
+# After a cold start, which leaves the file position, the first member is a cluster of one until another has joined it.
+write: |
+  if [ -e {run}/position ]; then mariadb -S {run}/socket -Ne 'select count(*) > 1 from mysql.wsrep_cluster_members' | grep -qx 1 || exit 1; fi
+  mariadb -S {run}/socket test -e 'replace into probe values ({number}, uuid())'
 # A member that starts and finds no quorum gives up.
 expected-exit: failed to reach primary view
 
@@ -59,7 +62,7 @@ bootstrap:
     timeout: 120s
   - run: >-
       mariadb -S {run}/socket test -e 'create table if not exists probe (node int primary key, mark text);
-      create table if not exists elements (element int primary key);
+      create table if not exists elements (element bigint primary key);
       create table if not exists lists (id int primary key, elements text)'
 join: [start: true, *synced]
 remove: [stop: true]

@@ -79,11 +79,7 @@ fn cases<'a>(analysis: &MembershipAnalysis<'a>) -> Vec<RestartCase<'a>> {
                     && other.healed_ns.unwrap_or(u64::MAX) > from_ns
             });
             // A product that needs a cold start does not start one member while all others are down.
-            let waits = started
-                .evidence
-                .iter()
-                .any(|it| it.text.contains(super::WAITS_FOR_COLD_START));
-            if !together || third || waits {
+            if !together || third || super::waits_for_cold_start(started) {
                 continue;
             }
             let members: Vec<&str> = analysis

@@ -17,6 +17,8 @@ use harness_core::{
     verdict::CheckInput,
 };
 
+use crate::membership::waits_for_cold_start;
+
 /// The bounds allow for this much of TCP's back-off.
 const ALLOWED_BACK_OFF_NS: u64 = 5_000_000_000;
 const LONGEST_BACK_OFF_NS: u64 = 120_000_000_000;
@@ -43,6 +45,18 @@ fn links(fault: &FaultRecord) -> impl Iterator<Item = Touched<'_>> {
         .iter()
         .flatten()
         .map(|link| Touched::Link(&link.from, &link.to))
+}
+
+/// A member that waits for a cold start stays down until the faults that were in force at its heal have ended too.
+fn end_of_effect_ns(fault: &FaultRecord, all: &[FaultRecord]) -> u64 {
+    let healed_ns = |fault: &FaultRecord| fault.healed_ns.unwrap_or(u64::MAX);
+    if !waits_for_cold_start(fault) {
+        return healed_ns(fault);
+    }
+    let earlier = all
+        .iter()
+        .filter(|other| other.observed_ns.is_some_and(|ns| ns <= healed_ns(fault)));
+    earlier.map(healed_ns).fold(healed_ns(fault), u64::max)
 }
 
 /// TCP doubles its pause after each loss, so a link can stay silent after its heal for as long as it was cut.
@@ -103,11 +117,8 @@ impl<'a> Timeline<'a> {
             } else if touched.is_empty() {
                 touched.extend(fault.nodes.iter().map(|node| Touched::Node(node)));
             }
-            touches.extend(
-                touched
-                    .into_iter()
-                    .map(|what| (start_ns, fault.healed_ns.unwrap_or(u64::MAX), what)),
-            );
+            let end_ns = end_of_effect_ns(fault, input.faults);
+            touches.extend(touched.into_iter().map(|what| (start_ns, end_ns, what)));
         }
         add_back_off(&mut touches);
         for node in &meta.nodes {
@@ -291,5 +302,37 @@ impl<'a> Timeline<'a> {
                 .all(is_minority)
                 .then_some((start_ns, until_ns, leader))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::fault::Evidence;
+
+    use super::*;
+    use crate::membership::WAITS_FOR_COLD_START;
+
+    fn kill(observed_ns: u64, healed_ns: u64, heal: &str) -> FaultRecord {
+        FaultRecord {
+            observed_ns: Some(observed_ns),
+            healed_ns: Some(healed_ns),
+            evidence: vec![Evidence {
+                node: "n1".to_owned(),
+                text: heal.to_owned(),
+            }],
+            ..FaultRecord::default()
+        }
+    }
+
+    #[test]
+    fn only_a_member_that_waits_is_excused_and_only_until_the_cold_start() {
+        let all = [
+            kill(1, 5, WAITS_FOR_COLD_START),
+            kill(2, 9, "started"),
+            kill(3, 30, "started"),
+            kill(40, 50, "started"),
+        ];
+        let ends = all.each_ref().map(|fault| end_of_effect_ns(fault, &all));
+        assert_eq!(ends, [30, 9, 30, 50]);
     }
 }
