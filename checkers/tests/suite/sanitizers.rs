@@ -129,8 +129,8 @@ panic: runtime error: invalid memory address or nil pointer dereference
     assert_eq!(
         signatures_of(log),
         [
-            "logs: panic serving … unknown key …",
-            "logs: fatal panic: runtime error: invalid memory address or nil pointer dereference"
+            "logs: fatal panic: runtime error: invalid memory address or nil pointer dereference",
+            "logs: panic serving … unknown key …"
         ]
     );
     assert_eq!(check(log, &new_run()).witnesses.len(), 3);
