@@ -51,6 +51,8 @@ pub struct TestOutcome {
 pub struct TestExecutor {
     harness: PathBuf,
     logs: PathBuf,
+    /// The state folder of the tests that need no lab.
+    state_without_lab: PathBuf,
     is_full: bool,
     labs_made: AtomicU32,
 }
@@ -62,6 +64,7 @@ impl TestExecutor {
         fs::create_dir_all(&logs).with_context(|| format!("cannot make {}", logs.display()))?;
         Ok(Self {
             harness: workspace.target.join("debug").join(BINARY),
+            state_without_lab: logs.join("state"),
             logs,
             is_full,
             labs_made: AtomicU32::new(0),
@@ -115,13 +118,17 @@ impl TestExecutor {
         if self.is_full {
             variables.push(("HARNESS_TEST_FULL".into(), "1".into()));
         }
-        let (mut command, input) = match test.has(Need::Lab) {
-            true => self.sandbox(test, variables)?,
-            false => {
-                let mut command = Command::new("env");
-                command.envs(variables).stdin(Stdio::null());
-                (command, Vec::new())
-            }
+        let (mut command, input) = if test.has(Need::Lab) {
+            self.sandbox(test, variables)?
+        } else {
+            // A lab that is up on this machine would become the default of the test's commands.
+            variables.push((
+                "HARNESS_STATE".into(),
+                self.state_without_lab.clone().into(),
+            ));
+            let mut command = Command::new("env");
+            command.envs(variables).stdin(Stdio::null());
+            (command, Vec::new())
         };
         let limit = if self.is_full {
             FULL_LIMIT
@@ -242,6 +249,7 @@ mod tests {
         let executor = TestExecutor {
             harness: PathBuf::new(),
             logs: logs.clone(),
+            state_without_lab: PathBuf::new(),
             is_full: false,
             labs_made: AtomicU32::new(0),
         };
