@@ -137,6 +137,8 @@ pub struct Symbols {
     unproven: HashMap<String, &'static str>,
     problems: Vec<String>,
     build_id: Option<Vec<u8>>,
+    /// The release of Go that built the program: 19 for Go 1.19.
+    go_release: Option<u32>,
 }
 
 /// A function as a table lists it, not yet verified.
@@ -199,6 +201,7 @@ impl Symbols {
             unproven,
             problems,
             build_id: elf.build_id(),
+            go_release: go_runtime::release(elf),
         }
     }
 

@@ -1,7 +1,7 @@
-//! Makes a goroutine call `time.Sleep`, by the protocol that Go's runtime has for debuggers since 1.17.
+//! Makes a goroutine call `time.Sleep`, by the protocol that Go's runtime has for debuggers.
 //!
-//! The runtime saves the goroutine's state, keeps it on its thread, and executes a breakpoint whenever it needs the
-//! tracer. The register R12 then says what for. Source: `debugCallV2` in Go's `src/runtime/asm_amd64.s`.
+//! The runtime saves the goroutine's state, keeps it on its thread (since Go 1.22), and executes a breakpoint whenever it
+//! needs the tracer. The register R12 then says what for. Source: `debugCallV2` in Go's `src/runtime/asm_amd64.s`.
 
 use std::{fs, io, ops::Range};
 
