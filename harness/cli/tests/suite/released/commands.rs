@@ -21,7 +21,15 @@ const SYSTEMS: [&str; 7] = [
     "microcluster",
     "sim",
 ];
-const WORKLOADS: [&str; 5] = ["membership", "register", "set", "bank", "append"];
+const WORKLOADS: [&str; 7] = [
+    "membership",
+    "register",
+    "set",
+    "bank",
+    "append",
+    "api",
+    "stream",
+];
 
 #[derive(Deserialize)]
 struct ReleasedCommand {

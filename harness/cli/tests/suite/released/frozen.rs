@@ -16,7 +16,9 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// Maximum number of differences that a failed test prints.
 const SHOWN_MAX: usize = 20;
 /// The folder of each release, below [`folder`].
-pub const RELEASES: [&str; 5] = [".", "ae00627", "b4ee8eed", "0d743728", "000a484e"];
+pub const RELEASES: [&str; 6] = [
+    ".", "ae00627", "b4ee8eed", "0d743728", "000a484e", "9210a16b",
+];
 
 /// `results/golden/released`.
 pub fn folder() -> PathBuf {

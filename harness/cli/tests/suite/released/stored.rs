@@ -28,6 +28,9 @@ struct ReleasedVerdict {
     verdict: String,
     /// The verdict of each checker and invariant.
     checkers: BTreeMap<String, String>,
+    /// The ids of its signatures. Earlier releases have those only in `answers.jsonl`.
+    #[serde(default)]
+    signatures: Vec<String>,
 }
 
 #[test]
@@ -64,6 +67,41 @@ fn stored_runs_are_judged_as_released() {
         );
     }
     only_corrections("verdicts", found);
+}
+
+/// `harness show` reads the stored witnesses, so only a new check shows whether today's witnesses give the same ids.
+#[test]
+fn a_stored_run_that_is_checked_again_keeps_its_signatures() {
+    let mut runs = lines::<ReleasedVerdict>("verdicts.jsonl");
+    runs.retain(|judged| !judged.signatures.is_empty());
+    assert!(!runs.is_empty());
+    let mut found = Vec::new();
+    for judged in runs {
+        let scratch = tempfile::tempdir().expect("a temporary folder");
+        let check = CommandLine {
+            archives: judged.archives,
+            ..CommandLine::of(&["check", &judged.run])
+        };
+        let (work, state) = check.prepare(scratch.path());
+        let checked = check.run_in(&work, &state);
+        assert!(matches!(checked.status.code(), Some(0..=2)), "{checked:?}");
+        let shown = CommandLine::of(&["show", "--json", &judged.run]).run_in(&work, &state);
+        let shown: Value = serde_json::from_slice(&shown.stdout).expect("JSON");
+        let signatures = shown["signatures"].as_array().expect("a list");
+        let now: Vec<&Value> = signatures
+            .iter()
+            .map(|signature| &signature["id"])
+            .collect();
+        compare(
+            &judged.run,
+            "signatures",
+            &json!(judged.signatures),
+            &json!(now),
+            NewKeys::Refused,
+            &mut found,
+        );
+    }
+    only_corrections("signatures", found);
 }
 
 /// All files of that name below a folder.
