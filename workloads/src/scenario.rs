@@ -33,7 +33,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 mapping! {
-    /// A failure as a file, or a check. It needs a `title`. Outside a folder of checks, it also needs `reproduced` or a
+    /// A failure as a file, or a check. It needs a `title`. For `harness scenario`, it also needs `reproduced` or a
     /// step that asserts something. It may have 10,000 steps and 16 MiB of text, with `repeat` unrolled and constants
     /// inserted. All variants together may have 200,000 steps, conditions, lanes and constants.
     ScenarioFile {
@@ -206,8 +206,9 @@ mapping! {
         /// turn. It asserts a success, unless it has `status`, `assert` or `expect`.
         ask: Option<String>,
         /// Action: runs this command as root, on each node of `via` in turn. Exit code 0 is `ok`. It has `$HARNESS_NODE`,
-        /// `$HARNESS_ADDRESS`, `$HARNESS_DATA` and the product's own variables, such as `$LXD_DIR`. If it changes who is
-        /// a member, the verdict on membership is unknown.
+        /// `$HARNESS_ADDRESS`, `$HARNESS_DATA`, the values of a check, such as `$unique`, and the product's own variables,
+        /// such as `$LXD_DIR`. A command that the shell cannot run, as with exit code 126 or 127, has no outcome. If it
+        /// changes who is a member, the verdict on membership is unknown.
         shell: Option<String>,
         /// Action: performs `steps` so many times.
         repeat: Option<usize>,
@@ -216,8 +217,9 @@ mapping! {
         steps: Vec<WrittenStep>,
         /// A name for the step, the fault or the picked node, for later steps and for conditions.
         r#as: Option<String>,
-        /// The nodes to ask; the default is the members. For `ask`, and for a `shell` that compares, the default is one
-        /// member for the whole check, a follower if there is one, and `other` is another member. `pick`, `check` and `wait: settled` also take `not NODES`.
+        /// The nodes to ask; the default is the members. For `ask`, and for a `shell` that compares or is in a check, the
+        /// default is one member for the whole check, a follower if there is one, and `other` is another member. `pick`,
+        /// `check` and `wait: settled` also take `not NODES`.
         via: Option<String>,
         /// With `join`: makes the join fail in this way, as `--fail-by` does.
         fail_by: Option<String>,

@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeMap, fmt, net::SocketAddr, sync::OnceLock, time::Duration};
 
-use harness_lab::{Address, Exec, ExitStatus, Node, patience::scaled, remedy::chain};
+use harness_lab::{Address, ExitStatus, Node, Output, patience::scaled};
 use tokio::{
     sync::Mutex,
     time::{Instant, sleep},
 };
 
 use super::{
-    answer::{Answer, Difference},
+    answer::{Answer, Difference, Expectation},
+    command::Command,
     interface::{Asked, HttpCall, SqlRoute},
     question::{HttpQuestion, Question, Request},
 };
@@ -123,17 +124,15 @@ impl Asker {
                         .await?
                 }
                 Request::Shell(script) => {
-                    let script = substitute(script, |name| picked.get(name).cloned());
                     let limit = question.within.unwrap_or_default().max(COMMAND_LIMIT);
-                    let mut exec = Exec::shell(script).timeout(scaled(limit));
-                    exec.env = shell_variables(system, node);
-                    exec.env.extend(
-                        values
-                            .clone()
-                            .into_iter()
-                            .filter(|(name, _)| !name.contains('-')),
-                    );
-                    run(node, exec).await?
+                    let command = Command {
+                        script: &substitute(script, |name| picked.get(name).cloned()),
+                        values: &values,
+                        limit: scaled(limit),
+                        expected: question.expectation.outcome,
+                    };
+                    let output = command.run(system, node).await?;
+                    answer_of_command(&output, &question.expectation)?
                 }
             };
             let difference = question.expectation.difference(&answer, &value);
@@ -252,24 +251,13 @@ impl Asker {
     }
 }
 
-/// The variables of each `shell` step.
-pub fn shell_variables(system: &dyn System, node: &Node) -> Vec<(String, String)> {
-    let data = system.capabilities().data.map(|it| it.files_folder(node));
-    let own = [
-        ("HARNESS_NODE", Some(node.name.to_string())),
-        ("HARNESS_ADDRESS", Some(node.address.to_string())),
-        ("HARNESS_DATA", data.map(|it| it.display().to_string())),
-    ];
-    let own = own
-        .into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    own.chain(system.variables()).collect()
-}
-
 /// The answer of a command is its output. If it fails, its errors count too.
-async fn run(node: &Node, exec: Exec) -> Asked {
-    let output = node.transport.exec(exec).await;
-    let output = output.map_err(|error| chain(&error))?;
+fn answer_of_command(output: &Output, expectation: &Expectation) -> Asked {
+    if output.stdout_dropped_bytes > 0 && expectation.lacks.is_some() {
+        return Err(
+            "the output is too long to tell what it lacks; filter it in the command".to_owned(),
+        );
+    }
     let all = || {
         (output.stdout_text() + &output.stderr_text())
             .trim()

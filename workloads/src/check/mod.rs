@@ -11,6 +11,7 @@
 pub mod answer;
 pub mod asker;
 mod catalog;
+pub mod command;
 pub mod growth;
 pub mod interface;
 pub mod question;

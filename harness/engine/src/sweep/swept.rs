@@ -129,6 +129,7 @@ pub(super) fn scenario(check: &Check, fault: Option<(&str, WrittenStep)>) -> Sce
         None => {}
     }
     let mut steps = vec![step!(wait: WARM_UP), step!(load: "off")];
+    steps.push(step!(begin: check.name));
     steps.extend(route_of(check).map(|_| step!(send: Stage::Objects.as_str())));
     steps.push(step!(wait: SETTLED, r#as: BEGIN));
     let is_interrupted = before.is_some();

@@ -35,10 +35,7 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use super::{
-    script::{ITSELF, LEADER, NOT, ScriptStep, StepRequest, parse_view, substitute},
-    shell,
-};
+use super::script::{ITSELF, LEADER, NOT, ScriptStep, StepRequest, parse_view, substitute};
 use crate::{
     cancel::{Cancel, CancelLevel},
     deadlines::Deadlines,
@@ -327,11 +324,6 @@ impl StepCluster {
                     (Outcome::Info, why) if step.is_assertion => Err(why),
                     result => Ok(result),
                 }
-            }
-            StepRequest::Shell(script) => {
-                let script = expand(script);
-                self.unless_stopped(shell::run(&script, &*self.system, &asked, within))
-                    .await?
             }
         }
     }

@@ -118,6 +118,7 @@ pub fn compile(scenario: &Scenario, target: &ScriptTarget<'_>) -> Result<Script,
         constants: scenario.constants(target.suite),
         path: Vec::new(),
         text_bytes: 0,
+        is_in_check: scenario.is_check,
         picked: BTreeSet::new(),
         faults: BTreeSet::from([ALL.to_owned()]),
         awaitable: BTreeSet::new(),
@@ -137,6 +138,8 @@ struct StepCompiler<'a> {
     path: FieldPath,
     /// Of all steps so far.
     text_bytes: usize,
+    /// Whether the file is a check, or an earlier step has begun one.
+    is_in_check: bool,
     /// Names that earlier steps gave; those of nodes start with `$`.
     picked: BTreeSet<String>,
     faults: BTreeSet<String>,
@@ -245,6 +248,7 @@ impl StepCompiler<'_> {
             picks_named_nodes: step.force,
         };
         self.declare(step)?;
+        self.is_in_check |= step.begin.is_some();
         Ok(compiled)
     }
 
@@ -351,10 +355,15 @@ impl StepCompiler<'_> {
         step.compares() || (step.shell.is_some() && is_assertion_of_check)
     }
 
+    /// Whether the step goes to the check's own member, unless it has `via`.
+    fn has_own_member(&self, step: &WrittenStep) -> bool {
+        self.is_question(step) || (step.shell.is_some() && self.is_in_check)
+    }
+
     fn via(&self, step: &WrittenStep, kind: &'static str) -> Result<Option<String>, YamlError> {
         let Some(via) = &step.via else {
             return match kind {
-                _ if self.is_question(step) || api::is_sent_by(step) => Ok(None),
+                _ if self.has_own_member(step) || api::is_sent_by(step) => Ok(None),
                 "send" if api::of(self.target.workload).is_some() => Ok(None),
                 "shell" | "send" => Err(self.error(kind, "needs a node; add via: NODE")),
                 _ => Ok(None),
@@ -368,7 +377,7 @@ impl StepCompiler<'_> {
             )));
         }
         match kind {
-            _ if self.is_question(step) => self.nodes("via", &via, &[LEADER, OTHER], true),
+            _ if self.has_own_member(step) => self.nodes("via", &via, &[LEADER, OTHER], true),
             "send" if api::is_sent_by(step) => {
                 Err(self.error("via", "the workload api chooses the members; leave it out"))
             }
@@ -424,6 +433,7 @@ impl StepCompiler<'_> {
                     question.map_err(|(field, why)| self.error(field, why))?,
                 ))
             }
+            "shell" => StepAction::Shell(value),
             "wait" if value == SETTLED => StepAction::Request(StepRequest::Settled),
             "wait" => StepAction::Wait {
                 range_ms: self.range(kind, Some(&value))?.unwrap_or_default(),
@@ -529,7 +539,7 @@ impl StepCompiler<'_> {
             "transfer" => StepRequest::Transfer {
                 to: self.nodes(kind, &value, &[], false)?,
             },
-            "view" => {
+            _ => {
                 let node = value.split(':').nth(1);
                 node.map(|node| self.names(kind, "node", node, &self.node_names()))
                     .transpose()?;
@@ -537,7 +547,6 @@ impl StepCompiler<'_> {
                     .map_err(|reason| self.error(kind, reason))?;
                 StepRequest::View(value)
             }
-            _ => StepRequest::Shell(value),
         })
     }
 

@@ -197,7 +197,7 @@ impl<'a> StepDriver<'a> {
         }
         if !matches!(
             step.action,
-            StepAction::Request(_) | StepAction::Ask(_) | StepAction::Api(_)
+            StepAction::Request(_) | StepAction::Ask(_) | StepAction::Shell(_) | StepAction::Api(_)
         ) {
             let result = self.control(number, step).await;
             return self.record(step, (start_ns, self.now_ns()), StepEnd::Attempt(result));
@@ -258,6 +258,18 @@ impl<'a> StepDriver<'a> {
                         .map_or_else(|why| StepEnd::Attempt(Err(why)), StepEnd::Reply)
                 })
             }
+            StepAction::Shell(script) => {
+                let roles = Roles::now(&self.cluster, self.executor.as_deref())?;
+                let audience = self
+                    .check
+                    .audience_of_command(&self.cluster, &roles, &script, step.via.as_deref())
+                    .await?;
+                let asker = Arc::clone(&self.check.asker);
+                Box::pin(async move {
+                    let running = cluster.shell(&script, &step, (&asker, &audience), &picked);
+                    StepEnd::Attempt(running.await)
+                })
+            }
             StepAction::Api(task) => {
                 let sending = super::api::send(cluster, self.workload.clone(), task);
                 Box::pin(async move { StepEnd::Attempt(sending.await) })
@@ -276,6 +288,7 @@ impl<'a> StepDriver<'a> {
             StepAction::Phase
             | StepAction::Request(_)
             | StepAction::Ask(_)
+            | StepAction::Shell(_)
             | StepAction::Api(_) => {}
             StepAction::Begin(name) => {
                 self.check = CurrentCheck::named(name);
@@ -375,8 +388,9 @@ impl<'a> StepDriver<'a> {
     /// Describes a step for [`StepLog::interventions`].
     fn intervention(&self, step: &ScriptStep) -> Option<String> {
         let text = match &step.action {
-            StepAction::Request(StepRequest::Shell(script)) => {
-                let nodes = step.via.as_deref().unwrap_or("every member");
+            StepAction::Shell(script) => {
+                let own = self.check.own.as_ref().map(|node| node.name.as_str());
+                let nodes = step.via.as_deref().or(own).unwrap_or("a member");
                 format!("shell on {nodes}: {}", script.trim())
             }
             StepAction::Request(StepRequest::Assign { .. } | StepRequest::Transfer { .. }) => {

@@ -20,7 +20,7 @@ pub(super) struct CurrentCheck {
     pub name: Option<String>,
     pub asker: Arc<Asker>,
     /// The member that a step without `via` asks, once a step has needed it.
-    own: Option<Node>,
+    pub own: Option<Node>,
 }
 
 impl CurrentCheck {
@@ -51,9 +51,51 @@ impl CurrentCheck {
         let own = self.own.clone().ok_or("no member runs")?;
         Ok(Audience { own, members })
     }
+
+    /// As [`Self::audience`], for a command. That may run while all members are down, or at a moment that the scenario
+    /// has timed, so the leader is looked up only if the step depends on the check's own member.
+    pub async fn audience_of_command(
+        &mut self,
+        cluster: &StepCluster,
+        roles: &Roles<'_>,
+        script: &str,
+        via: Option<&str>,
+    ) -> Result<Audience, String> {
+        let asks_by_own = via.is_none_or(|via| via.split('+').any(|word| word == OTHER));
+        // `$other_name` and `$other_address` are of the check's own member, on any node but that.
+        if asks_by_own || (script.contains("other_") && !roles.running.is_empty()) {
+            return self.audience(cluster, roles).await;
+        }
+        let mut candidates = self.own.iter().chain(&roles.running).chain(&cluster.nodes);
+        Ok(Audience {
+            own: candidates.next().ok_or("the lab has no nodes")?.clone(),
+            members: roles.running.clone(),
+        })
+    }
 }
 
 impl StepCluster {
+    /// The nodes of `via`. Without it, that is the check's own member.
+    pub(super) async fn asked_nodes(
+        &self,
+        via: Option<&str>,
+        audience: &Audience,
+        picked: &PickedNodes,
+    ) -> Result<Vec<Node>, String> {
+        let Some(via) = via else {
+            return Ok(vec![audience.own.clone()]);
+        };
+        let mut nodes = Vec::new();
+        for word in via.split('+') {
+            if word == OTHER && self.index_of(word).is_err() {
+                nodes.push(audience.other_than(&audience.own).clone());
+            } else {
+                nodes.extend(self.resolve(Some(word), picked).await?);
+            }
+        }
+        Ok(nodes)
+    }
+
     /// Asks the nodes of `via` in turn. Returns the first reply that is not as expected, or else the last.
     pub(super) async fn ask(
         &self,
@@ -62,20 +104,7 @@ impl StepCluster {
         (asker, audience): (&Asker, &Audience),
         picked: &PickedNodes,
     ) -> Result<Reply, String> {
-        let mut nodes = Vec::new();
-        match via {
-            None => nodes.push(audience.own.clone()),
-            Some(via) => {
-                for word in via.split('+') {
-                    match word {
-                        OTHER if self.index_of(word).is_err() => {
-                            nodes.push(audience.other_than(&audience.own).clone())
-                        }
-                        _ => nodes.extend(self.resolve(Some(word), picked).await?),
-                    }
-                }
-            }
-        }
+        let nodes = self.asked_nodes(via, audience, picked).await?;
         let mut last = Err("the step asks no node".to_owned());
         for node in &nodes {
             let asked = asker.ask(&*self.system, question, (node, audience), picked);

@@ -75,6 +75,8 @@ pub(super) enum StepAction {
     /// With the name of the check.
     Begin(String),
     Ask(Box<Question>),
+    /// A command whose output is not compared.
+    Shell(String),
     /// A `send` of the workload `api`.
     Api(harness_workloads::api::Task),
     Wait {
@@ -144,7 +146,6 @@ pub(super) enum StepRequest {
     /// `wait: settled`.
     Settled,
     View(String),
-    Shell(String),
 }
 
 impl StepRequest {
@@ -158,9 +159,7 @@ impl StepRequest {
             | Self::WrongRequests { member, .. }
             | Self::Assign { member, .. } => Some(member),
             Self::Transfer { to } => Some(to),
-            Self::Send { .. } | Self::Check(_) | Self::Settled | Self::View(_) | Self::Shell(_) => {
-                None
-            }
+            Self::Send { .. } | Self::Check(_) | Self::Settled | Self::View(_) => None,
         }
     }
 }
@@ -253,7 +252,7 @@ impl Script {
         let is_shell = |record: &&StepRecord| {
             self.steps.iter().any(|step| {
                 (step.line, &step.text) == (record.line, &record.step)
-                    && matches!(step.action, StepAction::Request(StepRequest::Shell(_)))
+                    && matches!(step.action, StepAction::Shell(_))
             })
         };
         let records = log.steps.iter().filter(is_shell);

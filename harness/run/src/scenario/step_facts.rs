@@ -19,13 +19,17 @@ pub(super) fn add(
     record: &StepRecord,
     picked: &PickedNodes,
 ) {
-    let (StepAction::Request(request), Some(outcome)) = (&step.action, record.outcome) else {
+    let Some(outcome) = record.outcome else {
         return;
     };
     let span_ns = (record.start_ns, record.end_ns);
-    if !step.expected.accepts(Outcome::Ok) {
+    let is_sent = matches!(step.action, StepAction::Request(_) | StepAction::Shell(_));
+    if is_sent && !step.expected.accepts(Outcome::Ok) {
         facts.expected_failures_ns.push(span_ns);
     }
+    let StepAction::Request(request) = &step.action else {
+        return;
+    };
     let (member, role) = match request {
         StepRequest::Assign { member, role } => (member, Some(*role)),
         StepRequest::Transfer { to } => (to, None),

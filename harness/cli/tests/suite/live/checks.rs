@@ -30,7 +30,12 @@ fn printed(folder: &Folder, line: &str, code: i32) -> String {
 
 #[test]
 fn a_wrong_answer_fails_the_survey_with_its_line_and_both_answers() {
-    let folder = with_check(WRONG);
+    // The check gets as far as its mistake only if a command that compares nothing has the values too.
+    let commands = "steps:
+  - {shell: 'echo $unique $name $other_name >/tmp/seen', via: each}
+  - {shell: cat /tmp/seen, via: each, equals: $unique $name $other_name}
+";
+    let folder = with_check(&WRONG.replace("steps:\n", commands));
     let text = printed(
         &folder,
         "explore --kinds=survey --only=colours/3/all-up --no-shrink",
@@ -47,7 +52,7 @@ fn a_wrong_answer_fails_the_survey_with_its_line_and_both_answers() {
             .join("report.html"),
     );
     let of_survey = read(&folder.path().join("results/campaigns/latest/report.html"));
-    for part in ["colours/3/all-up", "mine/colours.yaml:5", "blue", "red"] {
+    for part in ["colours/3/all-up", "mine/colours.yaml:7", "blue", "red"] {
         assert!(text.contains(part), "{part}: {text}");
         assert!(page.contains(part) && of_survey.contains(part), "{part}");
     }

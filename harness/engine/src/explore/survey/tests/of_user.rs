@@ -68,6 +68,7 @@ steps:
   - {remove: $gone, via: leader, assert: ok}
   - {join: $gone}
   - {ask: GET /core/1.0/cluster, via: each, shows: [{name: $gone}]}
+  - {shell: 'microd --state-dir=$state list', shows: $gone}
 ";
     let (survey, vocabulary) = with_own_check(text).unwrap();
     let situations = survey.to_interrupt(&vocabulary);
@@ -78,7 +79,7 @@ steps:
         rng: Seed(1).stream("test").draw(0),
     };
     let mut interrupted = BTreeSet::new();
-    for _ in 0..12 {
+    for _ in 0..24 {
         let drawn = InterruptedCheck::draw(&situations, &mut drawing).unwrap();
         let scenario = drawn.scenario(&vocabulary).unwrap();
         let from_request = scenario.steps.iter().skip_while(|step| !step.background);
@@ -92,7 +93,7 @@ steps:
         let trial = Trial::Interrupted(drawn);
         assert_eq!(serde_json::from_value(json!(trial)).ok(), Some(trial));
     }
-    assert_eq!(Vec::from_iter(interrupted), [0, 1, 2]);
+    assert_eq!(Vec::from_iter(interrupted), [0, 1, 2, 3]);
     let (built_in, vocabulary) = survey_of("microcluster");
     assert_eq!(built_in.to_interrupt(&vocabulary), []);
 }
