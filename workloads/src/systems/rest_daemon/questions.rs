@@ -51,27 +51,26 @@ impl<P: Product> RestDaemon<P> {
                 self.https(request, call.limit).await
             }
         };
-        Some(match self.await_operation(call, sent).await {
-            Ok((status, body)) => Ok(unwrapped(answer_of(status, &body))),
-            Err(error) => answer_of_error(error),
-        })
+        Some(self.final_answer(call, sent).await.or_else(answer_of_error))
     }
 
     /// If the response only names an operation that runs in the background, this waits for its end.
-    async fn await_operation(
+    async fn final_answer(
         &self,
         call: &HttpCall<'_>,
         sent: Result<(StatusCode, Bytes), RestError>,
-    ) -> Result<(StatusCode, Bytes), RestError> {
+    ) -> Result<Answer, RestError> {
         let (status, body) = sent?;
         let response: Value = serde_json::from_slice(&body).unwrap_or_default();
         let operation = response["operation"].as_str();
         let Some(operation) = operation.filter(|_| response["type"] == "async") else {
-            return Ok((status, body));
+            return Ok(unwrapped(answer_of(status, &body)));
         };
         let path = format!("{}/wait", operation.split('?').next().unwrap_or_default());
-        self.rest_bytes(call.to, None, &Method::GET, &path, &[], call.limit)
-            .await
+        let (status, body) = self
+            .rest_bytes(call.to, None, &Method::GET, &path, &[], call.limit)
+            .await?;
+        Ok(end_of_operation(answer_of(status, &body)))
     }
 
     pub(in crate::systems) async fn ask_sql(
@@ -105,6 +104,25 @@ fn unwrapped(answer: Answer) -> Answer {
     }
 }
 
+/// What the wait for an operation says about the request that began it. The wait itself succeeds however that ends.
+fn end_of_operation(of_wait: Answer) -> Answer {
+    let answer = unwrapped(of_wait);
+    let Answer::Success(operation) = &answer else {
+        return answer;
+    };
+    match operation["status"].as_str() {
+        Some("Success") => answer,
+        Some("Cancelled") => Answer::Refusal {
+            code: None,
+            content: "the operation was cancelled".into(),
+        },
+        _ => Answer::Missing(format!(
+            "the operation has not ended; its status is {}",
+            operation["status"]
+        )),
+    }
+}
+
 fn answer_of_error(error: RestError) -> Asked {
     match error {
         RestError::Answer { code, message } => Ok(Answer::Refusal {
@@ -113,5 +131,26 @@ fn answer_of_error(error: RestError) -> Asked {
         }),
         RestError::Unanswered(error) => unanswered(&error),
         other => Ok(Answer::Missing(other.describe())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use harness_core::history::Outcome;
+
+    use super::*;
+
+    #[test]
+    fn a_request_succeeds_only_if_its_operation_does() {
+        for (status, outcome) in [
+            ("Success", Outcome::Ok),
+            ("Failure", Outcome::Fail),
+            ("Cancelled", Outcome::Fail),
+            ("Running", Outcome::Info),
+        ] {
+            let of_wait = json!({"type": "sync", "metadata": {"class": "token", "status": status}});
+            let answer = end_of_operation(Answer::Success(of_wait));
+            assert_eq!(answer.outcome(), outcome, "{status}");
+        }
     }
 }
