@@ -310,6 +310,33 @@ fn a_breach_has_a_signature_of_its_own_unless_an_earlier_failure_explains_it() {
     }
 }
 
+#[test]
+fn the_failed_step_of_a_check_comes_before_what_it_has_left_behind() {
+    let mut run = healthy_run();
+    Measurements::update(&mut run.meta, |measured| {
+        measured.step_facts.failed_assertion = Some(FailedAssertion {
+            check: "mine".to_owned(),
+            start_ns: REQUEST_S * SECOND,
+            end_ns: (REQUEST_S + 1) * SECOND,
+            ..FailedAssertion::default()
+        });
+    });
+    let mut ghost = CheckResult::new("no-ghost", Verdict::Invalid, "");
+    ghost.witnesses.push(Witness {
+        start_ns: (REQUEST_S + 1) * SECOND,
+        end_ns: 200 * SECOND,
+        ..Witness::default()
+    });
+    let verdict = VerdictFile {
+        format_version: FORMAT_VERSION,
+        verdict: Verdict::Invalid,
+        results: vec![ghost, judged_by(rules(), &run)],
+    };
+    let found = signature::signatures(&run.meta, &verdict, &[]);
+    let checkers: Vec<&str> = found.iter().map(|signature| &*signature.checker).collect();
+    assert_eq!(checkers, ["requests", "no-ghost"]);
+}
+
 /// The few seeds of the suite's selftest do not reach every pair of a symptom and its excuse.
 #[test]
 fn every_excuse_holds_for_every_planted_symptom() {

@@ -215,7 +215,7 @@ fn narrowed(whole: &Value, wanted: &Value, agrees: fn(&Value, &Value) -> bool) -
 }
 
 /// As JSON, so on one line and without control characters.
-fn shown(value: &Value) -> String {
+pub(super) fn shown(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(SHOWN_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -290,6 +290,13 @@ mod tests {
         ] {
             assert_eq!(difference(fields, answer).is_none(), passes, "{fields}");
         }
+    }
+
+    #[test]
+    fn a_request_is_shown_with_its_body() {
+        let step = serde_yaml::from_str("{ask: PATCH /1.0, body: {expiry: often}}").unwrap();
+        let shown = Question::parse(&step).unwrap().describe();
+        assert_eq!(shown, r#"PATCH /1.0 with {"expiry":"often"}"#);
     }
 
     #[test]

@@ -139,7 +139,10 @@ impl Asker {
             if difference.is_none() || Instant::now() >= until {
                 let request = match question.request {
                     Request::Shell(_) => question.describe(),
-                    _ => substitute(&question.describe(), value),
+                    // The key and the certificate are long, and say nothing about the request.
+                    _ => substitute(&question.describe(), |name| {
+                        value(name).filter(|_| !["key", "certificate"].contains(&name))
+                    }),
                 };
                 return Ok(Reply {
                     node: node.name.to_string(),

@@ -6,7 +6,7 @@ use harness_config::options::parse_time;
 use hyper::{Method, Uri};
 use serde_json::Value;
 
-use super::answer::Expectation;
+use super::answer::{Expectation, shown};
 use crate::{
     scenario::{Caller, WrittenStep, pattern},
     sql::question::SqlRequest,
@@ -31,6 +31,8 @@ pub struct Question {
     pub within: Option<Duration>,
     /// The request as it is written.
     text: String,
+    /// The body of HTTP, or the parameters of SQL, as written.
+    body: Option<Value>,
 }
 
 #[derive(Clone, Debug)]
@@ -82,10 +84,11 @@ impl Question {
             patience: within.filter(|_| step.compares()).unwrap_or_default(),
             within,
             text: text.trim().to_owned(),
+            body: step.body.clone(),
         })
     }
 
-    /// The request in one line, for a person.
+    /// The request with its body in one line, for a person.
     pub fn describe(&self) -> String {
         let line = Vec::from_iter(self.text.split_whitespace()).join(" ");
         let mut text = format!("{line:.SHOWN_CHARS$}");
@@ -100,6 +103,11 @@ impl Question {
             };
             text.extend(http.port.map(|port| format!(" to port {port}")));
         }
+        text.extend(
+            self.body
+                .as_ref()
+                .map(|body| format!(" with {}", shown(body))),
+        );
         text
     }
 }

@@ -177,6 +177,7 @@ pub fn grouped<'a>(
             symptoms.push(finding.checker.to_owned());
         }
     }
+    requests::put_failed_step_first(meta, &mut all);
     all
 }
 

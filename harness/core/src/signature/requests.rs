@@ -1,10 +1,37 @@
-//! When a request that did not get its expected outcome is only a symptom of another finding.
+//! When a request that did not get its expected outcome is only a symptom of another finding, and when it comes first.
 
-use super::{WitnessWithFacts, detail, listing_rank};
+use super::{Group, WitnessWithFacts, detail, listing_rank};
 use crate::{
-    meta::record::requests::{STALLED, START_EXITED},
+    meta::{
+        Meta,
+        record::{
+            Measurements,
+            requests::{CHECKER, STALLED, START_EXITED},
+        },
+    },
     verdict::Witness,
 };
+
+/// The step of a check that got a wrong answer says best what went wrong. Other checkers see only what it has left behind.
+pub(super) fn put_failed_step_first(meta: &Meta, groups: &mut [Group<'_>]) {
+    let is_of_requests = |group: &Group<'_>| group.signature.checker == CHECKER;
+    if groups.len() < 2 || !groups.iter().any(is_of_requests) {
+        return;
+    }
+    let Some(failed) = Measurements::of(meta).step_facts.failed_assertion else {
+        return;
+    };
+    let is_of_step = |group: &Group<'_>| {
+        let mut spans = group
+            .all
+            .iter()
+            .map(|witness| (witness.start_ns, witness.end_ns));
+        is_of_requests(group) && spans.any(|span| span == (failed.start_ns, failed.end_ns))
+    };
+    if let Some(position) = groups.iter().position(is_of_step) {
+        groups[..=position].rotate_right(1);
+    }
+}
 
 /// Whether `cause` explains `breach`, a witness of the checker of requests.
 ///
