@@ -12,7 +12,7 @@ use harness_core::{
 use harness_run::load::LoadedRun;
 use harness_workloads::{
     check::{CheckOrigin, situation::ClusterState},
-    scenario::WrittenStep,
+    scenario::{ClusterCheck, WrittenStep},
 };
 
 use super::{
@@ -143,7 +143,7 @@ impl WalkEnd {
                 let is_about_member =
                     written.remove.is_some() || NamedProcedure::of_step(written).is_some();
                 subject = if is_about_member { Some(node) } else { subject };
-            } else if written.check.is_some() {
+            } else if written.check == Some(ClusterCheck::Leader) {
                 leader = Some(node);
             } else if written.join.is_some() {
                 outside.retain(|other| *other != node);

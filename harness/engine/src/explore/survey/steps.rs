@@ -3,12 +3,17 @@
 //!
 //! Which node leads is known only when a step runs, so the steps name members by their roles.
 
+use harness_core::length;
 use harness_run::scenario::script::SETTLED;
 use harness_workloads::{
     api,
-    check::{CheckOrigin, situation::ClusterState},
+    check::{
+        CheckOrigin,
+        situation::{ClusterState, USUAL_MEMBERS},
+    },
     scenario::{ClusterCheck, Expected, NodeRole, Pick, WrittenStep},
     sql::variety::SqlVariety,
+    systems::from_file,
     workload::membership::data,
 };
 
@@ -23,7 +28,7 @@ use crate::{
     steps::{step, with_any_outcome},
 };
 
-/// The time between the starts of two members that are started in turn. Each has then tried to reach the others.
+/// The time between the starts of two members that are started in turn, while too few run to serve.
 const START_GAP: &str = "3s";
 /// Some operations write several MiB. This is longer than the time that the checkers allow a request.
 const SEND_DEADLINE: &str = "40s";
@@ -116,14 +121,18 @@ impl WalkWriter<'_> {
         self.push_from(written, None);
     }
 
+    fn can_send(&self, written: &WrittenStep) -> bool {
+        if self.sends_to_api {
+            return api::is_sent_by(written);
+        }
+        let workload = &*self.vocabulary.plain_run.config.workload;
+        applicability::has_set(self.vocabulary) && data::has_elements(workload)
+    }
+
     /// A plain read or write is left out if the workload lets no step send one.
     fn push_from(&mut self, written: WrittenStep, place: Option<String>) {
-        let workload = &*self.vocabulary.plain_run.config.workload;
-        let can_send = match self.sends_to_api {
-            true => api::is_sent_by(&written),
-            false => applicability::has_set(self.vocabulary) && data::has_elements(workload),
-        };
-        if written.send.is_some() && written.expect == Some(Expected::Any) && !can_send {
+        let may_fail = written.expect == Some(Expected::Any);
+        if written.send.is_some() && may_fail && !self.can_send(&written) {
             return;
         }
         if !self.vocabulary.has_changes && applicability::is_only_with_joins(&written) {
@@ -268,10 +277,36 @@ impl WalkWriter<'_> {
             self.push(step!(fault: format!("{kind}:{member}"), r#as: fault_name(position)));
         }
         for position in 0..members.len() {
-            if position > 0 {
+            if position + 1 == members.len() && self.others_must_serve() {
+                self.await_write();
+            } else if position > 0 {
                 self.push(step!(wait: START_GAP));
             }
             self.push(step!(heal: fault_name(position)));
+        }
+    }
+
+    /// Whether the invariant `restart-one-restores` demands a write before the last member is started.
+    fn others_must_serve(&self) -> bool {
+        let file = from_file::of(self.vocabulary.plain_run.config.system);
+        let starts_only_together =
+            file.is_some_and(|loaded| loaded.definition.further.cold_start.is_some());
+        self.vocabulary.has_changes && self.members >= USUAL_MEMBERS && !starts_only_together
+    }
+
+    /// Waits until the running members accept a write, and gets one into the history. The checkers judge a failure.
+    fn await_write(&mut self) {
+        let limit = length::write(self.vocabulary.plain_run.config.recovery_timeout);
+        self.push(with_any_outcome(WrittenStep {
+            check: Some(ClusterCheck::Write),
+            ..step!(via: EACH, within: limit)
+        }));
+        let add = with_any_outcome(step!(send: "add", via: EACH, within: SEND_DEADLINE));
+        if self.can_send(&add) {
+            self.push(add);
+        } else {
+            // The load writes meanwhile.
+            self.push(step!(wait: START_GAP));
         }
     }
 
