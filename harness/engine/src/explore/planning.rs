@@ -149,6 +149,9 @@ fn plan_of(
     if lab_file.is_none() {
         name_parts.push(prepared.column());
     }
+    // A later exploration compares its signatures by this label, and one with another `--only` has tried other things.
+    let mut label_parts = name_parts.clone();
+    label_parts.extend(options.get("only").map(|only| format!("only {only}")));
     let command = if survey::is_alone(&exploration) {
         "survey"
     } else {
@@ -158,7 +161,7 @@ fn plan_of(
         format_version: FORMAT_VERSION,
         name: format!("{command} {}", name_parts.join(" ")),
         configurations: vec![Configuration {
-            label: name_parts.join(" · "),
+            label: label_parts.join(" · "),
             system: system.to_owned(),
             simulated: false,
             files: files.collect(),

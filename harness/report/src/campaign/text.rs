@@ -152,6 +152,10 @@ impl CampaignSummary {
             .filter(|it| it.counts.judged() > 0);
         judged.any(|it| match past.configurations.as_slice() {
             [] => it.system == past.system,
+            // A whole exploration has tried what one with `--only` has.
+            _ if self.exploration.is_some() && !it.options.contains_key("only") => {
+                it.system == past.system
+            }
             labels => labels.contains(&it.label),
         })
     }

@@ -161,7 +161,7 @@ impl Explorer<'_> {
         self.state.survey.record(walk, end, &walk_run);
         for (signature, culprits) in &end.signatures {
             let mut walks = match end.origins.get(&signature.id).cloned() {
-                None => walk.repetitions(culprits.first().copied(), end.situations.len()),
+                None => walk.repetitions(culprits.first_certain(), end.situations.len()),
                 origin => walk.focused(ApiFocus {
                     origin,
                     expect: None,

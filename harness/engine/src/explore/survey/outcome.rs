@@ -1,10 +1,13 @@
 //! Reads from a stored walk how each of its situations ended, and which of them each signature belongs to.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{Range, RangeInclusive},
+};
 
 use harness_checkers::api::{call::Origin, shown_failure};
 use harness_core::{
-    history::Outcome,
+    history::{History, Outcome},
     signature::{self, Signature},
     verdict::Witness,
 };
@@ -97,6 +100,32 @@ pub struct EndedSituation {
     pub span_ns: Range<u64>,
 }
 
+/// The situations of a walk that a signature belongs to, by their indices.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Culprits {
+    /// Each of these has shown it. The earliest comes first.
+    Each(Vec<usize>),
+    /// The run does not show during which of these it came about.
+    OneOf(RangeInclusive<usize>),
+}
+
+impl Culprits {
+    pub fn contains(&self, index: usize) -> bool {
+        match self {
+            Self::Each(indices) => indices.contains(&index),
+            Self::OneOf(span) => span.contains(&index),
+        }
+    }
+
+    /// A situation that may repeat the failure on its own.
+    pub fn first_certain(&self) -> Option<usize> {
+        match self {
+            Self::Each(indices) => indices.first().copied(),
+            Self::OneOf(_) => None,
+        }
+    }
+}
+
 /// What became of a walk.
 pub struct WalkEnd {
     pub(super) script: WalkScript,
@@ -104,8 +133,8 @@ pub struct WalkEnd {
     pub(super) records: Vec<StepRecord>,
     /// The situations that were begun, in the order of the walk. All but the last were completed.
     pub situations: Vec<EndedSituation>,
-    /// The run's signatures, each with the indices of the situations that it belongs to, the earliest first.
-    pub signatures: Vec<(Signature, Vec<usize>)>,
+    /// The run's signatures, each with the situations that it belongs to.
+    pub signatures: Vec<(Signature, Culprits)>,
     /// The ids of those that only the final probes have shown, such as a second attempt at a join.
     pub of_probes: Vec<String>,
     /// In a walk through the API, by their ids: what makes their calls again, or the calls during which they began.
@@ -143,7 +172,11 @@ impl WalkEnd {
                 if let Some(origin) = origin {
                     end.origins.insert(group.signature.id.clone(), origin);
                 }
-                let culprits = end.culprits(witnesses.into_iter());
+                let timed = witnesses.into_iter().filter(|witness| witness.has_times());
+                let onsets_ns: Vec<_> = timed
+                    .map(|witness| onset_ns(witness, &run.history))
+                    .collect();
+                let culprits = end.culprits(&onsets_ns);
                 end.signatures.push((group.signature, culprits));
             }
         }
@@ -201,25 +234,52 @@ impl WalkEnd {
         ended.map_or(SituationOutcome::NotReached, |ended| ended.outcome)
     }
 
-    /// The situations during which these witnesses begin. What begins after the steps belongs to the last situation.
-    /// A witness without times belongs to a situation only if that one stopped the walk.
-    pub(super) fn culprits<'a>(&self, witnesses: impl Iterator<Item = &'a Witness>) -> Vec<usize> {
-        let situation_at = |witness: &Witness| {
+    /// The situations of a failure, given the time in which each of its witnesses came about. What comes after the steps
+    /// belongs to the last situation. A failure without times belongs to a situation only if that one stopped the walk.
+    pub(super) fn culprits(&self, onsets_ns: &[RangeInclusive<u64>]) -> Culprits {
+        let situation_at = |at_ns: u64| {
             let mut situations = self.situations.iter();
-            situations.rposition(|situation| situation.span_ns.start <= witness.start_ns)
+            situations.rposition(|situation| situation.span_ns.start <= at_ns)
         };
-        let timed = witnesses.filter(|witness| witness.has_times());
-        let mut culprits: Vec<usize> = timed.filter_map(situation_at).collect();
-        if culprits.is_empty() {
-            let mut situations = self.situations.iter();
-            let has_stopped =
-                |ended: &EndedSituation| matches!(ended.outcome, SituationOutcome::Stopped { .. });
-            culprits.extend(situations.position(has_stopped));
+        let spans = onsets_ns.iter().filter_map(|onset_ns| {
+            let last = situation_at(*onset_ns.end())?;
+            Some((situation_at(*onset_ns.start()).unwrap_or(0), last))
+        });
+        let (within_one, wider): (BTreeSet<_>, BTreeSet<_>) =
+            spans.partition(|(first, last)| first == last);
+        if !within_one.is_empty() {
+            return Culprits::Each(within_one.into_iter().map(|(only, _)| only).collect());
         }
-        culprits.sort_unstable();
-        culprits.dedup();
-        culprits
+        if let Some((first, last)) = wider.into_iter().min_by_key(|(first, last)| last - first) {
+            return Culprits::OneOf(first..=last);
+        }
+        let has_stopped =
+            |ended: &EndedSituation| matches!(ended.outcome, SituationOutcome::Stopped { .. });
+        Culprits::Each(
+            self.situations
+                .iter()
+                .position(has_stopped)
+                .into_iter()
+                .collect(),
+        )
     }
+}
+
+/// The time in which the failure of a witness came about. Usually that is its start. But the witness of a lost write starts
+/// with the write, and the loss came at any time from the last sound operation to the first wrong one.
+pub(super) fn onset_ns(witness: &Witness, history: &History) -> RangeInclusive<u64> {
+    let invoked_ns = |index: &u64| {
+        let operations = &history.operations;
+        let position = operations.binary_search_by_key(index, |operation| operation.index);
+        Some(operations[position.ok()?].invoked_ns)
+    };
+    let between_operations = || {
+        let wrong_ns = witness.culprits.iter().filter_map(invoked_ns).min()?;
+        let all_ns = witness.operations.iter().filter_map(invoked_ns);
+        let sound_ns = all_ns.filter(|at_ns| *at_ns < wrong_ns).max()?;
+        Some(sound_ns..=wrong_ns)
+    };
+    between_operations().unwrap_or(witness.start_ns..=witness.start_ns)
 }
 
 /// Where the step is written, and how it has ended. A comparison has further lines, with what was expected and what came.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ApiReach, Survey,
-    outcome::{SituationOutcome, WalkEnd},
+    outcome::{Culprits, SituationOutcome, WalkEnd},
     situation::SurveySituation,
     walk::Walk,
 };
@@ -36,7 +36,10 @@ pub struct TriedSituation {
     pub outcome: SituationOutcome,
     /// The ids of the signatures that belong to it.
     pub signatures: Vec<String>,
-    /// Whether one of those is no known defect, and shows without the final phases.
+    /// Those of its signatures that may as well belong to a neighbouring situation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_signatures: Vec<String>,
+    /// Whether one of its signatures is no known defect, and shows without the final phases.
     pub has_new_signature: bool,
     /// Why it was not completed, for a person.
     pub why: Option<String>,
@@ -113,13 +116,17 @@ impl SurveyProgress {
             let own = end
                 .signatures
                 .iter()
-                .filter(|(_, culprits)| culprits.contains(&index));
+                .filter(|(_, culprits)| culprits.contains(index));
+            let shared = own
+                .clone()
+                .filter(|(_, culprits)| matches!(culprits, Culprits::OneOf(_)));
             let signatures: Vec<String> = own.map(|(signature, _)| signature.id.clone()).collect();
             let span_ns = ended.span_ns.end.saturating_sub(ended.span_ns.start);
             let tried = TriedSituation {
                 outcome: ended.outcome,
                 has_new_signature: signatures.iter().any(|id| run.new_signatures.contains(id)),
                 signatures,
+                shared_signatures: shared.map(|(signature, _)| signature.id.clone()).collect(),
                 why: ended.last_step.clone(),
                 is_at_assertion: ended.is_at_assertion,
                 run: run.number,
@@ -135,6 +142,7 @@ impl SurveyProgress {
             let tried = TriedSituation {
                 outcome: SituationOutcome::NotReached,
                 signatures: Vec::new(),
+                shared_signatures: Vec::new(),
                 has_new_signature: false,
                 why: Some(one_line(why)),
                 is_at_assertion: false,
@@ -163,7 +171,7 @@ impl SurveyProgress {
         for (index, (situation, ended)) in walk.situations.iter().zip(&end.situations).enumerate() {
             self.on_base.insert(situation.name(), ended.outcome);
             let mut signatures = end.signatures.iter();
-            let has_breached = signatures.any(|(_, culprits)| culprits.contains(&index));
+            let has_breached = signatures.any(|(_, culprits)| culprits.contains(index));
             if let Some(tried) = self.with_change.get(&situation.name())
                 && is_finding(tried.outcome, ended.outcome, has_breached)
             {

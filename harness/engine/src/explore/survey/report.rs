@@ -219,7 +219,10 @@ impl SituationReport {
         let why = why.map(|line| clip(line, ANSWER_CHARS));
         let other = self.on_base.filter(|on_base| *on_base != tried.outcome);
         let on_base = other.map(|on_base| format!("on the base, {}", on_base.words()));
-        let details = why.chain(on_base);
+        let shared = tried.shared_signatures.iter().map(|id| {
+            format!("{id} came about here, or in another situation of this run that has it")
+        });
+        let details = why.chain(shared).chain(on_base);
         let details = details.map(|detail| format!("{:11}    {detail}", ""));
         [heading].into_iter().chain(details).collect()
     }
