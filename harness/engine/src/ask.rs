@@ -18,6 +18,7 @@ use harness_workloads::{
         situation::ClusterState,
         tour::{Tour, TourStop},
     },
+    holdings,
     membership::digest,
     systems::System,
 };
@@ -29,6 +30,7 @@ use crate::{
     image,
     lab::{self, Afterwards, LabRequest},
     observer,
+    options::change::can_have_holdings,
     request::RunRequest,
     run::PreparedRun,
 };
@@ -54,7 +56,8 @@ pub fn ask(
     records: bool,
     on_end: &mut dyn FnMut(AskEnd),
 ) -> Result<Exit, ClassifiedFailure> {
-    let tour = find(name, &PreparedRun::new(request)?)?;
+    let plain_run = PreparedRun::new(request)?;
+    let tour = find(name, &plain_run)?;
     let check = &tour.check;
     if records {
         record::require_writable(check)?;
@@ -69,9 +72,15 @@ pub fn ask(
     for (option, value) in survey_settings::options_of(&at.setting).unwrap_or_default() {
         request = request.with(option, value);
     }
+    if check.needs_holdings() && can_have_holdings(plain_run.config.system) {
+        let option = holdings::OPTION.name.to_owned();
+        request.options.entry(option).or_insert(true.into());
+    }
     let run = PreparedRun::new(&request)?;
     explore::validate_steps(check, &run)?;
-    if let Some(word) = check.needs.iter().find(|word| !run.config.offer.has(word)) {
+    let has = |word: &str| run.config.offer.has(word);
+    let lacking = check.needs.iter().find(|word| !has(word));
+    if let Some(word) = lacking.or_else(|| check.need_of_all_steps(has)) {
         let system = run.config.system.name;
         return Err(Failure::usage(format!(
             "{name} needs {word}, which this {system} lacks; choose another --system"

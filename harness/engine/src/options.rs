@@ -29,6 +29,7 @@ use serde_json::Value;
 use self::{change::Participants, declared::OwnedOption};
 use crate::failure::Failure;
 
+pub(crate) mod api_notes;
 pub(crate) mod change;
 pub mod conditions;
 pub mod declared;
@@ -40,6 +41,7 @@ mod system;
 mod upgrade;
 
 pub use declared::common_default;
+pub(crate) use system::check_folders;
 pub use system::{ChosenSystem, default_restorable_system, default_system};
 
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -83,13 +85,18 @@ pub struct RunConfig {
 
 impl RunConfig {
     /// Fills in defaults and validates all values.
-    pub fn new(mut values: Values) -> Result<Self, Failure> {
+    pub fn new(values: Values) -> Result<Self, Failure> {
+        Self::with_api_access(values, true)
+    }
+
+    /// Unless the run `may_write` through the API, it lacks the options that the API's notes ask for.
+    pub(crate) fn with_api_access(mut values: Values, may_write: bool) -> Result<Self, Failure> {
         values.set_defaults(declared::COMMON);
         values.set_default("system", default_system());
         values.set_default("check-memory", CHECK_MEMORY_MIB);
         let system = system::find_system(values.text("system").unwrap_or_default())?;
         let check_folders = system::register_checks(system, &values)?;
-        let workload = configure_workload(system, &mut values)?;
+        let workload = configure_workload(system, &mut values, may_write)?;
         let configured = system::configure(system, &mut values)?;
         let offer = Arc::new(configured.offer());
         if system.simulated {
@@ -294,6 +301,7 @@ impl RunConfig {
 fn configure_workload(
     system: &SystemDescriptor,
     values: &mut Values,
+    may_write: bool,
 ) -> Result<Arc<dyn Workload>, OptionError> {
     change::set_implied_options(system, values)?;
     let offered = system.offered_workloads();
@@ -343,6 +351,9 @@ fn configure_workload(
     }
     if let Some(on_api) = data_workload.filter(|it| it.is_api()) {
         rate = on_api.rate;
+    }
+    if may_write && data_workload.unwrap_or(chosen).is_api() {
+        api_notes::add_options_of_notes(system, values)?;
     }
     values.set_default("rate", rate);
     values.set_defaults(chosen.options);

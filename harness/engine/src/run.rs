@@ -30,6 +30,7 @@ use harness_workloads::systems::{
     sim,
 };
 
+pub(crate) mod api_writes;
 mod end;
 mod meta;
 pub mod offered;
@@ -188,7 +189,7 @@ impl PreparedRun {
         scenario: Option<NamedScenario>,
         lab: Option<LabSpec>,
     ) -> Result<Self, Failure> {
-        let config = RunConfig::new(values)?;
+        let mut config = RunConfig::new(values.clone())?;
         let faults = match (
             &request.lanes,
             scenario.as_ref().map(|named| &named.scenario),
@@ -205,6 +206,9 @@ impl PreparedRun {
             Some(chosen) => Some(chosen),
             None => lab_of(&config, &faults.lanes, request.in_pool)?,
         };
+        if !api_writes::are_allowed(lab.as_ref(), &config.values) {
+            config = RunConfig::with_api_access(values, false)?;
+        }
         let seed = config.seed.unwrap_or_else(fresh_seed);
         let mut run = Self {
             request: request.clone(),
@@ -231,6 +235,7 @@ impl PreparedRun {
             run.faults.name_participants(&participants, &names)?;
         }
         run.script = run.compile_steps()?;
+        run.check_api_writes()?;
         if run.config.has_single_change() && !run.script.steps.is_empty() {
             return Err(Failure::usage(
                 "only: the scenario's steps make the changes; leave it out",

@@ -119,6 +119,7 @@ impl ScenarioTries {
         options: &TryOptions,
         overrides: RunRequest,
     ) -> Result<Self, Failure> {
+        harness_run::internal::require_failure(&named.scenario)?;
         let of_overrides = overrides.options.get(BuildPaths::OPTION);
         let of_overrides = of_overrides.and_then(Value::as_str);
         let builds: BuildPaths = BuildPaths::parse_all(&options.with_file)

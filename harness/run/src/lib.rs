@@ -12,6 +12,8 @@ pub mod coverage;
 pub mod files;
 pub mod heartbeat;
 pub mod integrity;
+#[doc(hidden)]
+pub mod internal;
 pub mod judge;
 pub mod ledger;
 pub mod live;

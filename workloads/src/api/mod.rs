@@ -28,7 +28,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_checkers::api::{Expectation, NAME, call::OPERATIONS};
-use harness_config::options::{OptionError, OptionOrigin, OptionSpec, Type, Values};
+use harness_config::options::{OptionError, OptionSpec, Type, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec},
     operation::{Effect, OperationKind},
@@ -52,7 +52,7 @@ use crate::{
     client::{Clients, Completion},
     membership::MemberTracker,
     scenario::{WrittenStep, unknown},
-    systems::{self, System, SystemDescriptor, SystemError},
+    systems::{self, System, SystemError},
     workload::{Load, OwnClient, Workload, WorkloadDescriptor, membership::data, paced},
 };
 
@@ -60,7 +60,7 @@ use crate::{
 pub const OPTION: &str = "api-file";
 pub const ROUTES: &str = "api-routes";
 pub const EXPECT: &str = "api-expect";
-const WRITES: &str = "api-writes";
+pub const WRITES: &str = "api-writes";
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: NAME,
@@ -128,7 +128,6 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
     let expectation = expectation
         .transpose()
         .map_err(|why| OptionError::new(EXPECT, why))?;
-    set_options(system, &model.notes, values);
     Ok(Arc::new(ApiWorkload {
         model,
         patterns,
@@ -136,15 +135,6 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
         writes_anywhere: values.switch(WRITES),
         run: Mutex::default(),
     }))
-}
-
-/// Sets the options of the system that the notes ask for, unless the user has.
-pub fn set_options(system: &SystemDescriptor, notes: &notes::ApiNotes, values: &mut Values) {
-    for option in system.options {
-        if let Some(value) = notes.options.get(option.name) {
-            values.add(option.name, value.clone(), OptionOrigin::Flag);
-        }
-    }
 }
 
 fn no_such_route(model: &Model, text: &str) -> String {

@@ -9,8 +9,11 @@ use std::{
 use harness_config::yaml::{Document, YamlError};
 use serde::Deserialize;
 
-use super::{Check, CheckOrigin, situation::Circumstances};
-use crate::systems::{SystemDescriptor, from_file};
+use super::{Check, CheckOrigin, options, situation::Circumstances};
+use crate::{
+    holdings,
+    systems::{SystemDescriptor, from_file},
+};
 
 /// The name of a user's folder of checks, in a checkout or beside a system's file.
 pub const FOLDER: &str = "harness-checks";
@@ -93,6 +96,32 @@ impl Catalog {
         self.checks.iter().find(|check| check.name == name)
     }
 
+    /// Gives each situation of a check that needs holdings a setting that has them. A walk keeps its own setting.
+    pub fn turn_on_needed_holdings(&mut self) {
+        let option = holdings::OPTION.name;
+        for check in self
+            .checks
+            .iter_mut()
+            .filter(|check| check.needs_holdings())
+        {
+            let check = Arc::make_mut(check);
+            let mut entries = self.walks.iter().flat_map(|walk| &walk.entries);
+            if check.circumstances.is_empty() && entries.all(|(name, _)| *name != check.name) {
+                check.circumstances.push(Circumstances::default());
+            }
+            for Circumstances { setting, .. } in &mut check.circumstances {
+                // A word such as `dense-load` stands for a whole setting, and takes no further option.
+                let is_open = setting.contains('=')
+                    && Circumstances::options_of(setting).all(|(name, _)| name != option);
+                if setting.is_empty() {
+                    *setting = format!("{option}=true");
+                } else if is_open {
+                    *setting = format!("{option}=true+{setting}");
+                }
+            }
+        }
+    }
+
     /// Adds the files of one folder.
     fn add(&mut self, documents: Vec<Document>, origin: CheckOrigin) -> Result<(), YamlError> {
         let mut of_folder: Vec<Arc<Check>> = Vec::new();
@@ -137,6 +166,8 @@ impl ListedWalk {
         let written: Vec<WrittenWalk> = document.parse()?;
         let mut walks = Vec::new();
         for (index, walk) in written.into_iter().enumerate() {
+            options::validate_setting(&walk.setting)
+                .map_err(|why| document.error(&[index.into(), "setting".into()], why))?;
             let mut entries = Vec::new();
             for (position, text) in walk.situations.iter().enumerate() {
                 let path = [index.into(), "situations".into(), position.into()];

@@ -14,6 +14,7 @@ mod catalog;
 pub mod command;
 pub mod growth;
 pub mod interface;
+pub mod options;
 pub mod question;
 pub mod situation;
 pub mod tour;
@@ -25,8 +26,12 @@ use serde_json::Value;
 
 pub use self::catalog::{Catalog, FOLDER, ListedWalk, folders_of};
 use self::situation::Circumstances;
-use crate::scenario::{
-    FinalPhase, ScenarioFile, WrittenStep, is_name_character, written as written_fields,
+use crate::{
+    api::{Stage, Task},
+    holdings,
+    scenario::{
+        FinalPhase, ScenarioFile, WrittenStep, is_name_character, written as written_fields,
+    },
 };
 
 /// The most steps of a check, after `repeat` is unrolled.
@@ -35,9 +40,7 @@ const MAX_STEPS: usize = 1_000;
 const MAX_STEPS_OF_FILE: usize = 5_000;
 const MAX_STEP_BYTES: usize = 64 << 10;
 /// The survey chooses these for each cluster.
-const OPTIONS_OF_SURVEY: [&str; 9] = [
-    "system", "workload", "nodes", "initial", "suite", "lab", "provider", "source", "checks",
-];
+const OPTIONS_OF_SURVEY: [&str; 4] = ["workload", "nodes", "initial", "suite"];
 
 type FieldPath = Vec<YamlStep<'static>>;
 
@@ -126,7 +129,9 @@ impl Check {
         let mut circumstances = Vec::new();
         for (index, text) in own_list.unwrap_or(&file.r#in).iter().enumerate() {
             let path = [path_of("in", own_list.is_some()), vec![index.into()]].concat();
-            circumstances.push(text.parse().map_err(|why| document.error(&path, why))?);
+            let at: Circumstances = text.parse().map_err(|why| document.error(&path, why))?;
+            options::validate_setting(&at.setting).map_err(|why| document.error(&path, why))?;
+            circumstances.push(at);
         }
 
         let of_variant = variant.into_iter().flat_map(|variant| &variant.constants);
@@ -143,15 +148,7 @@ impl Check {
 
         let mut options = file.options.clone();
         options.extend(variant.into_iter().flat_map(|it| it.options.clone()));
-        if let Some(option) = OPTIONS_OF_SURVEY
-            .iter()
-            .find(|it| options.contains_key(**it))
-        {
-            let reason = format!(
-                "the survey chooses {option} for a check; leave it out, and write the number of members under in"
-            );
-            return Err(document.error(&["options".into()], reason));
-        }
+        validate_options(&options).map_err(|why| document.error(&["options".into()], why))?;
         let summary = variant.map(|variant| &variant.summary);
         let own_skip = variant.and_then(|variant| variant.skip.as_ref());
         Ok(Self {
@@ -199,6 +196,25 @@ impl Check {
         self.written_steps().any(crate::api::is_sent_by)
     }
 
+    /// Whether it would pass without testing its subject, if the workload `api` may only read.
+    pub fn needs_api_writes(&self) -> bool {
+        let sent = self.written_steps().filter_map(|step| step.send.as_deref());
+        need_writes(&sent.filter_map(Task::of_step).collect::<Vec<_>>())
+    }
+
+    /// If a system that `has` only some words of `needs` passes over every step, the first word that it lacks.
+    pub fn need_of_all_steps(&self, has: impl Fn(&str) -> bool) -> Option<&String> {
+        let of_steps = self
+            .written_steps()
+            .map(|step| step.needs.iter().find(|word| !has(word)));
+        of_steps.collect::<Option<Vec<_>>>()?.first().copied()
+    }
+
+    /// Whether its field `needs` names the holdings. These are an option of the system, which the harness then turns on.
+    pub fn needs_holdings(&self) -> bool {
+        self.needs.iter().any(|word| word == holdings::OPTION.name)
+    }
+
     /// `FILE:LINE` of a step. A file below the current folder is named from there.
     pub fn place_of(&self, step: &CheckStep) -> String {
         let (file, here) = (self.document.file(), std::env::current_dir());
@@ -212,6 +228,31 @@ impl Check {
         let path = [&step.path[..], &[field.into()]].concat();
         self.document.error(&path, reason)
     }
+}
+
+fn validate_options(given: &BTreeMap<String, Value>) -> Result<(), String> {
+    if let Some(option) = OPTIONS_OF_SURVEY
+        .iter()
+        .find(|name| given.contains_key(**name))
+    {
+        return Err(format!(
+            "the survey chooses {option} for a check; leave it out, and write the number of members under in"
+        ));
+    }
+    options::refuse_those_of_user(given.keys().map(String::as_str))
+}
+
+/// Whether steps with these tasks are about writes. Making objects only prepares the stage `reads`, if there is one, which
+/// also works on the objects that exist.
+pub fn need_writes(tasks: &[Task]) -> bool {
+    let has_reads = tasks
+        .iter()
+        .any(|task| matches!(task, Task::Stage(Stage::Reads)));
+    tasks.iter().any(|task| match task {
+        Task::Stage(Stage::Reads) => false,
+        Task::Stage(Stage::Preset | Stage::Objects) => !has_reads,
+        _ => true,
+    })
 }
 
 fn refuse_what_no_check_has(document: &Document, file: &ScenarioFile) -> Result<(), YamlError> {

@@ -209,6 +209,11 @@ pub(crate) fn registered(system: &str, name: &str) -> Option<Arc<Tour>> {
     Some(Arc::clone(tour))
 }
 
+/// Whether the system's procedure of this name is a tour that needs holdings.
+pub fn needs_holdings(system: &str, name: &str) -> bool {
+    registered(system, name).is_some_and(|tour| tour.check.needs_holdings())
+}
+
 impl Check {
     /// Whether it is meant for a cluster without further options.
     fn fits_plain_setting(&self) -> bool {

@@ -16,6 +16,7 @@ use harness_engine::{
     tries::outcome_of,
 };
 use harness_run::{load::LoadedRun, scenario::outcome::StepLog};
+use harness_workloads::api;
 
 use super::results::print_results;
 use crate::{
@@ -96,16 +97,23 @@ fn print_sources(prepared: &PreparedRun) {
     }
 }
 
-/// The options that say how a checkout is built are left out of a run without one. In a file or a variable, they
-/// may be meant for other runs.
+/// Warns of the flags that this run ignores. In a file or a variable, such an option may be meant for other runs.
 fn warn_of_unused_flags(request: &RunRequest, prepared: &PreparedRun) {
+    let is_flag =
+        |name: &str| request.options.contains_key(name) && !request.from_variables.contains(name);
     for name in ["build-command", "build-packages"] {
-        let is_flag = request.options.contains_key(name) && !request.from_variables.contains(name);
-        if is_flag && prepared.config.values.get(name).is_none() {
+        if is_flag(name) && prepared.config.values.get(name).is_none() {
             terminal::eprint(&format!(
                 "warning: --{name} has no effect without a checkout; add --source DIR"
             ));
         }
+    }
+    if is_flag(api::OPTION) && api::of(&*prepared.config.workload).is_none() {
+        terminal::eprint(&format!(
+            "warning: --{} has no effect on the workload {}; add --workload api",
+            api::OPTION,
+            prepared.config.workload.name()
+        ));
     }
 }
 
@@ -130,6 +138,9 @@ fn print_end(prepared: &PreparedRun, end: &RunEnd, as_json: bool) {
             .unwrap_or_default();
         for step in log.steps {
             terminal::eprint(&format!("{:>7.2} s  {step}", step.start_ns as f64 / 1e9));
+        }
+        if harness_run::internal::require_failure(&named.scenario).is_err() {
+            return;
         }
         let tried = outcome_of(end.folder.folder());
         terminal::eprint(&format!(

@@ -219,6 +219,31 @@ fn the_start_of_a_signature_matches() {
 }
 
 #[test]
+fn only_a_try_needs_a_scenario_to_name_its_failure() {
+    let folder = with_file("title: t\noptions: {system: sim, workload: set}\nsteps: [{wait: 1s}]");
+    let file = folder.path().join("s.yaml");
+    let output = folder.run(&[
+        "--scenario",
+        file.to_str().unwrap(),
+        "--api-file=unused.yaml",
+    ]);
+    expect_code(&output, 0);
+    let printed = stderr(&output);
+    assert!(printed.contains("--api-file has no effect"), "{printed}");
+    assert!(!printed.contains("could not tell"), "{printed}");
+    assert!(stderr(&scenario(&folder, "run s.yaml", 254)).contains("reproduced: is missing"));
+}
+
+#[test]
+fn a_try_whose_assertions_were_all_passed_over_could_not_tell() {
+    let folder = with_file(
+        "title: t\noptions: {system: sim, workload: set}\n\
+         steps: [{wait: 1s}, {send: add, via: sim1, assert: ok, needs: [holdings]}]",
+    );
+    assert!(stdout(&scenario(&folder, "run s.yaml", 2)).contains("passed over"));
+}
+
+#[test]
 fn the_checker_membership_stands_for_all_invariants() {
     let ghost =
         std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/released");
@@ -242,6 +267,10 @@ fn the_checker_membership_stands_for_all_invariants() {
     let undecided = CheckResult::new("no-hang", Verdict::Unknown, "");
     verdict.results.push(undecided);
     assert_eq!(outcome(", witness: hung", &verdict), "could not tell");
+
+    // A checker that does not apply to a system has no result at all.
+    verdict.results.retain(|it| it.checker == "completeness");
+    assert_eq!(outcome("", &verdict), "not reproduced");
 }
 
 #[test]

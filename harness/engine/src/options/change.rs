@@ -6,6 +6,7 @@
 use harness_config::options::{OptionError, Values};
 use harness_core::membership::FailBy;
 use harness_workloads::{
+    check::tour,
     holdings,
     procedures::own,
     systems::{SystemDescriptor, from_file},
@@ -150,9 +151,15 @@ pub(crate) fn implies_holdings(system: &SystemDescriptor, only: &str) -> bool {
     let procedure = NamedChange::parse_for_membership(only)
         .ok()
         .and_then(|it| it.name.procedure());
+    let needs_holdings = procedure.is_some_and(|procedure| {
+        procedure.needs_holdings() || tour::needs_holdings(system.name, procedure.name)
+    });
+    needs_holdings && can_have_holdings(system)
+}
+
+pub(crate) fn can_have_holdings(system: &SystemDescriptor) -> bool {
     let mut options = system.options.iter();
-    procedure.is_some_and(|procedure| procedure.needs_holdings())
-        && options.any(|option| option.name == holdings::OPTION.name)
+    options.any(|option| option.name == holdings::OPTION.name)
 }
 
 /// Sets the options of a run that follow from its `--only`, where the user has given none.

@@ -92,7 +92,7 @@ pub(super) fn register_checks(
     Ok(folders)
 }
 
-fn check_folders(system: &SystemDescriptor, given: Option<&str>) -> Vec<PathBuf> {
+pub(crate) fn check_folders(system: &SystemDescriptor, given: Option<&str>) -> Vec<PathBuf> {
     let given = BuildPaths::parse(given.unwrap_or_default());
     check::folders_of(system, given.map(absolute).into())
 }

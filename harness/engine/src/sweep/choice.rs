@@ -14,7 +14,13 @@ use harness_nemesis::{
     targeting::Selector,
 };
 use harness_run::conduct::PointSetup;
-use harness_workloads::{api, holdings, systems, workload::membership::ChangeName};
+use harness_workloads::{
+    api,
+    check::Catalog,
+    holdings,
+    systems::{self, SystemDescriptor},
+    workload::membership::ChangeName,
+};
 
 use super::{
     plan::{parse_fault, subject_word},
@@ -24,7 +30,7 @@ use crate::{
     builds::BuildPaths,
     failure::Failure,
     lab::LabChoice,
-    options::{ChosenSystem, change},
+    options::{ChosenSystem, api_notes, change, check_folders, declared},
     paths::absolute,
 };
 
@@ -73,16 +79,24 @@ impl SweepChoice<'_> {
 
     /// Adds the options of the system that the change needs.
     pub fn add_implied_options(&self, system: &str, values: &mut Values) {
-        if let (Ok(system), Some(api::Task::Route(_))) =
-            (systems::given(system), api::Task::of_step(self.op))
-            && let Ok(model) = api::model_of(system, values.text(api::OPTION))
-        {
-            api::set_options(system, &model.notes, values);
+        let Ok(system) = systems::given(system) else {
+            return;
+        };
+        if let Some(api::Task::Route(_)) = api::Task::of_step(self.op) {
+            // The run of the trace refuses a mistake in the notes.
+            let _ = api_notes::add_options_of_notes(system, values);
         }
-        if systems::given(system).is_ok_and(|system| change::implies_holdings(system, self.op)) {
+        if change::implies_holdings(system, self.op) || self.is_check_on_holdings(system, values) {
             values.remove(holdings::OPTION.name);
             values.set(holdings::OPTION.name, true);
         }
+    }
+
+    fn is_check_on_holdings(&self, system: &SystemDescriptor, values: &Values) -> bool {
+        let folders = check_folders(system, values.text(declared::CHECKS));
+        let catalog = Catalog::load(system.name, &folders).unwrap_or_default();
+        let check = catalog.named(self.op);
+        change::can_have_holdings(system) && check.is_some_and(|check| check.needs_holdings())
     }
 
     pub(super) fn parameters(

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use harness_core::sweep::SweepHead;
 use harness_lab::{lab::Lab, provider::LabSpec};
 use harness_run::{clock, conduct::PointSetup};
+use harness_workloads::check::Check;
 use harness_workloads::{systems::alterations, workload::membership::SINGLE_CHANGE_MEMBERS_MIN};
 use regex::Regex;
 
@@ -13,6 +14,7 @@ use crate::{
     failure::{Failure, chain},
     lab::{self, LabChoice},
     options::ChosenSystem,
+    run::api_writes,
 };
 
 /// The default of `--change-timeout`. It is shorter than a run's, because many points make the change hang.
@@ -187,6 +189,10 @@ impl SweepRequest {
         }
         support::check_change(self, &plan, &spec)?;
         support::check_fault(self, &plan, &spec)?;
+        let writes = plan.swept.check().is_some_and(Check::needs_api_writes);
+        if writes && !spec.traits().makes_nodes {
+            return Err(Failure::usage(format!("only: {}", api_writes::NOT_ALLOWED)));
+        }
         Ok((spec, count))
     }
 

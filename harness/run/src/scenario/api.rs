@@ -8,6 +8,7 @@ use harness_checkers::api::call::WRITE;
 use harness_core::{generator::OpSpec, history::Outcome, sync::Lock};
 use harness_workloads::{
     api::{self, Performer, Task},
+    check,
     client::{Clients, Completion},
     workload::{self, Workload, membership::data},
 };
@@ -27,6 +28,15 @@ impl Script {
             .iter()
             .any(|step| matches!(step.action, StepAction::Api(_)))
     }
+}
+
+/// Whether the steps would pass without testing their subject, if the workload may only read.
+pub fn needs_api_writes(script: &Script) -> bool {
+    let tasks = script.steps.iter().filter_map(|step| match &step.action {
+        StepAction::Api(task) => Some(task.clone()),
+        _ => None,
+    });
+    check::need_writes(&tasks.collect::<Vec<_>>())
 }
 
 struct StepPerformer {

@@ -92,12 +92,17 @@ fn obstacle_to(condition: &Condition, obstacle: &dyn Fn(&str) -> Option<String>)
         .or_else(|| obstacle_to_any(&condition.any, obstacle))
 }
 
-pub(super) fn validate(scenario: &Scenario) -> Result<(), YamlError> {
+/// Refuses a scenario that does not say what its failure is. A single run has its verdict, and can do without that.
+pub fn require_failure(scenario: &Scenario) -> Result<(), YamlError> {
     let (reproduced, path) = scenario.reproduced();
     if reproduced.is_empty() && !scenario.has_assertion() {
         let reason = "is missing; list what counts as the failure, such as - invariant: no-ghost";
         return Err(scenario.document.error(&path, reason));
     }
+    Ok(())
+}
+
+pub(super) fn validate(scenario: &Scenario) -> Result<(), YamlError> {
     let steps = scenario.all_steps().into_iter();
     let steps: BTreeSet<&str> = steps.filter_map(|step| step.r#as.as_deref()).collect();
     let invariants = BTreeSet::from(INVARIANTS.map(|invariant| invariant.name));

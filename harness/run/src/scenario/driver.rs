@@ -155,6 +155,13 @@ impl<'a> StepDriver<'a> {
         self.finish_background(|_| true).await;
         self.switch.end();
         self.heal(|_| true).await;
+        let mut assertions = script
+            .steps
+            .iter()
+            .filter(|step| step.is_assertion)
+            .peekable();
+        self.log.has_skipped_assertions = assertions.peek().is_some()
+            && assertions.all(|step| offer::lacking(&*self.cluster.system, &step.needs).is_some());
         self.log.steps.order_by_key(|record| record.start_ns);
         self.log.faults = self.required.into_values().collect();
         self.log

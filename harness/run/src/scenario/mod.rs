@@ -4,10 +4,10 @@
 //! executes them during the load, and [`outcome`] decides from the run's folder whether the failure came.
 
 mod actions;
-mod api;
+pub(crate) mod api;
 mod checks;
 mod compile;
-mod conditions;
+pub(crate) mod conditions;
 pub(crate) mod driver;
 pub(crate) mod gate;
 pub mod outcome;
@@ -78,7 +78,7 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// As [`Self::parse`], for a check, which needs no conditions.
+    /// As [`Self::parse`], for a check.
     #[doc(hidden)]
     pub fn parse_check(document: Document) -> Result<Self, YamlError> {
         Self::parse_file(document, true)

@@ -13,10 +13,10 @@ use harness_core::{
     text::without_colours,
     verdict::{COMPLETENESS, CheckResult, Verdict, VerdictFile},
 };
-use harness_workloads::scenario::{Condition, Expected};
+use harness_workloads::scenario::{Condition, Expected, FinalPhase};
 use serde::{Deserialize, Serialize};
 
-use super::{Scenario, pattern};
+use super::{Scenario, conditions::require_failure, pattern};
 use crate::{
     load::LoadedRun,
     store::{RunFolder, StoreError},
@@ -43,6 +43,9 @@ pub struct StepLog {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_line: Option<usize>,
     pub faults: Vec<RequiredFault>,
+    /// Whether there are steps that assert something, and all of them need what the system lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_skipped_assertions: bool,
     /// These go into the run's record.
     #[serde(skip)]
     pub(crate) facts: StepFacts,
@@ -147,6 +150,7 @@ struct StoredTry<'a> {
     verdict: Option<&'a VerdictFile>,
     log: StepLog,
     signatures: &'a [String],
+    skipped_phases: &'a [FinalPhase],
 }
 
 /// `signatures` are the ids of the run's signatures.
@@ -161,6 +165,11 @@ pub fn judge_with(
     verdict: Option<&VerdictFile>,
     signatures: &[String],
 ) -> TryOutcome {
+    if require_failure(scenario).is_err() {
+        return TryOutcome::unknown(
+            "the scenario names no failure, so only the run's verdict counts",
+        );
+    }
     let log = match StepLog::read(&run.folder) {
         Ok(None) if scenario.has_steps() => {
             return TryOutcome::unknown("the run ended before its steps did");
@@ -173,6 +182,7 @@ pub fn judge_with(
         verdict,
         log,
         signatures,
+        skipped_phases: scenario.skip(),
     };
     let (failure, evidence) = match &stored.log.stopped {
         Some(step) if stored.log.assertion_failed => (Truth::True, step.clone()),
@@ -184,6 +194,10 @@ pub fn judge_with(
     }
     let (outcome, mut why) = match (failure, stored.any(&scenario.false_alarm().0.when)) {
         (_, (Truth::True, alarm)) => (Reproduction::FalseAlarm, alarm),
+        (Truth::False, _) if evidence.is_empty() && stored.log.has_skipped_assertions => (
+            Reproduction::Unknown,
+            "every assertion was passed over, since the system lacks what it needs".to_owned(),
+        ),
         (Truth::False, _) if evidence.is_empty() => (
             Reproduction::NotReproduced,
             "every assertion held".to_owned(),
@@ -362,13 +376,22 @@ impl StoredTry<'_> {
             .map(|result| self.finding(result, kind, &matches))
             .collect();
         let Some(truth) = each.iter().map(|(truth, _)| *truth).max() else {
-            return (Truth::Undecided, format!("{name} did not judge this run"));
+            return self.absent_checker(name);
         };
         if truth == Truth::False && each.len() > 1 {
             return (truth, format!("{name} found no such violation"));
         }
         let first = each.into_iter().find(|(one, _)| *one == truth);
         (truth, first.map(|(_, why)| why).unwrap_or_default())
+    }
+
+    /// A run has all checkers that apply to it, except those that only its final reads call for.
+    fn absent_checker(&self, name: &str) -> (Truth, String) {
+        let lacks_final_reads = self.skipped_phases.contains(&FinalPhase::FinalReads);
+        if self.verdict.is_none() || lacks_final_reads {
+            return (Truth::Undecided, format!("{name} did not judge this run"));
+        }
+        (Truth::False, format!("{name} does not apply to this run"))
     }
 
     fn finding(

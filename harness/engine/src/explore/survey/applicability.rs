@@ -69,10 +69,9 @@ impl<'a> Candidate<'a> {
         candidate.require_api()?;
         candidate.require_size()?;
         candidate.require_state()?;
-        check
-            .needs
-            .iter()
-            .try_for_each(|word| candidate.require_feature(word))?;
+        let of_steps = check.need_of_all_steps(|word| candidate.setting.offer.has(word));
+        let mut needs = check.needs.iter().chain(of_steps);
+        needs.try_for_each(|word| candidate.require_feature(word))?;
         // A step with `needs` of its own is passed over if it does not apply.
         let mut steps = check.written_steps().filter(|step| step.needs.is_empty());
         steps.try_for_each(|step| candidate.require_step(step))?;
@@ -103,6 +102,10 @@ impl<'a> Candidate<'a> {
         require(
             !check.sends_to_api() || vocabulary.has_description || has_links(),
             "the system has no description of its API",
+        )?;
+        require(
+            !check.needs_api_writes() || vocabulary.plain_run.may_write_to_api(),
+            "it writes through the API, and the harness has not made these machines",
         )
     }
 

@@ -1,16 +1,29 @@
 use std::collections::BTreeSet;
 
 use harness_core::{
-    campaign::Shard, history::Outcome, membership::FailBy, seed::Seed, verdict::Witness,
+    campaign::{CampaignRun, Shard},
+    event::Process,
+    history::{History, Operation, Outcome},
+    membership::FailBy,
+    seed::Seed,
+    signature::Signature,
+    verdict::Verdict,
+    verdict::Witness,
 };
+use harness_report::campaign::{CampaignSummary, SignatureHistory};
 use harness_run::scenario::outcome::StepRecord;
 use harness_workloads::{
     procedures::wrong::WrongRequest,
-    scenario::{Condition, Expected, FinalPhase, ScenarioFile, WrittenStep},
+    scenario::{ClusterCheck, Condition, Expected, FinalPhase, ScenarioFile, WrittenStep},
 };
 use serde_json::json;
 
-use super::{outcome::Stage, steps::WalkStep, walk::WalkPurpose, *};
+use super::{
+    outcome::{Culprits, Stage, onset_ns},
+    steps::WalkStep,
+    walk::WalkPurpose,
+    *,
+};
 use crate::{
     explore::{
         open, plan,
@@ -22,6 +35,7 @@ use crate::{
 };
 
 mod of_user;
+mod on_machines;
 
 const SECOND_NS: u64 = 1_000_000_000;
 const REFUSED: SituationOutcome = SituationOutcome::Stopped {
@@ -482,12 +496,11 @@ fn a_witness_belongs_to_the_situation_in_which_it_begins() {
     let last = "join-via-leader/3/all-up";
     let walk = walk_of(&survey, &["serve/3/all-up", "serve/3/all-killed", last]);
     let culprits = |refused, start_ns: Option<u64>| {
-        let witness = Witness {
-            start_ns: start_ns.unwrap_or(0),
-            end_ns: start_ns.map_or(0, |at_ns| at_ns + 1),
-            ..Witness::default()
-        };
-        walked(&walk, &vocabulary, refused).culprits([&witness].into_iter())
+        let onsets_ns: Vec<_> = start_ns.iter().map(|at_ns| *at_ns..=*at_ns).collect();
+        match walked(&walk, &vocabulary, refused).culprits(&onsets_ns) {
+            Culprits::Each(indices) => indices,
+            other => panic!("{other:?}"),
+        }
     };
     let second = walked(&walk, &vocabulary, None).situations[1]
         .span_ns
@@ -497,6 +510,97 @@ fn a_witness_belongs_to_the_situation_in_which_it_begins() {
     assert_eq!(culprits(None, Some(1000 * SECOND_NS)), [2]);
     assert!(culprits(None, None).is_empty());
     assert_eq!(culprits(Some(last), None), [2]);
+}
+
+#[test]
+fn a_loss_belongs_to_the_situations_between_the_last_sound_read_and_the_wrong_one() {
+    let (survey, vocabulary) = survey_of("microcluster");
+    let names = [
+        "serve/3/all-up",
+        "serve/3/all-killed",
+        "join-via-leader/3/all-up",
+    ];
+    let end = walked(&walk_of(&survey, &names), &vocabulary, None);
+    // The add, a read that has its element, and a read that lacks it are in these situations.
+    let culprits = |situations: [usize; 3]| {
+        let operation = |(index, situation): (u64, usize)| Operation {
+            index,
+            invoked_ns: end.situations[situation].span_ns.start + index,
+            process: Process::Client(0),
+            node: None,
+            f: "read".into(),
+            input: json!(null).into(),
+            outcome: Outcome::Ok,
+            completed_index: None,
+            completed_ns: None,
+            output: json!(null).into(),
+            error: None,
+        };
+        let history = History {
+            operations: (0..).zip(situations).map(operation).collect(),
+            ..History::default()
+        };
+        let lost = Witness {
+            operations: vec![0, 1, 2],
+            culprits: vec![2],
+            ..Witness::default()
+        };
+        end.culprits(&[onset_ns(&lost, &history)])
+    };
+    assert_eq!(culprits([0, 1, 1]), Culprits::Each(vec![1]));
+    assert_eq!(culprits([0, 1, 2]), Culprits::OneOf(1..=2));
+    assert_eq!(culprits([0, 0, 2]).first_certain(), None);
+}
+
+#[test]
+fn the_last_member_of_a_restart_in_turn_starts_once_the_others_have_taken_a_write() {
+    let (survey, vocabulary) = survey_of("etcd");
+    let walk = walk_of(&survey, &["serve/3/all-stopped-in-turn"]);
+    let steps = walk.scenario(&vocabulary).unwrap().steps;
+    let last_start = steps.iter().rposition(|step| step.heal.is_some()).unwrap();
+    let [waiting, write] = &steps[last_start - 2..last_start] else {
+        unreachable!("the range has two steps");
+    };
+    assert_eq!(waiting.check, Some(ClusterCheck::Write));
+    assert_eq!(write.send.as_deref(), Some("add"));
+    assert_accepted(&walk, &vocabulary);
+}
+
+#[test]
+fn a_signature_is_gone_only_if_its_check_was_tried_again() {
+    let summary = |only: Option<&str>, signatures: Vec<Signature>, history: &SignatureHistory| {
+        let given = RunRequest::default().with("system", "etcd");
+        let exploration = Exploration {
+            kinds: vec![RunKind::Survey],
+            ..Exploration::default()
+        };
+        let mut plan = plan(&given.with_given("only", only), exploration).unwrap();
+        plan.started_wall_ns = history.campaigns.len() as u64;
+        let run = CampaignRun {
+            verdict: Some(Verdict::Invalid),
+            signatures,
+            ..CampaignRun::default()
+        };
+        CampaignSummary::new(&plan, vec![run], &|_| None, history)
+    };
+    let mut history = SignatureHistory::default();
+    let first = summary(
+        Some("serve"),
+        vec![Signature {
+            system: "etcd".to_owned(),
+            ..Signature::default()
+        }],
+        &history,
+    );
+    history.record(&first);
+    for (only, said) in [
+        (Some("transfer"), "not tried"),
+        (Some("serve"), "not seen again"),
+        (None, "not seen again"),
+    ] {
+        let next = summary(only, Vec::new(), &history);
+        assert_eq!(next.absence(&next.gone[0]), said, "{only:?}");
+    }
 }
 
 #[test]

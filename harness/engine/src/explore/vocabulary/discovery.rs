@@ -20,6 +20,7 @@ use harness_core::{
 use harness_lab::inventory;
 use harness_workloads::{
     check::{Catalog, Check, CheckOrigin},
+    holdings,
     scenario::NodeRole,
     systems::{OptionValues, offer::SystemOffer},
     workload::membership,
@@ -36,8 +37,12 @@ use super::{
     survey_settings,
 };
 use crate::{
-    failure::Failure, lab::is_built_in_file, options::declared, request::RunRequest,
-    run::PreparedRun, stored_campaign::requests,
+    failure::Failure,
+    lab::is_built_in_file,
+    options::{change::can_have_holdings, declared},
+    request::RunRequest,
+    run::PreparedRun,
+    stored_campaign::requests,
 };
 
 /// The option for the number of members that a cluster starts with.
@@ -147,6 +152,10 @@ impl Vocabulary {
 /// An upgrade gets no check, since only a search has a release for it. The wrong requests have files.
 fn catalog(run: &PreparedRun, folders: &[PathBuf]) -> Result<Catalog, Failure> {
     let mut catalog = Catalog::load(run.config.system.name, folders)?;
+    let config = &run.config;
+    if can_have_holdings(config.system) && config.values.get(holdings::OPTION.name).is_none() {
+        catalog.turn_on_needed_holdings();
+    }
     for procedure in NamedProcedure::all() {
         let name = procedure.as_str();
         if catalog.named(name).is_none()

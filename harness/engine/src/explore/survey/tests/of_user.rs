@@ -4,9 +4,20 @@ use super::*;
 
 /// Plans a survey of microcluster with a folder that has this file, as `mine.yaml`.
 fn with_own_check(text: &str) -> Result<(Survey, Vocabulary), String> {
+    with_own_file(
+        RunRequest::default().with("system", "microcluster"),
+        "mine.yaml",
+        text,
+    )
+}
+
+fn with_own_file(
+    given: RunRequest,
+    name: &str,
+    text: &str,
+) -> Result<(Survey, Vocabulary), String> {
     let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("mine.yaml"), text).unwrap();
-    let given = RunRequest::default().with("system", "microcluster");
+    std::fs::write(folder.path().join(name), text).unwrap();
     let given = given.with("checks", folder.path().to_string_lossy());
     let plan = plan(&given, Exploration::default()).map_err(|failure| failure.message)?;
     let (_, vocabulary) = open(&plan).unwrap();
@@ -49,6 +60,10 @@ fn a_mistake_in_a_users_check_is_refused_with_its_line() {
         ("needs: [jion]", "join"),
         ("options: {nodes: 3}", "leave it out"),
         ("options: {colour: red}", "colour"),
+        ("options: {api-writes: true}", "only the user"),
+        ("options: {with-file: /root}", "only the user"),
+        ("in: [3/all-up/api-writes]", "only the user"),
+        ("in: [3/all-up/rate=5+lab=theirs.yaml]", "only the user"),
     ] {
         let text = format!("title: Mine\nsteps:\n  - ask: GET /core/1.0\n{last_line}\n");
         let message = with_own_check(&text).err().unwrap_or_default();
@@ -57,6 +72,44 @@ fn a_mistake_in_a_users_check_is_refused_with_its_line() {
             "{last_line}: {message}"
         );
     }
+}
+
+#[test]
+fn a_walk_cannot_set_an_option_of_the_user() {
+    let text = "[{name: mine, setting: api-writes=true, situations: [serve/3/all-up]}]";
+    let given = RunRequest::default().with("system", "microcluster");
+    let message = with_own_file(given, "walks.yaml", text).err().unwrap();
+    assert!(
+        message.contains("walks.yaml:1") && message.contains("only the user"),
+        "{message}"
+    );
+}
+
+#[test]
+fn a_check_that_needs_holdings_gets_them() {
+    let text = "{title: Mine, needs: [holdings], steps: [{ask: GET /1.0/instances}, {wait: 1s}]}";
+    let on = |system| RunRequest::default().with("system", system);
+    let (survey, vocabulary) =
+        with_own_file(on("lxd").with("only", "mine"), "mine.yaml", text).unwrap();
+    assert_eq!(names(&survey), ["mine/3/all-up/holdings=true"]);
+    assert_accepted(&Walk::of_survey(survey.groups[0].clone()), &vocabulary);
+    for without in [on("etcd"), on("lxd").with("holdings", false)] {
+        let message = with_own_file(without.with("only", "mine"), "mine.yaml", text)
+            .err()
+            .unwrap();
+        assert!(message.contains("it needs instances"), "{message}");
+    }
+}
+
+#[test]
+fn a_check_whose_steps_would_all_be_passed_over_is_left_out() {
+    let text = "{title: Mine, steps: [{ask: GET /core/1.0, needs: [holdings]}]}";
+    let (survey, _) = with_own_check(text).unwrap();
+    let mut left_out = survey.left_out.iter();
+    let (_, reason) = left_out
+        .find(|(situation, _)| situation.check == "mine")
+        .unwrap();
+    assert_eq!(reason, "it needs instances");
 }
 
 #[test]
