@@ -109,6 +109,7 @@ impl<'a> Behaviour<'a> {
             for (request, _, answer) in exchanges {
                 let mut traits = BTreeSet::from_iter(match answer {
                     Answer::Success(_) => Some(Trait::Succeeds),
+                    _ if answer.is_throttled() => continue,
                     Answer::Refusal { status, .. } => Some(Trait::IsRefusedWith(*status)),
                     Answer::Cut(_) | Answer::Hang(_) => None,
                     Answer::NotSent(_) => continue,

@@ -7,8 +7,8 @@
 //! | --- | --- | --- | --- |
 //! | describe | `null` | | |
 //! | read | a [`Reading`] | | |
-//! | write | an [`Acknowledgement`] | not sent, or a status below 500 | otherwise |
-//! | overlap | both [`Answer`]s | | |
+//! | write | an [`Acknowledgement`] with its [`Receipt`] | not sent, or a status below 500 | otherwise |
+//! | overlap | both [`Answer`]s, each with its [`Receipt`] | | |
 
 use std::{collections::BTreeMap, fmt};
 
@@ -23,6 +23,9 @@ pub const READ: &str = "api-read";
 pub const WRITE: &str = "api-write";
 pub const OVERLAP: &str = "api-overlap";
 pub const OPERATIONS: [&str; 4] = [DESCRIBE, READ, WRITE, OVERLAP];
+
+/// The statuses that ask for the same request at another address.
+pub const REDIRECTS: [u16; 4] = [301, 302, 307, 308];
 
 /// The kind of a refusal's error is this, followed by the status.
 const STATUS: &str = "status-";
@@ -50,7 +53,7 @@ pub struct Origin {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {
-    /// Sends nothing. It has all routes, each with the reason if it is left out.
+    /// Sends nothing. The first has all routes. A route has a reason if it is left out, in whole or in part.
     Describe(BTreeMap<String, Option<String>>),
     Read(Read),
     Write(Write),
@@ -224,6 +227,42 @@ pub struct Acknowledgement {
     pub took_ms: u64,
 }
 
+/// What the response to a successful write says besides its content.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receipt {
+    /// The path of the object that the write has made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
+    /// Set if the write went on in the background. Its content may then describe the job, and not the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<Job>,
+}
+
+/// What the client knows of a write that went on in the background.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Job {
+    Ended,
+    /// The product has not said when it ends, so the write may take effect later.
+    Unobserved,
+}
+
+/// The end of a write, with the keys of its receipt beside its own.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct WithReceipt<T> {
+    #[serde(flatten)]
+    pub end: T,
+    #[serde(flatten)]
+    pub receipt: Receipt,
+}
+
+impl From<Answer> for WithReceipt<Answer> {
+    fn from(end: Answer) -> Self {
+        let receipt = Receipt::default();
+        Self { end, receipt }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Answer {
@@ -252,6 +291,16 @@ impl Answer {
 
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Refusal { status: 404, .. })
+    }
+
+    pub fn is_throttled(&self) -> bool {
+        matches!(self, Self::Refusal { status: 429, .. })
+    }
+
+    /// Whether the member only said to ask later or elsewhere. That says nothing about the request or its object.
+    pub fn is_deferral(&self) -> bool {
+        self.is_throttled()
+            || matches!(self, Self::Refusal { status, .. } if REDIRECTS.contains(status))
     }
 
     /// Whether the request was sent, and nothing came back.

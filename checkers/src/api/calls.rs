@@ -6,8 +6,8 @@ use harness_core::history::{History, Operation, Outcome};
 use serde::Deserialize;
 
 use super::{
-    call::{Acknowledgement, Action, Answer, Call, OPERATIONS, Reading, Request},
-    oracle::moving_fields,
+    call::{Acknowledgement, Action, Answer, Call, OPERATIONS, Reading, Request, WithReceipt},
+    moving::moving_fields,
 };
 
 pub(super) struct EndedCall<'a> {
@@ -50,7 +50,10 @@ impl<'a> EndedCall<'a> {
         let output = &*operation.output;
         match (&call.action, operation.outcome) {
             (Action::Read(_), Outcome::Ok) => reading = Reading::deserialize(output)?,
-            (Action::Overlap { .. }, Outcome::Ok) => answers = Vec::deserialize(output)?,
+            (Action::Overlap { .. }, Outcome::Ok) => {
+                let ends = Vec::<WithReceipt<Answer>>::deserialize(output)?;
+                answers.extend(ends.into_iter().map(|answer| answer.end));
+            }
             (Action::Write(_), Outcome::Ok) => answers.push(Answer::Success(
                 Acknowledgement::deserialize(output)?.content,
             )),
@@ -96,7 +99,8 @@ impl<'a> EndedCall<'a> {
     }
 
     pub fn is_refused(&self) -> bool {
-        self.answers.first().is_some_and(Answer::is_refusal)
+        let answer = self.answers.first();
+        answer.is_some_and(|answer| answer.is_refusal() && !answer.is_deferral())
     }
 
     /// The routes of its writes.

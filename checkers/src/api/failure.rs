@@ -6,13 +6,11 @@ use serde::{Deserialize, Serialize};
 use super::{
     call::{Answer, Origin, Query},
     calls::EndedCall,
-    fields::{Fields, stable_name},
+    fields::stable_name,
     oracle::{Anomaly, Breach, OUTCOME},
+    table::Table,
 };
 use crate::words;
-
-const SHOWN_FIELDS: usize = 5;
-const CELL_CHARS: usize = 160;
 
 pub(super) struct Failure {
     pub witness: Witness,
@@ -63,31 +61,31 @@ impl Failure {
     ) -> Self {
         let is_between_members = breach.anomaly == Anomaly::AnswersDiffer;
         let members = read.reading.members();
-        let mut rows = Vec::new();
-        for field in breach.fields.iter().take(SHOWN_FIELDS) {
-            let cells = |call: &EndedCall<'_>| {
-                Vec::from_iter(
-                    members
-                        .iter()
-                        .map(|member| cell(call.reading.answer(breach.query, member), field)),
-                )
-            };
-            rows.push((field.clone(), cells(read)));
-            for call in earlier.iter().filter(|_| !is_between_members) {
-                rows.push((format!("{field}, expected"), cells(call)));
-            }
-            rows.dedup();
-        }
+        let expected = if is_between_members { &[] } else { earlier };
+        let table = Table {
+            found: answers_of(read, breach.query, &members),
+            expected: expected
+                .iter()
+                .map(|call| answers_of(call, breach.query, &members))
+                .collect(),
+        };
+        let is_in_items = table.differs_only_in_items(breach);
+        let rows = if is_in_items {
+            table.rows_of_items(&breach.fields)
+        } else {
+            table.rows_of_fields(&breach.fields)
+        };
         let mut subject = match cause {
             Some(write) if !is_between_members => write.routes(),
             _ => query.request.label(),
         };
         // The fields that a race leaves wrong differ from one time to the next.
-        let field = breach
-            .fields
-            .first()
-            .filter(|it| *it != OUTCOME && breach.anomaly != Anomaly::NoOrder);
-        subject.extend(field.map(|field| format!(", in {}", stable_name(field))));
+        let names = breach.fields.iter().map(|field| stable_name(field));
+        let count = if is_in_items { breach.fields.len() } else { 1 };
+        let place = names.take(count).collect::<Vec<_>>().join(" with ");
+        if place != OUTCOME && breach.anomaly != Anomaly::NoOrder {
+            subject += &format!(", in {place}");
+        }
 
         let after = cause.iter().flat_map(|call| call.exchanges());
         let after = after.map(|(request, via, answer)| {
@@ -150,18 +148,13 @@ fn step(ended: &EndedCall<'_>) -> (u64, String) {
     (ended.operation.index, text)
 }
 
-fn cell(answer: Option<&Answer>, field: &str) -> String {
-    let text = match answer {
-        Some(Answer::Success(content)) if field != OUTCOME => {
-            Fields::of(content).values(field).join(", ")
-        }
-        Some(other) => other.to_string(),
-        None => "not asked".to_owned(),
-    };
-    match text.is_empty() {
-        true => "(none)".to_owned(),
-        false => words::cut(&text, CELL_CHARS),
-    }
+fn answers_of<'a>(
+    read: &'a EndedCall<'_>,
+    query: usize,
+    members: &[&str],
+) -> Vec<Option<&'a Answer>> {
+    let answer = |member: &&str| read.reading.answer(query, member);
+    members.iter().map(answer).collect()
 }
 
 /// A row in a few words: the first member's value, and the first that differs from it.

@@ -1,7 +1,7 @@
 //! An answer as a flat list of fields, which is how answers are compared.
 //!
 //! A field is named by its keys, as in `config/colour`. The items of a list share their fields, and their order does not
-//! count. An empty value is the same as none, since products mix those up freely.
+//! count; the module `items` compares them as wholes. An empty value is the same as none, since products mix those up freely.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,22 +28,30 @@ impl Fields {
     }
 
     fn add(&mut self, name: &str, value: &Value) {
-        let text = match value {
-            Value::Null => return,
-            Value::Array(items) => return items.iter().for_each(|item| self.add(name, item)),
+        match value {
+            Value::Array(items) => items.iter().for_each(|item| self.add(name, item)),
             Value::Object(entries) => {
                 for (key, value) in entries {
-                    self.add(format!("{name}/{key}").trim_start_matches('/'), value);
+                    self.add(&inner_name(name, key), value);
                 }
-                return;
             }
+            plain => {
+                if let Some((field, text)) = Self::entry(name, plain) {
+                    self.0.entry(field).or_default().push(text);
+                }
+            }
+        }
+    }
+
+    /// The field and the text of a value that is neither a list nor a mapping. `None` if the value is empty.
+    pub(super) fn entry(name: &str, value: &Value) -> Option<(String, String)> {
+        let text = match value {
+            Value::Null => return None,
             Value::String(text) => text.clone(),
             other => other.to_string(),
         };
-        if !text.is_empty() {
-            let name = if name.is_empty() { CONTENT } else { name };
-            self.0.entry(name.to_owned()).or_default().push(text);
-        }
+        let name = if name.is_empty() { CONTENT } else { name };
+        (!text.is_empty()).then(|| (name.to_owned(), text))
     }
 
     pub fn values(&self, name: &str) -> &[String] {
@@ -57,6 +65,11 @@ impl Fields {
             .cloned()
             .collect()
     }
+}
+
+/// The name of the field that has this key in the mapping `outer`.
+pub(super) fn inner_name(outer: &str, key: &str) -> String {
+    format!("{outer}/{key}").trim_start_matches('/').to_owned()
 }
 
 /// In the pattern, each `*` stands for any text.

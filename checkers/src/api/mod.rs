@@ -3,9 +3,10 @@
 //! | module | job |
 //! | --- | --- |
 //! | [`call`], `calls` | the operations of the workload, and reading them from a history |
-//! | [`fields`], [`oracle`] | comparing answers |
+//! | [`fields`], `items`, [`oracle`] | comparing answers |
+//! | [`moving`] | what changes by itself |
 //! | `judge` | what faults excuse |
-//! | `failure` | the witness and the signature |
+//! | `failure`, `table` | the witness and the signature, and the answers side by side |
 //! | `routes` | what became of each route |
 //! | `behaviour` | what is compared with a base |
 //!
@@ -16,10 +17,15 @@ pub mod call;
 mod calls;
 mod failure;
 pub mod fields;
+mod items;
 mod judge;
+pub mod moving;
 pub mod oracle;
 mod planted;
 mod routes;
+mod table;
+#[cfg(test)]
+mod tests;
 mod verify;
 
 use std::collections::BTreeSet;
@@ -29,7 +35,7 @@ use harness_core::{
     history::{History, Outcome},
     meta::record::RunSettings,
     operation::{ClusterChange, OperationKinds},
-    verdict::{Budget, CheckInput, CheckResult, Checker, Verdict, VerdictFile, Witness},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict, VerdictFile, Witness},
 };
 use serde::Deserialize;
 
@@ -133,6 +139,7 @@ impl Checker for ApiChecker {
             );
         }
         add_routes(&mut result, &calls);
+        add_deferrals(&mut result, &calls);
         if !failures.is_empty() {
             add_failures(&mut result, failures);
         } else if let Some(why) = doubt {
@@ -194,6 +201,23 @@ fn losses_ns(input: &CheckInput<'_>, changes: &[ChangeRequest<'_>]) -> Vec<(u64,
         .map(|change| (change.start_ns, change.end_ns))
         .chain(wipes)
         .collect()
+}
+
+/// The client has already waited as asked, and followed each redirect that it may follow.
+fn add_deferrals(result: &mut CheckResult, calls: &Calls<'_>) {
+    let exchanges = calls.values().flat_map(|ended| ended.exchanges());
+    let deferred: Vec<_> = exchanges
+        .filter(|(_, _, answer)| answer.is_deferral())
+        .collect();
+    if let Some((request, members, answer)) = deferred.first() {
+        let text = format!(
+            "{} only said to ask later or elsewhere, and could not be compared. The first was for {} through {}: {answer}.",
+            words::plural(deferred.len(), "answer", "answers"),
+            request.label(),
+            members.join(", "),
+        );
+        result.note("requests-deferred", Severity::Warning, text);
+    }
 }
 
 fn add_routes(result: &mut CheckResult, calls: &Calls<'_>) {

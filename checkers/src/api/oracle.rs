@@ -7,6 +7,8 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use super::{
     call::{Answer, Likeness, Presence, Query, Read, Reading},
     fields::{Fields, is_generated, matches_any},
+    items::combined_differently,
+    moving::{are_numbers, has_ticked},
 };
 
 /// Stands for a field if one answer is a success and the other a refusal.
@@ -83,35 +85,10 @@ pub struct Comparison<'a> {
     pub reading: &'a Reading,
     /// The readings that [`Read::like`] names.
     pub earlier: Vec<&'a Reading>,
-    /// The fields that [move by themselves](moving_fields).
+    /// The fields that [move by themselves](super::moving::moving_fields).
     pub moving: &'a BTreeSet<String>,
     /// Whether the members could certainly serve. Otherwise no refusal counts but "not found".
     pub is_calm: bool,
-}
-
-/// The fields with a number or a time that a member has changed between two attempts of one read.
-pub fn moving_fields(one: &Reading, next: &Reading) -> BTreeSet<String> {
-    let is_measure = |text: &String| {
-        text.starts_with(|it: char| it.is_ascii_digit())
-            && text
-                .chars()
-                .all(|it| it.is_ascii_digit() || "-:.+TZ".contains(it))
-    };
-    let mut moving = BTreeSet::new();
-    for query in 0..one.0.len() {
-        for member in one.members() {
-            let fields =
-                |reading: &Reading| reading.answer(query, member)?.content().map(Fields::of);
-            let Some((old, new)) = fields(one).zip(fields(next)) else {
-                continue;
-            };
-            moving.extend(old.differences(&new).into_iter().filter(|name| {
-                old.values(name).len() == new.values(name).len()
-                    && new.values(name).iter().all(is_measure)
-            }));
-        }
-    }
-    moving
 }
 
 impl Comparison<'_> {
@@ -124,7 +101,8 @@ impl Comparison<'_> {
     }
 
     fn counts(&self, answer: &Answer) -> bool {
-        answer.is_success() || answer.is_not_found() || (self.is_calm && answer.is_refusal())
+        let is_real_refusal = answer.is_refusal() && !answer.is_deferral();
+        answer.is_success() || answer.is_not_found() || (self.is_calm && is_real_refusal)
     }
 
     fn answers(&self, query: usize) -> impl Iterator<Item = &Answer> {
@@ -160,10 +138,13 @@ impl Comparison<'_> {
         let asked = &self.read.queries[query];
         let mut answers = self.answers(query);
         let first = answers.next()?;
-        let mut fields = BTreeSet::from_iter(
-            answers.flat_map(|other| self.differences(asked, first, other, false)),
-        );
-        fields.retain(|name| name == OUTCOME || !matches_any(&asked.local, name));
+        let fields: BTreeSet<String> = answers
+            .flat_map(|other| {
+                self.differences(asked, [first, other], |name, _, _| {
+                    matches_any(&asked.local, name)
+                })
+            })
+            .collect();
         let anomaly = Anomaly::AnswersDiffer;
         (!fields.is_empty()).then_some(Breach {
             anomaly,
@@ -194,7 +175,6 @@ impl Comparison<'_> {
             Likeness::Overlapped => Anomaly::NoOrder,
             Likeness::SetBack => Anomaly::SettingSticks,
         };
-        let is_made_anew = likeness == Likeness::Overlapped;
         self.read
             .queries
             .iter()
@@ -206,7 +186,9 @@ impl Comparison<'_> {
                         .answer(query, member)
                         .zip(self.reading.answer(query, member))
                     {
-                        fields.extend(self.differences(asked, old, new, is_made_anew));
+                        fields.extend(self.differences(asked, [old, new], |_, old, new| {
+                            may_change(likeness, old, new)
+                        }));
                     }
                 }
                 (!fields.is_empty()).then_some(Breach {
@@ -217,30 +199,48 @@ impl Comparison<'_> {
             })
     }
 
+    /// The fields in which two answers differ. `is_excused` gets the name of a field, and its values in both answers.
+    ///
     /// The texts of two refusals are not compared: a member that passes a request on adds its own words.
     fn differences(
         &self,
         asked: &Query,
-        one: &Answer,
-        other: &Answer,
-        is_made_anew: bool,
+        [one, other]: [&Answer; 2],
+        is_excused: impl Fn(&str, &[String], &[String]) -> bool,
     ) -> BTreeSet<String> {
         if one == other || !self.counts(one) || !self.counts(other) {
             return BTreeSet::new();
         }
         let (one, other) = match (one.content(), other.content()) {
-            (Some(one), Some(other)) => (Fields::of(one), Fields::of(other)),
+            (Some(one), Some(other)) => (one, other),
             (None, None) => return BTreeSet::new(),
             _ => return BTreeSet::from([OUTCOME.to_owned()]),
         };
-        let is_renewed = |name: &str| {
-            let mut values = one.values(name).iter().chain(other.values(name));
-            is_made_anew && values.all(|value| is_generated(value))
-        };
-        let mut names = one.differences(&other);
-        names.retain(|name| {
-            !matches_any(&asked.varies, name) && !self.moving.contains(name) && !is_renewed(name)
+        let (of_one, of_other) = (Fields::of(one), Fields::of(other));
+        let mut compared: BTreeSet<String> =
+            of_one.0.keys().chain(of_other.0.keys()).cloned().collect();
+        compared.retain(|name| {
+            !matches_any(&asked.varies, name)
+                && !self.moving.contains(name)
+                && !is_excused(name, of_one.values(name), of_other.values(name))
         });
-        names
+        let differing = &of_one.differences(&of_other) & &compared;
+        if differing.is_empty() {
+            combined_differently(one, other, &compared)
+        } else {
+            differing
+        }
     }
+}
+
+/// Whether a correct product may change a field from `old` to `new` between two reads that must be alike.
+fn may_change(likeness: Likeness, old: &[String], new: &[String]) -> bool {
+    let may_change_here = match likeness {
+        // No request lies between the two reads, so the product has changed the number by itself.
+        Likeness::Repeated => old != new && are_numbers(old, new),
+        // The object was made anew.
+        Likeness::Overlapped => old.iter().chain(new).all(|value| is_generated(value)),
+        Likeness::Refused | Likeness::WrittenBack | Likeness::SetBack => false,
+    };
+    may_change_here || (old != new && has_ticked(old, new))
 }

@@ -12,6 +12,7 @@ mod coroutine;
 mod description;
 mod model;
 pub mod notes;
+mod path;
 mod selection;
 mod session;
 mod source;
@@ -38,7 +39,7 @@ use harness_lab::{Node, patience::scaled};
 use serde_json::json;
 
 use self::{
-    client::{ApiClient, CALL_LIMIT},
+    client::{ApiClient, CALL_LIMIT, Members},
     coroutine::Coroutine,
     model::{Model, Role},
     selection::Selection,
@@ -263,8 +264,10 @@ impl ApiWorkload {
         node: &Node,
         path: &str,
     ) -> Result<Model, String> {
-        let sent = client.exchange(node, &client::get(path), CALL_LIMIT).await;
-        let (status, body) = sent.map_err(|answer| answer.to_string())?;
+        let (caller, request) = (client.caller(), client::get(path));
+        let sent = caller.fetch(node.name.as_str(), &request, CALL_LIMIT).await;
+        let response = sent.map_err(|answer| answer.to_string())?.response;
+        let (status, body) = (response.status(), response.into_body());
         if !status.is_success() {
             return Err(format!(
                 "the answer is {status}; correct the description, port and headers of the API"

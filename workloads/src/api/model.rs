@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `GET` or `HEAD` | read |
 //! | `POST /things`, if some route has `/things/{}` | create |
+//! | `PUT /things/{}`, if there is no such `POST`, and a `GET` and a `DELETE` have its path | create, and change |
 //! | `POST /things/{}` | rename |
 //! | `DELETE /things/{}` | delete |
 //! | any other write, also below `/things/{}` | change |
@@ -18,6 +19,7 @@ use regex_lite::Regex;
 use super::{
     description::{DescribedRoute, Field, Shape, is_path},
     notes::{ApiNotes, RouteNotes, SequenceStep, matches_route, without_names},
+    variant::NAME,
 };
 
 pub const CLUSTER: &str = "";
@@ -101,6 +103,28 @@ impl Route {
         self.form == self.kind
     }
 
+    /// This `PUT` as the create of an object whose name is in its path.
+    fn as_create(&self) -> Option<Self> {
+        let (name, outer) = self.slots.split_last()?;
+        let mut plain = self.notes.tries.first().cloned().unwrap_or_default();
+        plain.r#as = "to create".to_owned();
+        plain.parameters.insert(name.clone(), NAME.into());
+        Some(Self {
+            name: self.name.clone(),
+            described: self.described.clone(),
+            notes: RouteNotes {
+                tries: vec![plain],
+                id: Some(NAME.to_owned()),
+                ..self.notes.clone()
+            },
+            role: Role::Create,
+            verb: "POST".to_owned(),
+            form: self.form.strip_suffix("/{}")?.to_owned(),
+            slots: outer.to_vec(),
+            kind: self.kind.clone(),
+        })
+    }
+
     /// The kind of the object that its path names.
     pub fn owner(&self) -> &str {
         owner(&self.form)
@@ -126,6 +150,8 @@ pub struct Model {
     pub crash_points: Option<Regex>,
     /// Empty without a description.
     pub all_routes: Vec<Arc<Route>>,
+    /// A second role of some of `all_routes`.
+    creates_by_put: Vec<Arc<Route>>,
 }
 
 impl Model {
@@ -157,6 +183,7 @@ impl Model {
             crash_points: crash_points
                 .map_err(|error| format!("crash-points: {error}; write a regular expression"))?,
             notes,
+            creates_by_put: creates_by_put(&routes),
             all_routes: routes.into_iter().map(Arc::new).collect(),
         })
     }
@@ -181,6 +208,7 @@ impl Model {
 
     pub fn of_kind(&self, kind: &str, role: Role) -> Vec<Arc<Route>> {
         self.routes()
+            .chain(&self.creates_by_put)
             .filter(|route| route.kind == kind && route.role == role)
             .cloned()
             .collect()
@@ -230,7 +258,8 @@ impl Model {
 
     /// The kind that `$word` stands for: the one with the shortest path that ends so, with dashes for its slashes.
     pub fn kind_called(&self, word: &str) -> Option<String> {
-        let creates = self.routes().filter(|route| route.role == Role::Create);
+        let routes = self.routes().chain(&self.creates_by_put);
+        let creates = routes.filter(|route| route.role == Role::Create);
         let called = creates.filter(|route| {
             route
                 .form
@@ -242,6 +271,22 @@ impl Model {
             .map(|route| route.kind.clone())
             .min_by_key(String::len)
     }
+}
+
+/// A kind whose notes allow writes to existing objects is one that the harness is not meant to create.
+fn creates_by_put(routes: &[Route]) -> Vec<Arc<Route>> {
+    let is_sent = |route: &Route, verb: &str| {
+        route.verb == verb && route.is_on_object() && route.notes.leave_out.is_none()
+    };
+    let creates = |put: &&Route| {
+        let of_kind = || routes.iter().filter(|route| route.kind == put.kind);
+        is_sent(put, "PUT")
+            && of_kind().any(|route| is_sent(route, "GET"))
+            && of_kind().any(|route| is_sent(route, "DELETE"))
+            && of_kind().all(|route| route.role != Role::Create && !route.notes.existing)
+    };
+    let puts = routes.iter().filter(creates);
+    puts.filter_map(Route::as_create).map(Arc::new).collect()
 }
 
 fn validate(notes: &ApiNotes) -> Result<(), String> {

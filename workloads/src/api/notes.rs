@@ -99,7 +99,7 @@ pub struct RouteNotes {
     pub varies: Vec<String>,
     /// Further routes to read after this write.
     pub watch: Vec<String>,
-    /// Of a create: the field of the answer with the new object's id, or a text with values. The default is `$name`.
+    /// Of a create: the field of the answer with the new object's id, or a text with values. By default, the harness finds it.
     pub id: Option<String>,
     /// Of a create: a body that is first sent once for each member, with the `member-parameter`.
     pub first_on_each: Option<Value>,

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use harness_lab::{Address, Node, TransportError};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::{Method, Request, StatusCode, body::Bytes, client::conn::http1};
+use hyper::{Method, Request, Response, StatusCode, body::Bytes, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -46,7 +46,8 @@ pub async fn send(
     spec: HttpRequest<'_>,
     timeout: Duration,
 ) -> Result<(StatusCode, Bytes), HttpError> {
-    send_with_headers(node, address, spec, &Headers::new(), timeout).await
+    let response = send_with_headers(node, address, spec, &Headers::new(), timeout).await?;
+    Ok((response.status(), response.into_body()))
 }
 
 /// Further headers of a request, by their names.
@@ -58,7 +59,7 @@ pub(crate) async fn send_with_headers(
     spec: HttpRequest<'_>,
     headers: &Headers,
     timeout: Duration,
-) -> Result<(StatusCode, Bytes), HttpError> {
+) -> Result<Response<Bytes>, HttpError> {
     let sent = async {
         let stream = node.transport.connect(address, timeout).await;
         exchange(stream.map_err(HttpError::Connect)?, spec, headers).await
@@ -83,7 +84,7 @@ pub(super) async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     spec: HttpRequest<'_>,
     headers: &Headers,
-) -> Result<(StatusCode, Bytes), HttpError> {
+) -> Result<Response<Bytes>, HttpError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(cut)?;
     let _driver = Driver(tokio::spawn(connection));
     if let Some(path) = spec.precondition {
@@ -93,9 +94,9 @@ pub(super) async fn exchange(
             body: &[],
             ..spec
         };
-        let (status, body) = request(&mut sender, first, headers, "keep-alive").await?;
-        if !status.is_success() {
-            return Ok((status, body));
+        let response = request(&mut sender, first, headers, "keep-alive").await?;
+        if !response.status().is_success() {
+            return Ok(response);
         }
     }
     request(&mut sender, spec, headers, "close").await
@@ -106,7 +107,7 @@ async fn request(
     spec: HttpRequest<'_>,
     headers: &Headers,
     connection: &str,
-) -> Result<(StatusCode, Bytes), HttpError> {
+) -> Result<Response<Bytes>, HttpError> {
     let request = headers
         .iter()
         .fold(Request::builder(), |request, (name, value)| {
@@ -120,13 +121,13 @@ async fn request(
         .map_err(cut)?;
     sender.ready().await.map_err(cut)?;
     let response = sender.send_request(request).await.map_err(cut)?;
-    let status = response.status();
-    let body = Limited::new(response.into_body(), spec.answer_limit_bytes)
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, spec.answer_limit_bytes)
         .collect()
         .await
         .map_err(cut)?
         .to_bytes();
-    Ok((status, body))
+    Ok(Response::from_parts(head, body))
 }
 
 pub(super) fn cut(error: impl std::fmt::Display) -> HttpError {

@@ -33,7 +33,8 @@ impl Session<'_> {
     pub(super) fn doubt(&mut self, draft: &Draft, object: &Object, sent: &Sent) {
         let is_own = object.kind != CLUSTER && !self.is_foreign(&object.kind);
         let has_begun = !matches!(sent.answer, Answer::NotSent(_));
-        if has_begun && (draft.renames() || matches!(draft.route.role, Role::Create | Role::Delete))
+        if has_begun
+            && (self.renames(draft) || matches!(draft.route.role, Role::Create | Role::Delete))
         {
             self.memory.claims.remove(object);
         }
@@ -214,9 +215,13 @@ impl Session<'_> {
         };
         let (created, unharmed) = self.create(&create, &parent).await?;
         let mut unharmed = unharmed?;
+        if draft.route.role == Role::Create && self.memory.assigned_kinds.contains(&object.kind) {
+            // The product has chosen the id of whatever the interrupted create has left.
+            return self.discard(unharmed).await.then_some(());
+        }
 
         let renamed = object.renamed(draft.name());
-        if draft.renames() && self.exists(&renamed).await? {
+        if self.renames(&draft) && self.exists(&renamed).await? {
             self.claim(
                 vec![(std::mem::replace(&mut object, renamed), Presence::Gone)],
                 interrupted,
@@ -229,7 +234,8 @@ impl Session<'_> {
             )
             .await;
             // Any other request may be one that cannot be made twice, such as a move to where the object now is.
-            if self.exists(&object).await? && (draft.renames() || draft.route.role == Role::Change)
+            if self.exists(&object).await?
+                && (self.renames(&draft) || draft.route.role == Role::Change)
             {
                 let twin = Draft {
                     number: self.next_number(),

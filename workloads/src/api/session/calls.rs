@@ -3,8 +3,13 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use harness_checkers::api::{
-    call::{Acknowledgement, Action, Answer, Call, Likeness, Query, Read, Reading, Write},
-    oracle::{Comparison, moving_fields},
+    call::{
+        Acknowledgement, Action, Answer, Call, Job, Likeness, Query, Read, Reading, Receipt,
+        Request, WithReceipt, Write,
+    },
+    fields::Fields,
+    moving::{is_time, moving_fields},
+    oracle::{Anomaly, Breach, Comparison},
 };
 use harness_core::{generator::OpSpec, history::Outcome, length};
 use serde::Deserialize;
@@ -14,6 +19,10 @@ use crate::client::Completion;
 
 const FIRST_PAUSE_MS: u64 = 100;
 const LONGEST_PAUSE_MS: u64 = 1_000;
+/// How long a write may take to show if the product has accepted it, and has not said when it ends.
+const UNOBSERVED_LAG: Duration = Duration::from_secs(30);
+/// How long a time in which the members differ is watched. The time of a heartbeat changes meanwhile, and is then excused.
+const SLOWEST_HEARTBEAT: Duration = Duration::from_secs(12);
 
 /// A read that has ended.
 #[derive(Clone)]
@@ -28,6 +37,8 @@ pub(super) struct Seen {
 pub(super) struct Sent {
     pub number: u64,
     pub answer: Answer,
+    pub receipt: Receipt,
+    /// It is 0 for a failed write, and for one of two at once.
     pub took_ms: u64,
 }
 
@@ -70,20 +81,58 @@ impl Session<'_> {
     }
 
     pub(super) async fn send(&mut self, write: Write) -> Sent {
-        let (number, label) = (self.next_number(), write.request.label());
-        let (answer, took_ms) = match self.call(number, Action::Write(write)).await {
+        let (number, request) = (self.next_number(), write.request.clone());
+        let without_receipt = |outcome, error| (Answer::of_error(outcome, error).into(), 0);
+        let (answer, took_ms) = match &self.call(number, Action::Write(write)).await {
             Completion::Ok(value) => {
-                self.memory.proven.insert(label);
-                let acknowledged = Acknowledgement::deserialize(value).unwrap_or_default();
-                (Answer::Success(acknowledged.content), acknowledged.took_ms)
+                let WithReceipt { end, receipt } =
+                    WithReceipt::<Acknowledgement>::deserialize(value).unwrap_or_default();
+                let (took_ms, end) = (end.took_ms, Answer::Success(end.content));
+                (WithReceipt { end, receipt }, took_ms)
             }
-            Completion::Fail(error) => (Answer::of_error(Outcome::Fail, &error), 0),
-            Completion::Info(error) => (Answer::of_error(Outcome::Info, &error), 0),
+            Completion::Fail(error) => without_receipt(Outcome::Fail, error),
+            Completion::Info(error) => without_receipt(Outcome::Info, error),
         };
         Sent {
-            number,
-            answer,
             took_ms,
+            ..self.record_end(number, &request, answer)
+        }
+    }
+
+    /// The second write starts `delay_ms` after the first. `None` if the call has no answers.
+    pub(super) async fn send_both(
+        &mut self,
+        writes: [Write; 2],
+        delay_ms: u64,
+    ) -> Option<[Sent; 2]> {
+        let number = self.next_number();
+        let action = Action::Overlap {
+            writes: writes.clone().into(),
+            delay_ms,
+        };
+        let Completion::Ok(value) = self.call(number, action).await else {
+            return None;
+        };
+        let [first, second] = <[WithReceipt<Answer>; 2]>::deserialize(value).ok()?;
+        Some([
+            self.record_end(number, &writes[0].request, first),
+            self.record_end(number, &writes[1].request, second),
+        ])
+    }
+
+    fn record_end(&mut self, number: u64, request: &Request, answer: WithReceipt<Answer>) -> Sent {
+        if answer.end.is_success() {
+            self.memory.proven.insert(request.label());
+        }
+        if answer.receipt.job == Some(Job::Unobserved) {
+            self.memory.unobserved_routes.insert(request.route.clone());
+            self.last_unobserved = Some(number);
+        }
+        Sent {
+            number,
+            answer: answer.end,
+            receipt: answer.receipt,
+            took_ms: 0,
         }
     }
 
@@ -121,6 +170,22 @@ impl Session<'_> {
         self.read_until_right(read, earlier).await
     }
 
+    /// How long a read with this breach is repeated.
+    fn patience_with(&self, breach: &Breach, read: &Read, reading: &Reading) -> Duration {
+        let fields = reading
+            .content(breach.query)
+            .map(Fields::of)
+            .unwrap_or_default();
+        let has_time = |name: &String| fields.values(name).iter().any(|value| is_time(value));
+        if read.cause.is_some() && read.cause == self.last_unobserved {
+            self.patience.max(UNOBSERVED_LAG)
+        } else if breach.anomaly == Anomaly::AnswersDiffer && breach.fields.iter().all(has_time) {
+            self.patience.max(SLOWEST_HEARTBEAT)
+        } else {
+            self.patience
+        }
+    }
+
     async fn read_until_right(&mut self, mut read: Read, earlier: &[&Seen]) -> Seen {
         let number = self.next_number();
         let (mut reading, mut moving, mut waited_ms) = (Reading::default(), BTreeSet::new(), 0);
@@ -138,9 +203,11 @@ impl Session<'_> {
                 moving: &moving,
                 is_calm: true,
             };
-            if comparison.breach().is_none()
-                || waited_ms >= length::ms(self.patience).max(FIRST_PAUSE_MS)
-            {
+            let Some(breach) = comparison.breach() else {
+                break;
+            };
+            let patience = self.patience_with(&breach, &read, &reading);
+            if waited_ms >= length::ms(patience).max(FIRST_PAUSE_MS) {
                 break;
             }
             read.pause_ms = (waited_ms + FIRST_PAUSE_MS).min(LONGEST_PAUSE_MS);

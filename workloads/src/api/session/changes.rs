@@ -234,13 +234,8 @@ impl Session<'_> {
             return None;
         }
         let object = self.create(&draft, parent).await?.1?;
-        if draft
-            .route
-            .notes
-            .id
-            .as_ref()
-            .is_none_or(|id| id.contains('$'))
-        {
+        let id = draft.route.notes.id.as_ref();
+        if id.map_or_else(|| self.names_objects(&draft.route), |id| id.contains('$')) {
             let queries = Vec::from_iter(self.query_of(&object).await);
             let before = self.look(&queries).await;
             draft.via += 1;

@@ -1,4 +1,4 @@
-//! Without a description: follows the links in the answers, and writes what the notes' lists name back as it is.
+//! Without a description: follows the links in the answers, and writes a linked object back as it is if the notes allow that.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,7 +7,7 @@ use harness_checkers::api::{
     fields::Fields,
 };
 
-use super::{Session, calls::after};
+use super::{Session, calls::after, ids::is_usable_id, remarks::NOT_OWN};
 use crate::api::{client::get, description::is_path};
 
 const MAX_LINKS: usize = 500;
@@ -44,9 +44,9 @@ impl Session<'_> {
                     .trim_end_matches('/')
             );
             for link in fields.0.into_values().flatten() {
-                let is_below = link
-                    .strip_prefix(&prefix)
-                    .is_some_and(|rest| !rest.contains('/'));
+                let is_below = link.strip_prefix(&prefix).is_some_and(|rest| {
+                    !rest.contains('/') && rest.split('?').next().is_some_and(is_usable_id)
+                });
                 if is_below && is_path(&link) && seen.len() < MAX_LINKS && seen.insert(link.clone())
                 {
                     waiting.push_back((link, format!("{}/{{name}}", form.trim_end_matches('/'))));
@@ -59,8 +59,12 @@ impl Session<'_> {
     }
 
     async fn write_back(&mut self, query: Query, route: String) {
-        if self.model.notes.of_route(&route).leave_out.is_some() {
+        let notes = self.model.notes.of_route(&route);
+        if notes.leave_out.is_some() {
             return;
+        }
+        if !notes.existing {
+            return self.explain(&route, NOT_OWN).await;
         }
         let (queries, mut control) = (vec![query], None);
         for via in (self.members)() {

@@ -10,17 +10,22 @@
 //! | `calls` | one read or write |
 //! | `requests` | inserts objects, members and new names into a variant |
 //! | `objects` | one create, change, rename or delete, with the reads around it |
-//! | `reads`, `changes`, `settings`, `sequences`, `overlaps` | the stages |
+//! | `ids` | the id of a new or listed object |
+//! | `reads`, `changes`, `settings`, `sequences`, `overlaps` with `neighbours` | the stages |
 //! | `links` | what is left of them without a description |
 //! | `audit` | after the heal |
+//! | `remarks` | what the map of the routes says about those that are left out |
 
 mod audit;
 mod calls;
 mod changes;
+mod ids;
 mod links;
+mod neighbours;
 mod objects;
 mod overlaps;
 mod reads;
+mod remarks;
 mod requests;
 mod sequences;
 mod settings;
@@ -32,20 +37,15 @@ use std::{
     time::Duration,
 };
 
-use harness_checkers::api::call::{Action, Origin, Presence, Request};
+use harness_checkers::api::call::{Origin, Presence, Request};
 use harness_core::seed::Seed;
 use rand::seq::SliceRandom;
 
 use self::{audit::Doubt, calls::Seen, objects::Object};
-use super::{
-    Performer,
-    model::{Model, Role},
-    selection::Selection,
-};
+use super::{Performer, model::Model, selection::Selection};
 use crate::systems::certificate::KeyPair;
 
 const USUAL_LAG: Duration = Duration::from_secs(1);
-const READS_ONLY: &str = "the harness has not made these machines; add --api-writes";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
@@ -124,6 +124,12 @@ pub struct Memory {
     proven: BTreeSet<String>,
     /// A request that takes back what is in force, by what it is about.
     undo: BTreeMap<String, Request>,
+    /// The kinds whose ids the product has been seen to choose, although the notes do not say so.
+    assigned_kinds: BTreeSet<String>,
+    /// The routes that have accepted a write without saying when it ends.
+    unobserved_routes: BTreeSet<String>,
+    /// The routes that have got a remark since the start of the run.
+    explained_routes: BTreeSet<String>,
     has_presets: bool,
     /// The key is the number of the draft that the certificate was made for.
     certificates: BTreeMap<u64, KeyPair>,
@@ -143,6 +149,9 @@ impl Memory {
             doubts: Vec::new(),
             proven: BTreeSet::new(),
             undo: BTreeMap::new(),
+            assigned_kinds: BTreeSet::new(),
+            unobserved_routes: BTreeSet::new(),
+            explained_routes: BTreeSet::new(),
             has_presets: false,
             certificates: BTreeMap::new(),
         }
@@ -159,6 +168,8 @@ pub struct Session<'a> {
     patience: Duration,
     /// The last read, unless a write has followed it.
     last_seen: Option<Seen>,
+    /// The number of the last write that was accepted without a known end.
+    last_unobserved: Option<u64>,
     /// The objects that the present sequence has made, the newest last. They stand in for the lasting ones.
     of_sequence: Vec<Object>,
 }
@@ -177,6 +188,7 @@ impl<'a> Session<'a> {
             members,
             origin: Origin::default(),
             last_seen: None,
+            last_unobserved: None,
             of_sequence: Vec::new(),
         }
     }
@@ -192,21 +204,6 @@ impl<'a> Session<'a> {
             Task::Undo => self.undo().await,
             Task::Audit => self.audit().await,
         }
-    }
-
-    async fn describe(&mut self) {
-        let mut routes = BTreeMap::new();
-        for route in &self.model.all_routes {
-            let is_forbidden = route.role != Role::Read && !self.memory.may_write;
-            let why = route
-                .notes
-                .leave_out
-                .clone()
-                .or_else(|| is_forbidden.then(|| READS_ONLY.to_owned()));
-            routes.insert(route.name.clone(), why);
-        }
-        let number = self.next_number();
-        self.call(number, Action::Describe(routes)).await;
     }
 
     async fn rounds(&mut self, seed: Seed) {

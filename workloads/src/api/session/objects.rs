@@ -1,8 +1,7 @@
 //! One create, change, rename or delete, with the reads that show whether it did what its answer says.
 
 use futures_util::future::BoxFuture;
-use harness_checkers::api::call::{Answer, Control, Likeness, Presence, Query, Read, Write};
-use harness_config::options::unquoted;
+use harness_checkers::api::call::{Control, Likeness, Presence, Query, Read, Write};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -12,8 +11,7 @@ use super::{
 };
 use crate::api::{
     model::{self, CLUSTER, Role},
-    notes::field,
-    variant::{NAME, Variant},
+    variant::Variant,
 };
 
 /// Ends the label of a request that only removes what has served.
@@ -64,7 +62,8 @@ fn fields_with(body: &Value, text: &str) -> Option<Value> {
     Some(Map::from_iter(found).into())
 }
 
-fn written(write: &Write, draft: &Draft) -> Value {
+/// The fields that a read must show after this write.
+pub(super) fn written(write: &Write, draft: &Draft) -> Value {
     let body = write.request.body.as_ref();
     body.and_then(|body| fields_with(body, &draft.text()))
         .unwrap_or_default()
@@ -157,7 +156,7 @@ impl Session<'_> {
             Some(failed) => failed,
             None => self.send(write).await,
         };
-        let Some(object) = self.object_of(draft, parent, &sent.answer).await else {
+        let Some(object) = self.object_of(draft, parent, &sent).await else {
             return Some((sent, None));
         };
         if !sent.answer.is_success() {
@@ -205,22 +204,6 @@ impl Session<'_> {
             }
         }
         None
-    }
-
-    /// The object that a create is about. `None` if the product chooses its id, and has not said it.
-    async fn object_of(
-        &mut self,
-        draft: &Draft,
-        parent: &Object,
-        answer: &Answer,
-    ) -> Option<Object> {
-        let id = match draft.route.notes.id.as_deref().unwrap_or(NAME) {
-            template if template.contains('$') => {
-                self.filled(&json!(template), draft, parent).await?
-            }
-            name => field(answer.content()?, name).clone(),
-        };
-        (!id.is_null()).then(|| parent.child(&draft.route.kind, unquoted(&id)))
     }
 
     /// Notes what an acknowledged write has made of these objects, and reads them.
@@ -294,7 +277,7 @@ impl Session<'_> {
         } else if route.role == Role::Delete {
             self.claim(vec![(object.clone(), Presence::Gone)], sent.number)
                 .await;
-        } else if draft.renames() {
+        } else if self.renames(draft) {
             let old = std::mem::replace(object, object.renamed(draft.name()));
             let claims = vec![
                 (old, Presence::Gone),
@@ -353,12 +336,5 @@ impl Session<'_> {
             }
         }
         false
-    }
-}
-
-impl Draft {
-    /// A `POST` to an object may also do something else, such as move it.
-    pub(super) fn renames(&self) -> bool {
-        self.route.role == Role::Rename && self.variant.has_name()
     }
 }

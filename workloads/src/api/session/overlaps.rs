@@ -1,10 +1,11 @@
-//! The stage `overlaps`: two writes to one object, through two members, in each order and then at once.
+//! The first part of the stage `overlaps`: two writes to one object, through two members, in each order and then at once.
 //!
 //! The object is made anew under the same name for each order, so the ends can be compared field by field. At once, they
 //! must end as one of the orders does, or as the orders do without a write that was refused.
 
-use harness_checkers::api::call::{Action, Answer, Likeness, Query, Write};
-use serde::Deserialize;
+use std::sync::Arc;
+
+use harness_checkers::api::call::{Likeness, Query, Write};
 
 use super::{
     Session,
@@ -12,10 +13,10 @@ use super::{
     objects::Object,
     requests::Draft,
 };
-use crate::{api::model::Role, client::Completion};
+use crate::api::model::{Role, Route};
 
 /// The turns of the two members. With three members, neither has the object.
-const VIAS: [usize; 2] = [0, 2];
+pub(super) const VIAS: [usize; 2] = [0, 2];
 /// The second write starts at evenly spaced moments of the first. A longer write has more steps, and gets more moments.
 const MOMENT_MS: u64 = 250;
 const MAX_MOMENTS: u64 = 6;
@@ -24,6 +25,8 @@ const MAX_MOMENTS: u64 = 6;
 struct Pair {
     drafts: [Draft; 2],
     object: Object,
+    /// The object under the name that each rename gives it.
+    renamed: Vec<Object>,
     /// What makes the object. `None` for one that was there, and for two creates.
     create: Option<Draft>,
     queries: Vec<Query>,
@@ -38,13 +41,28 @@ struct Order {
 
 impl Session<'_> {
     pub(super) async fn overlap_kind(&mut self, kind: &str) {
+        // The first object of a kind shows who chooses its ids.
+        self.lasting(kind, false).await;
         for drafts in self.pairs_of(kind) {
-            if let Some(pair) = self.pair(kind, drafts).await
+            if drafts.iter().all(|draft| self.has_known_end(draft))
+                && let Some(pair) = self.pair(kind, drafts).await
                 && self.overlap(&pair).await.is_none()
             {
                 self.reset(&pair).await;
             }
         }
+        self.overlap_neighbours(kind).await;
+    }
+
+    /// Writes that take effect at an unknown time cannot be put in an order.
+    fn has_known_end(&self, draft: &Draft) -> bool {
+        !self.memory.unobserved_routes.contains(&draft.route.name)
+    }
+
+    /// The first route with this role, if it is about an object as a whole.
+    pub(super) fn plain_route(&self, kind: &str, role: Role) -> Option<Arc<Route>> {
+        let route = self.model.first(kind, role);
+        route.filter(|route| role == Role::Create || route.is_on_object())
     }
 
     fn pairs_of(&mut self, kind: &str) -> Vec<[Draft; 2]> {
@@ -54,7 +72,7 @@ impl Session<'_> {
         if self
             .model
             .first(kind, Create)
-            .is_some_and(|create| create.notes.id.is_none())
+            .is_some_and(|create| self.names_objects(&create))
         {
             for roles in [
                 [Create, Create],
@@ -64,11 +82,7 @@ impl Session<'_> {
                 [Rename, Rename],
                 [Rename, Delete],
             ] {
-                let routes = roles.map(|role| {
-                    self.model
-                        .first(kind, role)
-                        .filter(|it| role == Create || it.is_on_object())
-                });
+                let routes = roles.map(|role| self.plain_route(kind, role));
                 if let [Some(one), Some(other)] = routes {
                     pairs.push([
                         self.plain_draft(&one, VIAS[0]),
@@ -102,6 +116,7 @@ impl Session<'_> {
             return Some(Pair {
                 drafts,
                 object,
+                renamed: Vec::new(),
                 create,
                 queries,
             });
@@ -109,17 +124,20 @@ impl Session<'_> {
         if let Some(route) = self
             .model
             .first(kind, Role::Create)
-            .filter(|it| it.notes.id.is_none())
+            .filter(|create| self.names_objects(create))
         {
             object = object.renamed(create.insert(self.plain_draft(&route, 0)).name());
         }
         let mut queries = self.watched(&drafts[0], &object).await;
-        for draft in drafts.iter().filter(|draft| draft.renames()) {
-            queries.extend(self.query_of(&object.renamed(draft.name())).await);
+        let renames = drafts.iter().filter(|draft| self.renames(draft));
+        let renamed: Vec<Object> = renames.map(|draft| object.renamed(draft.name())).collect();
+        for object in &renamed {
+            queries.extend(self.query_of(object).await);
         }
         Some(Pair {
             drafts,
             object,
+            renamed,
             create,
             queries,
         })
@@ -178,7 +196,14 @@ impl Session<'_> {
         let (_, writes) = self.begin(pair).await?;
         let sent = self.send(writes[first].clone()).await;
         let after_first = self.look(&pair.queries).await;
-        self.send(writes[second].clone()).await;
+        let second_sent = self.send(writes[second].clone()).await;
+        if [&sent, &second_sent]
+            .iter()
+            .any(|sent| sent.answer.is_deferral())
+            || !pair.drafts.iter().all(|draft| self.has_known_end(draft))
+        {
+            return None;
+        }
         let after_both = self.look(&pair.queries).await;
         self.reset(pair).await?;
         Some(Order {
@@ -196,21 +221,10 @@ impl Session<'_> {
         let took_ms = orders[0].first_took_ms;
         let moments = (took_ms / MOMENT_MS).clamp(2, MAX_MOMENTS);
         for delay_ms in (0..moments).map(|moment| took_ms * moment / moments) {
-            let ((start, writes), number) = (self.begin(pair).await?, self.next_number());
-            let Completion::Ok(value) = self
-                .call(
-                    number,
-                    Action::Overlap {
-                        writes: writes.into(),
-                        delay_ms,
-                    },
-                )
-                .await
-            else {
-                return None;
-            };
-            let answers = <[Answer; 2]>::deserialize(value).ok()?;
-            let [first_failed, second_failed] = answers.map(|answer| !answer.is_success());
+            let (start, writes) = self.begin(pair).await?;
+            let sent = self.send_both(writes, delay_ms).await?;
+            let number = sent[0].number;
+            let [first_failed, second_failed] = sent.map(|sent| !sent.answer.is_success());
             let mut ends = vec![&orders[0].after_both, &orders[1].after_both];
             ends.extend(second_failed.then_some(&orders[0].after_first));
             ends.extend(first_failed.then_some(&orders[1].after_first));
@@ -230,10 +244,6 @@ impl Session<'_> {
 impl Pair {
     /// The object under each name that it may have.
     fn objects(&self) -> Vec<Object> {
-        let renames = self.drafts.iter().filter(|draft| draft.renames());
-        renames
-            .map(|draft| self.object.renamed(draft.name()))
-            .chain([self.object.clone()])
-            .collect()
+        self.renamed.iter().chain([&self.object]).cloned().collect()
     }
 }

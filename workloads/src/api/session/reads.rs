@@ -3,18 +3,8 @@
 use harness_checkers::api::call::{Likeness, Query, Read};
 use serde_json::Value;
 
-use super::{Session, calls::Seen, objects::Object};
+use super::{Session, calls::Seen, ids::id_of_item, objects::Object};
 use crate::api::model::{self, CLUSTER, Role};
-
-/// An item of a list is a link, an id, or a mapping with one of these fields.
-const ID_FIELDS: [&str; 2] = ["id", "name"];
-
-fn id_of(item: &Value) -> Option<String> {
-    let text = item
-        .as_str()
-        .or_else(|| ID_FIELDS.iter().find_map(|name| item[name].as_str()))?;
-    Some(text.split('?').next()?.rsplit('/').next()?.to_owned())
-}
 
 impl Session<'_> {
     /// The objects of a kind that the product lists, in the order of their ids.
@@ -23,25 +13,32 @@ impl Session<'_> {
             CLUSTER => Some(Object::default()),
             outer => Box::pin(self.readable(outer)).await,
         };
-        let Some((parent, route)) = parent.zip(self.model.reader(model::collection(kind))) else {
+        let Some(parent) = parent else {
+            return Vec::new();
+        };
+        let (items, parameter) = (self.items_in(kind, &parent).await, self.id_parameter(kind));
+        let mut ids: Vec<String> = items
+            .iter()
+            .filter_map(|item| id_of_item(item, &parameter))
+            .collect();
+        ids.sort_unstable();
+        ids.into_iter().map(|id| parent.child(kind, id)).collect()
+    }
+
+    /// The items of the list that has the objects of this kind in `parent`.
+    pub(super) async fn items_in(&mut self, kind: &str, parent: &Object) -> Vec<Value> {
+        let Some(route) = self.model.reader(model::collection(kind)) else {
             return Vec::new();
         };
         let draft = self.plain_draft(&route, 0);
-        let query = self.query(&draft, &parent).await;
+        let query = self.query(&draft, parent).await;
         let seen = self.look(query.as_slice()).await;
-        let lists = match seen.reading.content(0) {
+        let lists: Vec<&Value> = match seen.reading.content(0) {
             Some(Value::Object(fields)) => fields.values().collect(),
-            other => Vec::from_iter(other),
+            other => other.into_iter().collect(),
         };
-        let mut ids = Vec::from_iter(
-            lists
-                .into_iter()
-                .filter_map(Value::as_array)
-                .flatten()
-                .filter_map(id_of),
-        );
-        ids.sort_unstable();
-        ids.into_iter().map(|id| parent.child(kind, id)).collect()
+        let items = lists.into_iter().filter_map(Value::as_array).flatten();
+        items.cloned().collect()
     }
 
     /// The lasting object of the kind, or else any.

@@ -8,7 +8,6 @@ use std::{
 };
 
 use harness_checkers::api::call::{Control, Query, Request, Write};
-use harness_config::options::unquoted;
 use serde_json::{Value, json};
 
 use super::{Session, calls::Seen, objects::Object};
@@ -16,6 +15,7 @@ use crate::{
     api::{
         model::{self, CLUSTER, Role, Route},
         notes::Named,
+        path::path_with,
         variant::{Variant, merge},
     },
     scenario::substituted,
@@ -52,34 +52,6 @@ impl Draft {
     pub fn text(&self) -> String {
         format!("text{}", self.number)
     }
-}
-
-fn encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
-}
-
-/// Each parameter goes to its place in the path, or else to the query.
-fn path_with(template: &str, parameters: &Value) -> String {
-    let mut path = template.to_owned();
-    for (name, value) in parameters
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(_, value)| !value.is_null())
-    {
-        let (place, value) = (format!("{{{name}}}"), encoded(&unquoted(value)));
-        if path.contains(&place) {
-            path = path.replace(&place, &value);
-        } else {
-            path.push(if path.contains('?') { '&' } else { '?' });
-            path += &format!("{}={value}", encoded(name));
-        }
-    }
-    path
 }
 
 impl Session<'_> {

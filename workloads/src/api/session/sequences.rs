@@ -68,7 +68,7 @@ impl Session<'_> {
                     self.remember_fields(&draft, &object).await;
                 }
                 let sent = self.apply_undoably(&draft, &mut object).await?;
-                if draft.renames() && sent.answer.is_success() {
+                if self.renames(&draft) && sent.answer.is_success() {
                     self.of_sequence.insert(position.unwrap_or(0), object);
                 }
                 sent

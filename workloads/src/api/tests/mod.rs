@@ -1,4 +1,7 @@
+mod habits;
 mod product;
+mod responses;
+mod stand_in;
 
 use std::collections::BTreeSet;
 
@@ -15,9 +18,13 @@ use self::product::{Bug, DESCRIPTION, MEMBERS, NOTES, Product};
 use super::*;
 
 fn model(description: Option<&str>) -> Result<Model, String> {
+    model_with_notes(NOTES, description)
+}
+
+fn model_with_notes(notes: &str, description: Option<&str>) -> Result<Model, String> {
     let routes = description.map(|text| description::routes(&source::parse("api.yaml", text)?));
     Model::new(
-        serde_yaml::from_str(NOTES).unwrap(),
+        serde_yaml::from_str(notes).unwrap(),
         routes.transpose()?.unwrap_or_default(),
     )
 }
@@ -294,14 +301,40 @@ fn without_leave_to_write_it_only_reads() {
 }
 
 #[test]
-fn without_a_description_the_links_are_followed_and_written_back() {
-    let run = Run::new(Bug::Panics, None, true);
-    run.product
-        .0
-        .locked()
-        .things
-        .insert("old".to_owned(), json!({}));
-    assert_eq!(run.through_all_stages().anomalies(), ["request-cut"]);
+fn without_a_description_a_linked_object_is_written_back_only_if_the_notes_allow_it() {
+    let run_with = |existing: bool| {
+        let notes = json!({"links": ["/v1/things"], "routes": {"PUT *": {"existing": existing}}});
+        let model = Model::new(serde_json::from_value(notes).unwrap(), Vec::new()).unwrap();
+        let selection = Selection::new(&model, &[], &[]);
+        let mut run = Run::new(Bug::Panics, None, true);
+        run.memory = Memory::new(Arc::new(model), selection, true);
+        // The link of the second is `/v1/things/`.
+        for name in ["old", ""] {
+            let things = &mut run.product.0.locked().things;
+            things.insert(name.to_owned(), json!({}));
+        }
+        run.through_all_stages()
+    };
+    let written_paths = |run: &Run| -> BTreeSet<String> {
+        let state = run.product.0.locked();
+        let writes = state.sent.iter().filter(|sent| sent.method != "GET");
+        writes.map(|sent| sent.path.clone()).collect()
+    };
+
+    let allowed = run_with(true);
+    assert_eq!(allowed.anomalies(), ["request-cut"]);
+    assert_eq!(
+        written_paths(&allowed),
+        ["/v1/things/old".to_owned()].into()
+    );
+
+    let forbidden = run_with(false);
+    assert_eq!(written_paths(&forbidden), BTreeSet::new());
+    let route = &forbidden.result(&Value::Null).figures["api_routes"]["PUT /v1/things/{name}"];
+    assert!(
+        route["why"].as_str().unwrap().contains("existing"),
+        "{route}"
+    );
 }
 
 #[test]

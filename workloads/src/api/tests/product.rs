@@ -220,7 +220,10 @@ impl State {
         Completion::Ok(match action {
             Action::Describe(_) => Value::Null,
             Action::Write(write) => {
-                return completion(self.answer(&write.via, &write.request), Duration::ZERO);
+                return completion(
+                    self.answer(&write.via, &write.request).into(),
+                    Duration::ZERO,
+                );
             }
             Action::Read(read) => {
                 let mut reading = Reading::default();
@@ -251,20 +254,26 @@ impl Performer for Product {
             self.0.locked(),
             serde_json::from_value::<Call>(operation.value.clone()).unwrap(),
         );
-        let (completion, process) = (state.act(&call.action), state.events.len());
-        let end = match &completion {
-            Completion::Ok(value) => json!({"type": "ok", "value": value}),
-            Completion::Fail(error) => json!({"type": "fail", "value": null, "error": error}),
-            Completion::Info(error) => json!({"type": "info", "value": null, "error": error}),
-        };
-        for mut event in [json!({"type": "invoke", "value": operation.value}), end] {
-            let index = state.events.len();
-            merge(
-                &mut event,
-                &json!({"index": index, "time_ns": index, "process": process, "f": &*operation.f}),
-            );
-            state.events.push(serde_json::from_value(event).unwrap());
-        }
+        let completion = state.act(&call.action);
+        record(&mut state.events, &operation, &completion);
         completion
+    }
+}
+
+/// Adds the invocation and the end of an operation. The time of an event is its index.
+pub fn record(events: &mut Vec<Event>, operation: &OpSpec, completion: &Completion) {
+    let process = events.len();
+    let end = match completion {
+        Completion::Ok(value) => json!({"type": "ok", "value": value}),
+        Completion::Fail(error) => json!({"type": "fail", "value": null, "error": error}),
+        Completion::Info(error) => json!({"type": "info", "value": null, "error": error}),
+    };
+    for mut event in [json!({"type": "invoke", "value": operation.value}), end] {
+        let index = events.len();
+        merge(
+            &mut event,
+            &json!({"index": index, "time_ns": index, "process": process, "f": &*operation.f}),
+        );
+        events.push(serde_json::from_value(event).unwrap());
     }
 }

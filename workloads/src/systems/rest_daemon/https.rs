@@ -58,7 +58,8 @@ impl<P: Product> RestDaemon<P> {
             http::exchange(stream, spec, &http::Headers::new()).await
         };
         let answer = tokio::time::timeout(timeout, exchange).await;
-        Ok(answer.map_err(|_| HttpError::TimedOut(timeout))??)
+        let response = answer.map_err(|_| HttpError::TimedOut(timeout))??;
+        Ok((response.status(), response.into_body()))
     }
 
     async fn client_for(&self, request: &HttpsRequest<'_>) -> io::Result<TlsClient> {
