@@ -27,6 +27,8 @@ pub mod generate;
 pub mod growth;
 pub mod holdings;
 pub mod inputs;
+#[doc(hidden)]
+pub mod internal;
 mod keyed;
 pub mod linear;
 pub mod lock;

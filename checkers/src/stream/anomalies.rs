@@ -1,13 +1,15 @@
-//! Counts the anomalies of a stream, and keeps one witness for each signature. One cause often shows in thousands of entries.
+//! Counts the anomalies of a stream, and makes the witnesses of those that [`Examples`] keeps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use harness_core::{
     facts::WitnessFacts,
+    fault::FaultRecord,
     history::Operation,
-    verdict::{CheckResult, Edge, Severity},
+    verdict::{Edge, Witness},
 };
 
+use super::examples::{Example, Examples};
 use crate::words;
 
 pub const DIVERGED: &str = "diverged";
@@ -23,21 +25,42 @@ pub struct Anomaly<'a> {
     pub operations: &'a [&'a Operation],
 }
 
+impl Anomaly<'_> {
+    fn witness(&self, story: String, edges: Vec<Edge>) -> (Witness, WitnessFacts) {
+        let (kind, operations) = (self.kind, self.operations);
+        let is_last_mention = |at: &usize| {
+            let mut later = operations[at + 1..].iter();
+            later.all(|other| other.index != operations[*at].index)
+        };
+        let distinct = (0..operations.len()).filter(is_last_mention);
+        let distinct: Vec<_> = distinct.map(|at| operations[at]).collect();
+        let mut witness = words::blame_last(kind, self.title, story, &distinct);
+        witness.edges = edges;
+        witness.edges.retain(|edge| edge.from != edge.to);
+        let mut facts = WitnessFacts::default();
+        facts.detail = self.circumstance.map(|words| format!("{kind} {words}"));
+        (witness, facts)
+    }
+}
+
 pub struct Anomalies {
-    result: CheckResult,
     counts: BTreeMap<&'static str, usize>,
-    witnessed: BTreeSet<(&'static str, Option<&'static str>)>,
+    examples: Examples,
     only_counts: bool,
 }
 
 impl Anomalies {
-    pub fn new(result: CheckResult) -> Self {
+    pub fn new(faults: &[FaultRecord]) -> Self {
         Self {
-            result,
             counts: BTreeMap::new(),
-            witnessed: BTreeSet::new(),
+            examples: Examples::new(faults),
             only_counts: false,
         }
+    }
+
+    /// Adds an anomaly that needs no witness.
+    pub fn count(&mut self, kind: &'static str) {
+        *self.counts.entry(kind).or_default() += 1;
     }
 
     /// If the stream has two versions, each reader seems to skip the entries of one. Those are symptoms.
@@ -70,29 +93,19 @@ impl Anomalies {
         anomaly: &Anomaly<'_>,
         describe: impl FnOnce() -> (String, Vec<Edge>),
     ) {
-        let (kind, operations) = (anomaly.kind, anomaly.operations);
-        *self.counts.entry(kind).or_default() += 1;
-        if self.only_counts || !self.witnessed.insert((kind, anomaly.circumstance)) {
+        self.count(anomaly.kind);
+        if self.only_counts {
             return;
         }
-        let is_last_mention = |at: &usize| {
-            let mut later = operations[at + 1..].iter();
-            later.all(|other| other.index != operations[*at].index)
-        };
-        let distinct = (0..operations.len()).filter(is_last_mention);
-        let distinct = Vec::from_iter(distinct.map(|at| operations[at]));
-        let (story, edges) = describe();
-        self.result.note(kind, Severity::Error, &*story);
-        let mut witness = words::blame_last(kind, anomaly.title, story, &distinct);
-        witness.edges = edges;
-        witness.edges.retain(|edge| edge.from != edge.to);
-        let mut facts = WitnessFacts::default();
-        facts.detail = anomaly.circumstance.map(|it| format!("{kind} {it}"));
-        self.result.add_witness(witness, facts);
+        let signature = (anomaly.kind, anomaly.circumstance);
+        self.examples.offer(signature, anomaly.operations, || {
+            let (story, edges) = describe();
+            anomaly.witness(story, edges)
+        });
     }
 
-    /// The result with the witnesses, and how often each kind has occurred.
-    pub fn finish(self) -> (CheckResult, BTreeMap<&'static str, usize>) {
-        (self.result, self.counts)
+    /// The examples, and how often each kind has occurred.
+    pub fn finish(self) -> (Vec<Example>, BTreeMap<&'static str, usize>) {
+        (self.examples.finish(), self.counts)
     }
 }

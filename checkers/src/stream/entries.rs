@@ -1,7 +1,7 @@
 //! Checks that each position has one entry, each value one position, and each delivered value a send that may have
 //! taken effect.
 
-use harness_core::history::Outcome;
+use harness_core::{history::Outcome, order::OrderBy};
 
 use super::{
     anomalies::{Anomalies, DIVERGED, DUPLICATED},
@@ -11,9 +11,10 @@ use super::{
 use crate::words::process;
 
 pub fn check(log: &Log<'_>, anomalies: &mut Anomalies) {
+    let allows_batches = log.history.allows_batches();
     for stream in &log.streams {
         for shared in stream.chunk_by(|one, other| one.position == other.position) {
-            check_position(log, shared, anomalies);
+            check_position(log, shared, allows_batches, anomalies);
         }
         for placed in stream {
             check_value(log, *placed, anomalies);
@@ -28,10 +29,17 @@ pub fn check(log: &Log<'_>, anomalies: &mut Anomalies) {
 }
 
 /// `shared` has all values at one position, which must be one batch.
-fn check_position(log: &Log<'_>, shared: &[Placed], anomalies: &mut Anomalies) {
+fn check_position(
+    log: &Log<'_>,
+    shared: &[Placed],
+    allows_batches: bool,
+    anomalies: &mut Anomalies,
+) {
     let sender = |placed: &Placed| log.values[placed.value].sender;
     let first = shared[0];
-    let is_foreign = |other: &&Placed| sender(other).is_none() || sender(other) != sender(&first);
+    let is_foreign = |other: &&Placed| {
+        !allows_batches || sender(other).is_none() || sender(other) != sender(&first)
+    };
     if let Some(other) = shared[1..].iter().find(is_foreign) {
         let title = "One position has two different entries.";
         add_conflict(log, (DIVERGED, title), [first, *other], anomalies);
@@ -49,9 +57,11 @@ fn check_value(log: &Log<'_>, placed: Placed, anomalies: &mut Anomalies) {
 fn add_conflict(
     log: &Log<'_>,
     (kind, title): (&'static str, &str),
-    places: [Placed; 2],
+    mut places: [Placed; 2],
     anomalies: &mut Anomalies,
 ) {
+    // The earlier operation has the data that was replaced, and the later one is the culprit.
+    places.order_by_key(|placed| placed.shown_by);
     let operations = places.map(|placed| log.operation(placed.shown_by));
     anomalies.add(kind, title, &operations, || {
         let [one, other] = places.map(|placed| log.describe(placed));

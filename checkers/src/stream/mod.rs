@@ -8,32 +8,38 @@
 //! | `send`, `poll`, `txn` | steps: `["send", key, v]`, `["poll"]` | `["send", key, [position, v]]`, `["poll", {key: [[position, v], …]}, {key: position}]` |
 //! | `seek` | `{key: position}`, where null is the end of the stream | the same, with each null filled in |
 //! | `trim` | a position, before which all keys may lose their entries | |
-//! | `assign`, `subscribe` | the keys that the reader goes on with | |
+//! | `assign`, `assign-from-beginning`, `subscribe` | the keys that the reader goes on with | |
 //!
 //! The last part of a poll is optional. It is a notice of progress: the reader has now got all entries up to there.
 //! The sends of one operation that share a position are a batch, which must arrive in one poll.
 //!
-//! Without `seek`, `trim`, notices and batches, this is the history of Jepsen's and Maelstrom's Kafka workloads, and
-//! the rules are those of `jepsen.tests.kafka`.
+//! A history with `txn`, `assign` or `subscribe`, and without `seek`, is one of Jepsen's or Maelstrom's Kafka workload.
+//! It has no batches, and the rules are those of `jepsen.tests.kafka`. The product may move a subscriber between two
+//! operations. It may also move any reader between two polls, in the keys of the operation's step `["rebalance", keys]`.
 //!
 //! | module | checks |
 //! | --- | --- |
 //! | `entries` | that all agree on the entry at each position, and that it was sent |
 //! | `writers` | that positions rise with the order of the sends, and that transactions read in no cycle |
 //! | `readers` | that each reader gets each entry once and in order, and at the end all entries |
+//! | `unread` | that the readers together get each entry, in a history without seeks |
+
+use std::collections::BTreeMap;
 
 use harness_core::{
-    history::Outcome,
-    verdict::{Budget, CheckInput, CheckResult, Checker, Verdict},
+    history::{History, Outcome},
+    verdict::{Budget, CheckInput, CheckResult, Checker, Severity, Verdict},
 };
 use serde::Deserialize;
 
 mod anomalies;
 mod entries;
+mod examples;
 mod log;
 mod parse;
 mod planted;
 mod readers;
+mod unread;
 mod writers;
 
 use self::{anomalies::Anomalies, log::Log, parse::StreamHistory};
@@ -55,13 +61,14 @@ pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
 };
 
 /// The last two are Jepsen's and Maelstrom's, and say nothing about the entries.
-const OPERATIONS: [&str; 9] = [
+const OPERATIONS: [&str; 10] = [
     "send",
     "poll",
     "txn",
     "seek",
     "trim",
     "assign",
+    "assign-from-beginning",
     "subscribe",
     "crash",
     "debug-topic-partitions",
@@ -100,40 +107,63 @@ impl Checker for Options {
         }
 
         let log = Log::of(&history);
-        let mut anomalies = Anomalies::new(CheckResult::new(self.name(), Verdict::Valid, ""));
+        let mut anomalies = Anomalies::new(input.faults);
         entries::check(&log, &mut anomalies);
         anomalies.only_count_after_conflict();
         writers::check(&log, *self, &mut anomalies);
         let unread = readers::check(&log, *self, &mut anomalies);
 
-        let (mut result, counts) = anomalies.finish();
-        let entries = log.entry_count();
-        let shown = words::plural(entries, "entry", "entries");
-        let mut calls = history.calls.iter();
-        let has_success = calls.any(|call| call.operation.outcome == Outcome::Ok);
-        if !counts.is_empty() {
-            let kinds = Vec::from_iter(counts.iter().map(|(kind, count)| (*count, *kind)));
-            result.verdict = Verdict::Invalid;
-            result.summary = format!("{shown}: {}", words::tally(&kinds));
-        } else if entries == 0 || !has_success {
-            result.verdict = Verdict::Unknown;
-            "no entry was acknowledged or delivered".clone_into(&mut result.summary);
-            words::nothing_judged(&mut result, input.history);
-        } else if unread > 0 {
-            let unread = words::count(unread);
-            result.summary = format!("{unread} of {shown} were not read at the end");
-            if log.history.last_poll_without_result.is_some() {
-                result.summary += ", unless by a poll that has no result; of a run of Maelstrom, check history.txt";
-            }
-            let text = format!("{}, so they may be lost", result.summary);
-            words::left_out(&mut result, "not-read", text);
-        } else {
-            result.summary = format!("{shown}, delivered in order and without gaps");
-        }
+        let (examples, counts) = anomalies.finish();
+        let mut result = summarize(&log, &counts, unread, input.history);
         result.looked_at = history.calls.len() as u64;
-        result.set_figure("entry_count", entries);
+        result.set_figure("entry_count", log.entry_count());
         result.set_figure("unread_count", unread);
         result.set_figure("anomaly_counts", counts);
-        names::qualify(words::finish(result), input, &OPERATIONS)
+        for example in examples {
+            if !example.is_repetition {
+                let witness = &example.witness;
+                result.note(&witness.kind, Severity::Error, &*witness.story);
+            }
+            result.add_kept_witness(example.witness, example.facts);
+        }
+        names::qualify(result, input, &OPERATIONS)
     }
+}
+
+/// The verdict and its summary. `counts` has the anomalies by kind.
+fn summarize(
+    log: &Log<'_>,
+    counts: &BTreeMap<&str, usize>,
+    unread: usize,
+    whole_history: &History,
+) -> CheckResult {
+    let mut result = CheckResult::new(CHECKER.name, Verdict::Valid, "");
+    let entries = log.entry_count();
+    let shown = words::plural(entries, "entry", "entries");
+    let mut calls = log.history.calls.iter();
+    let has_success = calls.any(|call| call.operation.outcome == Outcome::Ok);
+    if !counts.is_empty() {
+        let kinds: Vec<_> = counts.iter().map(|(kind, count)| (*count, *kind)).collect();
+        result.verdict = Verdict::Invalid;
+        result.summary = format!("{shown}: {}", words::tally(&kinds));
+    } else if entries == 0 || !has_success {
+        result.verdict = Verdict::Unknown;
+        "no entry was acknowledged or delivered".clone_into(&mut result.summary);
+        words::nothing_judged(&mut result, whole_history);
+    } else if unread > 0 {
+        let unread = words::count(unread);
+        result.summary = format!("{unread} of {shown} were not read at the end");
+        if log.history.last_poll_without_result.is_some() {
+            result.summary +=
+                ", unless by a poll that has no result; of a run of Maelstrom, check history.txt";
+        }
+        let text = format!("{}, so they may be lost", result.summary);
+        words::left_out(&mut result, "not-read", text);
+    } else {
+        result.summary = format!("{shown}, delivered in order and without gaps");
+        if log.history.has_subscribers() {
+            result.summary += "; for subscribers, that is checked only within each operation";
+        }
+    }
+    result
 }

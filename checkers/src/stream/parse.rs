@@ -33,12 +33,23 @@ pub enum Action {
         sends: Vec<Entry>,
         deliveries: Vec<Delivery>,
         has_poll: bool,
+        /// The keys in which the product may have moved the reader before each of these polls.
+        rebalanced: Vec<KeyId>,
     },
     /// The reader has these keys from now on, each with the position of its next entry if that is known.
     Seek(Vec<(KeyId, Option<i64>)>),
-    /// The reader keeps its position in these keys, and loses it in the others.
-    Keep(Vec<KeyId>),
+    /// The reader has these keys from now on, and loses its position in the others.
+    Keys(Vec<KeyId>, Assignment),
     Trim(i64),
+}
+
+/// What happens to a reader's positions in the keys that it goes on with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Assignment {
+    Kept,
+    FromBeginning,
+    /// The product assigns the keys, so a position may change between any two operations.
+    Subscribed,
 }
 
 pub struct Call<'a> {
@@ -61,6 +72,13 @@ impl Call<'_> {
         }
     }
 
+    pub fn rebalanced(&self) -> &[KeyId] {
+        match &self.action {
+            Action::Steps { rebalanced, .. } => rebalanced,
+            _ => &[],
+        }
+    }
+
     pub fn delivered(&self) -> impl Iterator<Item = &Entry> {
         let deliveries = self.deliveries().iter();
         deliveries.flat_map(|delivery| &delivery.entries)
@@ -76,8 +94,6 @@ pub struct StreamHistory<'a> {
     pub values: Vec<(KeyId, &'a Value)>,
     /// How often an entry was sent or delivered.
     pub entry_count: u64,
-    /// Whether the product assigns the keys, so that a reader's position may change between two operations.
-    pub has_subscriptions: bool,
     /// The index at which the last poll ended that is ok and has no result, as the final ones in Maelstrom's `history.edn`.
     /// It may have got any entry.
     pub last_poll_without_result: Option<u64>,
@@ -91,20 +107,43 @@ impl<'a> StreamHistory<'a> {
             "send" | "poll" | "txn" => self.steps(operation),
             "seek" => self.seek(operation),
             "trim" => operation.input.as_i64().map(Action::Trim),
-            "assign" | "subscribe" => match operation.input.as_array() {
-                Some(keys) => {
-                    self.has_subscriptions |= &*operation.f == "subscribe";
-                    Some(Action::Keep(keys.iter().map(|it| self.key(it)).collect()))
-                }
-                // The harness's own operation of that name gives a member a role.
-                None => return,
-            },
+            // The harness's own operation `assign` gives a member a role.
+            "assign" | "subscribe" if !operation.input.is_array() => return,
+            "assign" => self.assignment(operation, Assignment::Kept),
+            "assign-from-beginning" => self.assignment(operation, Assignment::FromBeginning),
+            "subscribe" => self.assignment(operation, Assignment::Subscribed),
             _ => return,
         };
         match action {
             Some(action) => self.calls.push(Call { operation, action }),
             None => self.malformed.push(operation),
         }
+    }
+
+    pub fn has_seeks(&self) -> bool {
+        let mut calls = self.calls.iter();
+        calls.any(|call| matches!(call.action, Action::Seek(_)))
+    }
+
+    pub fn has_subscribers(&self) -> bool {
+        let mut calls = self.calls.iter();
+        calls.any(|call| matches!(call.action, Action::Keys(_, Assignment::Subscribed)))
+    }
+
+    /// Whether the sends of one operation may share a position. In Kafka, each has an offset of its own.
+    pub fn allows_batches(&self) -> bool {
+        let is_of_kafka = |call: &Call<'_>| {
+            matches!(call.action, Action::Keys(..)) || &*call.operation.f == "txn"
+        };
+        self.has_seeks() || !self.calls.iter().any(is_of_kafka)
+    }
+
+    fn assignment(&mut self, operation: &'a Operation, assignment: Assignment) -> Option<Action> {
+        Some(Action::Keys(self.key_list(&operation.input)?, assignment))
+    }
+
+    fn key_list(&mut self, keys: &'a Value) -> Option<Vec<KeyId>> {
+        Some(keys.as_array()?.iter().map(|key| self.key(key)).collect())
     }
 
     /// A key is a number in a send, and the text of that number in the mapping of a poll.
@@ -138,6 +177,7 @@ impl<'a> StreamHistory<'a> {
             _ => result.or_else(|| operation.input.as_array())?,
         };
         let (mut sends, mut deliveries, mut has_poll) = (Vec::new(), Vec::new(), false);
+        let mut rebalanced = Vec::new();
         for step in steps {
             let (name, arguments) = step.as_array()?.split_first()?;
             match (name.as_str()?, arguments) {
@@ -158,6 +198,7 @@ impl<'a> StreamHistory<'a> {
                     }
                     self.add_poll(parts, &mut deliveries)?;
                 }
+                ("rebalance", [keys]) => rebalanced.extend(self.key_list(keys)?),
                 _ => return None,
             }
         }
@@ -165,6 +206,7 @@ impl<'a> StreamHistory<'a> {
             sends,
             deliveries,
             has_poll,
+            rebalanced,
         })
     }
 

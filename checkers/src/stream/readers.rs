@@ -1,7 +1,7 @@
 //! Follows each reader through the streams. It must get each entry once and in order, and in the end all entries.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     time::Duration,
 };
 
@@ -11,12 +11,13 @@ use super::{
     Options,
     anomalies::{Anomalies, Anomaly},
     log::{CallId, Log, Placed},
-    parse::{Action, Delivery, Entry, KeyId},
+    parse::{Action, Assignment, Delivery, Entry, KeyId},
+    unread,
 };
 use crate::words::{self, end_ns, process};
 
 /// An entry is lost if a final reader has waited this long for it.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub const PATIENCE: Duration = Duration::from_secs(10);
 
 const SKIPPED: &str = "skipped";
 
@@ -36,7 +37,11 @@ struct Reader {
     cursors: BTreeMap<KeyId, Cursor>,
     last_seek: Option<CallId>,
     last_poll: Option<CallId>,
+    is_subscriber: bool,
 }
+
+/// A key, the position of the entry that follows the missing ones, and the [`circumstance`].
+type Gap = (KeyId, i64, Option<&'static str>);
 
 /// The check of one call's deliveries.
 struct Polling<'a, 'b> {
@@ -44,20 +49,23 @@ struct Polling<'a, 'b> {
     call: CallId,
     /// The reader need not get the entries before this position.
     excused_below: i64,
+    /// A gap stays, and readers may meet it long after its cause. So only the first of them is a witness.
+    known_gaps: &'b mut HashSet<Gap>,
     anomalies: &'b mut Anomalies,
 }
 
 /// Returns the number of entries that the end of the history neither shows nor proves to be lost.
 pub fn check(log: &Log<'_>, options: Options, anomalies: &mut Anomalies) -> usize {
     let mut readers: HashMap<Process, Reader> = HashMap::new();
+    let mut known_gaps = HashSet::new();
     for (id, call) in log.history.calls.iter().enumerate() {
         let reader = readers.entry(call.operation.process).or_default();
         let outcome = call.operation.outcome;
         match &call.action {
             Action::Seek(starts) if outcome == Outcome::Ok => reader.seek(starts, id),
             Action::Seek(_) => *reader = Reader::default(),
-            Action::Keep(keys) if outcome != Outcome::Fail => {
-                reader.cursors.retain(|key, _| keys.contains(key));
+            Action::Keys(keys, assignment) if outcome != Outcome::Fail => {
+                reader.assign(keys, *assignment);
             }
             Action::Steps { has_poll: true, .. } => {
                 let ended = call.operation.completed_index.unwrap_or(u64::MAX);
@@ -69,17 +77,17 @@ pub fn check(log: &Log<'_>, options: Options, anomalies: &mut Anomalies) -> usiz
                     log,
                     call: id,
                     excused_below,
+                    known_gaps: &mut known_gaps,
                     anomalies,
                 });
             }
             _ => {}
         }
     }
-    let mut calls = log.history.calls.iter();
-    if calls.any(|call| matches!(call.action, Action::Seek(_))) {
+    if log.history.has_seeks() {
         check_final_readers(log, readers.into_values(), anomalies)
     } else {
-        check_all_were_read(log, anomalies)
+        unread::check(log, anomalies)
     }
 }
 
@@ -96,21 +104,34 @@ impl Reader {
         *self = Self {
             cursors: known.collect(),
             last_seek: Some(call),
-            last_poll: None,
+            ..Self::default()
         };
+    }
+
+    fn assign(&mut self, keys: &[KeyId], assignment: Assignment) {
+        let keeps_positions = assignment == Assignment::Kept && !self.is_subscriber;
+        self.cursors
+            .retain(|key, _| keeps_positions && keys.contains(key));
+        self.is_subscriber = assignment == Assignment::Subscribed;
     }
 
     /// A call that is not ok must have got the right entries too, but it leaves the reader where it was.
     fn poll(&mut self, polling: &mut Polling<'_, '_>) {
-        let history = polling.log.history;
-        if history.has_subscriptions {
+        let call = &polling.log.history.calls[polling.call];
+        if self.is_subscriber {
             self.cursors.clear();
         }
         let mut moved = BTreeMap::new();
-        for delivery in history.calls[polling.call].deliveries() {
+        for delivery in call.deliveries() {
             let before = self.cursors.get(&delivery.key).copied();
             let cursor = moved.entry(delivery.key).or_insert(before);
-            *cursor = polling.deliver(delivery, *cursor);
+            let is_rebalanced = call.rebalanced().contains(&delivery.key);
+            *cursor = polling.deliver(delivery, cursor.filter(|_| !is_rebalanced));
+        }
+        // The rebalance may have come after the last poll, too.
+        for key in call.rebalanced() {
+            self.cursors.remove(key);
+            moved.remove(key);
         }
         if polling.log.operation(polling.call).outcome == Outcome::Ok {
             for (key, cursor) in moved {
@@ -198,12 +219,13 @@ impl Polling<'_, '_> {
             let anomaly = ("read-went-back", "A reader went back in the stream.");
             self.report(anomaly, cursor, None, event);
         } else if let Some(due) = self.due(key, cursor).filter(|due| due.position < position) {
-            self.report(
-                (SKIPPED, "A reader skipped an entry."),
-                cursor,
-                Some(due),
-                event,
-            );
+            let anomaly = (SKIPPED, "A reader skipped an entry.");
+            let circumstance = circumstance(self.log, SKIPPED, cursor, Some(due));
+            if self.known_gaps.insert((key, position, circumstance)) {
+                self.report(anomaly, cursor, Some(due), event);
+            } else {
+                self.anomalies.count(SKIPPED);
+            }
         }
     }
 
@@ -325,53 +347,4 @@ fn check_final_readers(
         .enumerate()
         .flat_map(|(key, next)| log.entries_from(key, *next));
     unread.filter(is_acknowledged).count()
-}
-
-/// Without seeks, the readers together must get each entry, if any of them has polled after it was sent.
-fn check_all_were_read(log: &Log<'_>, anomalies: &mut Anomalies) -> usize {
-    let last_poll = log.history.calls.iter().rfind(|call| {
-        let is_poll = matches!(call.action, Action::Steps { has_poll: true, .. });
-        is_poll && call.operation.outcome == Outcome::Ok
-    });
-    let is_read = |placed: &&Placed| log.values[placed.value].reader.is_some();
-    let highest_read = Vec::from_iter(log.streams.iter().map(|it| it.iter().rfind(is_read)));
-    let kept_from = log.trimmed_below(u64::MAX);
-    let mut unread = 0;
-    for (value, facts) in log.values.iter().enumerate() {
-        let position = facts.place.map(|placed| placed.position);
-        let is_due = facts.reader.is_none() && position.is_none_or(|it| it >= kept_from);
-        let Some(sender) = facts
-            .sender
-            .filter(|call| is_due && log.has_committed(*call))
-        else {
-            continue;
-        };
-        let send = log.operation(sender);
-        if Some(send.index) < log.history.last_poll_without_result {
-            unread += usize::from(send.outcome == Outcome::Ok);
-            continue;
-        }
-        let later = highest_read[log.key_of(value)]
-            .filter(|later| position.is_some_and(|own| own <= later.position))
-            .and_then(|later| log.values[later.value].reader);
-        let (poll, proof) = match (later, last_poll.map(|call| call.operation)) {
-            (Some(reader), _) => (log.operation(reader), "got a later entry"),
-            _ if send.outcome != Outcome::Ok => continue,
-            (None, Some(poll)) if send.completed_index < Some(poll.index) => {
-                (poll, "polled after that")
-            }
-            _ => {
-                unread += 1;
-                continue;
-            }
-        };
-        anomalies.add("lost", "An entry never arrived.", &[send, poll], || {
-            let (sender, entry) = (process(send), log.history.describe(value, position));
-            format!(
-                "Process {sender} sent {entry}. No poll got it, although process {} {proof}.",
-                process(poll)
-            )
-        });
-    }
-    unread
 }

@@ -56,7 +56,7 @@ fn check_each_process(log: &Log<'_>, options: Options, anomalies: &mut Anomalies
     for (id, call) in log.history.calls.iter().enumerate() {
         let own = last_sends.entry(call.operation.process).or_default();
         match &call.action {
-            Action::Keep(keys) if call.operation.outcome != Outcome::Fail => {
+            Action::Keys(keys, _) if call.operation.outcome != Outcome::Fail => {
                 own.retain(|key, _| keys.contains(key));
             }
             // The order of different calls has been checked in real time.

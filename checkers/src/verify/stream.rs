@@ -140,6 +140,17 @@ impl<'a> Claim<'a> {
             .collect()
     }
 
+    /// Whether one operation has sent both, in a history that is not of Kafka.
+    fn is_batch(&self, one: &Mention<'_>, other: &Mention<'_>) -> bool {
+        let is_of_kafka = |operation: &Operation| {
+            let names = ["txn", "assign", "assign-from-beginning", "subscribe"];
+            names.contains(&&*operation.f) && operation.input.is_array()
+        };
+        let has_seeks = self.history.iter().any(|operation| &*operation.f == "seek");
+        (has_seeks || !self.history.iter().any(is_of_kafka))
+            && self.senders(one).iter().any(|send| has(&sent(send), other))
+    }
+
     /// The position of a send, from any poll if its answer has none.
     fn position_of(&self, mention: &Mention<'_>) -> Option<i64> {
         let mut polled = self.history.iter().flat_map(delivered);
@@ -306,8 +317,7 @@ pub(crate) fn witness(options: &Value, input: &CheckInput<'_>, witness: &Witness
     let placed = claim.placed();
     let is_proved = match witness.kind.as_str() {
         "diverged" => any_pair(&placed, |one, other| {
-            let is_batch = || claim.senders(one).iter().any(|it| has(&sent(it), other));
-            one.is_same_place(other) && one.value != other.value && !is_batch()
+            one.is_same_place(other) && one.value != other.value && !claim.is_batch(one, other)
         }),
         "duplicated" => any_pair(&placed, |one, other| one.is_same_value(other) && !one.is_same_place(other)),
         "unexpected" => claim.reads_from(|_| false),

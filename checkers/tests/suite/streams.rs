@@ -2,9 +2,10 @@
 
 use harness_checkers::{registry, verify::Verification};
 use harness_core::{
+    fault::FaultRecord,
     format::{self, Format},
     meta::Meta,
-    verdict::{CheckInput, Verdict},
+    verdict::{CheckInput, Unlimited, Verdict},
 };
 use serde_json::{Value, json};
 
@@ -45,6 +46,7 @@ fn judged(options: &Value, lines: &str) -> String {
         return result.verdict.as_str().to_owned();
     }
     let mut kinds = Vec::from_iter(result.witnesses.iter().map(|witness| witness.kind.as_str()));
+    kinds.sort_unstable();
     kinds.dedup();
     kinds.join(" ")
 }
@@ -284,4 +286,149 @@ fn a_poll_without_a_result_may_have_got_what_was_sent_before_it() {
         ("lost", sent_later),
     ];
     assert_cases(&Value::Null, THREE_SENDS, &cases);
+}
+
+#[test]
+fn two_sends_share_no_offset_in_a_history_of_kafka() {
+    let cases = [
+        ("diverged", "1 ok assign [1]"),
+        ("diverged", "1 ok subscribe [1]"),
+        ("diverged", "2 ok txn [[:poll {}]]"),
+        ("valid", "1 ok seek {1 1}"),
+    ];
+    for (expected, reader) in cases {
+        let lines = format!(
+            "0 ok send [[:send 1 [5 :a]] [:send 1 [5 :b]]]
+            {reader}
+            1 ok poll [[:poll {{1 [[5 :a] [5 :b]]}}]]"
+        );
+        assert_eq!(judged(&Value::Null, &lines), expected, "{reader}");
+    }
+}
+
+#[test]
+fn a_subscription_excuses_only_its_own_reader_while_it_lasts() {
+    let start = format!("{THREE_SENDS}\n9 ok subscribe [1]\n{ALL_READ}");
+    let skips = "1 ok poll [[:poll {1 [[10 :a]]}]]\n1 ok poll [[:poll {1 [[13 :c]]}]]";
+    for (expected, reader) in [
+        ("skipped", "1 ok assign [1]"),
+        ("skipped", "1 ok subscribe [1]\n1 ok assign [1]"),
+        ("skipped", "1 ok assign [1]\n1 fail subscribe [1]"),
+        ("valid", "1 ok assign [1]\n1 ok subscribe [1]"),
+    ] {
+        assert_cases(
+            &Value::Null,
+            &format!("{start}\n{reader}"),
+            &[(expected, skips)],
+        );
+    }
+    let leaves_group = "9 ok assign [1]\n9 ok poll [[:poll {1 [[10 :a]]}]]";
+    assert_cases(&Value::Null, &start, &[("valid", leaves_group)]);
+    let summary = judge_edn("stream", &Value::Null, &history(&start)).summary;
+    assert!(summary.ends_with("only within each operation"), "{summary}");
+}
+
+#[test]
+fn a_rebalance_moves_a_reader_only_in_its_keys_and_only_between_polls() {
+    let goes_back = "[[:poll {1 [[10 :a] [12 :b]]}] [:poll {1 [[10 :a]]}]]";
+    let has_gap = "[[:poll {1 [[10 :a] [13 :c]]}]]";
+    for (expected, outcome, polls, keys) in [
+        ("valid", "ok", goes_back, "[1]"),
+        ("valid", "info", goes_back, "[2 1]"),
+        ("read-went-back", "ok", goes_back, "[2]"),
+        ("read-went-back", "ok", goes_back, "[]"),
+        ("skipped", "ok", has_gap, "[1]"),
+    ] {
+        let lines = format!(
+            "{THREE_SENDS}\n{ALL_READ}\n1 ok subscribe [1]
+            1 {outcome} poll {polls}, :rebalance-log ({{:type :revoked, :keys {keys}}})"
+        );
+        assert_eq!(judged(&Value::Null, &lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_reader_may_begin_again_if_it_has_asked_for_that() {
+    for (expected, assign) in [
+        ("valid", "ok assign [1], :seek-to-beginning? true"),
+        ("read-went-back", "ok assign [1], :seek-to-beginning? false"),
+        (
+            "read-went-back",
+            "fail assign [1], :seek-to-beginning? true",
+        ),
+    ] {
+        let lines = format!("{THREE_SENDS}\n9 ok assign [1]\n{ALL_READ}\n9 {assign}\n{ALL_READ}");
+        assert_eq!(judged(&Value::Null, &lines), expected, "{assign}");
+    }
+}
+
+#[test]
+fn an_unread_entry_is_lost_only_if_a_reader_with_its_key_has_waited_for_it() {
+    let start = format!("{THREE_SENDS}\n0 ok send [[:send 2 [0 :d]]]\n9 ok assign [1]\n{ALL_READ}");
+    let empty_polls = |count| "1 ok poll [[:poll {}]]\n".repeat(count);
+    for (expected, reader, polls) in [
+        ("lost", "assign [2]", empty_polls(5)),
+        ("unknown", "assign [2]", empty_polls(4)),
+        ("unknown", "assign [1]", empty_polls(5)),
+        ("unknown", "subscribe [2]", empty_polls(5)),
+        // The history ends during the load, when a fault may still keep the entry from its reader.
+        (
+            "unknown",
+            "assign [2]",
+            empty_polls(5) + "0 ok send [[:send 1 [14 :e]]]",
+        ),
+    ] {
+        let lines = format!("{start}\n1 ok {reader}\n{polls}");
+        assert_eq!(judged(&Value::Null, &lines), expected, "{lines}");
+    }
+}
+
+#[test]
+fn a_healthy_history_of_kafka_is_not_invalid_wherever_it_is_cut() {
+    let whole = format!(
+        "1 ok assign [1]\n{THREE_SENDS}
+        0 ok send [[:send 2 [0 :d]]]
+        1 ok poll [[:poll {{}}]]
+        1 ok poll [[:poll {{1 [[10 :a]]}}]]
+        2 ok assign [1 2], :seek-to-beginning? true
+        2 ok poll [[:poll {{}}]]
+        2 ok poll [[:poll {{1 [[10 :a] [12 :b] [13 :c]]}}]]
+        2 ok poll [[:poll {{2 [[0 :d]]}}]]"
+    );
+    let lines: Vec<&str> = whole.lines().collect();
+    for end in 1..lines.len() {
+        assert_eq!(judged(&Value::Null, &lines[..end].join("\n")), "unknown");
+    }
+    assert_eq!(judged(&Value::Null, &whole), "valid");
+}
+
+/// One reader skips each second entry, three seconds apart. A fault lasts from the fifth gap until after the seventh.
+#[test]
+fn the_first_and_the_last_gap_before_during_and_after_a_fault_have_a_witness() {
+    const SECOND_NS: u64 = 1_000_000_000;
+    let mut lines = "1 ok seek {1 0}\n".to_owned();
+    for missed in (0..24).step_by(2) {
+        let got = missed + 1;
+        lines += &format!(
+            "0 ok send [[:send 1 [{missed} {missed}]]]\n0 ok send [[:send 1 [{got} {got}]]]
+            1 ok poll [[:poll {{1 [[{got} {got}]]}}]]\n"
+        );
+    }
+    // A later reader meets the first gap again, which says nothing new about its cause.
+    lines += "wait\n2 ok seek {1 0}\n2 ok poll [[:poll {1 [[1 1]]}]]";
+    let history = format::read(history(&lines).as_bytes(), Format::Edn).unwrap();
+    let (meta, checker) = (Meta::default(), registry::checker("stream", &Value::Null));
+    let faults = [FaultRecord {
+        asked_ns: Some(15 * SECOND_NS),
+        heal_asked_ns: Some(23 * SECOND_NS),
+        ..FaultRecord::default()
+    }];
+    let mut input = CheckInput::of_history(&history, &meta);
+    input.faults = &faults;
+    let result = checker.unwrap().check(&input, &Unlimited);
+    let witnesses = result.witnesses.iter();
+    let ends_s: Vec<u64> = witnesses.map(|gap| gap.end_ns / SECOND_NS).collect();
+    assert_eq!(ends_s, [4, 13, 16, 22, 25, 37]);
+    assert_eq!(result.figures["anomaly_counts"]["skipped"], 13);
+    assert_eq!(result.notes.len(), 1);
 }

@@ -187,8 +187,7 @@ fn finish(mut result: CheckResult, budget: &LimitedBudget) -> CheckResult {
             format!("There were {more} more notes."),
         );
     }
-    // Each witness of that checker has its own signature.
-    if result.checker != harness_checkers::api::NAME {
+    if !harness_checkers::internal::limits_own_witnesses(&result.checker) {
         result.witnesses.truncate(WITNESS_LIMIT);
     }
     result

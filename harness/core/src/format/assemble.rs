@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::{Number, Value};
 
-use super::nameless::ValueMatcher;
+use super::{kafka, nameless::ValueMatcher};
 use crate::{
     event::{Event, EventType, OpError, Process},
     history::FINAL_MARK,
@@ -32,6 +32,8 @@ pub(super) struct Fields {
     pub exception: Option<Value>,
     pub node: Option<Value>,
     pub is_final: Option<Value>,
+    pub seeks_to_beginning: Option<Value>,
+    pub rebalance_log: Option<Value>,
 }
 
 impl Fields {
@@ -48,6 +50,8 @@ impl Fields {
             "exception" => &mut self.exception,
             "node" => &mut self.node,
             FINAL_MARK => &mut self.is_final,
+            kafka::SEEK_TO_BEGINNING => &mut self.seeks_to_beginning,
+            kafka::REBALANCE_LOG => &mut self.rebalance_log,
             _ => return None,
         })
     }
@@ -174,7 +178,8 @@ impl Assembler {
     }
 
     /// The event of an operation map; the error is a message fragment.
-    pub fn make(&mut self, fields: Fields) -> Result<Event, String> {
+    pub fn make(&mut self, mut fields: Fields) -> Result<Event, String> {
+        kafka::absorb(&mut fields);
         let event_type = match fields.kind.as_ref().and_then(Value::as_str) {
             Some("invoke") => EventType::Invoke,
             Some("ok") => EventType::Ok,

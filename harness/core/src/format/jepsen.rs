@@ -6,6 +6,7 @@ use super::{
     FormatError,
     assemble::{Assembler, Fields},
     edn::{EdnError, EdnReader},
+    kafka,
 };
 use crate::{
     event::{Event, OpError, Process},
@@ -226,6 +227,8 @@ fn json_fields(item: Value) -> Fields {
 
 /// Appends an event as a JSON line with Jepsen's field names.
 pub fn encode_json_event(event: &Event, into: &mut Vec<u8>) {
+    let restored = kafka::restore(event);
+    let event = restored.as_ref().map_or(event, |(event, ..)| event);
     let mut map = json!({
         "index": event.index,
         "time": event.time_ns,
@@ -242,12 +245,17 @@ pub fn encode_json_event(event: &Event, into: &mut Vec<u8>) {
     } else if let Some(error) = &event.error {
         map["error"] = json!([error.kind, error.message]);
     }
+    if let Some((_, field, value)) = &restored {
+        map[*field] = value.clone();
+    }
     into.extend_from_slice(map.to_string().as_bytes());
     into.push(b'\n');
 }
 
 /// Appends an event as a line of EDN.
 pub fn encode_edn_event(event: &Event, into: &mut Vec<u8>) {
+    let restored = kafka::restore(event);
+    let event = restored.as_ref().map_or(event, |(event, ..)| event);
     into.extend_from_slice(
         format!(
             "{{:index {}, :time {}, :process ",
@@ -280,6 +288,10 @@ pub fn encode_edn_event(event: &Event, into: &mut Vec<u8>) {
         into.push(b' ');
         string(message, into);
         into.push(b']');
+    }
+    if let Some((_, field, value)) = &restored {
+        into.extend_from_slice(format!(", :{field} ").as_bytes());
+        form(value, into);
     }
     into.extend_from_slice(b"}\n");
 }

@@ -30,6 +30,7 @@ pub mod dbcop;
 mod detect;
 pub mod edn;
 mod jepsen;
+mod kafka;
 mod nameless;
 mod paired;
 mod porcupine;

@@ -1,7 +1,11 @@
 //! The result of each checker, formatted for display and sorted worst first.
 
-use harness_core::verdict::{CheckResult, Note, Severity, Verdict};
-use harness_core::{membership::invariants::Invariant, order::OrderBy};
+use harness_core::{
+    facts::WitnessFacts,
+    membership::invariants::Invariant,
+    order::OrderBy,
+    verdict::{CheckResult, Note, Severity, Verdict, WITNESS_LIMIT, Witness},
+};
 use serde_json::Value;
 
 use super::{ReportInput, fault::FaultTable, warning::is_warning, witness};
@@ -138,8 +142,7 @@ pub(super) fn checks(
                     .memory_bytes
                     .map_or_else(|| "–".to_owned(), number::bytes),
                 notes: notes(result),
-                witnesses: result
-                    .witnesses_with_facts(input.meta)
+                witnesses: shown_witnesses(result, input)
                     .iter()
                     .map(|proof| {
                         number += 1;
@@ -150,6 +153,23 @@ pub(super) fn checks(
             }
         })
         .collect()
+}
+
+/// Beyond the usual number, the last witnesses are left out if they only repeat the failure of an earlier one.
+fn shown_witnesses<'a>(
+    result: &'a CheckResult,
+    input: &ReportInput<'_>,
+) -> Vec<(&'a Witness, WitnessFacts)> {
+    let mut all = result.witnesses_with_facts(input.meta);
+    while all.len() > WITNESS_LIMIT
+        && let Some(((last, last_facts), earlier)) = all.split_last()
+        && earlier
+            .iter()
+            .any(|(witness, facts)| witness.kind == last.kind && facts == last_facts)
+    {
+        all.pop();
+    }
+    all
 }
 
 pub(super) fn notes(result: &CheckResult) -> Vec<NoteView> {
