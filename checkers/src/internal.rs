@@ -1,5 +1,7 @@
 //! What only the harness's own crates use. It may change in any release.
 
+pub use crate::logs::exception::CAUGHT_EXCEPTION;
+
 /// Whether the checker limits its witnesses by itself, so that its result must not be cut to the usual number.
 pub fn limits_own_witnesses(checker: &str) -> bool {
     [crate::api::NAME, crate::stream::CHECKER.name].contains(&checker)

@@ -4,6 +4,7 @@
 //! `invalid`; lines that also appear without a bug, or refuse injected damage, give notes. Logs are untrusted, so excerpts are escaped
 //! and truncated. The verdict is unknown if there are no logs or a node's logs were not collected.
 
+pub(crate) mod exception;
 mod messages;
 mod origin;
 pub mod patterns;
@@ -283,7 +284,7 @@ fn scan(
     scanned: &mut Scanned,
     mut is_refusal: impl FnMut(usize, usize, &[u8]) -> bool,
 ) -> Result<(), harness_core::verdict::Exhausted> {
-    let (mut offset, mut end_of_report) = (0, 0);
+    let (mut offset, mut end_of_report, mut last_kind) = (0, 0, None);
     for (number, line) in log.bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
         let start = offset;
         offset += line.len();
@@ -292,13 +293,18 @@ fn scan(
             budget.spend(0)?;
         }
         let prefix = &line[..line.len().min(LINE_LIMIT_BYTES)];
+        let kind_before = last_kind.take();
         let Some(at) = search.set.matches(prefix).iter().next() else {
             continue;
         };
-        let kind = &search.kinds[at].kind;
-        let origin = origin(kind, &log.bytes[..start], prefix, &log.bytes[offset..]);
+        let (kind, after) = (search.kinds[at].kind.as_str(), &log.bytes[offset..]);
+        last_kind = Some(kind);
+        let origin = origin(kind, &log.bytes[..start], prefix, after);
         let is_harmless = origin.iter().any(|name| ends_only_a_connection(kind, name));
-        if is_harmless || is_refusal(at, start, prefix) {
+        if is_harmless
+            || exception::continues_uncaught(kind, kind_before)
+            || is_refusal(at, start, prefix)
+        {
             continue;
         }
         let mut report = None;
@@ -316,7 +322,7 @@ fn scan(
         let detail = report_detail.clone().or(origin);
         let group = MatchGroup {
             report_detail,
-            earlier_messages: scanned.messages.position_of(kind, prefix, log.node),
+            earlier_messages: scanned.messages.position_of(kind, prefix, after, log.node),
             at,
         };
         let entry = scanned.found.entry(group).or_default();

@@ -1,11 +1,15 @@
 //! The patterns to search for in the system's logs.
 //!
 //! An **error** is something that a correct program never prints, whatever the network and the machine do to
-//! it. A line that casts doubt on the lab is a **warning**, and one that healthy clusters print too is **routine**:
-//! neither changes a verdict. Sources: the C library's, Go's, Rust's, Java's, Python's and the sanitizers'
+//! it. A line that casts doubt on the lab, or shows a bug that the program has survived, is a **warning**. One that
+//! healthy clusters print too is **routine**. Neither changes a verdict.
+//!
+//! Sources: the C library's, Go's, Rust's, Java's, Python's and the sanitizers'
 //! messages; the reports of Erlang's supervisors; libraft and libdqlite as packaged in Debian.
 
 use harness_core::verdict::Severity;
+
+use super::exception::CAUGHT_EXCEPTION;
 
 /// One pattern, matched against each line.
 #[derive(Clone, Copy, Debug)]
@@ -159,6 +163,19 @@ pub const PATTERNS: &[Pattern] = &[
         "Java ran out of memory.",
         "the program leaks, or its heap is too small for the run",
         r"(?-u)java\.lang\.OutOfMemoryError",
+    ),
+    warning(
+        CAUGHT_EXCEPTION,
+        "The program logged an exception that means a bug.",
+        "no fault justifies a null pointer, a failed assertion, a bad index or a wrong type",
+        concat!(
+            r"(?-u)\bjava\.(lang|util)\.(AssertionError|StackOverflowError|(NullPointer|(Array|String)?IndexOutOfBounds",
+            r"|NegativeArraySize|ClassCast|Arithmetic|ConcurrentModification)Exception)([^\w.$]|$)",
+            // The last line of Python's traceback.
+            r"|^(Assertion|Attribute|Index|Name|Recursion|Type|UnboundLocal|ZeroDivision)Error(: |\s*$)",
+            // A panic of Go's runtime that was recovered.
+            r"|runtime error: (invalid memory address|index out of range|slice bounds out of range|integer divide by zero)",
+        ),
     ),
     warning(
         "disk-full",

@@ -5,6 +5,7 @@ mod common;
 mod corpora;
 mod described;
 mod destroyed;
+mod exceptions;
 mod initial;
 mod keyed;
 mod last_reads;

@@ -23,7 +23,7 @@ fn new_run() -> Meta {
 }
 
 /// Also verifies each witness.
-fn check(log: &str, meta: &Meta) -> CheckResult {
+pub fn check(log: &str, meta: &Meta) -> CheckResult {
     let logs = [LogText {
         node: "n1",
         path: "daemon.log",

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use harness_checkers::internal::CAUGHT_EXCEPTION;
 use harness_core::{campaign::CampaignRun, exit::Exit, length, verdict::Verdict, warning::Warning};
 use harness_report::campaign::text::duration;
 use harness_run::{load::LoadedRun, store::RunFolder};
@@ -141,7 +142,7 @@ impl<'a> CampaignRecorder<'a> {
         };
         let is_warning_covered = |warning: &Warning| {
             self.has_enough_examples(|other| {
-                other.warnings.iter().any(|its| its.kind == warning.kind)
+                other.warnings.iter().any(|its| is_alike(its, warning))
             })
         };
         run.warnings.iter().all(is_warning_covered)
@@ -177,6 +178,17 @@ impl<'a> CampaignRecorder<'a> {
         }
         Ok(())
     }
+}
+
+/// Whether a run with one of the warnings is an example of the other. Each exception may be a bug of its own.
+fn is_alike(one: &Warning, other: &Warning) -> bool {
+    let without_numbers = |warning: &Warning| {
+        warning
+            .text
+            .replace(|letter: char| letter.is_ascii_digit(), "")
+    };
+    one.kind == other.kind
+        && (one.kind != CAUGHT_EXCEPTION || without_numbers(one) == without_numbers(other))
 }
 
 /// Completes the record of a run from how its process ended, and from its folder if it has one.
@@ -225,6 +237,31 @@ mod tests {
 
     use super::*;
     use crate::{explore, request::RunRequest, results::known::KnownSignatures};
+
+    #[test]
+    fn a_frequent_exception_does_not_cost_another_one_its_run() {
+        let results = tempfile::tempdir().unwrap();
+        let plan = explore::plan(&RunRequest::default(), Exploration::default()).unwrap();
+        let known = KnownSignatures::default();
+        let mut campaign = StoredCampaign::create(results.path(), plan, known).unwrap();
+        let run = |number: usize, class: &str| CampaignRun {
+            number,
+            verdict: Some(Verdict::Valid),
+            warnings: vec![Warning::new(
+                CAUGHT_EXCEPTION,
+                format!("line {number}: {class}"),
+            )],
+            ..CampaignRun::default()
+        };
+        for number in 1..=EXAMPLES {
+            campaign
+                .runs
+                .insert(number, run(number, "NullPointerException"));
+        }
+        let recorder = CampaignRecorder::new(&mut campaign, Labs::None);
+        assert!(recorder.shows_nothing_new(&run(20, "NullPointerException")));
+        assert!(!recorder.shows_nothing_new(&run(20, "AssertionError")));
+    }
 
     #[test]
     fn episodes_that_repeat_others_are_counted_without_a_record() {
