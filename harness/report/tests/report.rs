@@ -14,6 +14,8 @@ use harness_report::{Model, RenderError, html, json, junit, model::story, summar
 
 mod synthetic;
 
+#[path = "cases/logged.rs"]
+mod logged;
 #[path = "cases/membership.rs"]
 mod membership;
 #[path = "cases/top.rs"]

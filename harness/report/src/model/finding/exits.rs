@@ -43,13 +43,18 @@ impl<'a> FindingInput<'a> {
                 && at_ns == proof.stored.end_ns
         };
         let exit = node.exits.iter().find(is_meant)?;
-        last_error(meta, self.input.logs, node, exit)
+        self.last_error(node, exit)
     }
 
     /// The error with which the node of this witness failed to start, if it never ran again.
     pub(super) fn start_error(&self, proof: ShownWitness<'_>) -> Option<String> {
         let start = self.failed_start(self.only_node(proof)?)?;
-        last_error(self.input.meta, self.input.logs, start.node, start.exit)
+        self.last_error(start.node, start.exit)
+    }
+
+    fn last_error(&self, node: &NodeMeta, exit: &ProcessExit) -> Option<String> {
+        let error = last_error(self.input.meta, self.input.logs, node, exit)?;
+        Some(self.with_exception(&node.name, error))
     }
 
     /// Adds the failed starts of the cause's nodes, and the faults whose heals started the processes that ended.
@@ -78,7 +83,7 @@ impl<'a> FindingInput<'a> {
         }
     }
 
-    fn only_node(&self, proof: ShownWitness<'_>) -> Option<&'a NodeMeta> {
+    pub(super) fn only_node(&self, proof: ShownWitness<'_>) -> Option<&'a NodeMeta> {
         let mut nodes = self.input.meta.nodes.iter();
         nodes.find(|node| proof.stored.nodes == [node.name.as_str()])
     }
@@ -114,7 +119,7 @@ impl<'a> FindingInput<'a> {
         let name = text::clip(&start.node.name, text::VALUE_CHARS);
         let code = start.exit.code.unwrap_or_default();
         let mut words = format!("{name} exits with code {code}, and does not run again.");
-        if let Some(error) = last_error(self.input.meta, self.input.logs, start.node, start.exit) {
+        if let Some(error) = self.last_error(start.node, start.exit) {
             words = text::full_stop(format!("{words} The last error in its log: {error}"));
         }
         Draft::new(Some(start.at_ns), words, "nodes", "nodes".to_owned())

@@ -11,6 +11,7 @@ mod extent;
 mod fault_steps;
 mod holdings_steps;
 mod leaders;
+mod logged;
 pub mod logs;
 mod member_steps;
 mod requests;

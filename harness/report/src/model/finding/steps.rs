@@ -240,18 +240,27 @@ impl<'a> FindingInput<'a> {
         root: ShownWitness<'a>,
         notable: &NotableLines<'_>,
     ) -> Vec<Draft> {
-        // A log line without a time is dated by the exit that it explains.
+        // A log line is dated by the exit that it explains, or else by its log.
         let mut witnesses = std::iter::once(&root).chain(&cause.all);
         let dated = witnesses.find(|witness| witness.stored.has_times());
         let shown = dated.unwrap_or(&root).shown;
+        let mut logged = self.logged_error(root).unwrap_or_default();
+        if dated.is_some_and(|witness| witness.check.name == "crashes") {
+            logged.at_ns = None;
+        }
         let mut operations: Vec<&DrawnOperation> = shown.operations.iter().collect();
         operations.retain(|operation| !operation.neighbour);
         operations.order_by_key(|operation| !operation.culprit);
         operations.truncate(OPERATION_LIMIT);
 
         let starts_ns = operations.iter().map(|operation| operation.start_ns);
-        let from_ns = starts_ns.clone().fold(shown.start_ns, u64::min);
-        let to_ns = starts_ns.fold(shown.end_ns, u64::max);
+        let (start_ns, end_ns) = match logged.at_ns {
+            Some(at_ns) if dated.is_none() => (at_ns, at_ns),
+            Some(at_ns) => (shown.start_ns.min(at_ns), shown.end_ns.max(at_ns)),
+            None => (shown.start_ns, shown.end_ns),
+        };
+        let from_ns = starts_ns.clone().fold(start_ns, u64::min);
+        let to_ns = starts_ns.fold(end_ns, u64::max);
         // If neither the witnesses nor their operations have a time, every fault of the run is suspect.
         let is_undated = to_ns == 0;
         let until_ns = if is_undated { END_OF_RUN_NS } else { to_ns };
@@ -276,7 +285,7 @@ impl<'a> FindingInput<'a> {
         if root.shown.operations.is_empty() {
             drafts.extend(self.last_change_of(&shown.nodes, to_ns));
         }
-        let mut text = root.shown.brief.clone();
+        let mut text = root.shown.brief.clone() + &logged.further_sentences();
         if let ("crashes", [node]) = (&*root.check.name, &*root.stored.nodes)
             && let Some(message) = notable.fatal(node, to_ns)
         {
@@ -284,7 +293,7 @@ impl<'a> FindingInput<'a> {
         } else if let Some(error) = self.exit_error(root) {
             text = full_stop(format!("{text} The last error in its log: {error}"));
         }
-        let mut last = Draft::of_witness(to_ns, text, root);
+        let mut last = Draft::of_witness(logged.at_ns.unwrap_or(to_ns), text, root);
         last.step.table = of_api.map(ApiFailure::into_table);
         drafts.push(last);
         drafts
