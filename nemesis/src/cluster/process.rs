@@ -49,6 +49,31 @@ const LATE_STOP_PAUSE: Duration = Duration::from_secs(2);
 /// The result on each node; `None` if it did not answer in time.
 type Answers = Vec<(usize, Option<Applied>)>;
 
+/// What a heal did about the processes of one node.
+pub(crate) struct Released {
+    text: String,
+    waits_for_cold_start: bool,
+}
+
+impl Released {
+    /// For a node on which nothing was started or resumed.
+    fn untouched(text: impl Into<String>) -> Self {
+        Self {
+            text: text.into(),
+            waits_for_cold_start: false,
+        }
+    }
+
+    /// The texts of its evidence.
+    pub fn into_texts(self) -> Vec<String> {
+        let mut texts = vec![self.text];
+        if self.waits_for_cold_start {
+            texts.push(FaultFacts::text(|facts| facts.waits_for_cold_start = true));
+        }
+        texts
+    }
+}
+
 pub(crate) struct Processes {
     pub nodes: Vec<Node>,
     pub capabilities: Capabilities,
@@ -340,14 +365,7 @@ impl Processes {
     ) -> HealOutcome {
         heal_each(&self.nodes, nodes, deadline, |at| {
             let this = Arc::clone(self);
-            async move {
-                let mut texts = vec![this.release(at, state, fault, deadline).await?];
-                let start = this.capabilities.start.as_ref();
-                if start.is_some_and(|it| it.waits_for_cold_start(&this.nodes[at])) {
-                    texts.push(FaultFacts::text(|facts| facts.waits_for_cold_start = true));
-                }
-                Ok(texts)
-            }
+            async move { Ok(this.release(at, state, fault, deadline).await?.into_texts()) }
         })
         .await
     }
@@ -358,23 +376,25 @@ impl Processes {
         state: HeldState,
         fault: u32,
         deadline: Instant,
-    ) -> Result<String, NodeFailure> {
+    ) -> Result<Released, NodeFailure> {
         let mut holds = self.lock(at, fault).await;
         holds.in_state(state).remove(&fault);
         if let Some(text) = holds.already_wiped() {
-            return Ok(text);
+            return Ok(Released::untouched(text));
         }
         if let Some(other) = holds.covering(state, fault) {
-            return Ok(match state {
+            return Ok(Released::untouched(match state {
                 HeldState::Down => format!("is left down, by fault {other}"),
                 HeldState::Frozen => format!("is left paused, by fault {other}"),
-            });
+            }));
         }
         if holds.found_nothing.remove(&fault) {
-            return Ok("nothing ran here, and nothing is started".to_owned());
+            return Ok(Released::untouched(
+                "nothing ran here, and nothing is started",
+            ));
         }
         if state == HeldState::Down && self.wipe_count(at) > holds.wipe_count {
-            return Ok(WIPED.to_owned());
+            return Ok(Released::untouched(WIPED));
         }
         loop {
             match self.bring_back(at, state, fault, &holds).await {
@@ -413,13 +433,15 @@ impl Processes {
         at: usize,
         fault: u32,
         wipe_count: u64,
-    ) -> Result<String, NodeFailure> {
+    ) -> Result<Released, NodeFailure> {
         let holds = self.lock(at, fault).await;
         if let Some(other) = holds.covering(HeldState::Down, fault) {
-            return Ok(format!("is left down, by fault {other}"));
+            return Ok(Released::untouched(format!(
+                "is left down, by fault {other}"
+            )));
         }
         if self.wipe_count(at) > wipe_count {
-            return Ok(WIPED.to_owned());
+            return Ok(Released::untouched(WIPED));
         }
         self.bring_back(at, HeldState::Down, fault, &holds).await
     }
@@ -431,22 +453,28 @@ impl Processes {
         state: HeldState,
         fault: u32,
         holds: &Holds,
-    ) -> Result<String, NodeFailure> {
+    ) -> Result<Released, NodeFailure> {
         let all = self.capabilities_for(fault);
         if holds.overlapping(state, fault).is_none() {
             return self.start_or_resume(at, state, &all).await;
         }
-        let mut texts = Vec::new();
+        let mut each = Vec::new();
         for process in all.processes() {
-            texts.push(match holds.holder(state, Some(process.name())) {
-                Some(other) => format!("{} is left to fault {other}", process.name()),
+            each.push(match holds.holder(state, Some(process.name())) {
+                Some(other) => {
+                    Released::untouched(format!("{} is left to fault {other}", process.name()))
+                }
                 None => {
                     self.start_or_resume(at, state, &all.narrowed(Some(&process)))
                         .await?
                 }
             });
         }
-        Ok(texts.join("; "))
+        let texts: Vec<&str> = each.iter().map(|released| &*released.text).collect();
+        Ok(Released {
+            text: texts.join("; "),
+            waits_for_cold_start: each.iter().any(|released| released.waits_for_cold_start),
+        })
     }
 
     async fn start_or_resume(
@@ -454,7 +482,7 @@ impl Processes {
         at: usize,
         state: HeldState,
         capabilities: &Capabilities,
-    ) -> Result<String, NodeFailure> {
+    ) -> Result<Released, NodeFailure> {
         let node = &self.nodes[at];
         let name = node.name.as_str();
         let action = async {
@@ -464,7 +492,14 @@ impl Processes {
             }
         };
         match timeout(scaled(ACTION_LIMIT), action).await {
-            Ok(Some(Ok(seen))) => Ok(seen.detail),
+            Ok(Some(Ok(seen))) => {
+                let start = self.capabilities.start.as_ref();
+                Ok(Released {
+                    text: seen.detail,
+                    waits_for_cold_start: start
+                        .is_some_and(|start| start.waits_for_cold_start(node)),
+                })
+            }
             Ok(Some(Err(error))) => Err(NodeFailure::capability(name, &error)),
             Ok(None) => Err(NodeFailure::lab(
                 name,
@@ -497,10 +532,8 @@ impl Processes {
                 if this.wipe_count(at) > holds.wipe_count {
                     return Ok(vec![WIPED.to_owned()]);
                 }
-                Ok(vec![
-                    this.start_or_resume(at, HeldState::Down, &this.capabilities)
-                        .await?,
-                ])
+                let starting = this.start_or_resume(at, HeldState::Down, &this.capabilities);
+                Ok(starting.await?.into_texts())
             }
         })
         .await

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     cluster::{action::HeldState, report::HealOutcome},
-    fault::{Fault, Observation},
+    fault::{Capability, Fault, Observation},
     plan::Planned,
 };
 
@@ -324,9 +324,7 @@ impl Runner {
 
 /// A node that another fault is booting cannot confirm the heal, which is therefore repeated after the boot.
 async fn heal_in_lane(context: &LaneContext, fault: &OpenFault) -> HealOutcome {
-    let start = context.cluster.processes.capabilities.start.as_ref();
-    let cold_start_limit = start.map(|it| it.cold_start_limit()).unwrap_or_default();
-    let deadline = || Instant::now() + scaled(fault.injection.kind.heal_limit + cold_start_limit);
+    let deadline = || Instant::now() + scaled(heal_limit(context, fault));
     let mut booting = context.cluster.booting();
     let undone = heal(context, fault, deadline()).await;
     booting.extend(context.cluster.booting());
@@ -335,6 +333,18 @@ async fn heal_in_lane(context: &LaneContext, fault: &OpenFault) -> HealOutcome {
     }
     drop(context.cluster.defer_boots(&booting).await);
     heal(context, fault, deadline()).await
+}
+
+/// A heal that starts a process may have to do the cold start, and one that resumes a process may have to wait for it.
+fn heal_limit(context: &LaneContext, fault: &OpenFault) -> Duration {
+    let kind = fault.injection.kind;
+    let brings_process_back = kind.needs.system.contains(&Capability::Start)
+        || kind.keeps_node_down
+        || !fault.frozen().is_empty();
+    match &context.cluster.processes.capabilities.start {
+        Some(start) if brings_process_back => kind.heal_limit + start.cold_start_limit(),
+        _ => kind.heal_limit,
+    }
 }
 
 /// Heals a fault and confirms that, by the deadline. Can be repeated if it fails.

@@ -407,7 +407,12 @@ async fn heal_node(
             return Err(trouble);
         }
     } else if may_end_process(&fault) && !is_new {
-        texts.push(processes.ensure_running(at, id, wipings).await?);
+        texts.extend(
+            processes
+                .ensure_running(at, id, wipings)
+                .await?
+                .into_texts(),
+        );
     }
     active.injected.remove(&id);
     Ok(texts)

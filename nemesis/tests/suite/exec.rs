@@ -643,6 +643,38 @@ async fn a_late_stop_is_started_by_the_final_heal() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_heal_that_starts_a_process_records_its_wait_for_a_cold_start() {
+    for (fault, waits) in [
+        ("kill:n1", true),
+        ("disk-full:n1", true),
+        ("partition:n1", false),
+    ] {
+        let sim = Sim::new(5);
+        sim.world().needs_cold_start = true;
+        let executor = prepared(&sim, &plan(vec![planned(1, 0, fault, 1, 20)])).await;
+        assert!(begin(&executor).1.await.unwrap().done[0].healed, "{fault}");
+        let facts = fold(&sim.world().lines)[0].facts();
+        assert_eq!(facts.waits_for_cold_start, waits, "{fault}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_heal_that_starts_a_process_gets_the_time_of_a_cold_start() {
+    for (fault, gets_more_time) in [("kill:n1", true), ("partition:n1", false)] {
+        let sim = Sim::new(5);
+        sim.world().needs_cold_start = true;
+        let executor = prepared(&sim, &plan(vec![planned(1, 0, fault, 1, 20)])).await;
+        let (_cancel, running) = begin(&executor);
+        seconds(15).await;
+        sim.set_behaviour(0, NodeBehaviour::Hangs);
+        let began = Instant::now();
+        assert!(!running.await.unwrap().done[0].healed, "{fault}");
+        let has_waited = began.elapsed() > Duration::from_secs(90);
+        assert_eq!(has_waited, gets_more_time, "{fault}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn impossible_plans_are_refused_before_the_run() {
     let cut = plan(vec![planned(1, 0, "partition:one", 1, 5)]);
     let refusal = async |sim: &Sim, plan: &Schedule| {

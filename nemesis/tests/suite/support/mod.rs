@@ -120,6 +120,8 @@ pub struct World {
     pub scripts: Vec<(String, String)>,
     /// Whether scripts of a real system, which the simulation does not know, succeed.
     pub takes_any_script: bool,
+    /// Whether each start leaves its node waiting for a cold start.
+    pub needs_cold_start: bool,
     next_pid: u32,
 }
 
@@ -212,6 +214,7 @@ impl Sim {
             no_watches: None,
             scripts: Vec::new(),
             takes_any_script: false,
+            needs_cold_start: false,
             next_pid: 200,
         })))
     }

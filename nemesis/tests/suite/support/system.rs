@@ -77,6 +77,18 @@ impl Start for SimSystem {
     async fn is_running(&self, node: &Node) -> Result<bool, CapabilityError> {
         Ok(self.0.world().nodes[node.ordinal].pid.is_some())
     }
+
+    fn waits_for_cold_start(&self, _node: &Node) -> bool {
+        self.0.world().needs_cold_start
+    }
+
+    fn cold_start_limit(&self) -> Duration {
+        Duration::from_secs(if self.0.world().needs_cold_start {
+            90
+        } else {
+            0
+        })
+    }
 }
 
 #[async_trait]
