@@ -243,11 +243,14 @@ pub struct Load {
     pub names: Arc<[Arc<str>]>,
     /// Operations per second over all workers; `None` for unlimited.
     pub rate: Option<f64>,
+    /// How long the generator's phase lasts. For final reads, it is how long they may go on failing or lagging.
     pub time_limit: Duration,
 }
 
 /// Time for every thread to complete one final read. Only failures that outlast [`ANSWER_LIMIT`] prove that data is gone.
-const FINAL_READS_TIMEOUT: Duration = ANSWER_LIMIT.saturating_mul(2);
+fn final_reads_limit(load: &Load) -> Duration {
+    load.time_limit.max(ANSWER_LIMIT.saturating_mul(2))
+}
 
 /// Applies the load's rate and time limit.
 pub fn paced(generator: BoxGenerator, load: &Load) -> BoxGenerator {
@@ -273,7 +276,7 @@ pub fn read_on_every_thread(read: OpSpec, load: &Load) -> BoxGenerator {
             .until_ok()
             .boxed()
     })
-    .time_limit(FINAL_READS_TIMEOUT)
+    .time_limit(final_reads_limit(load))
     .boxed()
 }
 

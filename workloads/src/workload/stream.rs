@@ -23,7 +23,7 @@ use serde_json::{Map, Value, json};
 #[cfg(test)]
 mod tests;
 
-use super::{DATA_RATE, FINAL_READS_TIMEOUT, Load, Workload, WorkloadDescriptor};
+use super::{DATA_RATE, Load, Workload, WorkloadDescriptor, final_reads_limit};
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: "stream",
@@ -145,6 +145,7 @@ impl StreamWorkload {
     fn clients(&self, load: &Load, is_final: bool) -> impl Generator + 'static {
         let (seed, positions) = (load.seed, Arc::clone(&self.positions));
         let nodes = load.names.len().max(1);
+        let patience = final_reads_limit(load).saturating_sub(ANSWER_LIMIT);
         let trims = self.trims.unwrap_or_else(|| {
             let mut rng = seed.stream("workload/stream/trims").draw(0);
             rng.random_bool(CHANCE_OF_RUN_WITH_TRIMS)
@@ -170,6 +171,7 @@ impl StreamWorkload {
                 is_following: false,
                 next: [start; KEYS.len()],
                 sought_at_ns: 0,
+                patience,
                 deletable: None,
             };
             client.boxed()
@@ -202,7 +204,7 @@ impl Workload for StreamWorkload {
     fn final_reads(&self, load: &Load) -> Option<BoxGenerator> {
         Some(
             self.clients(load, true)
-                .time_limit(FINAL_READS_TIMEOUT)
+                .time_limit(final_reads_limit(load))
                 .boxed(),
         )
     }
@@ -222,6 +224,8 @@ struct StreamClient {
     is_following: bool,
     /// When its last successful seek ended.
     sought_at_ns: u64,
+    /// How long after that a final reader waits for the entries that it lacks.
+    patience: Duration,
     /// For each key, where it resumes. `None` is the end of the stream.
     next: [Option<i64>; KEYS.len()],
     /// The key and the value of an own entry that was acknowledged, and has not been deleted.
@@ -254,7 +258,7 @@ impl StreamClient {
         if self.role == Role::FinalReader {
             let mut keys = self.next.iter().zip(positions.last);
             let lacks_entries = keys.any(|(next, last)| *next <= Some(last));
-            let has_time = now_ns < self.sought_at_ns + length::ns(ANSWER_LIMIT);
+            let has_time = now_ns < self.sought_at_ns + length::ns(self.patience);
             return (lacks_entries && has_time).then_some(poll);
         }
         Some(if wants_poll {

@@ -56,7 +56,10 @@ impl ActiveRun<'_> {
         if !reads.is_empty() {
             return self.read_through_members(reads, recorder).await;
         }
-        let Some(generator) = workload.final_reads(&self.load_parameters()) else {
+        let mut load = self.load_parameters();
+        // A member that answers only at the end of its limit still needs time to deliver its data.
+        load.time_limit = self.answer_limit().saturating_add(ANSWER_LIMIT);
+        let Some(generator) = workload.final_reads(&load) else {
             return Ok(());
         };
         // A workload whose reads may lag waits for each copy itself. Any other needs ordinary reads.

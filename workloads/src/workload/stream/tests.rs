@@ -47,6 +47,24 @@ fn final_readers_fail_for_long_enough_to_prove_a_loss_and_stop_sooner_if_they_ge
 }
 
 #[test]
+fn final_reads_go_on_for_as_long_as_the_run_allows() {
+    let workload = StreamWorkload::default();
+    workload.positions.locked().last = [5, 5];
+    let load = Load {
+        time_limit: Duration::from_secs(120),
+        ..load(1)
+    };
+    let seconds = |generator, event_type| {
+        Duration::from_nanos(events(generator, event_type).last().unwrap().time_ns).as_secs()
+    };
+    let of_stream = || workload.final_reads(&load).unwrap();
+    let of_library = crate::workload::read_on_every_thread(OpSpec::new("read", ()), &load);
+    assert!(seconds(of_stream(), EventType::Fail) >= 119);
+    assert!(seconds(of_stream(), EventType::Ok) >= 89);
+    assert!(seconds(of_library, EventType::Fail) >= 119);
+}
+
+#[test]
 fn the_option_decides_on_trims_and_otherwise_the_seed() {
     let seeds_with_trims = |trims| {
         let workload = StreamWorkload {
