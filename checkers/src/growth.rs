@@ -3,6 +3,9 @@
 //! Only a node's last process counts, and its last sample is from after the faults and clients have ended. Each
 //! acknowledged write allows for some growth. A single step, as for a node that joins or takes the lead, may be
 //! several times as large as growth that goes on throughout the load.
+//!
+//! A runtime such as the JVM takes most of its memory while it starts. So memory is measured from the first sample
+//! after which it grows at about the pace of the rest of the run.
 
 use harness_core::{
     history::Outcome,
@@ -26,6 +29,8 @@ pub const NAME: &str = "growth";
 /// Growth is steady if the lowest value rises from each of this many parts of the load to the next.
 const PARTS: usize = 4;
 const STEP_FACTOR: u64 = 4;
+/// A process is still starting while it grows more than this many times as fast as it does afterwards.
+const START_FACTOR: u64 = 2;
 
 pub(crate) const CHECKER: CheckerInfo = CheckerInfo {
     planted: || vec![planted_bugs()],
@@ -44,6 +49,7 @@ struct Resource {
     per_peer: u64,
     /// Raft keeps some pages of each write in its log, on disk and in memory.
     per_thousand_writes: u64,
+    grows_during_start: bool,
 }
 
 const RESOURCES: [Resource; 3] = [
@@ -53,6 +59,7 @@ const RESOURCES: [Resource; 3] = [
         allowed: 32,
         per_peer: 0,
         per_thousand_writes: 32,
+        grows_during_start: true,
     },
     Resource {
         unit: "descriptors",
@@ -60,6 +67,7 @@ const RESOURCES: [Resource; 3] = [
         allowed: 20,
         per_peer: 4,
         per_thousand_writes: 0,
+        grows_during_start: false,
     },
     Resource {
         unit: "MiB of data",
@@ -67,8 +75,63 @@ const RESOURCES: [Resource; 3] = [
         allowed: 64,
         per_peer: 0,
         per_thousand_writes: 32,
+        grows_during_start: false,
     },
 ];
+
+/// The values of one resource of a node's last process.
+struct Trend {
+    first: u64,
+    last: u64,
+    is_steady: bool,
+    sample_count: usize,
+}
+
+impl Resource {
+    /// `None` unless the process was measured both during and after the load.
+    fn trend(&self, samples: &[Usage], load_end_ns: u64) -> Option<Trend> {
+        let process = samples
+            .chunk_by(|one, next| one.pid == next.pid)
+            .next_back()?;
+        let (during, after) =
+            process.split_at(process.partition_point(|sample| sample.at_ns < load_end_ns));
+        let last = after.last().and_then(self.value)?;
+        let values: Vec<u64> = during.iter().filter_map(self.value).collect();
+        let floor = |part: usize| {
+            let (from, until) = (
+                values.len() * part / PARTS,
+                values.len() * (part + 1) / PARTS,
+            );
+            values[from..until].iter().min()
+        };
+        let first = *values.first()?;
+        Some(Trend {
+            first: if self.grows_during_start {
+                value_after_start(&values, last)
+            } else {
+                first
+            },
+            last,
+            is_steady: values.len() >= PARTS
+                && (1..PARTS).all(|part| floor(part - 1) < floor(part)),
+            sample_count: values.len(),
+        })
+    }
+}
+
+/// The first of the values at which the process had ended its start, or else `last`, which follows them.
+fn value_after_start(values: &[u64], last: u64) -> u64 {
+    let has_started = |(at, pair): &(usize, &[u64])| {
+        let later_steps = (values.len() - 1 - at) as u64;
+        let (step, later_growth) = (
+            pair[1].saturating_sub(pair[0]),
+            last.saturating_sub(pair[1]),
+        );
+        step * later_steps <= START_FACTOR * later_growth
+    };
+    let started = values.windows(2).enumerate().find(has_started);
+    started.map_or(last, |(_, pair)| pair[0])
+}
 
 struct Growth;
 
@@ -102,39 +165,19 @@ impl Checker for Growth {
             .count();
         let mut result = CheckResult::new(NAME, Verdict::Valid, "");
         let (usage, mut most) = (Observed::of_run(input.meta).usage, Vec::new());
-        for Resource {
-            unit,
-            value,
-            allowed,
-            per_peer,
-            per_thousand_writes,
-        } in RESOURCES
-        {
-            let mut highest = None;
+        for resource in RESOURCES {
+            let (unit, mut highest) = (resource.unit, None);
             for (node, samples) in &usage {
-                let process = samples
-                    .chunk_by(|one, next| one.pid == next.pid)
-                    .next_back()
-                    .unwrap_or_default();
-                let (during, after) =
-                    process.split_at(process.partition_point(|sample| sample.at_ns < load_end_ns));
-                let during = Vec::from_iter(during.iter().filter_map(value));
-                let Some((first, last)) = during.first().zip(after.last().and_then(value)) else {
+                let Some(trend) = resource.trend(samples, load_end_ns) else {
                     continue;
                 };
-                let floor = |part: usize| {
-                    during[during.len() * part / PARTS..during.len() * (part + 1) / PARTS]
-                        .iter()
-                        .min()
-                };
-                let is_steady =
-                    during.len() >= PARTS && (1..PARTS).all(|part| floor(part - 1) < floor(part));
-                let limit = allowed * if is_steady { 1 } else { STEP_FACTOR }
-                    + per_peer * (usage.len() as u64 - 1)
-                    + per_thousand_writes * writes as u64 / 1_000;
-                let grown = last.saturating_sub(*first);
+                let (first, last) = (trend.first, trend.last);
+                let limit = resource.allowed * if trend.is_steady { 1 } else { STEP_FACTOR }
+                    + resource.per_peer * (usage.len() as u64 - 1)
+                    + resource.per_thousand_writes * writes as u64 / 1_000;
+                let grown = last.saturating_sub(first);
                 highest = highest.max(Some(grown));
-                result.looked_at += during.len() as u64;
+                result.looked_at += trend.sample_count as u64;
                 if grown > limit {
                     let text = format!(
                         "{node} grew from {first} to {last} {unit}, and kept that after {}, {} and {} were over",

@@ -65,8 +65,8 @@ sources:
 leader: |
   curl -fsS http://{address}:8222/jsz | sed -n 's/.*"leader": *"\([^"]*\)-[0-9]*".*/\1/p'
 settle: 10s
-# Each stream has a majority of its own, which may be on the side of a meta leader that is cut off.
-service-bounds: {cut-off-leader: 24h}
+# Each stream has a majority of its own. Two of five servers may hold it, also on the side of a meta leader that is cut off.
+service-bounds: {replicas: 3, cut-off-leader: 24h}
 
 crashes: {fatal: '\[FTL\]'}
 crash-points: 'server\.\(\*(raft|fileStore|msgBlock)\)\.|server\.\(\*Server\)\.\w*(Raft|JetStream)|server\.\(\*jetStream\)\.|server\.\w*(PeerState|TermVote)'

@@ -1,6 +1,6 @@
 //! How well a system must serve, and how a user changes that.
 
-use std::time::Duration;
+use std::{num::NonZeroUsize, time::Duration};
 
 use harness_core::{length, meta::record::RecordedBounds};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,8 @@ const ELECTIONS_BEFORE_STEPPING_DOWN: u64 = 2;
 const CUT_OFF_MARGIN_MS: u64 = 3_000;
 /// A late heartbeat can cost a healthy leader its lead now and then.
 const LEADER_CHANGES_PER_MINUTE: usize = 2;
+/// The name by which a user sets [`ServiceBounds::replicas`].
+const REPLICAS: &str = "replicas";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -30,6 +32,9 @@ pub struct ServiceBounds {
     pub leader_changes: usize,
     /// How long a leader without a majority may go on answering.
     pub cut_off_leader_ms: u64,
+    /// How many voters hold a copy of the data, if not all do. A write then needs a majority of those copies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<NonZeroUsize>,
     /// Whether exceeding a bound is invalid. Otherwise it is a warning.
     pub strict: bool,
 }
@@ -46,12 +51,14 @@ impl From<ServiceBounds> for RecordedBounds {
             no_write_ms,
             leader_changes,
             cut_off_leader_ms,
+            replicas,
             strict,
         } = bounds;
         let mut recorded = Self::default();
         recorded.no_write_ms = Some(no_write_ms);
         recorded.leader_changes = Some(leader_changes);
         recorded.cut_off_leader_ms = Some(cut_off_leader_ms);
+        recorded.replicas = replicas;
         recorded.strict = strict;
         recorded
     }
@@ -65,6 +72,7 @@ impl ServiceBounds {
             no_write_ms: NO_WRITE_MARGIN_MS + ELECTIONS_BEFORE_A_WRITE * timeout_ms,
             leader_changes: LEADER_CHANGES_PER_MINUTE,
             cut_off_leader_ms: CUT_OFF_MARGIN_MS + ELECTIONS_BEFORE_STEPPING_DOWN * timeout_ms,
+            replicas: None,
             strict: false,
         }
     }
@@ -82,9 +90,10 @@ impl ServiceBounds {
             NO_WRITE => self.no_write_ms = time_ms()?,
             LEADER_CHANGES => self.leader_changes = value.parse().map_err(|_| wrong("3"))?,
             CUT_OFF_LEADER => self.cut_off_leader_ms = time_ms()?,
+            REPLICAS => self.replicas = Some(value.parse().map_err(|_| wrong("3"))?),
             _ => {
                 return Err(format!(
-                    "there is no bound {name:?}; there are {NO_WRITE}, {LEADER_CHANGES}, {CUT_OFF_LEADER}"
+                    "there is no bound {name:?}; there are {NO_WRITE}, {LEADER_CHANGES}, {CUT_OFF_LEADER}, {REPLICAS}"
                 ));
             }
         }

@@ -15,19 +15,28 @@ use crate::{
 const AFTERMATH_NS: u64 = 5_000 * MS;
 const MINUTE_NS: u64 = 60_000 * MS;
 
-/// A node was seen to lead no longer.
+/// Another node was seen to lead in place of `leader`.
 #[derive(Clone, Copy)]
 pub(super) struct LostLead<'a> {
+    /// When `leader` was first not named. The run may then have known no leader for a while.
+    unnamed_ns: u64,
     at_ns: u64,
     leader: &'a str,
 }
 
-/// Every loss of the lead, in the order of time.
+/// Every loss of the lead, in the order of time. An unknown leader is none: the question for it may just have failed.
 pub(super) fn lost_leads<'a>(timeline: &'a Timeline<'_>) -> Vec<LostLead<'a>> {
     let mut lost = Vec::new();
-    for pair in timeline.observed.leaders.windows(2) {
-        if let [(_, Some(leader)), (at_ns, _)] = pair {
+    let (mut last_leader, mut unknown_since_ns) = (None, None);
+    for (at_ns, named) in &timeline.observed.leaders {
+        let Some(named) = named.as_deref() else {
+            unknown_since_ns.get_or_insert(*at_ns);
+            continue;
+        };
+        let unnamed_ns = unknown_since_ns.take().unwrap_or(*at_ns);
+        if let Some(leader) = last_leader.replace(named).filter(|last| *last != named) {
             lost.push(LostLead {
+                unnamed_ns,
                 at_ns: *at_ns,
                 leader,
             });
@@ -55,7 +64,7 @@ pub(super) fn worst_minute<'a>(
 
 /// Whether, shortly before, the leader was touched, lacked a healthy majority, or was starved of the processor.
 fn has_cause(timeline: &Timeline<'_>, waits: &ProcessorWaits, lost: LostLead<'_>) -> bool {
-    let from_ns = lost.at_ns.saturating_sub(AFTERMATH_NS);
+    let from_ns = lost.unnamed_ns.saturating_sub(AFTERMATH_NS);
     let waited = waits.of_node(lost.leader, from_ns, lost.at_ns);
     !timeline.could_lead(lost.leader, from_ns, lost.at_ns)
         || waited.is_some_and(WaitedTime::is_starved)

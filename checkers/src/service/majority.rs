@@ -2,8 +2,11 @@
 //!
 //! A node is touched by a fault other than a partition, by its own exit, and by its join or removal. From the first
 //! procedure on, all are: an upgrade or a recovery may stop the service by design.
+//!
+//! If only some voters hold a copy of the data, the run does not know which. So a majority must then be so large that
+//! it has most of the copies wherever they are.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, num::NonZeroUsize};
 
 use harness_core::{
     fault::FaultRecord,
@@ -35,6 +38,7 @@ pub(super) struct Timeline<'a> {
     pub observed: Observed,
     /// Each with its start and end.
     touches: Vec<(u64, u64, Touched<'a>)>,
+    replicas: Option<NonZeroUsize>,
 }
 
 fn links(fault: &FaultRecord) -> impl Iterator<Item = Touched<'_>> {
@@ -171,7 +175,21 @@ impl<'a> Timeline<'a> {
             input: *input,
             observed,
             touches,
+            replicas: None,
         }
+    }
+
+    pub fn with_replicas(self, replicas: Option<NonZeroUsize>) -> Self {
+        Self { replicas, ..self }
+    }
+
+    /// How many of so many voters are sure to be able to serve.
+    fn majority_of(&self, voter_count: usize) -> usize {
+        let majority = voter_count / 2 + 1;
+        self.replicas.map_or(majority, |replicas| {
+            let dispensable = (replicas.get() - 1) / 2;
+            majority.max(voter_count.saturating_sub(dispensable))
+        })
     }
 
     fn nodes(&self) -> impl Iterator<Item = &str> {
@@ -230,7 +248,7 @@ impl<'a> Timeline<'a> {
             let may_vote = self
                 .nodes()
                 .filter(|node| voters.contains(node) || touched.contains(&Touched::Changing(node)));
-            let majority = may_vote.count() / 2 + 1;
+            let majority = self.majority_of(may_vote.count());
             voters.retain(is_untouched);
             nodes.retain(|node| has_group(&touched, node, &voters, majority));
         }

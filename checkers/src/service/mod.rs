@@ -3,7 +3,7 @@
 //! | kind | what is measured |
 //! | --- | --- |
 //! | `no-write` | the longest time in which clients tried to write through one untouched, connected majority of the voters, and no write was acknowledged |
-//! | `leader-changes` | how often in a minute a leader within such a majority lost its lead. The run asks once a second, so this is a lower bound |
+//! | `leader-changes` | how often in a minute a leader within such a majority lost its lead to another node. The run asks once a second, so this is a lower bound |
 //! | `cut-off-leader` | how long a leader without a majority went on answering its clients |
 //!
 //! A figure that exceeds its bound is a warning, or **invalid** with the option `strict`. If a starved machine explains
@@ -67,7 +67,7 @@ struct LoadPhase<'a> {
 
 impl<'a> LoadPhase<'a> {
     /// `None` if the run did not get as far as its load.
-    fn of(input: &CheckInput<'a>) -> Option<Self> {
+    fn of(input: &CheckInput<'a>, bounds: &ServiceBounds) -> Option<Self> {
         let phase = input.meta.phase("load")?;
         let end_ns = phase.end_ns.map_or(u64::MAX, i64::unsigned_abs);
         let kinds = OperationKinds::of(input.meta);
@@ -84,7 +84,7 @@ impl<'a> LoadPhase<'a> {
             input: *input,
             kinds,
             requests,
-            timeline: Timeline::of(input),
+            timeline: Timeline::of(input).with_replicas(bounds.replicas),
             waits: ProcessorWaits::of(input),
         })
     }
@@ -204,7 +204,7 @@ impl Checker for ServiceBounds {
     }
 
     fn check(&self, input: &CheckInput<'_>, _budget: &dyn Budget) -> CheckResult {
-        let Some(load) = LoadPhase::of(input) else {
+        let Some(load) = LoadPhase::of(input, self) else {
             return CheckResult::new(NAME, Verdict::NotApplicable, "there is no phase load");
         };
         let measurements = [

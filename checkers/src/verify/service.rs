@@ -49,6 +49,9 @@ fn ends_with_answer_during_cut(input: &CheckInput<'_>, witness: &Witness) -> boo
 
 fn leader_changes_within(input: &CheckInput<'_>, witness: &Witness) -> usize {
     let within = witness.start_ns..=witness.end_ns;
-    let changes = Observed::of_run(input.meta).leaders.into_iter();
+    let mut named = Observed::of_run(input.meta).leaders;
+    named.retain(|(_, leader)| leader.is_some());
+    named.dedup_by(|(_, later), (_, earlier)| later == earlier);
+    let changes = named.iter().skip(1);
     changes.filter(|(at_ns, _)| within.contains(at_ns)).count()
 }

@@ -135,7 +135,7 @@ system_file! {
     pub leader: Option<String>,
     /// How long the sources may differ after a change or a fault. A run waits this long, twice. The default is `30s`.
     pub settle: Option<String>,
-    /// Bounds on the service during faults. The defaults are `{no-write: 19s, leader-changes: 2, cut-off-leader: 9s}`.
+    /// Bounds on the service during faults. The defaults are `{no-write: 19s, leader-changes: 2, cut-off-leader: 9s}`. If only some voters hold a copy of the data, `replicas` says how many.
     #[serde(default)]
     pub service_bounds: BTreeMap<String, String>,
 

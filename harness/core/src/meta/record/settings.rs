@@ -122,6 +122,8 @@ pub struct RecordedBounds {
     pub leader_changes: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cut_off_leader_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<std::num::NonZeroUsize>,
     /// Whether a run that exceeds a bound is invalid.
     pub strict: bool,
 }
