@@ -59,22 +59,28 @@ matrix:
       - { nemesis: "lose-writes:all", data-layer: true }
       - { system: dqlite@app, nemesis: [partition, kill], network-latency: 70ms, voters: 5, snapshot-threshold: 64, snapshot-trailing: 64 }
 
-  - system: lxd
-    suite: trixie
-    workload: membership
-    nemesis: [partition, "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
+  - workload: membership
+    nemesis: [partition, "kill:subject@join+0ms..1200ms"]
     # Defaults never enter some paths of recovery, such as replacing a voter without a stand-by.
-    settings:
-      - {}
-      - { max-standby: 0 }
-      - { max-voters: 5, nodes: 7, initial: 5 }
+    settings: &lxd-and-incus
+      - { system: lxd, suite: trixie }
+      - { system: incus }
+      - { system: lxd, suite: trixie, max-standby: 0 }
+      - { system: incus, max-standby: 0 }
+      - { system: lxd, suite: trixie, max-voters: 5, nodes: 7, initial: 5 }
 
-  - system: incus
-    workload: membership
-    nemesis: [partition, "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
-    settings: [{}, { max-standby: 0 }]
+  # A run in which no removal succeeds is unknown. The long pause leaves time for one between two kills.
+  - workload: membership
+    nemesis: "kill:leader@remove"
+    interval: 10s/30s
+    time-limit: 100s
+    settings: *lxd-and-incus
 
   - system: microcluster@v3.1.0
     workload: membership
     rate: 3
-    nemesis: [partition, "kill:leader", "kill:subject@join+0ms..1200ms", "kill:leader@remove"]
+    settings:
+      - { nemesis: partition }
+      - { nemesis: "kill:leader" }
+      - { nemesis: "kill:subject@join+0ms..1200ms" }
+      - { nemesis: "kill:leader@remove", interval: 10s/30s, time-limit: 100s }
