@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../harness/schemas/system.json
 name: etcd
-description: etcd 3.5; members join as learners, and are promoted
+description: etcd 3.5 and later; members join as learners, and are promoted
 packages: [etcd-server, etcd-client, curl, python3]
 suites: [forky, trixie]
 program: etcd
@@ -13,12 +13,14 @@ settings:
 lists:
   founders: {of: members, each: "{node}=http://{address}:2380"}
 
+# Before 3.6, the last two flags had a prefix. The program's file is searched, since a crash point would also hit `etcd --help`.
 start: >-
-  etcd --name {node} --data-dir {data}/etcd --initial-cluster {cluster} --initial-cluster-state {state}
+  grep -qF -e --compaction-batch-limit "$(command -v etcd)" && prefix= || prefix=experimental-;
+  exec etcd --name {node} --data-dir {data}/etcd --initial-cluster {cluster} --initial-cluster-state {state}
   --listen-peer-urls http://{address}:2380 --initial-advertise-peer-urls http://{address}:2380
   --listen-client-urls http://{address}:2379 --advertise-client-urls http://{address}:2379
-  --election-timeout {election-ms} --snapshot-count {snapshot-count} --experimental-watch-progress-notify-interval 200ms
-  --experimental-compaction-batch-limit {compaction-batch}
+  --election-timeout {election-ms} --snapshot-count {snapshot-count} --${prefix}watch-progress-notify-interval 200ms
+  --${prefix}compaction-batch-limit {compaction-batch}
 write: curl -fsS http://{address}:2379/v3/kv/put -d '{"key":"cHJvYmU=","value":"MQ=="}'
 # A joiner also gives up if it reaches no member, or if the members have changed since it was added.
 # "discovery failed" alone is the message for every error at start.

@@ -9,7 +9,6 @@ use std::{
 };
 
 use harness_capabilities::{CapabilityError, ProcessEvidence};
-use harness_core::{facts::quote_log, text::without_colours};
 use harness_lab::{
     Daemon, Exec, Node, TransportError, patience::scaled, provider::ssh::kill_systems,
 };
@@ -18,6 +17,7 @@ use self::exits::{ExitFile, exits_in};
 use super::{alterations, scripts};
 
 mod exits;
+mod log_tail;
 mod program;
 #[cfg(test)]
 mod real_process_tests;
@@ -29,8 +29,6 @@ pub(crate) use program::signal_faults;
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A new process must survive this long to count as started.
 const START_WATCH: Duration = Duration::from_millis(100);
-/// Lines of the log that go into an error message.
-const LOG_TAIL_LINES: usize = 5;
 /// Bytes read of a file that holds a line or two.
 const SMALL_FILE_BYTES: usize = 4096;
 
@@ -363,27 +361,6 @@ impl Supervised {
                 waited_ms: u64::from(scripts::KILL_WAIT_S) * 1000,
             }),
             _ => Err(unexpected_output(&what, node, &text)),
-        }
-    }
-
-    /// The last lines of its log, for error messages.
-    pub(super) async fn log_tail(&self, node: &Node) -> String {
-        let tail = format!(
-            "tail -n {LOG_TAIL_LINES} {} 2>/dev/null",
-            self.log_file().display()
-        );
-        match node.transport.exec(Exec::shell(tail)).await {
-            Ok(output) => {
-                let text = output.stdout_text();
-                let text = without_colours(&text);
-                let lines = Vec::from_iter(text.trim().lines().map(|line| format!("{line:?}")));
-                if lines.is_empty() {
-                    quote_log("\"\"")
-                } else {
-                    quote_log(&lines.join(", "))
-                }
-            }
-            Err(error) => format!("its log could not be read: {error}"),
         }
     }
 }

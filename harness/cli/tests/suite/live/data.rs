@@ -41,11 +41,7 @@ fn run(folder: &Folder, flags: &str, code: i32) {
 #[test]
 fn writes_go_on_beside_a_procedure_whose_goroutine_is_delayed() {
     // The collector then stops all goroutines several times a second, and would wait for a thread that stands still.
-    let folder = project(&[[
-        "mine.yaml",
-        "start: >-\n  etcd",
-        "start: >-\n  env GOGC=5 etcd",
-    ]]);
+    let folder = project(&[["mine.yaml", "exec etcd", "exec env GOGC=5 etcd"]]);
     let delay = "delay:n1@fn=go.etcd.io/etcd/server/etcdserver.(*EtcdServer).Compact";
     run(
         &folder,
