@@ -36,6 +36,9 @@ pub mod holdings;
 #[cfg(feature = "model")]
 mod huge;
 #[cfg(feature = "model")]
+#[doc(hidden)]
+pub mod internal;
+#[cfg(feature = "model")]
 pub mod lazy;
 pub mod length;
 #[cfg(feature = "model")]

@@ -1,6 +1,7 @@
 //! `meta.json`: what was run, on what, and when; and `plan.json`: the faults as planned.
 
 pub mod observed;
+pub(crate) mod own_builds;
 pub mod record;
 
 use std::collections::BTreeMap;

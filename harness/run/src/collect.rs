@@ -16,6 +16,7 @@ use std::{
 use harness_core::{
     event::{Event, EventType},
     fault::FaultRecord,
+    internal::own_build_key,
     meta::{NodeData, NodeMeta, ProcessExit, Unread, observed::exit_key},
     operation::{ClusterChange, OperationKinds},
     order::OrderBy,
@@ -160,8 +161,7 @@ async fn describe_one(node: &Node, system: &dyn System) -> (NodeMeta, Vec<String
             meta.kernel = lines.next().unwrap_or_default().to_owned();
             let lost = cores::loss(lines.next().unwrap_or_default());
             for (hash, name) in lines.filter_map(|line| line.split_once(' ')) {
-                meta.versions
-                    .insert(format!("own build {name}"), hash.to_owned());
+                meta.versions.insert(own_build_key(name), hash.to_owned());
             }
             meta.cores_visible = Some(lost.is_none());
             meta.cores_reason = lost.map(|loss| loss.why).unwrap_or_default();

@@ -13,10 +13,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use harness_capabilities::{Capabilities, CapabilityError, NamedProcess};
+use harness_capabilities::{Capabilities, NamedProcess};
 use harness_checkers::service::ServiceBounds;
 use harness_core::{meta::ProcessExit, order::OrderBy, sync::Lock};
-use harness_lab::{Exec, Node, doctor::SystemNeeds, shell::quote};
+use harness_lab::{Node, doctor::SystemNeeds};
 use regex_lite::Regex;
 
 use self::{
@@ -25,7 +25,7 @@ use self::{
     template::Variables,
 };
 use super::{
-    CoreDump, System, SystemError, SystemTiming, packages,
+    CoreDump, System, SystemError, SystemTiming,
     procedures::Procedures,
     save_restore::SaveRestore,
     supervised::{self, Supervised},
@@ -58,6 +58,7 @@ mod sources;
 mod steps;
 pub(super) mod template;
 mod validation;
+mod versions;
 mod wrong;
 
 pub use assignments::assignments;
@@ -270,43 +271,7 @@ impl System for FileSystem {
     }
 
     async fn versions(&self, node: &Node) -> Result<BTreeMap<String, String>, SystemError> {
-        if self.has_image() {
-            let what = "read the version of its image";
-            let text =
-                supervised::script(node, what, image::print_version(), SCRIPT_TIMEOUT).await?;
-            let names = [self.name(), format::IMAGE].map(str::to_owned);
-            return Ok(names
-                .into_iter()
-                .zip(text.split(' ').map(str::to_owned))
-                .collect());
-        }
-        let mut versions = BTreeMap::new();
-        for process in self.processes_on(node) {
-            let program = &process.written.program;
-            let query = format!(
-                "path=$(command -v {}) || exit 3\n\
-             dpkg -S \"$(readlink -f \"$path\")\" 2>/dev/null | cut -d: -f1 | xargs -r dpkg-query -W -f '${{Package}} ${{Version}}\\n'; true",
-                quote(program)
-            );
-            let output = node.transport.exec(Exec::shell(query)).await;
-            let output = output.map_err(CapabilityError::from)?;
-            if !output.status.success() {
-                return Err(SystemError::NotInstalled {
-                node: node.name.to_string(),
-                program: program.clone(),
-                remedy: "name its package under packages, or give your build with --with-file; on machines of your own, install it".to_owned(),
-            });
-            }
-            versions.extend(packages(&output.stdout_text()));
-            // Reports look for the system's name.
-            if let Some((package, version)) = versions.first_key_value()
-                && process.index == 0
-                && !package.contains(self.name())
-            {
-                versions.insert(self.name().to_owned(), version.clone());
-            }
-        }
-        Ok(versions)
+        self.installed_versions(node).await
     }
 
     async fn wipe(&self, node: &Node) -> Result<(), SystemError> {
