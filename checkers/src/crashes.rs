@@ -6,6 +6,7 @@
 //!   names the OOM killer as a possible cause.
 //! - An unexpected exit with code 0 is a **warning**. `availability` and the data checkers judge its effects.
 //! - An exit with an error code after a fault damaged a file of that node is a **warning** (see `damage`).
+//! - A death at a breakpoint of the harness is **unknown** (see `own_trap`).
 //! - A core dump is **invalid** even if the exit was expected, since SIGKILL and SIGTERM leave none.
 //!
 //! The exit statuses decide: if no crash is found, the verdict is `unknown` only where they were not read. A core
@@ -30,7 +31,7 @@ use serde::Deserialize;
 use crate::{
     damage::{self, NodeDamage},
     descriptor::{CheckerInfo, option_names, parse_options},
-    reach, selftest,
+    own_trap, reach, selftest,
     verify::{self, Verifier},
     words,
 };
@@ -192,14 +193,23 @@ impl Checker for Crashes {
         let mut found: Vec<CrashEvidence> = Vec::new();
         let mut result = CheckResult::new(self.name(), Verdict::Valid, "");
         let mut exits = 0;
+        let mut killed_by_harness = None;
         let causes = Measurements::of(meta).exit_causes;
         for node in &meta.nodes {
             exits += node.exits.len();
             let damage = NodeDamage::of(input, &node.name);
+            let trapped = own_trap::exits(input, node);
             for exit in &node.exits {
                 let process = with_process(&exit.pid, meta.process_of(exit));
                 let refused = damage.as_ref().and_then(|damage| damage.refused_by(exit));
-                if let (Some(fault), Some(code)) = (refused, exit.code) {
+                if let Some((_, fault)) = trapped.iter().find(|(own, _)| *own == exit) {
+                    let text = format!(
+                        "the harness's fault {} ({}) killed process {process} on {} with a breakpoint",
+                        fault.id, fault.label, node.name
+                    );
+                    result.note(own_trap::NOTE, Severity::Warning, text.clone());
+                    killed_by_harness.get_or_insert(text);
+                } else if let (Some(fault), Some(code)) = (refused, exit.code) {
                     let (name, cause) = (&node.name, damage::describe(fault));
                     let text = format!(
                         "{name} exited with code {code} after {cause}; a system may refuse such a file"
@@ -233,6 +243,10 @@ impl Checker for Crashes {
                         ),
                     );
                 }
+            }
+            let own_cores = trapped.iter().filter(|(exit, _)| exit.core).count();
+            if node.core_dumps.len() <= own_cores {
+                continue;
             }
             for path in &node.core_dumps {
                 let mut facts = WitnessFacts::default();
@@ -285,6 +299,8 @@ impl Checker for Crashes {
                 Verdict::Invalid,
                 format!("{}{more}", text.trim_end_matches('.')),
             )
+        } else if let Some(text) = &killed_by_harness {
+            (Verdict::Unknown, text.clone())
         } else if meta.nodes.is_empty() {
             (Verdict::Unknown, "no node is recorded".to_owned())
         } else if !unread.is_empty() {
@@ -334,7 +350,10 @@ impl Checker for Crashes {
             };
             result.add_witness(witness, found.facts);
         }
-        result.set_cause(UnknownCause::NodeUnread);
+        result.set_cause(match killed_by_harness {
+            Some(_) => UnknownCause::Other,
+            None => UnknownCause::NodeUnread,
+        });
         for (at_ns, node) in Observed::of_run(meta).restarts {
             let text = format!(
                 "{node} had exited, and was started again at {}",

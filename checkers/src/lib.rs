@@ -36,6 +36,7 @@ pub mod logs;
 pub mod long_fork;
 pub mod lost_writes;
 pub mod membership;
+mod own_trap;
 mod parallel;
 pub mod processor;
 pub mod raft;
