@@ -7,7 +7,9 @@ use std::{
 
 use harness_core::{exit::Exit, meta::Meta, verdict::VerdictFile};
 use harness_report::{
-    Model, ReportInput, RunFile, html, junit,
+    Model, ReportInput, RunFile, html,
+    internal::model_with_known_defects,
+    junit,
     model::warning::{self, Warning},
     summary, text,
 };
@@ -272,7 +274,10 @@ fn build_model(
         folder,
         files: &files,
     };
-    let mut model = Model::with_steps(&input, scenario::interventions(run).as_deref());
+    let matcher = known.matcher_for(run, verdict);
+    let known_defect = |signature: &_| matcher.find(signature)?.title.clone();
+    let interventions = scenario::interventions(run);
+    let mut model = model_with_known_defects(&input, interventions.as_deref(), &known_defect);
     model.scenario = scenario::view(run, verdict, &model);
     scenario::name_failed_step(run, &mut model);
     scenario::name_skipped_phases(run, &mut model);
@@ -287,7 +292,7 @@ fn build_model(
             node.add_backtrace(name, &text);
         }
     }
-    novelty::add(run, verdict, known, &mut model);
+    novelty::add(run, &matcher, &mut model);
     by_hand::add(&run.meta, &mut model);
     let shrunk = scenario::shrunk(run, &model);
     model.commands.extend(shrunk);

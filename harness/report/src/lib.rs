@@ -17,6 +17,8 @@
 pub mod campaign;
 pub mod glossary;
 pub mod html;
+#[doc(hidden)]
+pub mod internal;
 pub mod json;
 pub mod junit;
 mod markdown;

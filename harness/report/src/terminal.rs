@@ -178,12 +178,16 @@ fn finding_lines(out: &mut String, finding: &Finding, style: Style) {
         all => Vec::from_iter(all.iter().map(|it| &*it.checker)).join(", "),
     };
     let mut facts = vec![format!("violated  {violated}")];
-    for one in &finding.signatures {
+    for (position, one) in finding.signatures.iter().enumerate() {
         facts.push(format!(
             "signature {}  {}",
             one.signature.id, one.signature.words
         ));
-        if let Some(novelty) = &one.novelty {
+        // The signatures of one known defect share its title.
+        let next = finding.signatures.get(position + 1);
+        if let Some(novelty) = &one.novelty
+            && (novelty.known.is_none() || next.is_none_or(|next| next.novelty != one.novelty))
+        {
             facts.extend(wrapped(&novelty.words(), width - 4));
         }
     }

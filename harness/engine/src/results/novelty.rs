@@ -1,24 +1,17 @@
 //! Whether a run's signatures are known defects, and whether earlier runs have them.
 
-use harness_core::verdict::VerdictFile;
 use harness_report::{
     Model, model::finding::Novelty, number::NS_PER_S, runs::index::IndexedRun, wall,
 };
 use harness_run::load::LoadedRun;
 
-use super::{catalog::Catalog, known::KnownSignatures, signatures::Signature};
+use super::{catalog::Catalog, known::Matcher, signatures::Signature};
 
 /// Sets the novelty of each signature in `model`.
-pub(super) fn add(
-    run: &LoadedRun,
-    verdict: &VerdictFile,
-    known: &KnownSignatures,
-    model: &mut Model,
-) {
+pub(super) fn add(run: &LoadedRun, matcher: &Matcher<'_>, model: &mut Model) {
     if model.findings.is_empty() {
         return;
     }
-    let matcher = known.matcher_for(run, verdict);
     let earlier = earlier_runs(run);
     let findings = model.findings.iter_mut();
     for one in findings.flat_map(|finding| &mut finding.signatures) {

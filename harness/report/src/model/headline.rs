@@ -1,6 +1,7 @@
 //! The top of a report: the run's parameters, warnings, and the commands that repeat it.
 
 use harness_core::{
+    internal::has_own_folder,
     meta::{
         Meta,
         record::{self, MembershipSettings, RecordedConfig},
@@ -18,6 +19,7 @@ pub const SIMULATION: &str = "SIMULATION: no real node ran. This says something 
 pub const HISTORY_FILE: &str = "history file";
 
 const NEMESIS_CHARS: usize = 80;
+const LONG_COMMAND_CHARS: usize = 300;
 
 /// A warning shown above the verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,11 +142,15 @@ fn is_run(meta: &Meta) -> bool {
     meta.system != HISTORY_FILE
 }
 
-/// The version of the system, or that of its library, or of the first package whose name contains it.
+/// The version of the system, or that of its library, or of the first package whose name contains it. `None` if an own
+/// build may have replaced the program.
 pub(crate) fn own_version<'a>(
     system: &str,
     versions: &'a std::collections::BTreeMap<String, String>,
 ) -> Option<&'a String> {
+    if has_own_folder(versions) {
+        return None;
+    }
     let containing = |part: &str| versions.iter().find(|(package, _)| package.contains(part));
     versions.get(system).or_else(|| {
         let package = containing(&format!("lib{system}")).or_else(|| containing(system));
@@ -241,6 +247,13 @@ pub struct SuggestedCommand {
     pub verb: &'static str,
     /// The line to type.
     pub line: String,
+}
+
+impl SuggestedCommand {
+    /// Whether it takes more than about three lines of the page.
+    pub(crate) fn is_long(&self) -> bool {
+        self.line.chars().count() > LONG_COMMAND_CHARS
+    }
 }
 
 /// How to repeat the run, and how to judge it again.

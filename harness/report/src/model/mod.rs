@@ -131,6 +131,14 @@ impl Model {
         input: &ReportInput<'_>,
         interventions: Option<&[scenario::ScenarioStepRow]>,
     ) -> Self {
+        Self::with_known_defects(input, interventions, &|_| None)
+    }
+
+    pub(crate) fn with_known_defects(
+        input: &ReportInput<'_>,
+        interventions: Option<&[scenario::ScenarioStepRow]>,
+        known_defect: finding::KnownDefect<'_>,
+    ) -> Self {
         let mut anchors = Anchors::default();
         let faults = fault::FaultTable::new(input);
         let tally = tally::OperationTally::new(input.history);
@@ -143,8 +151,14 @@ impl Model {
         let changes = membership
             .as_ref()
             .map_or(&[][..], |membership| &membership.changes);
-        let findings =
-            finding::findings(input, &faults, &checks, membership.as_ref(), interventions);
+        let findings = finding::findings(
+            input,
+            &faults,
+            &checks,
+            membership.as_ref(),
+            interventions,
+            known_defect,
+        );
         let operations = near::listed(input, &checks, changes, &findings);
         let (nodes, log_remarks) = node::nodes(input, &checks, &faults, &mut anchors);
         let (sentences, sentences_left_out) = story::top_statements(

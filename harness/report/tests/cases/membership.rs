@@ -11,7 +11,9 @@ use harness_core::{
     view::{Member, Reading, UnreadKind, View},
 };
 use harness_report::{
-    Model, RenderError, html, junit,
+    Model, RenderError, html,
+    internal::model_with_known_defects,
+    junit,
     model::{
         block,
         finding::Step,
@@ -221,6 +223,26 @@ fn assert_findings_are_complete(model: &Model) {
             );
         }
     }
+}
+
+#[test]
+fn the_signatures_of_one_known_defect_share_a_finding_and_a_new_one_stays_apart() {
+    let run = synthetic::rich();
+    let apart = model(&run);
+    let [first, second, third, ..] = apart.findings.as_slice() else {
+        panic!("{:#?}", apart.findings);
+    };
+    let of_defect = [first, third].map(|finding| &finding.signatures[0].signature);
+    let known = |signature: &_| {
+        of_defect
+            .contains(&signature)
+            .then(|| "A defect".to_owned())
+    };
+    let merged = run.with(|input| model_with_known_defects(input, None, &known));
+    assert_eq!(merged.findings.len(), apart.findings.len() - 1);
+    assert!(merged.findings[0].signatures.contains(&third.signatures[0]));
+    assert_eq!(merged.findings[1].signatures, second.signatures);
+    assert_findings_are_complete(&merged);
 }
 
 #[test]

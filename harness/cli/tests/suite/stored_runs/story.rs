@@ -124,3 +124,55 @@ fn a_daemon_that_does_not_start_again_is_told_with_its_own_error() {
         }
     }
 }
+
+#[test]
+fn a_death_at_our_own_breakpoint_is_unknown_and_any_other_during_a_delay_is_invalid() {
+    let folder = unpacked("killed-by-delay.tar.gz");
+    folder.command(&format!("check ./{RUN}"), 2);
+    for text in outputs(&folder) {
+        assert!(
+            text.contains("killed process 102 on n1 with a breakpoint"),
+            "{text}"
+        );
+    }
+
+    // The product's own breakpoint, under a name of the same length.
+    let folder = unpacked("killed-by-delay.tar.gz");
+    let log = folder.at(RUN).join("logs/n1/lxd.log");
+    write(&log, read(&log).replace("debugCall32()", "main.halted()"));
+    folder.command(&format!("check ./{RUN}"), 1);
+
+    // The product dies once more, after it was started again.
+    let folder = unpacked("killed-by-delay.tar.gz");
+    edit(&folder.at(RUN).join("meta.json"), |meta| {
+        let exits = meta["nodes"][0]["exits"].as_array_mut().unwrap();
+        let wall_ns = exits[0]["wall_ns"].as_u64().unwrap() + 1_000_000_000;
+        let second = json!({"pid": 289, "code": 2, "wall_ns": wall_ns, "expected": false});
+        exits.insert(1, second);
+    });
+    folder.command(&format!("check ./{RUN}"), 1);
+}
+
+#[test]
+fn a_read_that_differs_is_told_without_what_happened_long_before_it() {
+    for text in outputs(&unpacked("read-differs.tar.gz")) {
+        for words in ["11 on n1, but (none) on n3", "Not shown: 2 more steps"] {
+            assert!(text.contains(words), "{words}: {text}");
+        }
+        for words in ["A join of n3 begins", "n2 is killed"] {
+            assert!(!text.contains(words), "{words}: {text}");
+        }
+    }
+}
+
+#[test]
+fn the_version_of_a_package_is_not_shown_for_a_program_that_a_folder_may_have_replaced() {
+    for (build, expected) in [("mine.deb", "lxd 5.0.2-5+deb12u6 ·"), ("mine", "lxd ·")] {
+        let folder = unpacked("read-differs.tar.gz");
+        edit(&folder.at(RUN).join("meta.json"), |meta| {
+            meta["system_versions"][format!("own build {build}")] = json!("0123456789ab");
+        });
+        let [shown, ..] = outputs(&folder);
+        assert!(shown.contains(expected), "{expected}: {shown}");
+    }
+}

@@ -18,6 +18,8 @@ const AIMED_FAULT_LIMIT: usize = 6;
 /// The time in which a fault may have caused a failure.
 #[derive(Clone, Copy)]
 pub(super) struct SuspectTime {
+    /// A fault that was healed before this time is not shown, even if no other is suspect.
+    pub since_ns: u64,
     pub from_ns: u64,
     /// The end of the last operation that is involved. If that end shows that a fault had taken effect, the fault is
     /// dated before it.
@@ -38,6 +40,7 @@ impl FindingInput<'_> {
         };
         let rows = self.faults.rows.iter();
         let begun: Vec<DatedFault<'_>> = rows
+            .filter(|row| row.healed_ns.is_none_or(|ns| ns >= time.since_ns))
             .filter_map(|row| Some((row, effect_ns(row)?)))
             .collect();
         let is_on_nodes = |row: &FaultRow| row.nodes.iter().any(|node| nodes.contains(node));

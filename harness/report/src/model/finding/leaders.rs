@@ -1,5 +1,7 @@
 //! Changes of the leader as steps. Each has the time at which the harness first saw the new leader.
 
+use std::ops::RangeInclusive;
+
 use harness_core::meta::observed::Observed;
 
 use super::{FindingInput, steps::Draft};
@@ -16,14 +18,19 @@ struct LeaderChange {
 }
 
 impl FindingInput<'_> {
-    /// Adds the changes from the first step until `last_ns`. Data can be lost long before a read shows it, so a
+    /// Adds the changes from the first step until the end of `during`. Data can be lost long before a read shows it, so a
     /// finding about data without such a change gets the last one before it.
-    pub(super) fn add_leaders(&self, drafts: &mut Vec<Draft>, last_ns: u64, is_about_data: bool) {
+    pub(super) fn add_leaders(
+        &self,
+        drafts: &mut Vec<Draft>,
+        during: &RangeInclusive<u64>,
+        is_about_data: bool,
+    ) {
         let Some(first_ns) = drafts.iter().filter_map(|draft| draft.at_ns).min() else {
             return;
         };
         let mut changes = self.leader_changes();
-        changes.retain(|change| change.at_ns <= last_ns);
+        changes.retain(|change| during.contains(&change.at_ns));
         let mut from = changes.partition_point(|change| change.at_ns < first_ns);
         if is_about_data {
             from = from.min(changes.len().saturating_sub(1));

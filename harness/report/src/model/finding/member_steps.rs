@@ -205,6 +205,7 @@ fn suspect_time(wrong_since_ns: u64, changes: &[&ChangeView]) -> SuspectTime {
     let latest_ns = wrong_since_ns.saturating_add(LATE_FAULT_NS);
     let to_ns = last_end_ns.clamp(wrong_since_ns, latest_ns);
     SuspectTime {
+        since_ns: 0,
         from_ns: changes
             .last()
             .map_or(wrong_since_ns, |change| change.start_ns),

@@ -1,7 +1,8 @@
 //! The findings of an invalid run: one for each cause, shown as steps in the order of time.
 //!
 //! Rules:
-//! - a finding stands for a signature with its symptoms, and for the other signatures about the same member;
+//! - a finding stands for a signature with its symptoms, and for the other signatures about the same member or of
+//!   the same known defect;
 //! - a step states one recorded fact and links to it. No step is said to cause another;
 //! - every signature of the run belongs to exactly one finding.
 
@@ -182,7 +183,12 @@ struct FindingCause<'a> {
     roots: Vec<ShownWitness<'a>>,
     all: Vec<ShownWitness<'a>>,
     member: Option<Id>,
+    /// The title of the known defect that has the first signature.
+    defect: Option<String>,
 }
+
+/// Returns the title of the known defect that has a signature.
+pub(crate) type KnownDefect<'a> = &'a dyn Fn(&Signature) -> Option<String>;
 
 /// What findings are made from.
 struct FindingInput<'a> {
@@ -199,6 +205,7 @@ pub(super) fn findings(
     checks: &[CheckView],
     membership: Option<&MembershipView>,
     interventions: Option<&[ScenarioStepRow]>,
+    known_defect: KnownDefect<'_>,
 ) -> Vec<Finding> {
     let results = input.verdict.results.iter();
     let invalid: Vec<InvalidResult<'_>> = results
@@ -214,7 +221,7 @@ pub(super) fn findings(
         membership,
         interventions,
     };
-    let causes = evidence.causes(checks, &invalid);
+    let causes = evidence.causes(checks, &invalid, known_defect);
     if causes.is_empty() {
         return Vec::new();
     }
@@ -230,6 +237,7 @@ impl<'a> FindingInput<'a> {
         &self,
         checks: &'a [CheckView],
         invalid: &'a [InvalidResult<'a>],
+        known_defect: KnownDefect<'_>,
     ) -> Vec<FindingCause<'a>> {
         let (meta, verdict) = (self.input.meta, self.input.verdict);
         let mut proofs = Vec::new();
@@ -252,12 +260,16 @@ impl<'a> FindingInput<'a> {
         for group in signature::grouped(meta, verdict, self.input.faults) {
             let root = group.root.and_then(proof_of);
             let member = root.and_then(|root| self.member_of(root));
+            let defect = known_defect(&group.signature);
             let at = causes.iter().position(|earlier| {
-                (member.is_some() && earlier.member == member) || self.refuses_in(root, earlier)
+                (member.is_some() && earlier.member == member)
+                    || (defect.is_some() && earlier.defect == defect)
+                    || self.refuses_in(root, earlier)
             });
             let at = at.unwrap_or_else(|| {
                 causes.push(FindingCause {
                     member,
+                    defect,
                     ..FindingCause::default()
                 });
                 causes.len() - 1

@@ -3,6 +3,8 @@
 //! A finding is about a member (`member_steps`) or about data. Its own steps come first. What else happened until
 //! the last of those steps is then added as context, and all steps are put in the order of time.
 
+use std::ops::RangeInclusive;
+
 use harness_core::{
     history::Outcome,
     holdings,
@@ -120,10 +122,12 @@ impl<'a> FindingInput<'a> {
         };
         let last_ns = drafts.iter().map(Draft::order_ns).max().unwrap_or(0);
         self.add_starts(&mut drafts, cause);
-        self.add_procedures(&mut drafts, last_ns);
-        self.add_obstacles(&mut drafts, last_ns);
-        let scripted_left_out = self.add_scripted(&mut drafts, last_ns);
-        self.add_leaders(&mut drafts, last_ns, member.is_none());
+        let first_ns = cause.roots.first().map_or(0, |root| start_of_story(*root));
+        let during = first_ns..=last_ns;
+        self.add_procedures(&mut drafts, &during);
+        self.add_obstacles(&mut drafts, &during);
+        let scripted_left_out = self.add_scripted(&mut drafts, &during);
+        self.add_leaders(&mut drafts, &during, member.is_none());
         // The member's further requests are added last. They may come after `last_ns`, and must not move that time.
         let requests_left_out = member
             .and_then(|(member, membership)| self.add_requests(&mut drafts, member, membership));
@@ -165,8 +169,9 @@ impl<'a> FindingInput<'a> {
         drafts
     }
 
-    /// Adds what else a scenario's steps did to the nodes until `last_ns`. Returns how many steps did not fit.
-    fn add_scripted(&self, drafts: &mut Vec<Draft>, last_ns: u64) -> usize {
+    /// Adds what else a scenario's steps did to the nodes in that time. Returns how many steps came earlier or did not fit.
+    fn add_scripted(&self, drafts: &mut Vec<Draft>, during: &RangeInclusive<u64>) -> usize {
+        let (first_ns, last_ns) = (*during.start(), *during.end());
         let Some(interventions) = self.interventions else {
             return 0;
         };
@@ -191,35 +196,36 @@ impl<'a> FindingInput<'a> {
         };
         steps.retain(|step| step[0].at_ns <= Some(last_ns) && !is_shown(&step[0]));
         steps.order_by_key(|step| step[0].at_ns);
-        let left_out = steps.len().saturating_sub(SCRIPTED_LIMIT);
+        let earlier = steps.partition_point(|step| step[0].order_ns() < first_ns);
+        let left_out = steps.len().saturating_sub(SCRIPTED_LIMIT).max(earlier);
         drafts.extend(steps.into_iter().skip(left_out).flatten());
         left_out
     }
 
     /// Adds the last joins that were made to fail, since what the harness did for that can have later effects.
-    fn add_obstacles(&self, drafts: &mut Vec<Draft>, last_ns: u64) {
+    fn add_obstacles(&self, drafts: &mut Vec<Draft>, during: &RangeInclusive<u64>) {
         let Some(membership) = self.membership else {
             return;
         };
         let changes = membership.changes.iter().rev();
-        let hindered =
-            changes.filter(|change| change.start_ns <= last_ns && self.obstacle(change).is_some());
+        let hindered = changes
+            .filter(|change| during.contains(&change.start_ns) && self.obstacle(change).is_some());
         for join in hindered.take(OBSTACLE_LIMIT) {
             drafts.retain(|draft| draft.step.operation != Some(join.index));
             drafts.extend(self.of_change(join, membership));
         }
     }
 
-    /// Adds the last procedures that began before the last step. A retried procedure keeps its first try, which
+    /// Adds the last procedures that began in that time. A retried procedure keeps its first try, which
     /// shows the cause, and its last.
-    fn add_procedures(&self, drafts: &mut Vec<Draft>, last_ns: u64) {
+    fn add_procedures(&self, drafts: &mut Vec<Draft>, during: &RangeInclusive<u64>) {
         let Some(membership) = self.membership else {
             return;
         };
         let before = membership
             .procedures
             .iter()
-            .filter(|procedure| procedure.start_ns <= last_ns);
+            .filter(|procedure| during.contains(&procedure.start_ns));
         let mut recent = Vec::from_iter(before);
         recent.dedup_by_key(|procedure| procedure.index);
         let is_retried = |one: &&ChangeView, next: &&ChangeView| {
@@ -265,6 +271,7 @@ impl<'a> FindingInput<'a> {
         let is_undated = to_ns == 0;
         let until_ns = if is_undated { END_OF_RUN_NS } else { to_ns };
         let time = SuspectTime {
+            since_ns: start_of_story(root),
             from_ns,
             ended_ns: until_ns,
             to_ns: until_ns,
@@ -324,6 +331,22 @@ impl<'a> FindingInput<'a> {
         });
         recent.map_or_else(Vec::new, |change| self.of_change(change, membership))
     }
+}
+
+/// The time before which nothing is told.
+///
+/// Data can be lost, and a member can go wrong, long before anything shows it. A witness of the API has every request that
+/// led to it, so its story begins shortly before the first.
+fn start_of_story(root: ShownWitness<'_>) -> u64 {
+    if ApiFailure::of(root).is_none() {
+        return 0;
+    }
+    let operations = root.shown.operations.iter();
+    let own = operations.filter(|operation| !operation.neighbour);
+    let first_ns = own.fold(root.shown.start_ns, |ns, operation| {
+        ns.min(operation.start_ns)
+    });
+    first_ns.saturating_sub(RECENT_NS)
 }
 
 /// A step of a scenario that acted on the nodes without an operation or a fault.
