@@ -1,6 +1,12 @@
 //! What only the harness's own crates use. It may change in any release.
 
-pub use crate::logs::exception::CAUGHT_EXCEPTION;
+pub use crate::{
+    api::{
+        moving::is_time,
+        receipt::{Job, REDIRECTS, Receipt, WithReceipt},
+    },
+    logs::exception::CAUGHT_EXCEPTION,
+};
 
 /// Whether the checker limits its witnesses by itself, so that its result must not be cut to the usual number.
 pub fn limits_own_witnesses(checker: &str) -> bool {

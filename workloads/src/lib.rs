@@ -6,6 +6,8 @@ pub mod api;
 pub mod check;
 pub mod client;
 pub mod holdings;
+#[doc(hidden)]
+pub mod internal;
 pub mod judges;
 pub mod membership;
 pub mod procedures;

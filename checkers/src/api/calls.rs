@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness_core::history::{History, Operation, Outcome};
 use serde::Deserialize;
 
+use super::receipt::WithReceipt;
 use super::{
-    call::{Acknowledgement, Action, Answer, Call, OPERATIONS, Reading, Request, WithReceipt},
+    call::{Acknowledgement, Action, Answer, Call, OPERATIONS, Reading, Request},
     moving::moving_fields,
 };
 

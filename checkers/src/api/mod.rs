@@ -19,9 +19,10 @@ mod failure;
 pub mod fields;
 mod items;
 mod judge;
-pub mod moving;
+pub(crate) mod moving;
 pub mod oracle;
 mod planted;
+pub(crate) mod receipt;
 mod routes;
 mod table;
 #[cfg(test)]

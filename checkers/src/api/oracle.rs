@@ -4,6 +4,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
+pub use super::moving::moving_fields;
 use super::{
     call::{Answer, Likeness, Presence, Query, Read, Reading},
     fields::{Fields, is_generated, matches_any},
@@ -85,7 +86,7 @@ pub struct Comparison<'a> {
     pub reading: &'a Reading,
     /// The readings that [`Read::like`] names.
     pub earlier: Vec<&'a Reading>,
-    /// The fields that [move by themselves](super::moving::moving_fields).
+    /// The fields that [move by themselves](moving_fields).
     pub moving: &'a BTreeSet<String>,
     /// Whether the members could certainly serve. Otherwise no refusal counts but "not found".
     pub is_calm: bool,

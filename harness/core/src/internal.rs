@@ -1,3 +1,3 @@
-//! Items for the harness's own crates. They are not part of the library's promise.
+//! What only the harness's own crates use. It may change in any release.
 
 pub use crate::meta::own_builds::{has_own_folder, own_build_key};

@@ -1,4 +1,4 @@
-//! Items for the harness's own crates. They are not part of the library's promise.
+//! What only the harness's own crates use. It may change in any release.
 
 use crate::{
     Model, ReportInput,

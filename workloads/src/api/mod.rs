@@ -19,6 +19,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 mod variant;
+pub(crate) mod writes;
 
 use std::{
     any::Any,
@@ -29,7 +30,7 @@ use std::{
 
 use async_trait::async_trait;
 use harness_checkers::api::{Expectation, NAME, call::OPERATIONS};
-use harness_config::options::{OptionError, OptionSpec, Type, Values};
+use harness_config::options::{OptionError, OptionOrigin, OptionSpec, Type, Values};
 use harness_core::{
     generator::{BoxGenerator, Combine, OpSpec},
     operation::{Effect, OperationKind},
@@ -44,6 +45,7 @@ use self::{
     model::{Model, Role},
     selection::Selection,
     session::{Memory, Session},
+    writes::API_WRITES,
 };
 pub use self::{
     session::{Stage, Task},
@@ -53,7 +55,7 @@ use crate::{
     client::{Clients, Completion},
     membership::MemberTracker,
     scenario::{WrittenStep, unknown},
-    systems::{self, System, SystemError},
+    systems::{self, System, SystemDescriptor, SystemError},
     workload::{Load, OwnClient, Workload, WorkloadDescriptor, membership::data, paced},
 };
 
@@ -61,7 +63,6 @@ use crate::{
 pub const OPTION: &str = "api-file";
 pub const ROUTES: &str = "api-routes";
 pub const EXPECT: &str = "api-expect";
-pub const WRITES: &str = "api-writes";
 
 pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
     name: NAME,
@@ -78,7 +79,7 @@ pub static DESCRIPTOR: WorkloadDescriptor = WorkloadDescriptor {
             "What one request must do, as --base writes it: 'POST /things must succeed'",
         ),
         OptionSpec::new(
-            WRITES,
+            API_WRITES,
             Type::Switch,
             "Send writes also on machines that the harness has not made",
         ),
@@ -133,9 +134,18 @@ fn configure(values: &mut Values) -> Result<Arc<dyn Workload>, OptionError> {
         model,
         patterns,
         expectation,
-        writes_anywhere: values.switch(WRITES),
+        writes_anywhere: values.switch(API_WRITES),
         run: Mutex::default(),
     }))
+}
+
+/// Sets the options of the system that the notes ask for, unless the user has.
+pub fn set_options(system: &SystemDescriptor, notes: &notes::ApiNotes, values: &mut Values) {
+    for option in system.options {
+        if let Some(value) = notes.options.get(option.name) {
+            values.add(option.name, value.clone(), OptionOrigin::Flag);
+        }
+    }
 }
 
 fn no_such_route(model: &Model, text: &str) -> String {

@@ -8,6 +8,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+pub use super::command::shell_variables;
 use super::{
     answer::{Answer, Difference, Expectation},
     command::Command,

@@ -37,7 +37,7 @@ pub struct Command<'a> {
 impl Command<'_> {
     /// `Err` if the node could not be reached, or if the shell could not run the command.
     pub async fn run(&self, system: &dyn System, node: &Node) -> Result<Output, String> {
-        let exec = self.exec(variables_of_node(system, node));
+        let exec = self.exec(shell_variables(system, node));
         let output = node.transport.exec(exec).await;
         self.require_no_mistake(output.map_err(|error| chain(&error))?)
     }
@@ -96,7 +96,8 @@ fn names_missing_value(script: &str, variables: &[(String, String)]) -> bool {
     })
 }
 
-fn variables_of_node(system: &dyn System, node: &Node) -> Vec<(String, String)> {
+/// The variables of each `shell` step.
+pub fn shell_variables(system: &dyn System, node: &Node) -> Vec<(String, String)> {
     let data = system.capabilities().data.map(|it| it.files_folder(node));
     let own = [
         ("HARNESS_NODE", Some(node.name.to_string())),

@@ -11,10 +11,10 @@
 pub mod answer;
 pub mod asker;
 mod catalog;
-pub mod command;
+pub(crate) mod command;
 pub mod growth;
 pub mod interface;
-pub mod options;
+pub(crate) mod options;
 pub mod question;
 pub mod situation;
 pub mod tour;
@@ -27,7 +27,7 @@ use serde_json::Value;
 pub use self::catalog::{Catalog, FOLDER, ListedWalk, folders_of};
 use self::situation::Circumstances;
 use crate::{
-    api::{Stage, Task},
+    api::{Task, writes::need_writes},
     holdings,
     scenario::{
         FinalPhase, ScenarioFile, WrittenStep, is_name_character, written as written_fields,
@@ -240,19 +240,6 @@ fn validate_options(given: &BTreeMap<String, Value>) -> Result<(), String> {
         ));
     }
     options::refuse_those_of_user(given.keys().map(String::as_str))
-}
-
-/// Whether steps with these tasks are about writes. Making objects only prepares the stage `reads`, if there is one, which
-/// also works on the objects that exist.
-pub fn need_writes(tasks: &[Task]) -> bool {
-    let has_reads = tasks
-        .iter()
-        .any(|task| matches!(task, Task::Stage(Stage::Reads)));
-    tasks.iter().any(|task| match task {
-        Task::Stage(Stage::Reads) => false,
-        Task::Stage(Stage::Preset | Stage::Objects) => !has_reads,
-        _ => true,
-    })
 }
 
 fn refuse_what_no_check_has(document: &Document, file: &ScenarioFile) -> Result<(), YamlError> {

@@ -4,14 +4,14 @@
 //! that the harness has made. It may not choose other machines, allow writes to them, or reach the user's own machine.
 
 use super::situation::Circumstances;
-use crate::{api, systems::from_file::format::IMAGE};
+use crate::{api::writes::API_WRITES, systems::from_file::format::IMAGE};
 
 const OF_USER: [&str; 16] = [
     // Which machines are used, and what may happen to them.
     "lab",
     "provider",
     "agent-heals-after",
-    api::WRITES,
+    API_WRITES,
     // What is read, built or run on the user's machine, or written to it.
     "system",
     "source",

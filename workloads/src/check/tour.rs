@@ -63,6 +63,10 @@ impl Check {
 }
 
 impl Tour {
+    pub(crate) fn needs_holdings(&self) -> bool {
+        self.check.needs_holdings()
+    }
+
     /// `None` if the check is no tour.
     pub fn of(check: &Arc<Check>) -> Result<Option<Self>, YamlError> {
         if !check.is_tour() {
@@ -207,11 +211,6 @@ pub(crate) fn registered(system: &str, name: &str) -> Option<Arc<Tour>> {
     let mut own = all.iter().filter(|(owner, _)| *owner == system);
     let (_, tour) = own.rfind(|(_, tour)| tour.check.name == name)?;
     Some(Arc::clone(tour))
-}
-
-/// Whether the system's procedure of this name is a tour that needs holdings.
-pub fn needs_holdings(system: &str, name: &str) -> bool {
-    registered(system, name).is_some_and(|tour| tour.check.needs_holdings())
 }
 
 impl Check {

@@ -2,8 +2,8 @@
 //!
 //! They give the workload's writes something to work on, and are writes themselves. So a run that only reads lacks them.
 
-use harness_config::options::{OptionError, OptionOrigin, Values};
-use harness_workloads::{api, check, systems::SystemDescriptor};
+use harness_config::options::{OptionError, Values};
+use harness_workloads::{api, internal::refuse_those_of_user, systems::SystemDescriptor};
 
 /// Sets these options, unless the user has. Notes that cannot be read are left for the workload to refuse.
 pub(crate) fn add_options_of_notes(
@@ -13,13 +13,8 @@ pub(crate) fn add_options_of_notes(
     let Ok(model) = api::model_of(system, values.text(api::OPTION)) else {
         return Ok(());
     };
-    let asked_for = &model.notes.options;
-    check::options::refuse_those_of_user(asked_for.keys().map(String::as_str))
+    refuse_those_of_user(model.notes.options.keys().map(String::as_str))
         .map_err(|why| OptionError::new(api::OPTION, format!("under options: {why}")))?;
-    for option in system.options {
-        if let Some(value) = asked_for.get(option.name) {
-            values.add(option.name, value.clone(), OptionOrigin::Flag);
-        }
-    }
+    api::set_options(system, &model.notes, values);
     Ok(())
 }

@@ -6,8 +6,8 @@
 use harness_config::options::{OptionError, Values};
 use harness_core::membership::FailBy;
 use harness_workloads::{
-    check::tour,
     holdings,
+    internal::tour_needs_holdings,
     procedures::own,
     systems::{SystemDescriptor, from_file},
     workload::{
@@ -152,7 +152,7 @@ pub(crate) fn implies_holdings(system: &SystemDescriptor, only: &str) -> bool {
         .ok()
         .and_then(|it| it.name.procedure());
     let needs_holdings = procedure.is_some_and(|procedure| {
-        procedure.needs_holdings() || tour::needs_holdings(system.name, procedure.name)
+        procedure.needs_holdings() || tour_needs_holdings(system.name, procedure.name)
     });
     needs_holdings && can_have_holdings(system)
 }

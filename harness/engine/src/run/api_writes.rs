@@ -2,7 +2,7 @@
 
 use harness_config::options::{OptionOrigin, Values};
 use harness_lab::provider::LabSpec;
-use harness_workloads::api;
+use harness_workloads::internal::API_WRITES;
 
 use super::PreparedRun;
 use crate::failure::Failure;
@@ -12,7 +12,7 @@ pub(crate) const NOT_ALLOWED: &str = "the steps write through the API, and the h
      use a lab that it makes, or harness run --api-writes";
 
 pub(crate) fn are_allowed(lab: Option<&LabSpec>, values: &Values) -> bool {
-    is_made_by_harness(lab) || values.switch(api::WRITES)
+    is_made_by_harness(lab) || values.switch(API_WRITES)
 }
 
 fn is_made_by_harness(lab: Option<&LabSpec>) -> bool {
@@ -30,13 +30,13 @@ impl PreparedRun {
             return Ok(());
         };
         let is_of_scenario = matches!(
-            self.config.values.origin(api::WRITES),
+            self.config.values.origin(API_WRITES),
             Some(OptionOrigin::File(file, _)) if file == named.scenario.document.file()
         );
         if is_of_scenario && self.may_write_to_api() && !is_made_by_harness(self.lab.as_ref()) {
             return Err(Failure::usage(format!(
                 "{0}: a scenario cannot allow writes to machines that the harness has not made; give --{0} to the command",
-                api::WRITES
+                API_WRITES
             )));
         }
         if harness_run::internal::needs_api_writes(&self.script) && !self.may_write_to_api() {

@@ -8,8 +8,8 @@ use harness_checkers::api::call::WRITE;
 use harness_core::{generator::OpSpec, history::Outcome, sync::Lock};
 use harness_workloads::{
     api::{self, Performer, Task},
-    check,
     client::{Clients, Completion},
+    internal::need_writes,
     workload::{self, Workload, membership::data},
 };
 use tokio::sync::Notify;
@@ -36,7 +36,7 @@ pub fn needs_api_writes(script: &Script) -> bool {
         StepAction::Api(task) => Some(task.clone()),
         _ => None,
     });
-    check::need_writes(&tasks.collect::<Vec<_>>())
+    need_writes(&tasks.collect::<Vec<_>>())
 }
 
 struct StepPerformer {

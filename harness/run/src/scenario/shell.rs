@@ -2,9 +2,9 @@
 
 use harness_core::history::Outcome;
 use harness_lab::ExitStatus;
-use harness_workloads::check::{
-    asker::{Asker, Audience},
-    command::Command,
+use harness_workloads::{
+    check::asker::{Asker, Audience},
+    internal::Command,
 };
 
 use super::{

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use harness_checkers::api::call::{
-    Acknowledgement, Action, Answer, Job, Read, Reading, Receipt, Request, WithReceipt, Write,
-};
+use harness_checkers::api::call::{Acknowledgement, Action, Answer, Read, Reading, Request, Write};
+use harness_checkers::internal::{Job, Receipt, WithReceipt};
 use harness_config::options::unquoted;
 use harness_core::{history::Outcome, length, text::clip};
 use harness_lab::patience::scaled;

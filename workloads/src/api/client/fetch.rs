@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use harness_checkers::api::call::{Answer, REDIRECTS, Request};
+use harness_checkers::api::call::{Answer, Request};
+use harness_checkers::internal::REDIRECTS;
 use harness_core::text::clip;
 use hyper::{
     Response, StatusCode,

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use harness_checkers::api::call::{Answer, Job, Receipt, Request, WithReceipt};
+use harness_checkers::api::call::{Answer, Request};
+use harness_checkers::internal::{Job, Receipt, WithReceipt};
 use harness_lab::patience::scaled;
 use hyper::{StatusCode, header::LOCATION};
 use serde_json::Value;

@@ -3,14 +3,11 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use harness_checkers::api::{
-    call::{
-        Acknowledgement, Action, Answer, Call, Job, Likeness, Query, Read, Reading, Receipt,
-        Request, WithReceipt, Write,
-    },
+    call::{Acknowledgement, Action, Answer, Call, Likeness, Query, Read, Reading, Request, Write},
     fields::Fields,
-    moving::{is_time, moving_fields},
-    oracle::{Anomaly, Breach, Comparison},
+    oracle::{Anomaly, Breach, Comparison, moving_fields},
 };
+use harness_checkers::internal::{Job, Receipt, WithReceipt, is_time};
 use harness_core::{generator::OpSpec, history::Outcome, length};
 use serde::Deserialize;
 

@@ -3,7 +3,8 @@
 //! A wrong id would send later writes to something that is not the run's own. So an answered id counts only if it can name
 //! nothing but one object.
 
-use harness_checkers::api::call::{Answer, Presence, Receipt};
+use harness_checkers::api::call::{Answer, Presence};
+use harness_checkers::internal::Receipt;
 use harness_config::options::unquoted;
 use serde_json::{Value, json};
 

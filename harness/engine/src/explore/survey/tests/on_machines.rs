@@ -1,6 +1,6 @@
 //! What is allowed on machines that the harness has not made. Nothing here connects to a machine.
 
-use harness_workloads::{api, holdings};
+use harness_workloads::{api, holdings, internal::API_WRITES};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -72,7 +72,7 @@ fn only_the_user_allows_the_steps_of_a_scenario_to_write() {
         let request = on_machines(&folder).with("scenario", &*scenario);
         let message = refusal(&request).unwrap();
         assert!(message.contains(said), "{message}");
-        assert_eq!(refusal(&request.with(api::WRITES, true)), None);
+        assert_eq!(refusal(&request.with(API_WRITES, true)), None);
         let request = on_containers(&folder).with("scenario", scenario);
         assert_eq!(refusal(&request), None);
     }
@@ -86,7 +86,7 @@ fn a_run_that_only_reads_creates_no_holdings() {
         run.config.offer.has_holdings
     };
     assert!(!has_holdings(on_machines(&folder)));
-    assert!(has_holdings(on_machines(&folder).with(api::WRITES, true)));
+    assert!(has_holdings(on_machines(&folder).with(API_WRITES, true)));
     assert!(has_holdings(
         on_machines(&folder).with(holdings::OPTION.name, true)
     ));
