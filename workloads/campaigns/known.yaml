@@ -1,7 +1,8 @@
 # Failures that do not fail a campaign under --fail-on new. results/findings describes the gravest.
 # harness/manual/reference/known-file.md has the fields.
 # An entry names the cause that its defect needs, so the same symptom without that cause is new.
-# An entry for lost data also limits the loss, so that a greater one is new.
+# An entry for lost data states which data its defect can lose, and an entry for a crash names its stack or its message.
+# Each of those has a row with a graver defect in harness/engine/src/results/known/tests/defects.yaml.
 # A link leads to an upstream description of the same state; its cause there may be another.
 
 # A match on a later release gets a warning: upstream may have fixed that defect, and brought it back.
@@ -50,43 +51,47 @@ known:
       9818c9e1: "incus crashes: process exited with code 1"
       a94bff74: "lxd crashes: process exited with code 1"
     last-seen: *swept
-    needs: { log: No node registered with address, operations: [&unsure { f: join, of: member, outcome: info }], fault: any }
+    needs: { crash: No node registered with address, operations: [&unsure { f: join, of: member, outcome: info }], fault: any }
   - title: &half-removed A member that dies while it is removed does not start
     ids:
       9818c9e1: "incus crashes: process exited with code 1"
       a94bff74: "lxd crashes: process exited with code 1"
     last-seen: *swept
-    needs: { log: "[Uu]pdated 0 rows instead of 1", operations: [{ f: remove, of: member }], fault: any }
+    needs: { crash: "[Uu]pdated 0 rows instead of 1", operations: [{ f: remove, of: member }], fault: any }
   - title: After a power cut a new Incus member does not start
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
-    needs: &pem { log: failed to find any PEM data, fault: [power-cut, lose-writes], within: 10m }
+    needs: &pem { crash: failed to find any PEM data, fault: [power-cut, lose-writes], within: 10m }
   - title: An Incus member exits at the end of a rolling upgrade
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
-    needs: { log: "Failed to fix JSON columns: database is locked", operations: [&upgrade { f: upgrade, of: run }] }
+    needs: { crash: "Failed to fix JSON columns: database is locked", operations: [&upgrade { f: upgrade, of: run }] }
   # The wait for a quorum at the start comes before any transaction, so a daemon that gives up there is new.
   - title: A daemon that loses the quorum while it starts exits
     ids: { 9818c9e1: "incus crashes: process exited with code 1" }
-    needs: { log: "Failed to start the daemon.*Failed to begin transaction: .*(no available cowsql leader|context deadline exceeded)" }
+    needs: { crash: "Failed to begin transaction: .*(no available cowsql leader|context deadline exceeded)" }
   # newRolesChanges reads a configuration that is not loaded yet.
   - title: &handover A leader that waits for an upgrade panics in a handover
     ids: { 30e7a55e: "incus logs: panic: runtime error: invalid memory address or nil pointer dereference" }
-    needs: { log: 'Config\)\.MaxVoters', operations: [*upgrade] }
+    needs: { crash: 'Config\)\.MaxVoters', operations: [*upgrade] }
   - { title: *handover, words: "requests: upgrade fails", system: incus, needs: { log: 'Config\)\.MaxVoters', any-node: true } }
   - title: &late-joiner A member panics at a change of a project that was made before it joined
     words: Attempt to access unknown key
     version: lxd 6.6 and later
     last-seen: *swept
-    needs: &unknown-key
-      log: 'unknown key .{1,3}storage\.project\.[^ ]+\.(images|backups)_volume'
-      operations: [{ f: [join, canary-join, retry-join], of: run, outcome: ok }]
-  - { title: *late-joiner, words: "api: request-cut: PATCH /1.0/projects/", system: lxd, last-seen: *swept, needs: *unknown-key }
+    needs:
+      crash: &project-key 'unknown key .{1,3}storage\.project\.[^ ]+\.(images|backups)_volume'
+      operations: [&has-joined { f: [join, canary-join, retry-join], of: run, outcome: ok }]
+  - title: *late-joiner
+    words: "api: request-cut: PATCH /1.0/projects/"
+    system: lxd
+    last-seen: *swept
+    needs: &unknown-key { log: *project-key, operations: [*has-joined] }
   - { title: *late-joiner, words: "api: request-cut: PUT /1.0/projects/", system: lxd, last-seen: *swept, needs: *unknown-key }
   - title: A member panics at a change of a project whose deletion has failed
     words: Attempt to access unknown key
     version: lxd 6.9 and later
     last-seen: *swept
-    log: 'unknown key .{1,3}storage\.project\.[^ ]+\.images_volume'
     needs:
+      crash: 'unknown key .{1,3}storage\.project\.[^ ]+\.images_volume'
       log: 'description="Deleting project" err="Failed (notifying other cluster members|getting a cluster notifier)'
       any-node: true
       within: 1m
@@ -94,34 +99,56 @@ known:
     ids: { 5f963a12: "lxd api: refusal-changes: POST /1.0/projects/{name}" }
     last-seen: *swept
     needs: { operations: [{ f: api-write, error: "^Failed notifying cluster member .*: Not Found$" }] }
-  - title: A member does not pass on a read about another member's volume
+  # The result of a read has a list for each query, with each different answer and the members that gave it.
+  # Here one member answers in full, and all others alike.
+  - title: &local-read A member does not pass on a read about another member's volume
     ids:
       7b0e35c9: "lxd api: answers-differ: the snapshots of a volume"
       1f440cf6: "lxd api: answers-differ: the snapshots of a volume, with recursion"
+    last-seen: *swept
+    needs:
+      operations:
+        - { f: api-read, result: '\[\["[^"]+"\],\{"success":\[[^\]]' }
+        - { f: api-read, result: '\{"success":(\[\]|null)\}' }
+  - title: *local-read
+    ids:
       f1774053: "lxd api: answers-differ: the state of a volume"
       88bfbf3c: "incus api: answers-differ: the state of a volume"
       9030fc3c: "incus api: answers-differ: the state of a volume, with target"
     last-seen: *swept
-    needs: { operations: [{ f: api-read }] }
+    needs:
+      operations:
+        - { f: api-read, result: '\[\["[^"]+"\],\{"success":' }
+        - { f: api-read, result: '"status":404' }
+  # Both requests succeed. All members then have the object under its old name, which is read first, and none under the new one.
   - title: A change that overlaps a rename brings the old name back
     ids:
       f9c910a2: "lxd api: neither-order: PATCH beside the rename of a group of identities"
       ee33cf4c: "lxd api: neither-order: PATCH beside the rename of a cluster link"
     last-seen: *swept
-    needs: &overlap { operations: [{ f: api-overlap }] }
+    needs:
+      operations:
+        - &both-succeed { f: api-overlap, result: '^\[\{"success":.*\},\{"success":' }
+        - { f: api-read, result: '^\[\[\[\[("[^"]+",){2,}"[^"]+"\],\{"success":' }
+        - { f: api-read, result: '\[\[\[[^\]]+\],\{"refusal":\{[^{}]*"status":404[^{}]*\}\}\]\]\]$' }
+  # Both requests succeed. The members then agree on the member and on the instances, and the instances of three are all there.
   - title: A member is restored while its evacuation still runs
     link: https://github.com/canonical/lxd/issues/15877
     ids: { 9a5b8937: "incus api: neither-order: an evacuation beside a restore" }
-    needs: *overlap
+    needs:
+      operations:
+        - *both-succeed
+        - { f: api-read, result: '^\[\[\[\[("[^"]+",){2,}"[^"]+"\],\{"success":\{.*\[\[\[("[^"]+",){2,}"[^"]+"\],\{"success":\[' }
+        - { f: api-read, result: '("name":"kept-.*){3}("name":"runs-.*){3}' }
   - title: Two renames of one instance at once crash its member
     ids: { e6ee2310: "incus logs: fatal panic: runtime error: invalid memory address or nil pointer dereference" }
-    needs: { log: 'storage\.\(\*backend\)\.RenameInstance\(', operations: [{ f: api-overlap, of: run }] }
+    needs: { crash: 'storage\.\(\*backend\)\.RenameInstance\(', operations: [{ f: api-overlap, of: run }] }
   - title: A member panics if it is stopped while it waits for the database
     words: "fatal panic: runtime error: invalid memory address"
     version: lxd 6.9 and later
     last-seen: *swept
     log: Failed initializing global database
-    needs: { log: '^main\.getClusterMemberRolesAndEvacuatedMembers\(' }
+    needs: { crash: '^main\.getClusterMemberRolesAndEvacuatedMembers\(' }
   - title: &renamed A member that was renamed is still trusted after its removal
     ids:
       7b79bcb6: "incus three-source-agreement: member left in truststore after a remove"
@@ -143,7 +170,7 @@ known:
     ids: { ee659cbf: "incus set-full: lost" }
     scenario: incus-edit-diverges
     # The member is down for one write, and another may be under way.
-    needs: { at-most: { lost_count: 2 } }
+    needs: { at-most: { lost_count: 2 }, loses: { since: kill, until: kill } }
   # A patch that is not applied would leave the address in the database.
   - title: *edited
     ids: { e930ed8f: "incus procedures: a member still has its old address" }
@@ -177,6 +204,11 @@ known:
       e4e7ce4b: "incus membership-progress: change-refused"
       a9ceb677: "incus members-online: shown-offline"
     needs: { consequence: true, any-node: true, within: 2m }
+  - title: After the cluster's certificate has expired, Incus shows running members as offline
+    link: https://github.com/lxc/incus/issues/2498
+    ids: { a9ceb677: "incus members-online: shown-offline" }
+    scenario: incus-2498-expired-certificate
+    needs: { operations: [{ f: rotate-certificate, of: run, outcome: ok, value: { valid_s: 15 } }], log: "tls: bad certificate" }
   # A certificate that stays in a truststore has a signature of its own.
   - title: A running member that is forced out keeps its connection to the database
     ids:
@@ -381,12 +413,13 @@ known:
     link: https://github.com/canonical/raft/issues/372
     ids: { 9a610f07: "dqlite replica-divergence: diverged-table" }
     scenario: mallory-segment-truncate
+    needs: { at-most: { diverged_table_count: 1 } }
   # Each stale entry takes the place of one write, and a leader that is cut off appends only a few.
   - title: *truncation
     link: https://github.com/canonical/raft/issues/372
     ids: { b8c3824f: "dqlite set-full: lost" }
     scenario: mallory-segment-truncate
-    needs: { at-most: &few { lost_count: 20 } }
+    needs: { at-most: &few { lost_count: 20 }, loses: &after-a-fault { since: any } }
   - { title: *truncation, words: is past last snapshot, scenario: mallory-segment-truncate }
   # Incus has another raft, and so has a product from a file.
   - title: *truncation
@@ -395,7 +428,7 @@ known:
   - { title: *truncation, words: "raft-rules: malformed-log, segments overlap during a snapshot", version: *dqlite }
   - { title: *truncation, words: is past last snapshot, needs: { consequence: true, within: 15s } }
   - { title: *truncation, words: "replica-divergence: ", needs: &around { consequence: true, any-node: true, within: 15s } }
-  - { title: *truncation, words: "set-full: lost", needs: &displaced { consequence: true, any-node: true, within: 15s, at-most: *few } }
+  - { title: *truncation, words: "set-full: lost", needs: &displaced { consequence: true, any-node: true, within: 15s, at-most: *few, loses: *after-a-fault } }
   - { title: *truncation, words: "lost-writes: lost-write", needs: *displaced }
   # Once that follower leads, a node that lags copies its log.
   - { title: *truncation, words: "raft-rules: logs-differ, an older entry stays", needs: *around }
@@ -405,14 +438,20 @@ known:
     version: *dqlite
   - { title: *unclosed, words: "raft-rules: malformed-log, after an I/O error", version: *dqlite }
   - { title: *unclosed, words: "replica-divergence: ", needs: *around }
-  - { title: *unclosed, words: "set-full: lost", needs: &rolled-back { consequence: true, any-node: true, within: 15s, since-first-fault: true } }
+  # The database goes back to the time of the error. That happens when a later fault makes the node the leader.
+  - title: *unclosed
+    words: "set-full: lost"
+    needs: &rolled-back { consequence: true, any-node: true, within: 15s, loses: { since: io-error, until: any, grace: 10s } }
   - { title: *unclosed, words: "lost-writes: lost-write", needs: *rolled-back }
   - title: *unclosed
     words: "availability: not-recovered"
-    needs: &gap { consequence: true, log: unexpected closed segment }
-  - { title: *unclosed, words: "crashes: process exited with code 1", needs: *gap }
-  - { title: *truncation, words: "sql-errors: ", needs: *around }
-  - { title: *unclosed, words: "sql-errors: ", needs: *around }
+    needs: { consequence: true, log: unexpected closed segment }
+  - { title: *unclosed, words: "crashes: process exited with code 1", needs: { consequence: true, crash: unexpected closed segment } }
+  # A wrong log mixes old and new pages of the database.
+  - { title: *truncation, words: "sql-errors: sql-corrupt", needs: *around }
+  - { title: *truncation, words: "sql-errors: sql-missing-table", needs: *around }
+  - { title: *unclosed, words: "sql-errors: sql-corrupt", needs: *around }
+  - { title: *unclosed, words: "sql-errors: sql-missing-table", needs: *around }
   - title: A follower that cannot store a snapshot appends the entries after it
     words: "raft-rules: logs-differ"
     version: *dqlite
@@ -426,24 +465,38 @@ known:
     ids: &leaked { 7d0d9a98: "dqlite logs: assertion `db->leaders == 0' failed in db__close" }
     needs: { options: { sql: all } }
   - { title: *hung-up, ids: *leaked, needs: { options: { sql: interrupts } } }
-  # The node logs nothing. A restart repairs it, so the entry is for runs without any other fault.
+  # Raft logs nothing, and the node goes on answering that it knows no leader. A restart repairs it, so the entry is for runs
+  # without any other fault.
   - title: &unstored A node that cannot store its term leaves raft silently
     words: "availability: not-recovered"
     version: *dqlite
-    needs: { fault: io-error, options: { nemesis: io-error } }
-  - { title: *unstored, words: "availability: not-recovered", scenario: dqlite-unstored-term }
+    needs:
+      options: { nemesis: io-error }
+      operations: &any-request [{ of: run }]
+      fault: io-error
+      log: &leaderless 'attempt ([5-9]|\d\d+): server {address}:\d+: no known leader'
+      within: 1s
+  - title: *unstored
+    words: "availability: not-recovered"
+    scenario: dqlite-unstored-term
+    needs: { operations: *any-request, fault: io-error, log: *leaderless, within: 1s }
+  # Debian's libraft 0.15.0-1 names no function, so its frames are known by their offsets on amd64.
   # Which way it dies depends on what the heap held.
   - title: &no-snapshot A leader that cannot write an entry sends a snapshot that it does not have
     words: "crashes: process died of SIGSEGV"
     version: libraft2 0.15
-    needs: &failed-write { fault: io-error }
-  - { title: *no-snapshot, words: "logs: heap", version: libraft2 0.15, needs: *failed-write }
-  # The place of the crash depends on what the freed memory held.
+    needs: { fault: io-error, crash: 'libraft\S*\+0xd[45]..\]\n.*libraft\S*\+0x1dee0\]| in sendSnapshotGetCb ' }
+  - { title: *no-snapshot, words: "logs: heap: free()", version: libraft2 0.15, needs: { fault: io-error } }
+  - { title: *no-snapshot, words: "logs: heap: double free", version: libraft2 0.15, needs: { fault: io-error } }
+  # uv__write_callbacks calls uvSendWriteCb. The place of the crash below it depends on what the freed memory held.
   - title: A leader crashes after it has tried to hand over to a member that is cut off
     link: https://github.com/canonical/raft/issues/396
     words: "crashes: process died of SIGSEGV"
     version: libraft2 0.15
-    needs: { operations: [{ f: remove, of: member, leader: true, within: 30s }], fault: partition }
+    needs:
+      operations: [{ f: remove, of: member, leader: true, within: 30s }]
+      fault: partition
+      crash: '789 in \?\? \(\) from \S*/libuv\.| in uv__write_callbacks '
   - title: A node that restarts never rolls back an uncommitted configuration
     link: https://github.com/canonical/raft/issues/250
     ids: &unlogged
@@ -451,11 +504,15 @@ known:
       7283045b: "dqlite raft-rules: malformed-log, snapshot has another configuration"
     version: libraft2 0.15
     needs: { fault: [kill, stop, restart, lose-writes], within: 2m }
-  - title: A node crashes when it rolls back a configuration after a snapshot
+  - title: &rollback A node crashes when it rolls back a configuration after a snapshot
     link: https://github.com/canonical/raft/issues/250
     words: "crashes: process died of SIGSEGV"
     version: libraft2 0.15
-    needs: { options: { snapshot-trailing: 4 }, fault: partition }
+    needs: { crash: 'libraft\S*\+0xa4d7\]| in membershipRollback ' }
+  # Only a build with assertions has this message.
+  - { title: *rollback, words: "`entry != NULL' failed in membershipRollback", version: libraft2 0.15 }
+  # The node is started again with the configuration that it could not roll back.
+  - { title: *rollback, ids: *unlogged, needs: { consequence: true } }
   - title: &figure8 An entry of an earlier term is committed, and then overwritten
     link: https://github.com/canonical/raft/issues/220
     ids: { "7ef0a642": "dqlite raft-rules: committed-entry-lost, committed in a later term" }
@@ -473,9 +530,19 @@ known:
     ids: &split { bddf46f6: "dqlite raft-rules: minority-election" }
     needs: *around
   - { title: *outdated, ids: *split, needs: *around }
-  - { title: *unapplied, ids: &lost { b8c3824f: "dqlite set-full: lost" }, needs: *rolled-back }
-  - { title: *outdated, ids: *lost, needs: *rolled-back }
-  - { title: *figure8, words: "set-full: lost", needs: *rolled-back }
+  # Two leaders acknowledge writes only until they meet.
+  - title: *unapplied
+    ids: &lost { b8c3824f: "dqlite set-full: lost" }
+    needs: &two-leaders
+      consequence: true
+      any-node: true
+      within: 15s
+      loses: { since: partition, until: partition, max-age: 2s, grace: 10s }
+  - { title: *outdated, ids: *lost, needs: *two-leaders }
+  - { title: *outdated, words: "one-leader-per-term: ", needs: *around }
+  # Only a build with assertions has this message.
+  - { title: *outdated, words: "r->state == RAFT_CANDIDATE' failed in recvAppendEntries", needs: *around }
+  - { title: *figure8, words: "set-full: lost", needs: *displaced }
   # Raft shuts down on the nodes that had committed the entry.
   - { title: *figure8, words: "availability: not-recovered", needs: { consequence: true, any-node: true, within: 2m } }
   - title: &unready A joiner that misses that it was added never becomes ready
@@ -500,23 +567,27 @@ known:
     ids:
       59f31112: "dqlite crashes: process exited with code 1"
       3aaa3270: "microcluster crashes: process exited with code 1"
-    needs: { log: inconsistent info.yaml and cluster.yaml, fault: *deaths, within: 10m }
+    needs: { crash: inconsistent info.yaml and cluster.yaml, fault: *deaths, within: 10m }
   # That is by design: go-dqlite returns the error to its application.
   - title: A node exits if it cannot write while it starts
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
-    needs: { log: '^Error: (write info\.yaml|create node): .*(no space left|not enough space|input/output error)', fault: [io-error, disk-full] }
+    needs: { crash: '^Error: (write info\.yaml|create node): .*(no space left|not enough space|input/output error)', fault: [io-error, disk-full] }
   - title: Of members of dqlite-demo that start at once, some exit
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
-    needs: { log: "^Error: database is locked", fault: *deaths }
+    needs: { crash: "^Error: database is locked", fault: *deaths }
   # go-dqlite's App.Open tries again only while there is no leader, and the demo exits on any other error.
   - title: A member of dqlite-demo exits if it loses the leader while it starts
     ids: { 59f31112: "dqlite crashes: process exited with code 1" }
-    needs: { log: "^Error: failed to open database: call open .*(connection reset by peer|EOF|broken pipe)", fault: *deaths }
+    needs: { crash: "^Error: failed to open database: call open .*(connection reset by peer|EOF|broken pipe)", fault: *deaths }
   # The checker says so only if no leader could be elected without that vote.
   - title: A stand-by that misses its promotion refuses to vote
     words: "service: no write while a voter lacks its promotion"
     version: *dqlite
-  - { title: Dials to peers that are cut off delay an election, words: "service: no", scenario: dqlite-dials-block-election }
+  # Each of the two dials takes 5 s, before the pre-vote and again before the vote.
+  - title: Dials to peers that are cut off delay an election
+    words: "service: no"
+    scenario: dqlite-dials-block-election
+    needs: { at-most: { no_write_ms: 22000 } }
   - title: A leader whose disk stalls keeps leading, and no write succeeds
     link: https://github.com/canonical/dqlite/issues/589
     ids: { ff674e64: "dqlite service: no write during stall-io of the leader" }
@@ -528,6 +599,14 @@ known:
     ids: &read { 874419b3: "dqlite linearizable: stale-read" }
     needs: { options: { reads: leader }, fault: partition, stalled: { write: 2s }, within: 7s }
   - { title: *stale, ids: *read, needs: { options: { reads: leader }, fault: [pause, freeze], within: 2s } }
+  # Every other run keeps the old members down, as the operator must.
+  - title: &old-majority After a recovery the old majority can return, by design
+    link: https://github.com/canonical/microk8s/issues/2898
+    ids: { 604e9ed0: "dqlite procedures: there are two clusters" }
+    scenario: dqlite-old-majority-returns
+  - title: *old-majority
+    ids: { 2623e7aa: "dqlite removed-is-out: still-inside", 24bb47d8: "dqlite membership-progress: change-refused" }
+    needs: { consequence: true, any-node: true }
   # raft_remove makes an empty configuration, and configurationEncode asserts that there is a server.
   - title: &emptied The removal of the only member aborts it
     ids: { ccd15cf5: "dqlite wrong-requests: remove-last kept a member from serving" }
@@ -566,11 +645,15 @@ known:
     link: https://github.com/canonical/dqlite/commit/7bcb2be4
     words: process died of SIGSEGV
     version: libdqlite0 1.11
-    needs: { operations: [{ f: add, of: run, within: 5s, error: "^tour-shrinking: CREATE TABLE wide" }] }
+    needs:
+      operations: [{ f: add, of: run, within: 5s, error: "^tour-shrinking: CREATE TABLE wide" }]
+      crash: 'libc\.so.*\n.*libdqlite.*\n(.*sqlite3.*\n)+.* in sqlite3BtreeCreateTable '
   - title: VACUUM of a large database kills the leader
     words: process died of SIGSEGV
     version: libdqlite0 1.11
-    needs: { operations: [{ of: run, within: 5s, error: "^while running VACUUM, .* its answer is lost" }] }
+    needs:
+      operations: [{ of: run, within: 5s, error: "^while running VACUUM, .* its answer is lost" }]
+      crash: 'libdqlite.*\n.*\n.* in sqlite3PagerCommitPhaseTwo (.*\n)+.* in sqlite3RunVacuum '
   - title: Writes that are sent as queries abort the leader
     words: "assertion `wal->n_tx == 0' failed in vfsFileShmLock"
     version: libdqlite0 1.11
@@ -620,6 +703,12 @@ known:
   - { title: *revert, ids: *refused, needs: *afterwards }
   - { title: *alone, ids: *refused, needs: *afterwards }
   - { title: *pending, ids: *refused, needs: *afterwards }
+  # The next heartbeat repairs it, so only a run with rare heartbeats sees it. The followers never had the entry.
+  - title: A failed PreJoin hook leaves the joiner in the leader's truststore
+    link: https://github.com/canonical/microcluster/issues/784
+    words: "three-source-agreement: member left in truststore after a join"
+    scenario: microcluster-784-hook
+    needs: { missing-from: truststore }
   # No hook runs between the two deletions, so a slow hook must not be what makes the removal fail.
   - title: A removal that meets a heartbeat answers 500
     ids: { 62674c10: "microcluster requests: remove fails" }
@@ -632,34 +721,39 @@ known:
     ids: { "87942187": "microcluster membership-progress: way-out-refused" }
     needs: { operations: [*unsure], log: "No dqlite record exists for.*{member}", any-node: true, within: 10m }
 
-  - title: After a power cut a new member does not start
-    ids: &no-start
-      3aaa3270: "microcluster crashes: process exited with code 1"
-      b3db920f: "microcluster procedures: the readdress of a member cannot be finished"
+  - title: &no-key After a power cut a new member does not start
+    ids: &exited { 3aaa3270: "microcluster crashes: process exited with code 1" }
     needs: *pem
-  - title: A member that dies while it takes its new address never starts again
-    ids: *no-start
+  - title: *no-key
+    ids: &not-moved { b3db920f: "microcluster procedures: the readdress of a member cannot be finished" }
+    needs: { log: failed to find any PEM data, fault: [power-cut, lose-writes], within: 10m }
+  - title: &half-moved A member that dies while it takes its new address never starts again
+    ids: *exited
+    needs: { crash: in info.yaml does not match, operations: [{ f: readdress, of: run }], fault: *deaths }
+  - title: *half-moved
+    ids: *not-moved
     needs: { log: in info.yaml does not match, any-node: true, within: 60s, operations: [{ f: readdress, of: run }], fault: *deaths }
   - title: *half-removed
-    ids: { 3aaa3270: "microcluster crashes: process exited with code 1" }
+    ids: *exited
     last-seen: microcluster v2.2.4
-    needs: { log: "joining cluster: Updated 0 rows instead of 1", operations: [{ f: remove, of: member }] }
+    needs: { crash: "joining cluster: Updated 0 rows instead of 1", operations: [{ f: remove, of: member }] }
   # DqliteDB.Open gives up if its first transaction fails.
-  - title: A daemon that loses the leader while it starts exits
-    ids:
-      3aaa3270: "microcluster crashes: process exited with code 1"
-      64e939c2: "microcluster availability: not-recovered"
-    needs: { log: "re-establish cluster connection: (.*no available dqlite leader|Failed to begin transaction: context deadline)" }
-  - title: A change of the certificate that fails on one member splits the cluster
+  - title: &gives-up A daemon that loses the leader while it starts exits
+    ids: *exited
+    needs: { crash: &no-leader "re-establish cluster connection: (.*no available dqlite leader|Failed to begin transaction: context deadline)" }
+  - { title: *gives-up, ids: { 64e939c2: "microcluster availability: not-recovered" }, needs: { log: *no-leader } }
+  - title: &two-certificates A change of the certificate that fails on one member splits the cluster
     ids:
       1077d393: "microcluster procedures: the rotate-certificate of a member cannot be finished"
       59af89c6: "microcluster progress-after-heal: no-progress"
       64e939c2: "microcluster availability: not-recovered"
-      3aaa3270: "microcluster crashes: process exited with code 1"
     needs:
-      operations: [{ f: rotate-certificate, of: run, error: "on peers|EOF|connection closed" }]
+      operations: [&half-rotated { f: rotate-certificate, of: run, error: "on peers|EOF|connection closed" }]
       fault: any
       log: "tls: bad certificate"
+  - title: *two-certificates
+    ids: *exited
+    needs: { operations: [*half-rotated], fault: any, log: "tls: bad certificate", crash: "re-establish cluster connection|tls: |x509: " }
   - title: &hangup A daemon panics when a client of dqlite hangs up
     ids:
       590be045: "microcluster logs: fatal panic: failed to write connection header: write tcp … write: broken pipe"
@@ -695,19 +789,26 @@ known:
       log: &edges '\+(sdown master|switch-master|convert-to-slave)'
       any-node: true
       fault: any
-      since-first-fault: true
+      loses: &until-demoted { since: any, until: any, grace: 20s }
   # A sum does not show which adds it lacks, but the reads show when it came to lack them, and how old a sum it fell back to.
   - title: *failover
     link: *sentinel
     ids: { 031ab78d: "valkey counter: lost" }
     log: *promoted
-    needs: { operations: [{ f: read, within: 8s }], log: *edges, any-node: true, fault: any, since-first-fault: true }
+    needs: { operations: [{ f: read, within: 8s }], log: *edges, any-node: true, fault: any, loses: *until-demoted }
   - title: A RabbitMQ node does not start after a crash and a power cut
     ids: { 59eabf18: "rabbitmq crashes: process exited with code 1" }
     needs: { log: 'not_a_dets_file.*/meta\.dets', fault: [power-cut, lose-writes], within: 10m }
   - title: An OVSDB joiner that dies after its snapshot never starts again
     ids: { 39b66341: "ovsdb crashes: process exited with code 1" }
-    needs: { log: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }
+    needs: { crash: server does not belong to cluster, operations: [{ f: join, of: member }], fault: *deaths }
+  # Only the scenario asks two members of three to leave at once.
+  - title: Two members of OVSDB leave while the third is behind, and no leader is ever elected
+    link: https://github.com/openvswitch/ovs/commit/9d15da43b
+    words: "availability: not-recovered"
+    scenario: ovsdb-two-leave
+    version: ovsdb 3.5.0
+    needs: { operations: [{ f: remove, of: run }] }
   - title: A lock of etcd passes on when its holder's lease ends, as etcd documents
     link: https://etcd.io/docs/v3.5/learning/why/#notes-on-the-usage-of-lock-and-lease
     ids: { f5ecb0ca: "etcd lock: lease-expired" }
@@ -715,6 +816,11 @@ known:
   - title: An etcd member panics if it is asked for its status just after its removal
     link: https://github.com/etcd-io/etcd/issues/21966
     ids: { ea0c91ec: "etcd logs: fatal panic: failed to find local ID in cluster members" }
+  - title: A promoted learner of etcd stays a learner in bbolt
+    link: https://github.com/etcd-io/etcd/issues/19557
+    ids: { 79eb1583: "etcd role-agreement: roles-differ" }
+    version: etcd-server 3.5.16
+    needs: { listed: { memory: voter, bbolt: stand-by } }
   - title: An etcd member that removes itself can stop before it answers
     ids: { 3765ee1c: "etcd requests: remove fails" }
     needs: { operations: [{ f: remove, error: "etcdserver: server stopped" }], log: has been permanently removed }
@@ -726,7 +832,7 @@ known:
     needs: { fault: any, log: 'Will never receive state\. Need to abort', within: 30s }
   - title: Galera shows a commit to readers before any member has it on disk
     ids: { 4223a307: "galera set-full: lost" }
-    needs: { operations: [{ f: add, outcome: info }], fault: stall-io, at-most: { lost_count: 6 } }
+    needs: { operations: [{ f: add, outcome: info }], fault: stall-io, at-most: { lost_count: 6 }, loses: { since: stall-io, until: stall-io, max-age: 2s } }
   - title: &leaderless-stream With its default sync interval, power cuts leave a stream of NATS without a leader
     ids: { 58367f06: "nats service: no-write" }
     needs:
@@ -742,15 +848,38 @@ known:
       fault: [lose-writes, power-cut]
       log: catchup aborted, no leader for stream
       within: 3m
+  # A cut takes what was not synced, which is at most the last two minutes. Data that is read after the cut has outlived it.
   - title: With its default sync interval, NATS loses acknowledged messages in a power cut
     link: https://github.com/nats-io/nats-server/issues/7564
     ids: { c47b0916: "nats set-full: lost", ba929449: "nats stream: lost", 255e46bf: "nats availability: data-gone" }
-    needs: { options: { set: sync-interval=2m }, fault: [lose-writes, power-cut], within: 10m }
-  - title: With its default sync interval, a power cut of one server splits a stream of NATS
-    link: https://github.com/nats-io/nats-server/issues/7567
+    needs: &unsynced
+      options: { set: sync-interval=2m }
+      loses: { until: [lose-writes, power-cut], max-age: 130s }
+  - title: &split-stream With its default sync interval, a power cut of one server splits a stream of NATS
+    link: &7567 https://github.com/nats-io/nats-server/issues/7567
     ids: { 83b2c70b: "nats stream: diverged", c635a17c: "nats stream: duplicated" }
-    needs: { options: { set: sync-interval=2m }, fault: [lose-writes, power-cut], within: 1m }
+    needs: *unsynced
+  # A server that has kept the lost messages lacks those that take their sequence numbers.
+  - title: *split-stream
+    link: *7567
+    ids: { c47b0916: "nats set-full: lost" }
+    needs:
+      options: { set: sync-interval=2m }
+      loses: { since: [lose-writes, power-cut], until: [lose-writes, power-cut], grace: 130s, kept-elsewhere: true }
+  # Only the leader that proposed the removal fails to write it down, and it has dropped the peer from its memory.
+  - title: &stale-peer A leader of NATS keeps a removed peer on its disk
+    link: &peer-fix https://github.com/nats-io/nats-server/commit/69aebe8de
+    ids: &ghost-peer { 9fdcbf2f: "nats no-ghost: member left in raft after a remove" }
+    version: nats-server 2.10.27
+    needs: { operations: [{ outcome: ok }], listed: { leader: nowhere, disk: once } }
+  # That server reads the peer again when it starts.
+  - title: *stale-peer
+    link: *peer-fix
+    ids: { 1bf4ee05: "nats no-resurrection: resurrected" }
+    version: nats-server 2.10.27
+    needs: { log: Starting nats-server, any-node: true, within: 1s }
+  - { title: *stale-peer, link: *peer-fix, ids: *ghost-peer, needs: *same-member }
   - title: A NATS server with a damaged block serves a stream with a gap
     link: https://github.com/nats-io/nats-server/issues/7549
     ids: { a2fd2fb1: "nats stream: skipped an entry that still exists" }
-    needs: { fault: [bitflip, truncate], within: 1m }
+    needs: { loses: { until: [bitflip, truncate] } }

@@ -25,8 +25,10 @@ pub(super) fn witnesses(analysis: &SetAnalysis<'_>, lost: &[usize]) -> Vec<Witne
     }));
     losses.order_by_key(|loss| added_ns(loss[0]));
     if losses.len() > LOSS_LIMIT {
-        // The first stays. Of the rest, a small loss is the likeliest to have a cause of its own.
-        losses[1..].order_by_key(|loss| loss.len());
+        // The first and the last stay, as they bound the time of all. Of the rest, a small loss is the likeliest to have a
+        // cause of its own.
+        losses.rotate_right(1);
+        losses[2..].order_by_key(|loss| loss.len());
         losses.truncate(LOSS_LIMIT);
         losses.order_by_key(|loss| added_ns(loss[0]));
     }

@@ -58,6 +58,19 @@ fn each_stretch_of_lost_elements_has_a_witness_with_its_first_and_last_add() {
     );
 }
 
+#[test]
+fn of_more_losses_than_witnesses_the_first_and_the_last_are_witnessed() {
+    let is_lost = |second: &u64| second.is_multiple_of(5) || *second > 50;
+    let mut operations: Vec<_> = (0..60)
+        .map(|second| (second, "add", second.to_string()))
+        .collect();
+    let kept: Vec<u64> = (0..60).filter(|second| !is_lost(second)).collect();
+    operations.push((FINAL_READ_S, "read", json!(kept).to_string()));
+    let witnesses = witnessed("set-full", Value::Null, &operations);
+    assert_eq!(witnesses.first().unwrap(), &[0, FINAL_READ_S]);
+    assert_eq!(witnesses.last().unwrap(), &[50, 59, FINAL_READ_S]);
+}
+
 /// The witnesses of a counter that gets an add and a read each second. `next_sum` gets the second and the last sum.
 fn witnessed_counter(next_sum: fn(u64, u64) -> u64) -> Vec<Vec<u64>> {
     let (mut operations, mut sum) = (Vec::new(), 0);

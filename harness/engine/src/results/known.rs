@@ -9,12 +9,17 @@
 //! | --- | --- |
 //! | `entry`, `alternatives` | an entry's fields, their validation, and the comparison |
 //! | `observed` | examines a stored run |
-//! | `needs`, `needed_operation`, `symptom` | whether a witness has the cause that an entry needs |
+//! | `needs`, `needed_operation`, `faults`, `listing`, `symptom` | whether a witness has the cause that an entry needs |
+//! | `loss`, `crash` | whether the lost data, or the stack of a crash, is that of the defect |
 //! | `releases` | compares versions |
 //! | `released` | how a campaign stores what was observed |
 
 mod alternatives;
+mod crash;
 mod entry;
+mod faults;
+mod listing;
+mod loss;
 mod needed_operation;
 mod needs;
 mod observed;

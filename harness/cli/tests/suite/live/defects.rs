@@ -110,20 +110,18 @@ fn is_death_by_own_code(signature: &Signature) -> bool {
         "logs" => LAST_WORDS.contains(&&*signature.kind),
         "crashes" => OWN_SIGNALS
             .iter()
-            .any(|signal| signature.words.ends_with(signal)),
+            .any(|signal| signature.words.contains(signal)),
         _ => false,
     }
 }
 
 #[test]
 fn a_crash_without_a_known_entry_never_passes() {
-    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join(
-        "../../results/golden/released/runs/dqlite-set-io-error+lose-writes/20261218T045214Z-04c9",
-    );
-    let mut crashed = load(&stored);
-    assert_eq!(assess(&crashed, &[]), Assessment::Usable);
-    // The entry for this crash names a release.
-    crashed.meta.system_versions.clear();
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../results/golden/released/runs");
+    let known = load(&stored.join("lxd-membership-kill/20261218T020739Z-0263"));
+    assert_eq!(assess(&known, &[]), Assessment::Usable);
+    // This crash has left no stack, so no entry knows it.
+    let mut crashed = load(&stored.join("dqlite-set-io-error+lose-writes/20261218T045214Z-04c9"));
     assert!(matches!(assess(&crashed, &[]), Assessment::Spoiled(_)));
     crashed.faults[0].kind = INVASIVE_FAULT.to_owned();
     assert!(matches!(assess(&crashed, &[]), Assessment::Unexplained(_)));

@@ -150,10 +150,16 @@ fn list_and_explain_name_the_release_and_known_defects() {
     assert_eq!(title, "A joiner that dies in cluster.Join stays pending");
     let known = &folder.answer(&format!("explain {GHOST_ID}"))[0]["details"];
     assert_eq!((&known["known_as"], &known["runs"]), (title, &json!("1")));
-    // This entry has the signature's words, and no id.
-    let by_words = &folder.answer(&format!("explain {CRASH_ID}"))[0]["details"];
+    // This entry has the signature's words, and no id. It needs a stack, which that release did not record.
+    let known_as =
+        || folder.answer(&format!("explain {CRASH_ID}"))[0]["details"]["known_as"].take();
+    assert_eq!(known_as(), Value::Null);
+    let backtraces = folder.at(CRASH).join("backtraces");
+    fs::create_dir(&backtraces).unwrap();
+    let stack = "Program terminated with signal SIGSEGV\n#1  0x1 in sendSnapshotGetCb ()\n";
+    write(&backtraces.join("n1.txt"), stack);
     assert_eq!(
-        by_words["known_as"],
+        known_as(),
         "A leader that cannot write an entry sends a snapshot that it does not have"
     );
     folder.command("explain 0123abcd", 254);

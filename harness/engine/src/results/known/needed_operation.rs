@@ -30,6 +30,10 @@ pub(super) struct NeededOperation {
     outcome: Option<Outcome>,
     /// A pattern for its error message.
     pub error: Option<String>,
+    /// A pattern for its result, as JSON without spaces.
+    // It is not written if absent, so that earlier releases can read the needs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<String>,
     /// Keys that its argument has, with their values.
     value: BTreeMap<String, Value>,
     /// If true, the member that it joins or removes was raft's leader at the time.
@@ -72,11 +76,16 @@ impl NeededOperation {
             let regex = error.as_ref();
             regex.is_none_or(|regex| regex.is_match(message.as_bytes()))
         };
+        let result = self.result.as_deref().and_then(|text| pattern(text).ok());
+        let has_result = |operation: &Operation| {
+            let regex = result.as_ref();
+            regex.is_none_or(|regex| regex.is_match(operation.output.read().to_string().as_bytes()))
+        };
         let all = symptom.run.history.operations.iter();
         all.filter(|operation| self.has_fields_of(operation))
             .filter(|operation| self.is_in_scope(operation, symptom))
             .filter(|operation| end_ns(operation) >= earliest_end_ns)
-            .filter(|operation| has_error(operation))
+            .filter(|operation| has_error(operation) && has_result(operation))
             .filter(|operation| !self.leader || symptom.is_about_leader(operation))
             .collect()
     }

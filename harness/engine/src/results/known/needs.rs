@@ -3,30 +3,26 @@
 use std::collections::BTreeMap;
 
 use harness_config::options::unquoted;
-use harness_core::{
-    facts::Clue, fault::FaultRecord, history::Operation, membership::roster::host, view::Source,
-};
-use harness_nemesis::faults;
+use harness_core::{facts::Clue, fault::FaultRecord, membership::roster::host, view::Source};
 use harness_report::number::NS_PER_S;
 use harness_run::scenario::{outcome::StepLog, pattern};
+use regex::bytes::Regex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    alternatives::{Alternatives, accepts, items},
+    alternatives::{Alternatives, items},
+    crash,
+    faults::{self, UNDER_WAY_NS, began_ns, began_or_ended_in, was_active_during},
+    listing::Listing,
+    loss::LossLimits,
     needed_operation::{NeededOperation, length_ns},
-    symptom::{Span, WitnessedSymptom, end_ns},
+    symptom::{Span, WitnessedSymptom},
 };
 
 /// How near to a witness a log line, a fault or a stall must be, unless the entry has `within`.
 const DEFAULT_WITHIN_NS: u64 = 15 * NS_PER_S;
-/// A product may go on reverting a failed operation for this long after it has answered. A fault in that time still
-/// counts as one during the operation.
-const REVERT_NS: u64 = 3 * NS_PER_S;
-/// A write that was under way or not yet replicated when a fault began can be this much older than the fault.
-const UNDER_WAY_NS: u64 = 2 * NS_PER_S;
-const ANY_FAULT: &str = "any";
 
 /// The cause of a defect. Each witness of a signature must have the cause of some entry, or the signature is new.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -48,12 +44,19 @@ pub(super) struct Needs {
     /// One of the witness's nodes logged a line that matches this pattern, near the time of the witness. `{member}` and
     /// `{address}` stand for the member that the witness is about.
     pub log: Option<String>,
+    /// A pattern for what the crash itself has left: the last error before an exit, the stack of a core dump, or a logged
+    /// panic with its stack. Each occurrence of the panic must match. A crash that has left nothing is new.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    crash: Option<String>,
     /// At least one of these sources lists the member, and no other does: `[database, truststore]`.
     #[schemars(with = "Vec<String>")]
     only_in: Vec<Source>,
     /// This source lacks the member on some node.
     #[schemars(with = "Option<String>")]
     missing_from: Option<Source>,
+    /// How each of these sources lists the member: `{raft: voter, database: stand-by}`. A source's label can stand for it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    listed: BTreeMap<String, Listing>,
     /// If true, the run also shows the defect of another entry with the same `title`, about the same member, and no later
     /// than this failure. In an entry without `log`, `within` allows that defect to be noticed so much later.
     pub consequence: bool,
@@ -76,6 +79,9 @@ pub(super) struct Needs {
     /// If true, the witness begins after the run's first fault, or at most 2 s before it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     since_first_fault: bool,
+    /// Which data the defect can lose. The loss of any other data is new.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    loses: Option<LossLimits>,
 }
 
 impl Needs {
@@ -83,32 +89,42 @@ impl Needs {
     pub fn check(&self) -> Result<(), String> {
         // Any name and address will do to see whether the pattern compiles.
         let log = self.log.as_ref().map(|log| with_member(log, "n1", "::1"));
-        let errors = self.operations.iter().map(|needed| &needed.error);
-        for text in errors.chain([&log, &self.at, &self.step]).flatten() {
+        let operations = self.operations.iter();
+        let answers = operations.flat_map(|needed| [&needed.error, &needed.result]);
+        for text in answers
+            .chain([&log, &self.crash, &self.at, &self.step])
+            .flatten()
+        {
             if pattern(text)?.is_match(b"") {
                 return Err(format!("{text:?} matches any text; quote a part of it"));
             }
         }
         let withins = self.operations.iter().map(|needed| &needed.within);
         let withins = withins.chain([&self.within]).flatten();
-        for text in withins.chain(self.stalled.values()) {
+        let of_loss = self.loses.iter().flat_map(LossLimits::lengths);
+        for text in withins.chain(self.stalled.values()).chain(of_loss) {
             if length_ns(text).is_none() {
                 return Err(format!("{text:?} is no length of time; write 15s"));
             }
         }
-        Ok(())
+        self.loses.as_ref().map_or(Ok(()), LossLimits::check)
     }
 
     pub fn unknown_fault(&self) -> Option<&str> {
-        items(&self.fault).find(|kind| *kind != ANY_FAULT && faults::named(kind).is_none())
+        let of_loss = self.loses.iter().flat_map(LossLimits::fault_kinds);
+        items(&self.fault)
+            .chain(of_loss)
+            .find(|kind| !faults::is_kind(kind))
     }
 
-    /// Whether [`Self::are_met`] looks at operations, so that the run must be loaded with its history.
+    /// Whether [`Self::are_met`] looks at operations or views, so that the run must be loaded with its history.
     pub fn reads_history(&self) -> bool {
         self.names_a_fault()
             || self.consequence
             || !self.operations.is_empty()
             || !self.stalled.is_empty()
+            || !self.listed.is_empty()
+            || self.loses.is_some()
     }
 
     /// `defects` are the witnesses of the defect itself, for an entry about its consequences.
@@ -116,12 +132,14 @@ impl Needs {
         // Each check holds if its fields are left out. Those that read files come last.
         self.options_match(symptom)
             && self.member_matches(symptom)
+            && self.listings_match(symptom)
             && self.clue_matches(symptom)
             && self.damage_is_within_limits(symptom)
             && self.follows_defect(symptom, defects)
             && self.events_match(symptom)
             && self.step_was_taken(symptom)
             && self.line_was_logged(symptom)
+            && self.crash_matches(symptom)
     }
 
     fn options_match(&self, symptom: WitnessedSymptom<'_>) -> bool {
@@ -145,6 +163,20 @@ impl Needs {
             && self.missing_from.is_none_or(is_missing_from)
     }
 
+    fn listings_match(&self, symptom: WitnessedSymptom<'_>) -> bool {
+        let mut listed = self.listed.iter();
+        listed.all(|(source, listing)| listing.holds(symptom, source))
+    }
+
+    fn crash_matches(&self, symptom: WitnessedSymptom<'_>) -> bool {
+        let Some(wanted) = &self.crash else {
+            return true;
+        };
+        let texts = crash::texts_of(symptom);
+        let is_in_each = |regex: Regex| texts.iter().all(|text| regex.is_match(text.as_bytes()));
+        !texts.is_empty() && pattern(wanted).is_ok_and(is_in_each)
+    }
+
     fn clue_matches(&self, symptom: WitnessedSymptom<'_>) -> bool {
         self.clue.is_none() || self.clue == symptom.facts.clue
     }
@@ -160,6 +192,10 @@ impl Needs {
             |fault: &FaultRecord| fault.observed_ns.is_some() && began_ns(fault) <= latest_ns;
         self.at_most.iter().all(is_within)
             && (!self.since_first_fault || symptom.run.faults.iter().any(is_earlier))
+            && self
+                .loses
+                .as_ref()
+                .is_none_or(|limits| limits.cover(symptom))
     }
 
     fn follows_defect(
@@ -230,8 +266,7 @@ impl Needs {
             let function = fault.facts().function;
             function.is_some_and(|function| is_match(at, &function))
         };
-        fault.observed_ns.is_some()
-            && accepts(&self.fault, |kind| kind == ANY_FAULT || kind == fault.kind)
+        faults::has_taken_effect(fault, &self.fault)
             && self.at.as_deref().is_none_or(is_its_function)
     }
 
@@ -302,21 +337,4 @@ fn with_member(log: &str, name: &str, address: &str) -> String {
     let word = |text| format!(r"(?-u:\b){}(?-u:\b)", regex::escape(text));
     log.replace("{member}", &word(name))
         .replace("{address}", &word(address))
-}
-
-/// When the fault was due, or else asked for. Its observation can come much later than its effect.
-fn began_ns(fault: &FaultRecord) -> u64 {
-    let due_ns = fault.triggered.as_ref().map(|trigger| trigger.due_ns);
-    due_ns.or(fault.asked_ns).unwrap_or(fault.intended_ns)
-}
-
-fn was_active_during(fault: &FaultRecord, operation: &Operation) -> bool {
-    let began_in_time = began_ns(fault) <= end_ns(operation).saturating_add(REVERT_NS);
-    let was_healed_before = fault.healed_ns.is_some_and(|ns| ns < operation.invoked_ns);
-    began_in_time && !was_healed_before
-}
-
-fn began_or_ended_in(fault: &FaultRecord, span: &Span) -> bool {
-    let ended_ns = fault.heal_asked_ns.or(fault.healed_ns).unwrap_or(u64::MAX);
-    span.contains(&began_ns(fault)) || span.contains(&ended_ns)
 }

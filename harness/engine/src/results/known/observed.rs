@@ -139,6 +139,7 @@ impl<'a> CauseSearch<'a> {
                 run: self.run,
                 witness,
                 facts,
+                checker: &result.checker,
                 figures: &result.figures,
             };
             let mut is_explained = false;

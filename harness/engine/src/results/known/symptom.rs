@@ -37,7 +37,8 @@ pub(super) struct WitnessedSymptom<'a> {
     pub run: &'a LoadedRun,
     pub witness: &'a Witness,
     pub facts: &'a WitnessFacts,
-    /// Those of the checker that has the witness.
+    /// The checker that has the witness, and its figures.
+    pub checker: &'a str,
     pub figures: &'a BTreeMap<String, Value>,
 }
 
@@ -55,7 +56,7 @@ impl<'a> WitnessedSymptom<'a> {
     }
 
     /// The operations of the witness.
-    fn operations(self) -> impl Iterator<Item = &'a Operation> {
+    pub fn operations(self) -> impl Iterator<Item = &'a Operation> {
         let all = self.run.history.operations.iter();
         all.filter(move |operation| self.involves(operation))
     }

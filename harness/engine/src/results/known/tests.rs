@@ -1,158 +1,9 @@
 //! A known defect is known, and the same symptom without its cause is new.
 
-use std::{collections::BTreeMap, fmt, fs};
-
-use harness_core::{
-    facts::FaultFacts,
-    history::encode_header,
-    meta::Meta,
-    verdict::{CheckResult, Verdict},
-};
-use serde_json::{Value, from_value, json};
+mod defects;
+mod small_run;
 
 use super::*;
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn ns(seconds: &Value) -> u64 {
-    seconds.as_u64().unwrap() * 1_000_000_000
-}
-
-/// Stores a run of `neighbours.yaml`. The operations are in order, and do not overlap.
-fn store(run: &Value, folder: &Path) {
-    let append = |name: &str, line: &dyn fmt::Display| {
-        let path = folder.join(name);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(
-            &path,
-            format!("{}{line}\n", fs::read_to_string(&path).unwrap_or_default()),
-        )
-        .unwrap();
-    };
-    let (system, version) = run["version"].as_str().unwrap().split_once(' ').unwrap();
-    let node = |n| from_value(json!({"name": format!("n{n}"), "address": format!("10.0.0.{n}")}));
-    let mut versions: BTreeMap<String, String> =
-        from_value(run["packages"].clone()).unwrap_or_default();
-    versions.insert(system.into(), version.into());
-    let meta = Meta {
-        format_version: 1,
-        system: system.into(),
-        system_versions: versions,
-        nodes: (1..=4).flat_map(node).collect(),
-        workload_options: run["options"].clone(),
-        ..Meta::default()
-    };
-    append("meta.json", &json!(meta));
-    let steps = json!({"format_version": 1, "assertion_failed": false, "faults": [], "steps": items(&run["steps"])});
-    append("steps.json", &steps);
-    let results = items(&run["witnesses"]).iter().map(|row| {
-        let mut result = CheckResult::new(row[0].as_str().unwrap(), Verdict::Invalid, "");
-        let witness = json!({"kind": row[1], "title": "", "story": "", "nodes": ["n1", "n4"],
-            "start_ns": ns(&row[2]), "end_ns": ns(&row[3]), "operations": row[5]});
-        result.add_witness(
-            from_value(witness).unwrap(),
-            from_value(row[4].clone()).unwrap(),
-        );
-        for (name, value) in run["figures"].as_object().into_iter().flatten() {
-            result.set_figure(name, value);
-        }
-        result
-    });
-    append(
-        "verdict.json",
-        &json!(harness_run::check::merge(results.collect())),
-    );
-    append("history.jsonl", &encode_header().trim_end());
-    for name in ["ledger.jsonl", "views.jsonl"] {
-        append(name, &json!({"format_version": 1}));
-    }
-    for (process, row) in items(&run["operations"]).iter().enumerate() {
-        let error = row[4]
-            .as_str()
-            .map(|text| json!({"kind": "error", "message": text}));
-        let end = if error.is_some() { "info" } else { "ok" };
-        for (at, kind, error) in [(0, "invoke", None), (1, end, error)] {
-            let event = json!({"index": 2 * process + at, "time_ns": ns(&row[2 + at]), "process": process,
-                "type": kind, "f": row[0], "value": row[1], "error": error});
-            append("history.jsonl", &event);
-        }
-        let view = json!({"sample": process, "source": "raft", "node": "n1", "start_ns": 0, "end_ns": ns(&row[2]),
-            "members": [{"address": "10.0.0.4:8443", "raft_id": 4}], "raft": {"leader": run["leader"]}});
-        append("views.jsonl", &view);
-    }
-    for row in items(&run["faults"]) {
-        let text = FaultFacts::text(|facts| facts.function = row[3].as_str().map(str::to_owned));
-        for (step, at) in [("intend", 1), ("observed", 1), ("healed", 2)] {
-            let line = json!({"fault": 1, "time_ns": ns(&row[at]), "wall_ns": 0, "step": step, "kind": row[0],
-                "label": "", "nodes": ["n4"], "heals": [], "evidence": [{"node": "n4", "text": text}]});
-            append("ledger.jsonl", &line);
-        }
-    }
-    for row in items(&run["logs"]) {
-        let (node, second, text): (String, u8, String) = from_value(row.clone()).unwrap();
-        append(
-            &format!("logs/{node}/out.log"),
-            &format!("1970-01-01T00:00:{second:02}Z {text}"),
-        );
-    }
-}
-
-/// The words of the new signatures, as a campaign finds them after the run was pruned.
-fn new_in(known: &KnownSignatures, text: &str) -> Vec<String> {
-    let folder = tempfile::tempdir().unwrap();
-    store(&serde_yaml::from_str(text).unwrap(), folder.path());
-    let stored = LoadedRun::load(RunFolder::at(folder.path())).unwrap();
-    let mut run = CampaignRun {
-        signatures: crate::results::signatures::of_run(&stored),
-        folder: Some(".".into()),
-        ..CampaignRun::default()
-    };
-    known.observe(&mut run, folder.path());
-    let copy: KnownSignatures =
-        serde_yaml::from_str(&serde_yaml::to_string(known).unwrap()).unwrap();
-    copy.observe(&mut run, &folder.path().join("pruned"));
-    let mut fresh = LoadedRun::load(RunFolder::at(folder.path())).unwrap();
-    let verdict = fresh.verdict.take().unwrap();
-    let matcher = known.matcher_for(&fresh, &verdict);
-    let mut new = run.signatures.clone();
-    new.retain(|signature| {
-        let is_new = copy.find(&run, signature).is_none();
-        assert_eq!(is_new, known.find_in(&stored, signature).is_none());
-        assert_eq!(is_new, matcher.find(signature).is_none());
-        is_new
-    });
-    assert_eq!(new, known.new_signatures(&stored));
-    new.into_iter().map(|signature| signature.words).collect()
-}
-
-#[test]
-fn a_defect_is_known_and_its_planted_neighbours_are_new() {
-    let cases: Value = serde_yaml::from_str(include_str!("neighbours.yaml")).unwrap();
-    for case in items(&cases) {
-        let known = match case["entry"].as_str() {
-            Some(entry) => serde_yaml::from_str(&format!("known: [{entry}]")).unwrap(),
-            None => KnownSignatures::built_in().clone(),
-        };
-        let first = case["run"].as_str().unwrap();
-        let own_version = first.lines().next().unwrap();
-        let others = items(&case["also"]).iter().filter_map(Value::as_str);
-        for run in others
-            .map(|version| first.replace(own_version, &format!("version: {version}")))
-            .chain([first.to_owned()])
-        {
-            assert_eq!(new_in(&known, &run), [""; 0], "{run}");
-            for pair in items(&case["new"]) {
-                let neighbour = run.replace(
-                    pair[0].as_str().unwrap(),
-                    pair[1].as_str().unwrap_or("null"),
-                );
-                assert_ne!(new_in(&known, &neighbour), [""; 0], "{neighbour}");
-            }
-        }
-    }
-}
 
 fn parse(fields: &str) -> Result<KnownSignatures, YamlError> {
     let text = format!("known: [{{words: SIGSEGV, {fields}}}]");
@@ -313,7 +164,12 @@ fn fields_that_cannot_work_are_errors_and_unknown_names_are_warnings() {
         ("ids: {12ab: short}", "8 hexadecimal"),
         ("needs: {log: '{node}'}", "not a regular"),
         ("needs: {operations: [{error: '.*'}]}", "matches any text"),
+        ("needs: {operations: [{result: 'x?'}]}", "matches any text"),
+        ("needs: {crash: '^'}", "matches any text"),
         ("needs: {within: soon}", "write 15s"),
+        ("needs: {loses: {until: kill, grace: soon}}", "write 15s"),
+        ("needs: {loses: {}}", "needs since or until"),
+        ("needs: {loses: {since: kill, max-age: 2m}}", "need until"),
         (
             "needs: {consequence: true}, title: t",
             "title of its defect",
@@ -326,6 +182,7 @@ fn fields_that_cannot_work_are_errors_and_unknown_names_are_warnings() {
     }
     for (fields, expected) in [
         ("needs: {fault: kil}", "is no fault"),
+        ("needs: {loses: {until: kil}}", "is no fault"),
         ("system: lxdd", "did you mean \"lxd\""),
         (
             "system: microcluster@v2.2.4",
